@@ -59,7 +59,7 @@ function mayHaveString(text: string, { bind }: Parameters): string {
   const token = JSON.stringify(text);
   const hasEscape = `position('\\x5c'::bytea in data) > 0`;
   if (token.length > text.length + 2) return hasEscape;
-  return `(${hasEscape} or strpos(${TEXT}, ${bind(token, "text")}) > 0)`;
+  return `(strpos(${TEXT}, ${bind(token, "text")}) > 0 or ${hasEscape})`;
 }
 
 /** By the last name of the path. */
