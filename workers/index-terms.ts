@@ -13,15 +13,18 @@ export interface IndexTermsOptions {
   readonly db: Database;
   readonly telemetry: Telemetry;
   readonly log: Logger;
-  /** The pause between two rounds, in milliseconds; 400 by default: with 1,000 pages took half as long again under load, and storing was no faster. */
+  /** The pause between two rounds while little comes, in milliseconds; 400 by default. */
   readonly intervalMs?: number;
 }
 
 /** The pause after a round that failed, and after one that found much, as parts of the usual one. */
 const FAILED_PAUSE = 10;
-const BUSY_PAUSE = 0.25;
-/** A search reads so much pending in some milliseconds; less often merged, a row costs less. */
-const MUCH_BYTES = 8 * 1024 * 1024;
+const BUSY_PAUSE = 1 / 8;
+/**
+ * Of some 250 events. Each look into the index compares each pending event with each key that it asks for: under load a first page took
+ * 23 ms at p95 with pauses of 400 ms, and 12 with 50. Less often merged, a row costs less.
+ */
+const MUCH_BYTES = 256 * 1024;
 
 /**
  * Merges some times a second, and more often under load, what inserts have left in the pending lists of the term index. Searches
@@ -45,8 +48,10 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 400 }: Index
       using _pending = telemetry.observe("weir.store.terms.pending", () =>
         pending === undefined ? [] : [[{}, pending]],
       );
+      let pauseMs = intervalMs;
       while (!signal.aborted) {
-        let pauseMs = intervalMs;
+        // One round that finds little is not yet the end of a load.
+        pauseMs = Math.min(2 * pauseMs, intervalMs);
         try {
           pending = (await mergeTerms(db))?.bytes;
           if (pending !== undefined && pending > 0) await analyzeNewMonths(db);
