@@ -27,6 +27,8 @@ export interface RollUp {
 
 /** The pause after a round that failed, as a multiple of the usual one. */
 const FAILED_PAUSE = 5;
+/** So many events are summed up before the pause is over: each summary of a search takes 10 ms to count them by itself. */
+const MANY = 4_000;
 
 /**
  * Sums up what was stored, step by step. Behind a backlog it works half of the time, so that readers and writers have the
@@ -37,15 +39,12 @@ export function createRollUp(options: RollUpOptions): RollUp {
   const faults = new Map<string, string>([["summing up events", "nothing was summed up yet"]]);
   let lag: number | undefined;
 
-  /** How many offsets a step left; undefined where it failed, or another process is at it. */
-  async function attempt(
-    what: string,
-    step: () => Promise<{ readonly lag: number } | undefined>,
-  ): Promise<number | undefined> {
+  /** What a step came to; undefined where it failed, or another process is at it. */
+  async function attempt<T>(what: string, step: () => Promise<T | undefined>): Promise<T | undefined> {
     try {
       const done = await step();
       faults.delete(what);
-      return done?.lag;
+      return done;
     } catch (error) {
       faults.set(what, `${what}: ${error instanceof Error ? error.message : String(error)}`);
       log.warn("Events could not be summed up; it is tried again", { what, error });
@@ -61,17 +60,24 @@ export function createRollUp(options: RollUpOptions): RollUp {
       // What is not known is not shown.
       using _lag = telemetry.observe("weir.store.rollups.lag", () => (lag === undefined ? [] : [[{}, lag]]));
       let summedAt = -Infinity;
+      let groupedAt = -Infinity;
+      let cameSince = 0;
       while (!signal.aborted) {
         const startedAt = performance.now();
-        if ((lag ?? 0) > 0 || startedAt - summedAt >= intervalMs) {
-          lag = await attempt("summing up events", () => rollUp(db));
+        if ((lag ?? 0) > 0 || cameSince >= MANY || startedAt - summedAt >= intervalMs) {
+          lag = (await attempt("summing up events", () => rollUp(db)))?.lag;
+          cameSince = 0;
           summedAt = startedAt;
         }
-        const ungrouped = await attempt("grouping events", () => groupRows(db, { extensions }));
+        const grouped = await attempt("grouping events", () => groupRows(db, { extensions }));
+        if (grouped !== undefined && grouped.rows > 0) {
+          cameSince += grouped.rows;
+          groupedAt = startedAt;
+        }
         const tookMs = performance.now() - startedAt;
         // Searches look at each event that is in no group, and under load thousands come in a second.
-        let pauseMs = intervalMs / 4;
-        if ((lag ?? 0) + (ungrouped ?? 0) > 0) pauseMs = Math.min(intervalMs, tookMs);
+        let pauseMs = intervalMs / (startedAt - groupedAt < intervalMs ? 32 : 4);
+        if ((lag ?? 0) + (grouped?.lag ?? 0) > 0) pauseMs = Math.min(intervalMs, tookMs);
         if (faults.size > 0) pauseMs = intervalMs * FAILED_PAUSE;
         await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
       }
