@@ -11,16 +11,22 @@ import { type SearchStore } from "./search-store.ts";
 /** When so many events were stored, it is under way. */
 const FIRST = 50_000;
 
+/** How many events were stored, and how many a second since the work began. */
+export interface LoadProgress {
+  readonly stored: number;
+  readonly rate: number;
+}
+
 /**
  * Works while another process stores events as fast as it can, which come after those that are there, and the roles beside it
  * merge terms and sum up by hour. What was stored is gone afterwards.
  *
- * @param work is given how to learn how many events a second have been stored since it began.
+ * @param work is given how to learn how far that has come.
  */
 export async function underLoad(
   store: SearchStore,
   rows: number,
-  work: (rate: () => number) => Promise<void>,
+  work: (progress: () => LoadProgress) => Promise<void>,
 ): Promise<void> {
   await using db = store.open({});
   await removeLoad(db, rows);
@@ -37,8 +43,11 @@ export async function underLoad(
     );
     await Promise.race([going, exited.then(failed)]);
     const [first, began] = [stored, performance.now()];
-    const rate = (): number => ((stored - first) * 1_000) / (performance.now() - began);
-    await Promise.race([exited.then(failed), work(rate)]);
+    const progress = (): LoadProgress => ({
+      stored,
+      rate: ((stored - first) * 1_000) / (performance.now() - began),
+    });
+    await Promise.race([exited.then(failed), work(progress)]);
   } finally {
     child.kill();
     await exited;
@@ -58,6 +67,9 @@ async function removeLoad(db: Database, rows: number): Promise<void> {
     values: [`event_${new Date(END).toISOString().slice(0, 7).replace("-", "_")}`],
   });
   await db.pool.query(`truncate ${later.map(({ name }) => name).join(", ")}`);
+  await db.pool.query("delete from pg_statistic where starelid = any($1::regclass[])", [
+    later.map(({ name }) => name),
+  ]);
   await db.pool.query("delete from events.rollup where hour >= $1", [new Date(END)]);
   await db.pool.query("delete from events.row_group where day >= $1", [new Date(END)]);
   for (let partition = 0; partition < LOG_PARTITIONS; partition++) {

@@ -204,18 +204,20 @@ async function compareUnderLoad(
   for (const [line, asked] of lines) await measure(db, line, asked);
   const quiet = new Map<Line, Latency>();
   for (const [line, asked] of lines) quiet.set(line, (await measure(db, line, asked)).latency);
-  await underLoad(store, rows, async (rate) => {
+  await underLoad(store, rows, async (progress) => {
     for (const [line, asked] of lines) {
+      await measure(db, line, asked);
       const { latency, slowest } = await measure(db, line, asked);
       const before = quiet.get(line)!;
-      const ratio = latency.p50 / before.p50;
+      const target = 2 * line.target!;
+      const { stored, rate } = progress();
       printRow({
         what: `under full ingest load: ${line.what}`,
-        measured: `${describe(latency)}, beside ${rate().toFixed(0)} events/s`,
+        measured: `${describe(latency)}, beside ${rate.toFixed(0)} events/s, ${stored.toLocaleString("en")} so far`,
         limit: describe(before),
-        ratio: `${ratio.toFixed(2)} by p50, ${(latency.p95 / before.p95).toFixed(2)} by p95`,
-        target: "≤ 2",
-        isMet: latency.p95 / before.p95 <= 2,
+        ratio: `${(latency.p50 / before.p50).toFixed(2)} of the quiet by p50, ${(latency.p95 / before.p95).toFixed(2)} by p95`,
+        target: `p95 < ${target} ms`,
+        isMet: latency.p95 < target,
         notes: [`the slowest: ${slowest}`],
       });
     }
