@@ -75,6 +75,14 @@ export function encodeTimestamptz(micros: bigint): Buffer {
   return buffer;
 }
 
+/** An array of what {@link encodeTimestamptz} makes. */
+export function encodeTimestamptzs(moments: readonly bigint[]): Buffer {
+  const array = encodeArray("bytea", moments.map(encodeTimestamptz));
+  // Only the header says what the bytes of the elements are.
+  array.writeInt32BE(ELEMENTS.timestamptz.oid, 8);
+  return array;
+}
+
 /** Not infinity: what is to be stored is refused when it is out of range. */
 export function since2000(micros: bigint): bigint {
   const shifted = micros - EPOCH_2000;

@@ -19,6 +19,9 @@ export function compileCount(
   if (asked === undefined) return `select least(${counted}, ${most})`;
   // Of all events there are at least as many as the sums know of, behind a backlog too. Types that are not kept apart may be others.
   const suffices = asked.kind === "all" ? `is_exact or n >= ${most}` : "is_exact";
+  // The sums alone come first: under load that spares the thousands of events that are in no sum yet.
   return `${matchedSums({ asked, kind: asked.kind, by: {}, isByDay: true, now }, parameters)}
-select case when ${suffices} then least(coalesce(n, 0), ${most}) else ${counted} end from told left join matched on true`;
+select case when (select n from at_least) >= ${most} then ${most} else (
+  select case when ${suffices} then least(coalesce(n, 0), ${most}) else ${counted} end from told left join matched on true
+) end`;
 }

@@ -6,7 +6,7 @@ import { SEVERITY_RANGE } from "./event-row.ts";
 import { createParameters, type Parameters } from "./parameters.ts";
 import { type Database } from "./pool.ts";
 import { read } from "./read.ts";
-import { findSooner, mostFrequent, tally } from "./row-group-search.ts";
+import { type Counts, findSooner, mostFrequent, tally } from "./row-group-search.ts";
 import { matchedSums, sumsFor, type SumsQuery } from "./rollup-matches.ts";
 import { estimateEvents, type Question, selectAll, selectNewest } from "./search-statement.ts";
 import { type StoreStatistics, storeStatistics } from "./store-statistics.ts";
@@ -58,29 +58,24 @@ async function countInGroups(
   { now, fields, values }: FacetQuery,
   signal: AbortSignal | undefined,
 ): Promise<readonly Facet[] | undefined> {
-  const filters = sets.map(({ filter }) => filter);
-  const found = await findSooner(db, { filters, now, columns: fields }, signal);
+  const found = await findSooner(db, { sets, now }, signal);
   if (found === undefined) return undefined;
   return fields.map((field) => {
     const set = sets.findIndex((each) => each.fields.includes(field));
-    const counts = tally(found, set, field);
+    const counts = tally(found[set]!, field);
     const compare = field === "severity" ? (a: string, b: string) => Number(a) - Number(b) : undefined;
     return { field, values: mostFrequent(PARTS[field]?.(counts) ?? counts, values, compare), capped: false };
   });
 }
 
 /** What the values of a column say of those of its facet. */
-const PARTS: Readonly<Record<string, (counts: ReadonlyMap<string, number>) => ReadonlyMap<string, number>>> =
-  {
-    tags: (counts) => sumBy(counts, (tags) => new Set(tags.split(","))),
-    severity: (counts) =>
-      sumBy(counts, (severity) => [String(Number(severity) - ((Number(severity) - 1) % 4))]),
-  };
+const PARTS: Readonly<Record<string, (counts: Counts) => Counts>> = {
+  tags: (counts) => sumBy(counts, (tags) => new Set(tags.split(","))),
+  severity: (counts) =>
+    sumBy(counts, (severity) => [String(Number(severity) - ((Number(severity) - 1) % 4))]),
+};
 
-function sumBy(
-  counts: ReadonlyMap<string, number>,
-  partsOf: (value: string) => Iterable<string>,
-): ReadonlyMap<string, number> {
+function sumBy(counts: Counts, partsOf: (value: string) => Iterable<string>): Counts {
   const sums = new Map<string, number>();
   for (const [value, count] of counts)
     for (const part of partsOf(value)) sums.set(part, (sums.get(part) ?? 0) + count);

@@ -37,7 +37,7 @@ const LEAST = 2_048;
  * Terms that fewer than one in so many of the events have are left out: with all, a group would take 250 B an event. Of a small group, as of
  * those that came late, all are kept, or it would seldom be known of one how rare it is there.
  */
-const RARE = 64;
+export const RARE = 512;
 const SMALL = 1_024;
 
 const MICROS_PER_DAY = 86_400_000_000n;

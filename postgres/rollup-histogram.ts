@@ -8,6 +8,7 @@ import { type RollupFilter, rollupFilter } from "./rollup-filter.ts";
 import { hoursBetween, matchedSums, newestHour, wholeHours } from "./rollup-matches.ts";
 import { type Question } from "./search-statement.ts";
 import { storeStatistics } from "./store-statistics.ts";
+import { stretchOf } from "./time-blocks.ts";
 
 /** The lengths that intervals may have. */
 export interface Ladder {
@@ -49,9 +50,9 @@ export async function histogramFromRollups(
   if (firstHour !== undefined && hoursBetween(firstHour, endHour ?? newestHour(now)) + 2 <= maxBuckets / 2)
     return undefined;
   // Days are fewer to go through than hours, where the events are of so many that it will be days.
-  const { from = -Infinity, before = Infinity } = asked.bounds;
-  const months = (await storeStatistics(db)).filter(
-    (month) => month.rows > 0 && month.before > from && month.from < before,
+  const { from, before } = stretchOf(filter, now);
+  const months = (await storeStatistics(db)).months.filter(
+    (month) => month.before > from && month.from < before,
   );
   for (const unit of months.length >= LONG ? [24, 1] : [1]) {
     const statement = countBy(unit, asked, now, { intervals, maxBuckets });

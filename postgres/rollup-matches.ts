@@ -1,16 +1,15 @@
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
-import { type Filter } from "#core/filter/tree.ts";
 import { floorMicros } from "#core/timestamp.ts";
 
 import { encodeTimestamptz } from "./binary-format.ts";
+import { estimateRows } from "./estimates.ts";
 import { compileFilter } from "./filter.ts";
-import { isStorable } from "./filter-value.ts";
 import { type Parameters } from "./parameters.ts";
-import { countedRows, type KINDS, MAX_TAIL, sumsByDay } from "./rollup-counts.ts";
+import { countedRows, type KINDS, MAX_TAIL, sumsByDay, sumsByHour } from "./rollup-counts.ts";
 import { type RollupFilter, rollupFilter } from "./rollup-filter.ts";
 import { type Question } from "./search-statement.ts";
-import { estimateRows } from "./search-windows.ts";
 import { type StoreStatistics } from "./store-statistics.ts";
+import { requiredValue, stretchOf } from "./time-blocks.ts";
 
 const HOUR = 3_600_000_000n;
 const DAY = 24n * HOUR;
@@ -35,12 +34,12 @@ export function sumsFor(
   const asked = rollupFilter(filter, now);
   if (asked === undefined || (by !== undefined && asked.kind !== "all" && asked.kind !== by))
     return undefined;
-  const { from, before } = asked.bounds;
   const { firstHour, endHour = newestHour(now) } = wholeHours(asked.bounds);
   if (firstHour !== undefined && firstHour >= endHour) return undefined;
-  if (estimateRows({ needs: undefined, from, before }, statistics) <= FEW) return undefined;
+  if (estimateRows(stretchOf(filter, now), statistics) <= FEW) return undefined;
   // All events, and those of one type or source, have some sums a day.
-  if (by === undefined && (asked.kind === "all" || valueOf(asked.rest) !== undefined)) return asked;
+  if (by === undefined && (asked.kind === "all" || requiredValue(asked.rest, asked.kind) !== undefined))
+    return asked;
   return firstHour !== undefined && unitsBetween(firstHour, endHour) <= MAX_UNITS ? asked : undefined;
 }
 
@@ -51,13 +50,6 @@ function unitsBetween(firstHour: bigint, endHour: bigint): number {
     hoursBetween(ceil(firstHour, DAY), floorMicros(endHour, DAY)) / 24,
   ];
   return days > 0 ? hours - 23 * days : hours;
-}
-
-/** The type or source that all events have which a filter matches; undefined where it may be several. */
-function valueOf(rest: Filter | undefined): string | undefined {
-  if (rest?.kind === "and") return rest.of.map(valueOf).find((value) => value !== undefined);
-  const isValue = rest?.kind === "compare" && rest.field.kind === "string" && rest.op === "=";
-  return isValue && rest.value.kind === "string" && isStorable(rest.value.text) ? rest.value.text : undefined;
 }
 
 /** What {@link matchedSums} is asked for. */
@@ -73,7 +65,8 @@ export interface SumsQuery {
 }
 
 /**
- * The beginning of a statement that has the events that match from the sums by hour: `with … matched (…by, n), told (is_exact)`.
+ * The beginning of a statement that has the events that match from the sums by hour: `with … matched (…by, n), told (is_exact)`;
+ * and `at_least (n)`, as many as the sums alone know of, for which no event is read.
  * It is as exact as counting the events, or says that it cannot tell: behind a backlog of what is stored and not summed up; where
  * hours of the range have too many types or sources to keep them apart, and these are asked about; where an hour that is asked
  * about in part has too many events; and in a store to which no worker ever came.
@@ -90,7 +83,9 @@ export function matchedSums(
   const end = (at?: bigint): string => (at === undefined ? "timestamptz 'infinity'" : moment(at));
   const range = { kinds: [kind], firstHour: first(firstHour), endHour: end(endHour) };
   const days = isByDay ? wholeDays(bounds) : undefined;
-  const sums = days && sumsByDay(range, { first: first(days.firstDay), end: end(days.endDay) });
+  const sums = days
+    ? sumsByDay(range, { first: first(days.firstDay), end: end(days.endDay) })
+    : sumsByHour(range);
   const [column, told] = kind === "all" ? ["value", "''"] : [kind, kind];
   const columns = `date_bin('1 hour', occurred_at, '2000-01-01Z') as hour, ${told}, severity`;
   const edges = [
@@ -105,7 +100,7 @@ export function matchedSums(
   );
   const matches = rest === undefined ? "true" : compileFilter(rest, { now, parameters });
   // By which the index finds them.
-  const value = valueOf(rest);
+  const value = requiredValue(rest, kind);
   const within = value === undefined ? "" : ` and ${kind} in (${parameters.bind(value, "text")}, '')`;
   const parts = Object.entries(by);
   return `${countedRows(range, sums)},
@@ -118,6 +113,8 @@ summed as materialized (
   group by ${parts.length === 0 ? "()" : parts.map((_, index) => index + 1).join(", ")}
 ), matched as (
   select * from summed where n > 0
+), at_least as (
+  select sum(n) as n from (${sums}) as one (kind, hour, ${column}, severity, n) where ${matches}${kind === "all" ? "" : ` and ${kind} <> ''${within}`}
 ), told as (
   select offsets <= ${MAX_TAIL} and exists (select from events.rollup_era) and not exists (select from summed where hidden)
     and not exists (select from edge offset ${MAX_EDGE}) as is_exact from lag

@@ -17,7 +17,7 @@ export function boundedText(expression: string): string {
 export const TAGS_TEXT = "case when cardinality(tags) > 0 then array_to_string(tags, ',') end";
 
 /** An attribute of some events. */
-export interface Column {
+export interface StoredColumn {
   /** Of each event: 0 for none, else one more than the place of its value. */
   readonly codes: Uint16Array;
   /** Each once. */
@@ -25,7 +25,7 @@ export interface Column {
 }
 
 /** The column of some {@link boundedText}s, of up to 65,535 events; undefined where one is too long. */
-export function createColumn(values: readonly (string | null)[]): Column | undefined {
+export function createColumn(values: readonly (string | null)[]): StoredColumn | undefined {
   if (values.some((value) => value !== null && value.length > MAX_LENGTH)) return undefined;
   const codes = new Uint16Array(values.length);
   const places = new Map<string, number>();
@@ -38,20 +38,13 @@ export function createColumn(values: readonly (string | null)[]): Column | undef
   return { codes, values: [...places.keys()] };
 }
 
-const SEVERITIES: readonly string[] = Array.from({ length: 24 }, (_, index) => String(index + 1));
-
-/** The column of severity numbers, which are its codes; 0 for none. */
-export function severityColumn(numbers: Uint8Array): Column {
-  return { codes: Uint16Array.from(numbers), values: SEVERITIES };
-}
-
 /** A column as it is stored. */
-export function encodeColumn({ codes, values }: Column): Buffer {
+export function encodeColumn({ codes, values }: StoredColumn): Buffer {
   return Buffer.concat([bytesOf(codes), Buffer.from(values.join("\0"))]);
 }
 
 /** A stored column of so many events. */
-export function decodeColumn(bytes: Buffer, events: number): Column {
+export function decodeColumn(bytes: Buffer, events: number): StoredColumn {
   const text = bytes.toString("utf8", 2 * events);
   return { codes: toUint16s(bytes.subarray(0, 2 * events)), values: text.split("\0") };
 }
@@ -63,10 +56,10 @@ export function bytesOf(numbers: Uint16Array | Float64Array): Buffer {
 
 /** Stored numbers of two bytes. They are copied: where PostgreSQL's answer has them, they need not begin at an even place. */
 export function toUint16s(bytes: Buffer): Uint16Array {
-  return new Uint16Array(Uint8Array.from(bytes).buffer);
+  return new Uint16Array(new Uint8Array(bytes).buffer);
 }
 
 /** Stored numbers of eight bytes. */
 export function toFloat64s(bytes: Buffer): Float64Array {
-  return new Float64Array(Uint8Array.from(bytes).buffer);
+  return new Float64Array(new Uint8Array(bytes).buffer);
 }

@@ -4,36 +4,41 @@ import { fullTextOf } from "#core/filter/full-text.ts";
 import { microsOf } from "#core/filter/time-bounds.ts";
 import { type Condition, type Filter, type Operator, type TimeValue } from "#core/filter/tree.ts";
 
-import { type Column } from "./row-group-columns.ts";
+import { allPlaces, answered, type Places, within, without } from "./places.ts";
 
-/** What a column is of: an attribute, or whether the events have a term. */
-export type ColumnName =
-  | "type"
-  | "source"
-  | "subject"
-  | "severity"
-  | "tags"
-  | `ext.${string}`
-  | `term ${number}`;
+/** An attribute that groups have a column of. */
+export type ColumnName = "type" | "source" | "subject" | "severity" | "tags" | `ext.${string}`;
+
+/** What is read of a group at a time: a column, or which events have a term. */
+export type Part = ColumnName | number;
+
+/** An attribute of the events of a group. */
+export interface Column {
+  /** Of each event: 0 for none, else one more than the place of its value. Of severities these are the numbers. */
+  readonly codes: Uint32Array;
+  /** The same for all groups of a question; it may grow. */
+  readonly values: readonly string[];
+}
 
 /** Some events, column by column. */
 export interface RowGroup {
   readonly events: number;
-  /** The start of their day in microseconds since 1970, and when in it each occurred. */
+  /** The start of their day in microseconds since 1970, and when in it each occurred, the earliest, and the latest. */
   readonly day: bigint;
   readonly times: Float64Array;
-  /** undefined where the group does not tell. Of severities the codes are the numbers; of a term, 1 says that an event has it. */
-  column(name: ColumnName): Column | undefined;
+  readonly first: number;
+  readonly last: number;
+  /** Its parts, as far as they were read; undefined where it does not tell. */
+  readonly columns: ReadonlyMap<ColumnName, Column | undefined>;
+  readonly terms: ReadonlyMap<number, Places | undefined>;
 }
 
-/** Which events of a group match: 1 or 0 for each; undefined where the group does not tell. */
-export type Mask = Uint8Array | undefined;
-
-/** A filter that groups can be asked. */
+/** A filter that the groups of one question can be asked. */
 export interface GroupFilter {
-  /** The columns that it looks at. */
-  readonly columns: readonly ColumnName[];
-  match(group: RowGroup): Mask;
+  /** What it looks at: a group must tell of all these. */
+  readonly parts: readonly Part[];
+  /** Those of some events that match. */
+  match(group: RowGroup, among: Places): Places;
 }
 
 /**
@@ -41,41 +46,38 @@ export interface GroupFilter {
  * says, and asks that once for each value that is there.
  */
 export function createGroupFilter(filter: Filter | undefined, now: number): GroupFilter | undefined {
-  if (filter === undefined) return { columns: [], match: ({ events }) => new Uint8Array(events).fill(1) };
+  if (filter === undefined) return allOf([]);
   switch (filter.kind) {
     case "and":
     case "or": {
-      const parts = filter.of.map((each) => createGroupFilter(each, now));
-      if (!parts.every((each) => each !== undefined)) return undefined;
-      const isAnd = filter.kind === "and";
-      return {
-        columns: parts.flatMap(({ columns }) => columns),
-        match(group) {
-          const [first, ...others] = parts.map((each) => each.match(group));
-          return others.reduce((all, each) => join(all, each, isAnd), first);
-        },
-      };
+      const inner = filter.of.map((each) => createGroupFilter(each, now));
+      if (!inner.every((each) => each !== undefined)) return undefined;
+      return filter.kind === "and" ? allOf(inner) : not(allOf(inner.map(not)));
     }
     case "not": {
       const inner = createGroupFilter(filter.of, now);
-      return inner && { columns: inner.columns, match: (group) => inner.match(group)?.map((is) => 1 - is) };
+      return inner && not(inner);
     }
     default:
       return createConditionFilter(filter, now);
   }
 }
 
-function join(all: Mask, each: Mask, isAnd: boolean): Mask {
-  if (all === undefined || each === undefined) return undefined;
-  if (isAnd) for (let at = 0; at < all.length; at += 1) all[at]! &= each[at]!;
-  else for (let at = 0; at < all.length; at += 1) all[at]! |= each[at]!;
-  return all;
+function allOf(filters: readonly GroupFilter[]): GroupFilter {
+  return {
+    parts: filters.flatMap(({ parts }) => parts),
+    match: (group, among) => filters.reduce((left, each) => each.match(group, left), among),
+  };
+}
+
+function not(filter: GroupFilter): GroupFilter {
+  return { parts: filter.parts, match: (group, among) => without(among, filter.match(group, among)) };
 }
 
 function createConditionFilter(condition: Condition, now: number): GroupFilter | undefined {
   if (condition.kind === "text") {
     const { terms, isPlainWord } = fullTextOf(condition.text);
-    return isPlainWord ? columnFilter(`term ${terms[0]!}`, (_, code) => code === 1) : undefined;
+    return isPlainWord ? termFilter(terms[0]!) : undefined;
   }
   const { field } = condition;
   const matches = createEvaluator(condition);
@@ -104,44 +106,48 @@ function createConditionFilter(condition: Condition, now: number): GroupFilter |
   }
 }
 
+function termFilter(term: number): GroupFilter {
+  return {
+    parts: [term],
+    match: ({ events, terms }, among) =>
+      among.length === events ? terms.get(term)! : within(terms.get(term)!, among),
+  };
+}
+
 function timeFilter(op: Operator, asked: bigint): GroupFilter {
   return {
-    columns: [],
-    match({ day, times }) {
+    parts: [],
+    match({ day, times, first, last }, among) {
       // Whole microseconds. Beyond a day it is before all of them, or after, also where a double does not hold it.
       const moment = Number(asked - day);
       const least = op === "<" || op === "<=" ? -Infinity : op === ">" ? moment + 1 : moment;
       const most = op === ">" || op === ">=" ? Infinity : op === "<" ? moment - 1 : moment;
-      const mask = new Uint8Array(times.length);
-      for (let at = 0; at < mask.length; at += 1)
-        mask[at] = times[at]! >= least && times[at]! <= most ? 1 : 0;
-      return mask;
+      if (first >= least && last <= most) return among;
+      if (last < least || first > most) return allPlaces(0);
+      return among.filter((place) => times[place]! >= least && times[place]! <= most);
     },
   };
 }
 
-/** A condition on one column, asked once for each value that is in any of the groups; `undefined` and 0 stand for none. */
+/** A condition on one column, asked once for each value that it meets; `undefined` and 0 stand for none. */
 function columnFilter(
   name: ColumnName,
   matches: (value: string | undefined, code: number) => boolean,
 ): GroupFilter {
-  const known = new Map<string | undefined, number>();
-  const ask = (value: string | undefined, code: number): number => {
-    const is = known.get(value) ?? (matches(value, code) ? 1 : 0);
-    known.set(value, is);
-    return is;
-  };
+  // Of each code 1 or 0; -1 until it is asked. All groups are read before the first is matched, so none has a code beyond.
+  let answers: Int8Array | undefined;
   return {
-    columns: [name],
-    match(group) {
-      const column = group.column(name);
-      if (column === undefined) return undefined;
-      const { codes, values } = column;
-      const holds = new Uint8Array(values.length + 1);
-      for (let code = 0; code < holds.length; code += 1) holds[code] = ask(values[code - 1], code);
-      const mask = new Uint8Array(codes.length);
-      for (let at = 0; at < mask.length; at += 1) mask[at] = holds[codes[at]!]!;
-      return mask;
+    parts: [name],
+    match({ columns }, among) {
+      const { codes, values } = columns.get(name)!;
+      answers ??= new Int8Array(values.length + 1).fill(-1);
+      const known = answered(among, codes, answers);
+      if (known !== undefined) return known;
+      for (let at = 0; at < among.length; at += 1) {
+        const code = codes[among[at]!]!;
+        if (answers[code]! < 0) answers[code] = matches(values[code - 1], code) ? 1 : 0;
+      }
+      return answered(among, codes, answers)!;
     },
   };
 }

@@ -1,36 +1,32 @@
 import { setImmediate } from "node:timers/promises";
 
 import { compareStrings } from "#core/filter/strings.ts";
-import { type TimeBounds, timeBounds } from "#core/filter/time-bounds.ts";
-import { type Filter } from "#core/filter/tree.ts";
 
-import { compileFilter } from "./filter.ts";
-import { type Parameters } from "./parameters.ts";
+import { estimateRows } from "./estimates.ts";
+import { RARE } from "./group-rows.ts";
+import { allPlaces } from "./places.ts";
 import { type Database } from "./pool.ts";
-import { estimateEvents } from "./search-statement.ts";
-import { estimateRows } from "./search-windows.ts";
-import { storeStatistics } from "./store-statistics.ts";
 import { type ColumnName, createGroupFilter } from "./row-group-filter.ts";
-import { type Found, readGroups } from "./row-groups.ts";
+import { type Found, type GroupQuery, readGroups } from "./row-groups.ts";
+import { estimateEvents } from "./search-statement.ts";
+import { storeStatistics } from "./store-statistics.ts";
+import { stretchOf } from "./time-blocks.ts";
 
-/** What {@link findInGroups} is asked for. */
-export interface FoundQuery {
-  /** Of one stretch of time. */
-  readonly filters: readonly (Filter | undefined)[];
-  readonly now: number;
-  /** The columns that are wanted of what matches. */
-  readonly columns: readonly ColumnName[];
-}
-
-// In µs: what it takes to go through one event of the groups, and PostgreSQL to find one that matches and look at it; and to begin with the groups.
-const PASS = 0.05;
-const FIND = 2;
+// In µs: what it takes to go through one event of the groups, with a share of reading it once; PostgreSQL to find one that matches and look at it; and to
+// begin with the groups.
+const PASS = 0.01;
+const FIND = 4;
 const BEGIN = 3_000;
 const MAX_BUSY_MS = 10;
-/** More events are not gone through: their counts take the process some 20 ms, in which it does nothing else. */
+/** More events are not gone through, as it takes half a microsecond to read each. Those of the last days are asked about again and again, and read once. */
 const MAX_SEARCHED = 300_000;
+const MAX_SEARCHED_LATELY = 1_000_000;
+const LATELY_MS = 2 * 86_400_000;
 /** Conditions on columns, of all filters together: each is asked of all values that there are. */
 const MAX_CONDITIONS = 32;
+
+/** Of each set of a query the events that match. */
+export type FoundSets = readonly (readonly Found[])[];
 
 /**
  * As {@link findInGroups}, where that takes less than to have PostgreSQL look for the events; else undefined.
@@ -39,16 +35,23 @@ const MAX_CONDITIONS = 32;
  */
 export async function findSooner(
   db: Database,
-  query: FoundQuery,
+  query: GroupQuery,
   signal?: AbortSignal,
-): Promise<readonly Found[] | undefined> {
-  const { filters, now } = query;
+): Promise<FoundSets | undefined> {
+  const { sets, now } = query;
   const statistics = await storeStatistics(db);
-  const { from, before } = boundsOf(query);
-  const events = estimateRows({ needs: undefined, from, before }, statistics);
-  const matching = Math.max(...filters.map((filter) => estimateEvents({ filter, now }, statistics)));
-  const isSooner = events <= MAX_SEARCHED && events * PASS + BEGIN < matching * FIND;
-  return isSooner ? findInGroups(db, query, signal) : undefined;
+  const stretch = stretchOf(sets[0]?.filter, now);
+  const events = estimateRows(stretch, statistics);
+  const matching = Math.max(...sets.map(({ filter }) => estimateEvents({ filter, now }, statistics)));
+  const most = stretch.from >= now - LATELY_MS ? MAX_SEARCHED_LATELY : MAX_SEARCHED;
+  if (events > most || events * PASS + BEGIN >= matching * FIND) return undefined;
+  // Of a word that is hardly more frequent than those that are left out, some group has too few by chance.
+  const hasRareWord = createGroupFilter(sets[0]?.filter, now)?.parts.some(
+    (part) =>
+      typeof part === "number" &&
+      estimateRows(stretch, statistics, { kind: "terms", all: [part] }) < (2 * events) / RARE,
+  );
+  return hasRareWord === true ? undefined : findInGroups(db, query, signal);
 }
 
 /**
@@ -58,24 +61,16 @@ export async function findSooner(
  */
 export async function findInGroups(
   db: Database,
-  query: FoundQuery,
+  query: GroupQuery,
   signal?: AbortSignal,
-): Promise<readonly Found[] | undefined> {
-  const { filters, now, columns } = query;
-  const matchers = filters.map((filter) => createGroupFilter(filter, now));
+): Promise<FoundSets | undefined> {
+  const matchers = query.sets.map(({ filter }) => createGroupFilter(filter, query.now));
   if (!matchers.every((each) => each !== undefined)) return undefined;
-  const matched = matchers.flatMap((each) => each.columns);
+  const matched = matchers.flatMap(({ parts }) => parts);
   if (matched.length > MAX_CONDITIONS) return undefined;
-  const asked = {
-    bounds: boundsOf(query),
-    columns,
-    matched,
-    filters: (parameters: Parameters) =>
-      filters.map((filter) => (filter ? compileFilter(filter, { parameters, now }) : "true")),
-  };
-  const read = await readGroups(db, asked, signal);
+  const read = await readGroups(db, query, matched, signal);
   if (read === undefined) return undefined;
-  const found: Found[] = [read.recent];
+  const found = read.recent.map((recent) => [recent]);
   let since = performance.now();
   for (const group of read.groups) {
     if (performance.now() - since > MAX_BUSY_MS) {
@@ -84,43 +79,32 @@ export async function findInGroups(
       signal?.throwIfAborted();
       since = performance.now();
     }
-    const masks = matchers.map((each) => each.match(group));
-    if (!masks.every((mask) => mask !== undefined)) return undefined;
-    found.push({ group, masks });
+    for (const [set, matcher] of matchers.entries())
+      found[set]!.push({ group, places: matcher.match(group, allPlaces(group.events)) });
   }
-  return found.every(({ group }) => columns.every((name) => group.column(name) !== undefined))
-    ? found
-    : undefined;
+  return found;
 }
 
-/** The stretch of time that the filters are of. */
-function boundsOf({ filters: [filter], now }: FoundQuery): TimeBounds {
-  return filter === undefined ? {} : timeBounds(filter, now);
-}
+/** Values, each once, and how often each is there. */
+export type Counts = Iterable<readonly [value: string, count: number]>;
 
-/** How often the events that match have each value of a column. */
-export function tally(
-  found: readonly Found[],
-  filter: number,
-  name: ColumnName,
-): ReadonlyMap<string, number> {
-  const all = new Map<string, number>();
-  for (const { group, masks } of found) {
-    const { codes, values } = group.column(name)!;
-    const mask = masks[filter]!;
-    const counts = new Uint32Array(values.length + 1);
-    for (let at = 0; at < codes.length; at += 1) counts[codes[at]!]! += mask[at]!;
-    for (let code = 1; code < counts.length; code += 1) {
-      const count = counts[code]!;
-      if (count > 0) all.set(values[code - 1]!, (all.get(values[code - 1]!) ?? 0) + count);
-    }
+/** How often the events of a set have each value of one of its fields. */
+export function tally(found: readonly Found[], name: ColumnName): Counts {
+  const { values } = found[0]!.group.columns.get(name)!;
+  const counts = new Uint32Array(values.length + 1);
+  for (const { group, places } of found) {
+    const { codes } = group.columns.get(name)!;
+    for (let at = 0; at < places.length; at += 1) counts[codes[places[at]!]!]! += 1;
   }
+  const all: [string, number][] = [];
+  for (let code = 1; code < counts.length; code += 1)
+    if (counts[code]! > 0) all.push([values[code - 1]!, counts[code]!]);
   return all;
 }
 
 /** The most frequent, most frequent first, equally frequent ones by value. */
 export function mostFrequent(
-  counts: ReadonlyMap<string, number>,
+  counts: Counts,
   most: number,
   compare: (a: string, b: string) => number = compareStrings,
 ): readonly { readonly value: string; readonly count: number }[] {
@@ -143,10 +127,5 @@ export function mostFrequent(
 
 /** How many events match. */
 export function countFound(found: readonly Found[]): number {
-  let sum = 0;
-  for (const {
-    masks: [mask],
-  } of found)
-    for (let at = 0; at < mask!.length; at += 1) sum += mask![at]!;
-  return sum;
+  return found.reduce((sum, { places }) => sum + places.length, 0);
 }

@@ -2,16 +2,26 @@ import type pg from "pg";
 
 import { costOf } from "#core/filter/cost.ts";
 import { type Filter } from "#core/filter/tree.ts";
-import { timeBounds } from "#core/filter/time-bounds.ts";
 
-import { encodeTimestamptz } from "./binary-format.ts";
+import { encodeTimestamptz, encodeTimestamptzs } from "./binary-format.ts";
+import { estimateRows, rareNeeds } from "./estimates.ts";
 import { compileFilter } from "./filter.ts";
 import { compileLogRange, logRange, type OffsetsOfPartition } from "./log-range.ts";
 import { createParameters, type Parameters } from "./parameters.ts";
-import { chooseWindows, estimateRows, newestMoment, rareNeeds, type Window } from "./search-windows.ts";
+import { chooseWindows, type Window, type WindowQuery } from "./search-windows.ts";
 import { type StoreStatistics } from "./store-statistics.ts";
-import { compileCheck, compileNeeds, type TermNeeds, termNeeds } from "./term-needs.ts";
-import { compileBlocks, compileMonths, type Stretch } from "./time-blocks.ts";
+import { checksOf, compileCheck, compileNeeds, type TermNeeds, termNeeds } from "./term-needs.ts";
+import {
+  bindBlocks,
+  type BlockKind,
+  blockKinds,
+  IN_BLOCKS,
+  millisOf,
+  needsBeside,
+  requiredValue,
+  type Stretch,
+  stretchOf,
+} from "./time-blocks.ts";
 
 /** "time desc": the newest first; "time": the oldest first. Equal times go by (partition, offset), the same way round. */
 export type EventOrder = "time desc" | "time";
@@ -52,6 +62,12 @@ const ORDERS: Readonly<Record<EventOrder, { readonly compare: "<" | ">"; readonl
  */
 const SORTED = 10_000;
 
+/**
+ * Up to so many events of a walk are checked where they are read, in half the time. But then each month looks for its first match before any is
+ * given, and may have none.
+ */
+const SHORT_WALK = 200_000;
+
 /** The order as SQL. */
 export function orderBy(order: EventOrder): string {
   return ORDERS[order].by;
@@ -66,76 +82,164 @@ export interface Windows {
   readonly windows: readonly Window[];
   /** What the index of terms is asked for, or that of the log. */
   readonly needs: Needs | undefined;
-  /** See {@link newestMoment}. */
-  readonly newest: number;
 }
 
-/** The windows for a selection; see {@link chooseWindows}. */
+/** The windows for a selection, whose limit may be Infinity; see {@link chooseWindows}. */
 export function windowsFor(selection: Selection, statistics: StoreStatistics): Windows {
   const { filter, now, order, after, limit } = selection;
-  const newest = newestMoment(statistics, Date.now());
-  const range = logRange(filter);
-  if (range !== undefined) {
-    const windows = [{ from: undefined, before: undefined, way: "gather", candidates: 0 }] as const;
-    return { windows, needs: range, newest };
-  }
-  const needs = filter && termNeeds(filter);
-  const { from, before } = filter ? timeBounds(filter, now) : {};
   const isNewestFirst = order === "time desc";
-  const [least, end] = isNewestFirst
-    ? [from, earliest(before, after && after.occurredAt + 1n)]
-    : [latest(from, after?.occurredAt), before];
-  const isDeep = filter !== undefined && costOf(filter) > 0;
-  const asked = needs && rareNeeds(needs, statistics);
-  const query = { needs, asked, isDeep, isNewestFirst, from: least, before: end, limit };
-  return { windows: chooseWindows(query, statistics), needs: asked, newest };
+  let { from, before } = stretchOf(filter, now);
+  if (after && isNewestFirst) before = Math.min(before, millisOf(after.occurredAt) + 1);
+  else if (after) from = Math.max(from, millisOf(after.occurredAt));
+  const needs = filter && (logRange(filter) ?? termNeeds(filter));
+  if (needs === undefined) return { windows: [{ from, before, way: "walk", candidates: Infinity }], needs };
+  const atOnce = [{ from, before, way: "gather", candidates: 0 }] as const;
+  if ("partition" in needs) return { windows: atOnce, needs };
+  const asked = rareNeeds(needs, statistics);
+  // The statistics cannot know how rare an id is.
+  if (requiredValue(filter, "id") !== undefined) return { windows: atOnce, needs: asked };
+  const kinds = blockKinds(filter);
+  const query = { from, before, needs, asked, kinds, depth: depthOf(filter, needs), isNewestFirst, limit };
+  return { windows: chooseWindows(query, statistics), needs: asked };
+}
+
+function depthOf(filter: Filter | undefined, needs: TermNeeds): WindowQuery["depth"] {
+  if (!isDeep(filter)) return "attributes";
+  return checksOf(needs) === undefined ? "payload" : "terms";
+}
+
+/** Whether it takes an event's terms or payload to see that it does not match. */
+function isDeep(filter: Filter | undefined): boolean {
+  return filter !== undefined && costOf(filter) > 0;
 }
 
 /**
- * A query for the columns of the selected events, in order, whose parameters are among those given. Each window is a part of
- * its own, whose events come after those of the one before; PostgreSQL begins with one where those before it had too few.
+ * A query for the columns of the selected events, in order, whose parameters are among those given. The events of each window come after those of
+ * the one before; PostgreSQL begins with one where those before it had too few.
  */
 export function selectEvents(
   columns: string,
   { filter, now, order, after, limit }: Selection,
-  { windows, needs, newest }: Windows,
+  { windows, needs }: Windows,
   parameters: Parameters,
 ): string {
   const { compare, by } = ORDERS[order];
   const { bind } = parameters;
   const matches = filter && `(${compileFilter(filter, { parameters, now })}) is true`;
-  // Not bound where it is not used: PostgreSQL refuses a value that has no place.
-  const helping = filter && windows.some(({ way }) => way === "walk") && compileHelping(filter, parameters);
   const most = bind(limit, "int8");
-  const place =
+  const isBeyond =
     after &&
-    `(${bind(encodeTimestamptz(after.occurredAt), "timestamptz")}, ${bind(after.partition, "int4")}, ${bind(after.offset, "int8")})`;
-  const isDeep = filter !== undefined && costOf(filter) > 0;
-  // Whole rows go on to a condition that the parts share, and of many there is no room for them.
-  const isShared = isDeep && limit <= SORTED;
-  const parts = windows.map(({ from, before, way, candidates }) => {
-    const bounds = [
-      from !== undefined && `occurred_at >= ${bind(encodeTimestamptz(from), "timestamptz")}`,
-      before !== undefined && `occurred_at < ${bind(encodeTimestamptz(before), "timestamptz")}`,
-      place && `(occurred_at, partition, "offset") ${compare} ${place}`,
-    ];
-    const isWalk = way === "walk";
-    const source = isWalk
-      ? "events.event"
-      : `(${selectCandidates(needs, { from, before }, newest, parameters)}) as event`;
-    if (!isWalk && (candidates > SORTED || !isDeep))
-      return `select ${isShared ? "*" : columns} from ${source}${where(...bounds, matches)} order by ${by} limit ${most}`;
-    // `offset 0` keeps the planner from mixing the two ways: in a walk it knows of no condition but on the place in the order, among candidates
-    // of no order.
-    const ordered = `select * from ${source}${where(...bounds)} order by ${by} offset 0`;
-    if (isShared) return isWalk && helping ? `select * from (${ordered}) as event where ${helping}` : ordered;
-    return `select ${columns} from (${ordered}) as event${where(isWalk && helping, matches)} limit ${most}`;
-  });
-  const all = parts.length === 1 ? parts[0]! : parts.map((part) => `(${part})`).join(" union all ");
-  // The condition on a text is so long that to plan it for each part took 30 ms.
-  if (isShared)
-    return `select ${columns} from (${all}${parts.length > 1 ? " offset 0" : ""}) as event${where(matches)} limit ${most}`;
-  return parts.length === 1 ? all : `${all} limit ${most}`;
+    `(occurred_at, partition, "offset") ${compare} (${bind(encodeTimestamptz(after.occurredAt), "timestamptz")}, ${bind(after.partition, "int4")}, ${bind(after.offset, "int8")})`;
+  // The condition on a text is so long that to plan it for each part took 30 ms: the parts give whole rows to one that they share.
+  const given = isDeep(filter) ? "*" : columns;
+  const walk = (run: Run): string => {
+    const check = isDeep(filter) ? compileHelping(filter!, parameters) : matches;
+    const isShort = run.reduce((sum, { candidates }) => sum + candidates, 0) <= SHORT_WALK;
+    const ordered = `select * from events.event${where(...compileStretch(run, parameters), isBeyond, isShort && check)} order by ${by} offset 0`;
+    return `select ${given} from (${ordered}) as event${where(!isShort && check)}`;
+  };
+  const sort = (run: Run): string => {
+    if (!isDeep(filter)) return `${where(isBeyond, matches)} order by ${by} limit ${most}`;
+    if (run.every(({ candidates }) => candidates <= SORTED))
+      return `${where(isBeyond)} order by ${by} offset 0`;
+    return `${where(isBeyond, `(not are_many or ${matches})`)} order by ${by} limit case when are_many then ${most} end`;
+  };
+  const all = runsOf(windows)
+    .map((run) =>
+      run[0].way === "walk"
+        ? walk(run)
+        : gather(run, needs!, parameters, (candidates) => `select ${given} from ${candidates}${sort(run)}`),
+    )
+    .join(" union all ");
+  return isDeep(filter)
+    ? `select ${columns} from (${all} offset 0) as event${where(matches)} limit ${most}`
+    : `${all} limit ${most}`;
+}
+
+/** Windows that follow each other and are gone through in the same way. */
+type Run = [Window, ...Window[]];
+
+function runsOf(windows: readonly Window[]): readonly Run[] {
+  const runs: Run[] = [];
+  for (const window of windows) {
+    const last = runs.at(-1);
+    if (last?.[0].way === window.way) last.push(window);
+    else runs.push([window]);
+  }
+  return runs;
+}
+
+/**
+ * A query that goes through some windows, and gives of each what `select` makes of its candidates. The windows are values, so that one plan serves
+ * any number of them, and those that it never comes to cost nothing.
+ */
+function gather(
+  run: Run,
+  needs: Needs,
+  parameters: Parameters,
+  select: (candidates: string) => string,
+): string {
+  const { bind } = parameters;
+  const moments = (bound: keyof Stretch): string =>
+    bind(encodeTimestamptzs(run.map((each) => toMicros(each[bound]))), "timestamptz[]");
+  const inBlocks = run.filter((each) => each.way === "blocks");
+  const arrays = {
+    first_time: moments("from"),
+    end_time: moments("before"),
+    are_many: bind(
+      run.map(({ candidates }) => candidates > SORTED),
+      "bool[]",
+    ),
+    ...(inBlocks.length > 0 && bindBlocks(inBlocks, parameters)),
+  };
+  const indexed = compileIndexed(
+    needs,
+    inBlocks.map(({ blocks }) => blocks),
+    parameters,
+  );
+  const { from, before } = spanOf(run);
+  // `all` tells PostgreSQL which months to leave out, of each window, and of the run before it begins, and keeps the time from any index.
+  // `offset 0` keeps the order and the filter from the planner, which might walk for them.
+  const times = [
+    ...["first_time", bindMoment(from, parameters)].map((moment) => `occurred_at >= all (array[${moment}])`),
+    ...["end_time", bindMoment(before, parameters)].map((moment) => `occurred_at < all (array[${moment}])`),
+  ];
+  const candidates = `(select * from events.event${where(...times, indexed)} offset 0) as event`;
+  return `select found.* from unnest(${Object.values(arrays).join(", ")}) as each (${Object.keys(arrays).join(", ")}) cross join lateral (${select(candidates)}) as found`;
+}
+
+/** What an index is asked for in some windows, which have these kinds of blocks, or none. */
+function compileIndexed(needs: Needs, kinds: readonly BlockKind[], parameters: Parameters): string {
+  if ("partition" in needs) return compileLogRange(needs, parameters);
+  if (kinds.length === 0) return compileNeeds(needs, parameters);
+  return compileNeeds(needsBeside(kinds, needs), parameters, IN_BLOCKS);
+}
+
+function spanOf(run: Run): Stretch {
+  return {
+    from: Math.min(...run.map(({ from }) => from)),
+    before: Math.max(...run.map(({ before }) => before)),
+  };
+}
+
+/** The time of some windows as conditions that event_page_idx serves. */
+function compileStretch(run: Run, parameters: Parameters): readonly string[] {
+  const { from, before } = spanOf(run);
+  return [
+    `occurred_at >= ${bindMoment(from, parameters)}`,
+    `occurred_at < ${bindMoment(before, parameters)}`,
+  ];
+}
+
+function bindMoment(millis: number, { bind }: Parameters): string {
+  return bind(encodeTimestamptz(toMicros(millis)), "timestamptz");
+}
+
+/** Beyond PostgreSQL's range in either direction, in milliseconds. */
+const NEVER = 1e16;
+
+function toMicros(millis: number): bigint {
+  return BigInt(Math.max(-NEVER, Math.min(millis, NEVER))) * 1_000n;
 }
 
 /** A query for the columns of some of the newest events that match, in their order. */
@@ -156,43 +260,27 @@ export function selectAll(
   statistics: StoreStatistics,
   parameters: Parameters,
 ): string {
-  const { bind } = parameters;
-  const needs = filter && (logRange(filter) ?? termNeeds(filter));
-  const { from, before } = filter ? timeBounds(filter, now) : {};
+  const all: Selection = { filter, now, order: "time desc", after: undefined, limit: Infinity };
+  const { windows, needs } = windowsFor(all, statistics);
   const matches = filter && `(${compileFilter(filter, { parameters, now })}) is true`;
-  const bounds = [
-    from !== undefined && `occurred_at >= ${bind(encodeTimestamptz(from), "timestamptz")}`,
-    before !== undefined && `occurred_at < ${bind(encodeTimestamptz(before), "timestamptz")}`,
-  ];
-  if (needs === undefined) return `select ${columns} from events.event${where(...bounds, matches)}`;
-  const asked = "partition" in needs ? needs : rareNeeds(needs, statistics);
-  const newest = newestMoment(statistics, Date.now());
-  const gathered = selectCandidates(asked, { from, before }, newest, parameters);
-  return `select ${columns} from (${gathered}) as event${where(...bounds, matches)}`;
+  const parts = runsOf(windows).map((run) =>
+    run[0].way === "walk"
+      ? `select ${columns} from events.event${where(...compileStretch(run, parameters), matches)}`
+      : gather(
+          run,
+          needs!,
+          parameters,
+          (candidates) => `select ${columns} from ${candidates}${where(matches)}`,
+        ),
+  );
+  return parts.join(" union all ");
 }
 
-/** A query for what the index finds in a stretch of time, and around it. */
-function selectCandidates(
-  needs: Needs | undefined,
-  stretch: Stretch,
-  newest: number,
-  parameters: Parameters,
-): string {
-  if (needs !== undefined && "partition" in needs)
-    return `select * from events.event where ${compileLogRange(needs, parameters)} offset 0`;
-  const blocks = needs && compileBlocks(stretch, newest, parameters);
-  const isOpen = blocks !== undefined && stretch.before === undefined;
-  const months = compileMonths(isOpen ? { ...stretch, before: blocks.end } : stretch, parameters);
-  const found = `select * from events.event${where(...months, needs && compileNeeds(needs, parameters, blocks?.within))} offset 0`;
-  return isOpen
-    ? `(${found}) union all select * from events.event where occurred_at >= ${parameters.bind(encodeTimestamptz(blocks.end), "timestamptz")}`
-    : found;
-}
-
-/** The event's terms, where it is worth while to look at them before the filter is asked: attributes are compared sooner. */
+/** The event's terms, where it is worth while to look at them before the filter is asked; in a form that no index serves. */
 function compileHelping(filter: Filter, parameters: Parameters): string | undefined {
   const needs = termNeeds(filter);
-  return needs && costOf(filter) > 0 ? compileCheck(needs, parameters) : undefined;
+  const check = needs && compileCheck(needs, parameters);
+  return check && `${check} is true`;
 }
 
 /**
@@ -217,8 +305,7 @@ const MANY_TIMES = 4;
 export function estimateEvents({ filter, now }: Question, statistics: StoreStatistics): number {
   const range = logRange(filter);
   if (range !== undefined) return Number(range.before - range.from);
-  const { from, before } = filter ? timeBounds(filter, now) : {};
-  return estimateRows({ needs: filter && termNeeds(filter), from, before }, statistics);
+  return estimateRows(stretchOf(filter, now), statistics, filter && termNeeds(filter));
 }
 
 /** {@link selectEvents} as a statement. */
@@ -231,12 +318,4 @@ export function selectStatement(columns: string, selection: Selection, windows: 
 function where(...conditions: readonly (string | false | undefined)[]): string {
   const all = conditions.filter((each) => typeof each === "string");
   return all.length === 0 ? "" : ` where ${all.join(" and ")}`;
-}
-
-function latest(a: bigint | undefined, b: bigint | undefined): bigint | undefined {
-  return a === undefined || (b !== undefined && b > a) ? b : a;
-}
-
-function earliest(a: bigint | undefined, b: bigint | undefined): bigint | undefined {
-  return a === undefined || (b !== undefined && b < a) ? b : a;
 }

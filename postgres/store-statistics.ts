@@ -3,60 +3,86 @@ import { attributeTerms } from "#core/terms.ts";
 import { MONTHS } from "./partitions.ts";
 import { type Database } from "./pool.ts";
 import { read } from "./read.ts";
+import { type Stretch } from "./time-blocks.ts";
+import { type MonthSample, type Timeline, timelineOf } from "./timeline.ts";
 
 /** What PostgreSQL has estimated of the rows of a month (ANALYZE), and what came since. */
-export interface MonthStatistics {
-  /** The first moment of the month and that of the next, in microseconds since 1970. */
-  readonly from: bigint;
-  readonly before: bigint;
+export interface MonthStatistics extends Stretch {
   readonly rows: number;
-  /** Moments that part the rows into stretches of equally many, oldest first; fewer than two where nothing is known. */
-  readonly times: readonly bigint[];
-  /** How many of `rows` came after the estimate. */
-  readonly added: number;
-  /** When the newest happened, but for {@link AHEAD}; undefined where there are no more than these. */
-  readonly newest: bigint | undefined;
+  readonly timeline: Timeline;
   /** How many of the rows have a term, of 0 to 1. */
-  frequencyOf(term: number): number;
+  readonly frequencyOf: (term: number) => number;
 }
 
-/** The months that have a partition, oldest first. */
-export type StoreStatistics = readonly MonthStatistics[];
+/** What is known of the stored events. It decides how long a search takes, never what it finds. */
+export interface StoreStatistics {
+  /** Those that have events, oldest first. */
+  readonly months: readonly MonthStatistics[];
+  /** The moment after which there are next to no events, in milliseconds since 1970; Infinity where none is known. */
+  readonly end: number;
+}
 
 /** So many events may have a time that lies ahead of the others', as by a wrong clock. */
 const AHEAD = 1_000;
+/** So many before these tell at what pace events come. */
+const PACED = 2_000;
 
 /** How long a look at the events may take, which waits where somebody has locked them. */
 const MAX_WAIT_MS = 500;
 
-/** How long an estimate is used before it is read anew. */
-const MAX_AGE_MS = 60_000;
+/** How long the counts of rows are used before they are read anew: with those of a minute ago, pages under load took 200 ms. */
+const COUNTS_MS = 2_000;
+/** The same of all else, which is also read where the counts say that it has changed. Those of a replica say nothing. */
+const REST_MS = 60_000;
+/** Where nobody has asked for so long, many events of the present may have come to a store that had none for days. */
+const STALE_MS = 10_000;
+
+interface Reading {
+  readonly statistics: StoreStatistics;
+  /** When the newest events were looked at, by performance.now(). */
+  readonly headsAt: number;
+  readonly counts: readonly Counts[];
+  readonly analyses: ReadonlyMap<string, Analysis>;
+  /** When these were read, by performance.now(). */
+  readonly analysesAt: number;
+}
+
+const NOTHING_READ: Reading = {
+  statistics: { months: [], end: Infinity },
+  headsAt: 0,
+  counts: [],
+  analyses: new Map(),
+  analysesAt: -Infinity,
+};
 
 interface Kept {
-  statistics: StoreStatistics;
-  /** By performance.now(); undefined until the first came. */
-  readAt: number | undefined;
+  last: Reading;
+  /** By performance.now(); -Infinity until the first came. */
+  readAt: number;
   reading: Promise<void> | undefined;
 }
 
 const kept = new WeakMap<Database, Kept>();
 
 /**
- * The statistics, as this process has read them a minute ago at most. The first call reads them; later ones take what is there
- * and have it read beside them where it is old. Without any (a failure to read them is none of the caller's) it is empty.
+ * The statistics, as this process has read them last. The first call reads them; later ones take what is there and have it read
+ * beside them where it is some seconds old. Without any (a failure to read them is none of the caller's) they know of no month.
  */
 export async function storeStatistics(db: Database): Promise<StoreStatistics> {
-  let entry = kept.get(db);
-  if (entry === undefined) kept.set(db, (entry = { statistics: [], readAt: undefined, reading: undefined }));
-  const { readAt } = entry;
-  if (readAt === undefined || performance.now() - readAt > MAX_AGE_MS) entry.reading ??= refresh(db, entry);
-  if (readAt === undefined) await entry.reading;
-  return entry.statistics;
+  const entry = kept.get(db) ?? { last: NOTHING_READ, readAt: -Infinity, reading: undefined };
+  kept.set(db, entry);
+  if (performance.now() - entry.readAt > COUNTS_MS) entry.reading ??= refresh(db, entry);
+  if (entry.readAt === -Infinity) await entry.reading;
+  const { statistics, headsAt } = entry.last;
+  // Events have gone on coming.
+  const end = Math.ceil(statistics.end + performance.now() - headsAt);
+  const isStale = performance.now() - entry.readAt > STALE_MS;
+  return { months: statistics.months, end: isStale ? Math.max(end, Date.now()) : end };
 }
 
 async function refresh(db: Database, entry: Kept): Promise<void> {
   try {
-    entry.statistics = await readStatistics(db);
+    entry.last = await readChanges(db, entry.last);
   } catch {
     // What the caller asks next says what is wrong with the database.
   }
@@ -64,94 +90,136 @@ async function refresh(db: Database, entry: Kept): Promise<void> {
   entry.reading = undefined;
 }
 
-interface Row {
-  readonly starts: string;
-  readonly ends: string;
-  readonly rows: number;
-  readonly added: string;
-  readonly times: readonly string[];
-  readonly terms: readonly number[];
+async function readChanges(db: Database, last: Reading): Promise<Reading> {
+  const counts = await read<Counts>(db, { name: "statistics.counts", text: COUNTS });
+  const isSame = (key: keyof Counts): boolean =>
+    counts.length === last.counts.length && counts.every((each, at) => each[key] === last.counts[at]![key]);
+  const areGood = isSame("analyses") && performance.now() - last.analysesAt < REST_MS;
+  if (areGood && isSame("rows")) return last;
+  const { analyses, analysesAt } = areGood
+    ? last
+    : { analyses: await readAnalyses(db), analysesAt: performance.now() };
+  const statistics = combine(counts, analyses, await readHeads(db));
+  return { statistics, headsAt: performance.now(), counts, analyses, analysesAt };
+}
+
+function combine(
+  counts: readonly Counts[],
+  analyses: ReadonlyMap<string, Analysis>,
+  heads: ReadonlyMap<string, MonthSample["head"]>,
+): StoreStatistics {
+  const months: MonthStatistics[] = [];
+  let end = Infinity;
+  for (const { name, from, before, rows: counted, added } of counts) {
+    const head = heads.get(name);
+    // The counters are some seconds behind.
+    const rows = Math.max(counted, head === undefined ? 0 : AHEAD);
+    if (rows === 0) continue;
+    // Until PostgreSQL has looked at the terms of a new month, they are as in the one before.
+    const { times = [], frequencyOf = months.at(-1)?.frequencyOf ?? (() => DEFAULT_FREQUENCY / 4) } =
+      analyses.get(name) ?? {};
+    const timeline = timelineOf({ from, before, rows, added, times, head });
+    months.push({ from, before, rows, timeline, frequencyOf });
+    if (head !== undefined) end = head.time + 2 * AHEAD * head.pace + 1;
+    else if (rows > AHEAD) end = before;
+  }
+  return { months, end };
+}
+
+const millis = (moment: string): string => `floor(date_part('epoch', ${moment}) * 1000)`;
+
+const MONTH = `month as (
+  select pg_class.oid, relname as name, reltuples, to_date(relname, '"event_"YYYY"_"MM')::timestamp as first from ${MONTHS}
+)`;
+
+interface Counts extends Pick<MonthSample, "from" | "before" | "rows" | "added"> {
+  readonly name: string;
+  /** How often it was analyzed. */
+  readonly analyses: string;
+}
+
+// Of a month without an estimate the counters of its activity tell how many rows there are. Nothing here waits for a lock.
+const COUNTS = `
+with ${MONTH}
+select name, ${millis("first")} as from, ${millis("first + interval '1 month'")} as before, greatest(reltuples, 0) + added as rows, added,
+  pg_stat_get_analyze_count(oid) + pg_stat_get_autoanalyze_count(oid) as analyses
+from month, lateral (
+  select case when reltuples < 0 then pg_stat_get_live_tuples(oid) else pg_stat_get_mod_since_analyze(oid) end::float8 as added
+) as since
+order by first`;
+
+const HEADS = `
+with ${MONTH}
+select name, ${millis("latest")} as time, date_part('epoch', latest - earliest) * 1000 / events as pace
+from month, lateral (
+  select max(occurred_at) as latest, min(occurred_at) as earliest, count(*) as events from (
+    select occurred_at from events.event
+    where occurred_at >= first at time zone 'UTC' and occurred_at < (first + interval '1 month') at time zone 'UTC'
+    order by occurred_at desc, partition desc, "offset" desc offset ${AHEAD} limit ${PACED}
+  ) as newest
+) as head
+where events > 0`;
+
+/** When the newest events of each month happened, but for {@link AHEAD}; of none where the table is locked. */
+async function readHeads(db: Database): Promise<ReadonlyMap<string, MonthSample["head"]>> {
+  const rows = await read<{ name: string; time: number; pace: number }>(
+    db,
+    { name: "statistics.heads", text: HEADS },
+    AbortSignal.timeout(MAX_WAIT_MS),
+  ).catch(() => []);
+  return new Map(rows.map(({ name, ...head }) => [name, head]));
+}
+
+/** What ANALYZE has found of a month. */
+interface Analysis extends Pick<MonthSample, "times"> {
+  /** undefined where it has not looked at the terms. */
+  readonly frequencyOf: MonthStatistics["frequencyOf"] | undefined;
+}
+
+interface AnalysisRow {
+  readonly name: string;
+  readonly times: readonly number[];
+  readonly terms: readonly number[] | null;
   readonly frequencies: readonly number[];
-  readonly sources: readonly string[];
+  readonly sources: readonly string[] | null;
   readonly source_frequencies: readonly number[];
-  readonly subjects: readonly string[];
+  readonly subjects: readonly string[] | null;
   readonly subject_frequencies: readonly number[];
 }
 
-const micros = (moment: string): string => `(extract(epoch from ${moment}) * 1000000)::int8`;
-
-// Of a month without an estimate the counters of its activity tell how many rows there are. Nothing here waits for a lock.
-const STATISTICS = `
-with month as (
-  select pg_class.oid, relname, reltuples, to_date(relname, '"event_"YYYY"_"MM')::timestamp as first
-  from ${MONTHS}
-)
-select ${micros("first")} as starts, ${micros("(first + interval '1 month')")} as ends,
-  case when reltuples < 0 then coalesce(n_live_tup, 0) else reltuples end::float8 as rows,
-  case when reltuples < 0 then 0 else coalesce(n_mod_since_analyze, 0) end as added,
-  array(select ${micros("each")} from unnest(moments.histogram_bounds::text::timestamptz[]) as each) as times,
-  coalesce(terms.most_common_elems::text::int4[], '{}') as terms,
-  coalesce(terms.most_common_elem_freqs, '{}')::float8[] as frequencies,
-  coalesce(sources.most_common_vals::text::text[], '{}') as sources,
-  coalesce(sources.most_common_freqs, '{}')::float8[] as source_frequencies,
-  coalesce(subjects.most_common_vals::text::text[], '{}') as subjects,
-  coalesce(subjects.most_common_freqs, '{}')::float8[] as subject_frequencies
+// As JSON, which is read several times as fast as pg reads an array.
+const ANALYSES = `
+with ${MONTH}
+select name, array(select ${millis("each")} from unnest(moments.histogram_bounds::text::timestamptz[]) as each) as times,
+  array_to_json(terms.most_common_elems) as terms, to_json(terms.most_common_elem_freqs) as frequencies,
+  array_to_json(sources.most_common_vals) as sources, to_json(sources.most_common_freqs) as source_frequencies,
+  array_to_json(subjects.most_common_vals) as subjects, to_json(subjects.most_common_freqs) as subject_frequencies
 from month
-left join pg_stat_all_tables on relid = oid
-left join pg_stats moments on moments.schemaname = 'events' and moments.tablename = month.relname and moments.attname = 'occurred_at'
-left join pg_stats terms on terms.schemaname = 'events' and terms.tablename = month.relname and terms.attname = 'terms'
-left join pg_stats sources on sources.schemaname = 'events' and sources.tablename = month.relname and sources.attname = 'source'
-left join pg_stats subjects on subjects.schemaname = 'events' and subjects.tablename = month.relname and subjects.attname = 'subject'
-order by first`;
+left join pg_stats moments on moments.schemaname = 'events' and moments.tablename = name and moments.attname = 'occurred_at'
+left join pg_stats terms on terms.schemaname = 'events' and terms.tablename = name and terms.attname = 'terms'
+left join pg_stats sources on sources.schemaname = 'events' and sources.tablename = name and sources.attname = 'source'
+left join pg_stats subjects on subjects.schemaname = 'events' and subjects.tablename = name and subjects.attname = 'subject'
+where reltuples > 0`;
 
-const NEWEST = `
-select ${micros("first")} as starts, (
-  select ${micros("occurred_at")} from events.event
-  where occurred_at >= first at time zone 'UTC' and occurred_at < (first + interval '1 month') at time zone 'UTC'
-  order by occurred_at desc, partition desc, "offset" desc offset ${AHEAD} limit 1
-) as latest
-from (select to_date(relname, '"event_"YYYY"_"MM')::timestamp as first from ${MONTHS}) as month`;
-
-/** When the newest events of each month happened; of none where the table is locked. */
-async function readNewest(db: Database): Promise<ReadonlyMap<string, string | null>> {
-  const statement = { text: NEWEST };
-  const rows = await read<{ starts: string; latest: string | null }>(
-    db,
-    statement,
-    AbortSignal.timeout(MAX_WAIT_MS),
-  ).catch(() => []);
-  return new Map(rows.map(({ starts, latest }) => [starts, latest]));
+async function readAnalyses(db: Database): Promise<ReadonlyMap<string, Analysis>> {
+  const rows = await read<AnalysisRow>(db, { name: "statistics.analyses", text: ANALYSES });
+  return new Map(rows.map((row) => [row.name, { times: row.times, frequencyOf: frequenciesOf(row) }]));
 }
 
-async function readStatistics(db: Database): Promise<StoreStatistics> {
-  const rows = await read<Row>(db, { text: STATISTICS });
-  const newest = await readNewest(db);
-  return rows.map((row) => {
-    const frequencies = new Map(row.terms.map((term, index) => [term, row.frequencies[index]!]));
-    // A term that is not among the most frequent is about as rare as the rarest of them, or rarer.
-    const rarest = Math.min(DEFAULT_FREQUENCY, ...frequencies.values());
-    // Of sources and subjects rarer ones are known than of terms.
-    for (const [name, values, shares] of [
-      ["source", row.sources, row.source_frequencies],
-      ["subject", row.subjects, row.subject_frequencies],
-    ] as const)
-      for (const [index, value] of values.entries())
-        for (const term of attributeTerms(name, value))
-          frequencies.set(term, Math.max(shares[index]!, frequencies.get(term) ?? 0));
-    return {
-      from: BigInt(row.starts),
-      before: BigInt(row.ends),
-      rows: row.rows + Number(row.added),
-      times: row.times.map(BigInt),
-      added: Number(row.added),
-      newest: toMoment(newest.get(row.starts)),
-      frequencyOf: (term) => frequencies.get(term) ?? rarest / 4,
-    };
-  });
-}
-
-function toMoment(micros: string | null | undefined): bigint | undefined {
-  return micros === null || micros === undefined ? undefined : BigInt(micros);
+function frequenciesOf(row: AnalysisRow): Analysis["frequencyOf"] {
+  if (row.terms === null) return undefined;
+  const frequencies = new Map(row.terms.map((term, index) => [term, row.frequencies[index]!]));
+  // A term that is not among the most frequent is about as rare as the rarest of them, or rarer.
+  const rarest = Math.min(DEFAULT_FREQUENCY, ...frequencies.values());
+  // Of sources and subjects rarer ones are known than of terms.
+  for (const [name, values, shares] of [
+    ["source", row.sources, row.source_frequencies],
+    ["subject", row.subjects, row.subject_frequencies],
+  ] as const)
+    for (const [index, value] of (values ?? []).entries())
+      for (const term of attributeTerms(name, value))
+        frequencies.set(term, Math.max(shares[index]!, frequencies.get(term) ?? 0));
+  return (term) => frequencies.get(term) ?? rarest / 2;
 }
 
 /** Of a term that nothing is known of. */

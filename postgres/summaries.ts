@@ -21,7 +21,7 @@ export async function countEvents(
 ): Promise<number> {
   const statistics = await storeStatistics(db);
   if (sumsFor({ filter, now }, statistics) === undefined) {
-    const found = await findSooner(db, { filters: [filter], now, columns: [] }, signal);
+    const [found] = (await findSooner(db, { sets: [{ filter, fields: [] }], now }, signal)) ?? [];
     if (found !== undefined) return Math.min(countFound(found), limit);
   }
   const parameters = createParameters();
@@ -124,35 +124,32 @@ async function countInGroups(
   { filter, now }: Question,
   signal: AbortSignal | undefined,
 ): Promise<readonly HistogramRow[] | undefined> {
-  const found = await findSooner(db, { filters: [filter], now, columns: ["severity"] }, signal);
+  const query = { sets: [{ filter, fields: ["severity"] }], isTimed: true, now } as const;
+  const [found] = (await findSooner(db, query, signal)) ?? [];
   if (found === undefined) return undefined;
   // In loops, as this goes through all events of a day.
   let first = Infinity;
   let last = -Infinity;
-  const seconds = found.map(({ group: { day, times }, masks: [mask] }) => {
-    const start = Number(day / 1_000_000n);
-    const own = new Float64Array(times.length);
-    for (let at = 0; at < own.length; at += 1) {
-      if (mask![at] === 0) continue;
-      const second = start + Math.floor(times[at]! / 1e6);
-      own[at] = second;
+  for (const { group, places } of found) {
+    const day = Number(group.day / 1_000_000n);
+    for (let at = 0; at < places.length; at += 1) {
+      const second = day + Math.floor(group.times[places[at]!]! / 1e6);
       if (second < first) first = second;
       if (second > last) last = second;
     }
-    return own;
-  });
+  }
   const interval = INTERVALS.find((each) => Math.floor(last / each) - Math.floor(first / each) < MAX_BUCKETS);
   if (first > last || interval === undefined) return first > last ? [] : undefined;
   const start = Math.floor(first / interval);
   // Of each bucket events without severity, and of each of the six ranges.
   const counts = new Uint32Array(MAX_BUCKETS * 7);
-  for (const [index, { group, masks }] of found.entries()) {
-    const { codes } = group.column("severity")!;
-    const mask = masks[0]!;
-    const own = seconds[index]!;
-    for (let at = 0; at < own.length; at += 1) {
-      if (mask[at] === 0) continue;
-      counts[(Math.floor(own[at]! / interval) - start) * 7 + ((codes[at]! + 3) >> 2)]! += 1;
+  for (const { group, places } of found) {
+    const day = Number(group.day / 1_000_000n);
+    const { codes } = group.columns.get("severity")!;
+    for (let at = 0; at < places.length; at += 1) {
+      const place = places[at]!;
+      const second = day + Math.floor(group.times[place]! / 1e6);
+      counts[(Math.floor(second / interval) - start) * 7 + ((codes[place]! + 3) >> 2)]! += 1;
     }
   }
   return [...counts.entries()]

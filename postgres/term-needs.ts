@@ -169,14 +169,32 @@ function wholeWords(run: string, isFirst: boolean, isLast: boolean): readonly st
   return words;
 }
 
+/** Lists of terms at most that are a condition each; what needs more is seldom asked, and each number of them has a plan of its own. */
+const MAX_LISTS = 4;
+
 /**
- * The needs as a condition that the index of terms serves; `within`, a condition too, has it look into a stretch of time alone. Then each way
- * to have the terms says so by itself: PostgreSQL would look for all events of that time, and for all that have the terms, and compare.
+ * The needs as a condition that the index of terms serves; `within`, a condition too, has it look into a stretch of time alone. As a rule that is
+ * one look, as each reads all that is not merged yet. Where it takes several, each way to have the terms names the time by itself: PostgreSQL would
+ * look for all events of that time, and for all that have the terms, and compare.
  */
 export function compileNeeds(needs: TermNeeds, parameters: Parameters, within?: string): string {
+  const lists = listsOf(needs);
+  if (lists.length <= MAX_LISTS && lists.every((list) => list !== undefined)) {
+    const all = lists.map((list) => `terms && ${parameters.bind([...list, INCOMPLETE_TERM], "int4[]")}`);
+    return `(${(within === undefined ? all : [...all, within]).join(" and ")})`;
+  }
   const ways = compileWays(needs.kind === "or" ? needs.of : [needs], [INCOMPLETE_TERM], parameters);
   if (within === undefined) return anyOf(ways);
   return anyOf(ways.map((way) => `(${way} and ${within})`));
+}
+
+/** The needs as lists, of each of which an event has a term; undefined for what is no such list. */
+function listsOf(needs: TermNeeds): readonly (readonly number[] | undefined)[] {
+  if (needs.kind === "terms") return needs.all.map((term) => [term]);
+  const lists = needs.of.flatMap(listsOf);
+  if (needs.kind === "and") return lists;
+  const isOne = lists.length === needs.of.length && lists.every((list) => list !== undefined);
+  return [isOne ? lists.flat() : undefined];
 }
 
 /** Ways to have the terms at most that a row is looked at for: each takes as long as a comparison of an attribute, or longer. */
@@ -187,14 +205,18 @@ const MAX_CHECKS = 4;
  * `&&`, which the index is asked with, takes ten times as long on a row as `@>`.
  */
 export function compileCheck(needs: TermNeeds, parameters: Parameters): string | undefined {
-  if (needs.kind === "and") {
-    const [first] = needs.of;
-    return compileCheck(first!, parameters);
-  }
+  const checks = checksOf(needs);
+  return (
+    checks && anyOf([...checks, [INCOMPLETE_TERM]].map((all) => `terms @> ${parameters.bind(all, "int4[]")}`))
+  );
+}
+
+/** The ways to have the terms that {@link compileCheck} looks for; undefined where it makes no condition. */
+export function checksOf(needs: TermNeeds): readonly (readonly number[])[] | undefined {
+  if (needs.kind === "and") return checksOf(needs.of[0]!);
   const ways = needs.kind === "or" ? needs.of : [needs];
   const terms = ways.flatMap((way) => (way.kind === "terms" ? [way.all] : []));
-  if (terms.length < ways.length || terms.length > MAX_CHECKS) return undefined;
-  return anyOf([...terms, [INCOMPLETE_TERM]].map((all) => `terms @> ${parameters.bind(all, "int4[]")}`));
+  return terms.length < ways.length || terms.length > MAX_CHECKS ? undefined : terms;
 }
 
 function compileEach(needs: TermNeeds, parameters: Parameters): string {

@@ -1,79 +1,118 @@
+import { timeBounds } from "#core/filter/time-bounds.ts";
+import { type Filter } from "#core/filter/tree.ts";
+import { attributeTerms } from "#core/terms.ts";
 import { floorMicros } from "#core/timestamp.ts";
 
-import { encodeArray, encodeTimestamptz } from "./binary-format.ts";
+import { isStorable } from "./filter-value.ts";
 import { type Parameters } from "./parameters.ts";
+import { type TermNeeds } from "./term-needs.ts";
 
-/** SQL: the block of three hours that an event is of, as event_terms_idx has it beside the terms. */
-const BLOCK = "array[date_bin('3 hours', occurred_at, '2000-01-01Z')]";
-/** The length of such a block, in milliseconds. */
-export const BLOCK_MS: number = 3 * 3_600_000;
-/** The index is slower with each block that is asked for; beyond these it gives the candidates of whole months. */
-export const MAX_BLOCKS = 64;
+// Beside the terms of an event, event_terms_idx has the blocks of time that it is of (events.blocks_of, migration 0032). By them it finds what has
+// a term in a stretch of time, and not all that a month has.
 
-/** Some of the time. */
+/** Some of the time, in whole milliseconds since 1970. */
 export interface Stretch {
-  /** The first moment, in microseconds since 1970; undefined: none is too early. */
-  readonly from: bigint | undefined;
-  /** The first moment after it; undefined: none is too late. */
-  readonly before: bigint | undefined;
+  /** The first moment; -Infinity: none is too early. */
+  readonly from: number;
+  /** The first moment after it; Infinity: none is too late. */
+  readonly before: number;
 }
 
-/**
- * SQL conditions on the months of a stretch of time alone: they spare looking into the others. `all` has them tell PostgreSQL which partitions
- * to leave out, and keeps them from any index, so that events are looked for by their terms.
- */
-export function compileMonths({ from, before }: Stretch, parameters: Parameters): readonly string[] {
-  const bind = (moment: number): string => `all (array[${bindMoment(moment, parameters)}])`;
-  return [
-    ...(from === undefined ? [] : [`occurred_at >= ${bind(monthOf(millis(from), 0))}`]),
-    ...(before === undefined ? [] : [`occurred_at < ${bind(monthOf(millis(before - 1n), 1))}`]),
-  ];
-}
-
-/** The blocks of three hours that a stretch of time is of. */
-export interface Blocks {
-  /** SQL: whether an event is of one of them. */
-  readonly within: string;
-  /** The first moment after them, in microseconds since 1970. */
-  readonly end: bigint;
-}
-
-/**
- * The blocks of a stretch of time, by which the index of terms finds what has a term there, and not all that its months have;
- * undefined where they are too many. One without an end has blocks until `newest` (milliseconds since 1970): few events are later.
- */
-export function compileBlocks(
-  { from, before }: Stretch,
-  newest: number,
-  parameters: Parameters,
-): Blocks | undefined {
-  if (from === undefined) return undefined;
-  const start = Math.floor(millis(from) / BLOCK_MS);
-  const last = Math.floor((before === undefined ? newest : millis(before - 1n)) / BLOCK_MS);
-  const end = Math.max(start, last) + 1;
-  if (end - start > MAX_BLOCKS) return undefined;
-  const starts = Array.from(
-    { length: end - start },
-    (_, index) => BigInt((start + index) * BLOCK_MS) * 1_000n,
-  );
+/** The shortest stretch that has all events which a filter matches, asked at `now`. */
+export function stretchOf(filter: Filter | undefined, now: number): Stretch {
+  const { from, before } = filter ? timeBounds(filter, now) : {};
   return {
-    within: `${BLOCK} && ${parameters.bind(encodeArray("timestamptz", starts), "timestamptz[]")}`,
-    end: BigInt(end * BLOCK_MS) * 1_000n,
+    from: from === undefined ? -Infinity : millisOf(from),
+    before: before === undefined ? Infinity : millisOf(before - 1n) + 1,
   };
 }
 
-function bindMoment(moment: number, parameters: Parameters): string {
-  return parameters.bind(encodeTimestamptz(BigInt(moment) * 1_000n), "timestamptz");
-}
-
 /** Cut, not rounded, also before 1970, and after 2255, where a double does not hold every microsecond. */
-function millis(micros: bigint): number {
+export function millisOf(micros: bigint): number {
   return Number(floorMicros(micros, 1_000n) / 1_000n);
 }
 
-/** The start of the month, UTC, that a moment is in, or of one after it; in milliseconds since 1970. */
-function monthOf(moment: number, later: number): number {
-  const month = new Date(moment);
-  month.setUTCHours(0, 0, 0, 0);
-  return month.setUTCMonth(month.getUTCMonth() + later, 1);
+/** Blocks of one length. */
+export interface BlockKind {
+  /** In milliseconds; each begins at a multiple of it. */
+  readonly length: number;
+  /** What tells their keys from those of other kinds. */
+  readonly mark: number;
+  /** Of blocks that are parted by the hash of an attribute: into how many, and the value that is asked for. */
+  readonly shard?: {
+    readonly attribute: "type" | "source" | "subject";
+    readonly of: number;
+    readonly value: string;
+  };
 }
+
+const DAY = 86_400_000;
+const WHOLE: readonly BlockKind[] = [DAY, DAY / 8, 600_000, 30_000].map((length, mark) => ({ length, mark }));
+/** Those with the fewest events in a shard first, as a rule. */
+const SHARDED = [
+  { attribute: "source", mark: 2_048, of: 1_024 },
+  { attribute: "subject", mark: 3_072, of: 64 },
+  { attribute: "type", mark: 1_024, of: 1_024 },
+] as const;
+
+/** The kinds of blocks by which all events are found that a filter matches. */
+export function blockKinds(filter: Filter | undefined): readonly BlockKind[] {
+  for (const { attribute, mark, of } of SHARDED) {
+    const value = requiredValue(filter, attribute);
+    if (value !== undefined) return [...WHOLE, { length: DAY, mark, shard: { attribute, of, value } }];
+  }
+  return WHOLE;
+}
+
+/** The value of an attribute that all events have which a filter matches; undefined where it may be several. */
+export function requiredValue(filter: Filter | undefined, attribute: string): string | undefined {
+  if (filter?.kind === "and")
+    return filter.of.map((each) => requiredValue(each, attribute)).find((value) => value !== undefined);
+  if (filter?.kind !== "compare" || filter.op !== "=") return undefined;
+  const { field, value } = filter;
+  const isNamed = field.kind === "string" && field.name === attribute;
+  return isNamed && value.kind === "string" && isStorable(value.text) ? value.text : undefined;
+}
+
+/**
+ * What the index has to be asked for beside blocks. The shard of a type or source says nearly all that its term says, and to go through both lists takes twice
+ * as long: 5.5 ms instead of 2.9 for a frequent type of a rare tenant.
+ */
+export function needsBeside(kinds: readonly BlockKind[], needs: TermNeeds): TermNeeds {
+  const { shard } = kinds[0]!;
+  const isTelling =
+    shard !== undefined && shard.attribute !== "subject" && kinds.every((each) => each.shard === shard);
+  if (!isTelling || needs.kind !== "terms") return needs;
+  const [told] = attributeTerms(shard.attribute, shard.value);
+  const all = needs.all.filter((term) => term !== told);
+  return all.length === 0 ? needs : { kind: "terms", all };
+}
+
+/** The whole blocks that a stretch of time is of. */
+export function wholeBlocks({ from, before }: Stretch, { length }: BlockKind): Stretch {
+  return { from: Math.floor(from / length) * length, before: Math.ceil(before / length) * length };
+}
+
+const ORIGIN = Date.UTC(2000, 0, 1);
+const keyOf = (millis: number): number => (millis / 1_000) * 4_096;
+
+/** SQL: by its name each array that {@link IN_BLOCKS} needs as a column, with an element for each of some finite stretches. */
+export function bindBlocks(
+  stretches: readonly (Stretch & { readonly blocks: BlockKind })[],
+  { bind }: Parameters,
+): Readonly<Record<string, string>> {
+  const all = stretches.map((each) => ({ ...wholeBlocks(each, each.blocks), ...each.blocks }));
+  const column = (type: string, valueOf: (each: Stretch & BlockKind) => unknown): string =>
+    bind(all.map(valueOf), `${type}[]`);
+  return {
+    first_key: column("int8", ({ from, mark }) => keyOf(from - ORIGIN) + mark),
+    end_key: column("int8", ({ before }) => keyOf(before - ORIGIN)),
+    key_step: column("int8", ({ length }) => keyOf(length)),
+    shard_value: column("text", ({ shard }) => shard?.value ?? ""),
+    shards: column("int4", ({ shard }) => shard?.of ?? 1),
+  };
+}
+
+/** SQL: whether an event is of the blocks that the columns of {@link bindBlocks} name. */
+export const IN_BLOCKS =
+  "events.blocks_of(occurred_at, type, source, subject) && array(select generate_series(first_key + (hashtext(shard_value) & (shards - 1)), end_key - 1, key_step))";

@@ -18,8 +18,10 @@ import {
   searchEvents,
 } from "#postgres/search.ts";
 import { selectStatement } from "#postgres/search-statement.ts";
+import { type Window } from "#postgres/search-windows.ts";
 import { countEvents, histogramEvents, MAX_BUCKETS } from "#postgres/summaries.ts";
 import { termNeeds } from "#postgres/term-needs.ts";
+import { blockKinds } from "#postgres/time-blocks.ts";
 import { transaction } from "#postgres/tx.ts";
 
 import { filters, storedEvents } from "./filter-cases.ts";
@@ -67,9 +69,9 @@ const order = fc.constantFrom<EventOrder[]>("time", "time desc");
 const optionalFilter = fc.option(filters, { nil: undefined, freq: 10 });
 
 test("a page is what the filter matches from the cursor on, in order, whichever way it is looked for", async () => {
-  const micros = MOMENTS.map((text) => BigInt(Date.parse(text)) * 1_000n);
-  const cuts = fc.uniqueArray(fc.constantFrom(...micros), { maxLength: 3 });
-  const ways = fc.array(fc.constantFrom("walk" as const, "gather" as const), {
+  const millis = MOMENTS.flatMap((text) => [-40_000, 0, 1].map((more) => Date.parse(text) + more));
+  const cuts = fc.uniqueArray(fc.constantFrom(...millis), { maxLength: 3 });
+  const ways = fc.array(fc.constantFrom("walk" as const, "gather" as const, 0, 1, 2, 3, 4), {
     minLength: 4,
     maxLength: 4,
   });
@@ -87,15 +89,20 @@ test("a page is what the filter matches from the cursor on, in order, whichever 
       const selection = { filter, now: NOW, order: by, after: start && cursorOf(start), limit };
       expect(offsetsOf(await searchEvents(suite.db, selection))).toEqual(expected);
       // Windows as no statistics would ever have it.
-      const edges = cut.toSorted((a, b) => Number(by === "time" ? a - b : b - a));
-      const windows = [...edges, undefined].map((edge, index) => {
-        const [near, far] = [edges[index - 1], edge];
-        const [first, end] = by === "time" ? [near, far] : [far, near];
-        const candidates = way[index] === "walk" ? 0 : index % 2 === 0 ? 10 : 100_000;
-        return { from: first, before: end, way: way[index]!, candidates };
+      const edges = inOrder([-Infinity, ...cut.toSorted((a, b) => a - b), Infinity], by);
+      const needs = filter && termNeeds(filter);
+      const windows = edges.slice(1).map((edge, index): Window => {
+        const [first, before] = [Math.min(edge, edges[index]!), Math.max(edge, edges[index]!)];
+        const window = { from: first, before, candidates: (index + limit) % 2 === 0 ? 10 : 1_000_000 };
+        const own = needs === undefined ? "walk" : way[index]!;
+        if (typeof own === "string") return { ...window, way: own };
+        const blocks = blockKinds(filter)[own];
+        return blocks && before - first < 300 * blocks.length
+          ? { ...window, way: "blocks", blocks }
+          : { ...window, way: "gather" };
       });
       const { rows } = await suite.db.pool.query<{ offset: string }>(
-        selectStatement(`"offset"`, selection, { windows, needs: filter && termNeeds(filter), newest: NOW }),
+        selectStatement(`"offset"`, selection, { windows, needs }),
       );
       expect(rows.map(({ offset }) => BigInt(offset))).toEqual(expected);
     }),
@@ -221,18 +228,18 @@ test.each([
   expect((await histogramEvents(suite.db, { filter: undefined, now: 0 }))?.interval).toBe(interval);
 });
 
-test("a page is one statement, and two more at most once a minute", async () => {
+test("a page is one statement, and the first of a process waits for three more, of the statistics", async () => {
   await using db = openDatabase(suite.url, { settings: SEARCH_SETTINGS, readOnly: true });
   const statements: string[] = [];
   const counted = countStatements(db, (text) => statements.push(text));
   const selection = { filter: undefined, now: 0, order: "time desc", after: undefined, limit: 1 } as const;
   const [first] = await searchEvents(counted, selection);
-  expect(statements).toHaveLength(3);
+  expect(statements).toHaveLength(4);
   await searchEvents(counted, {
     ...selection,
     after: { ...first!.position, occurredAt: occurredAt(first!) },
   });
-  expect(statements).toHaveLength(4);
+  expect(statements).toHaveLength(5);
 });
 
 test("a connection keeps the plans of what it was asked, of so much and of nothing long", async () => {

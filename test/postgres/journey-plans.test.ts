@@ -57,7 +57,7 @@ beforeAll(async () => {
 
 const AT = [["events"], [3], [15]];
 const CASES: Readonly<Record<StatementName, readonly [values: readonly unknown[], index: RegExp]>> = {
-  named: [["/a", "id15", [idTerm("id15")]], /^event_(\d{4}_\d{2}|default)_terms_array_idx$/],
+  named: [["/a", "id15", [idTerm("id15")]], /^event_(\d{4}_\d{2}|default)_terms_blocks_of_idx$/],
   keyed: [["/a", "id0", new Date(NOW)], /^event_\d{4}_\d{2}_pkey$/],
   repeats: [["/a", "often"], /^duplicate_event_idx$/],
   letters: [["/a", "bad15"], /^dead_letter_event_idx$/],

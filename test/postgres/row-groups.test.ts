@@ -15,6 +15,7 @@ import { transaction } from "#postgres/tx.ts";
 import { countFound, findInGroups, tally } from "#postgres/row-group-search.ts";
 import { type ColumnName } from "#postgres/row-group-filter.ts";
 
+import { recordStatements } from "../support/recorded-statements.ts";
 import { filters, storedEvents } from "./filter-cases.ts";
 import { NOW } from "./filter-values.ts";
 import { openDatabase, useDatabase } from "./fixture.ts";
@@ -84,10 +85,10 @@ test("groups and the rows that are in none yet tell of exactly the events that a
   let [told, some] = [0, 0];
   await fc.assert(
     fc.asyncProperty(fc.option(filters, { nil: undefined, freq: 20 }), async (filter) => {
-      const found = await findInGroups(suite.db, { filters: [filter], now: NOW, columns: COLUMNS });
+      const [found] = (await findInGroups(suite.db, { sets: [{ filter, fields: COLUMNS }], now: NOW })) ?? [];
       if (found === undefined) return;
       const counts = expected(filter);
-      expect(COLUMNS.map((name) => tally(found, 0, name))).toEqual(counts);
+      expect(COLUMNS.map((name) => new Map(tally(found, name)))).toEqual(counts);
       const matches = createEvaluator(filter);
       const total = stored.filter((each) => matches(each, NOW)).length;
       expect(countFound(found)).toBe(total);
@@ -104,8 +105,8 @@ const GROUPING = { extensions: ["tenant"], least: 1 };
 
 /** How many events match, by the groups and what is in none yet; undefined where these do not tell. */
 async function total(db: Database, text = ""): Promise<number | undefined> {
-  const found = await findInGroups(db, { filters: [filterOf(text)], now: Date.now(), columns: [] });
-  return found && countFound(found);
+  const found = await findInGroups(db, { sets: [{ filter: filterOf(text), fields: [] }], now: Date.now() });
+  return found && countFound(found[0]!);
 }
 
 async function countRows(db: Database): Promise<number> {
@@ -221,4 +222,28 @@ test("a day has its groups whatever the time zone of the session, also on the ni
   await groupRows(db, GROUPING);
   await using elsewhere = openDatabase(url, { settings: { timezone: "Europe/Berlin" } });
   expect(await total(elsewhere, 'time >= "2026-03-29T23:30:00Z" time < "2026-03-30T00:00:00Z"')).toBe(10);
+});
+
+test("many groups are read some at a time and once, and questions side by side count their values together", async () => {
+  const { db } = await openBench();
+  // A group for each of 40 days.
+  const events = sketches(0, 120, (index) => ({
+    time: new Date(NOW - (index % 40) * 86_400_000).toISOString(),
+    type: `t.${index % 3}`,
+    subject: `s${index % 60}`,
+  }));
+  await store(db, await claim(db), events, 120n);
+  await groupRows(db, GROUPING);
+  const recorded = recordStatements(db);
+  const subjectsOf = async (type: number): Promise<ReadonlyMap<string, number>> => {
+    const sets = [{ filter: filterOf(`type = t.${type}`), fields: ["subject"] }] as const;
+    return new Map(tally((await findInGroups(recorded, { sets, now: NOW }))![0]!, "subject"));
+  };
+  const types = [0, 1, 2];
+  expect(await Promise.all(types.map(subjectsOf))).toEqual(
+    types.map((type) => new Map(Array.from({ length: 20 }, (_, index) => [`s${3 * index + type}`, 2]))),
+  );
+  const { length } = recorded.statements;
+  await subjectsOf(0);
+  expect(recorded.statements).toHaveLength(length + 1);
 });

@@ -20,7 +20,8 @@ import { type PlanNode, plansOf } from "./plans.ts";
 
 const suite = useDatabase();
 
-const NOW = Date.now();
+/** Well into the month, whenever this runs: for one with the events of some hours any index is as good. */
+const NOW = new Date().setUTCDate(20);
 const DAY_MS = 86_400_000;
 const TEMPLATES = 2_000;
 /** Each template happens again every three days. */
@@ -179,7 +180,11 @@ test.each([
   ["a word that no event has", "nobodyeversaidthis"],
   ["an event by its id", 'id = "id77"'],
 ])("a page of %s is gathered by the index of terms", async (_, filter) => {
-  expect(await indexesOf(await nodesOf(page(filter)))).toEqual(["event_terms_idx"]);
+  // What is later than the last block of time is walked over, and nothing is.
+  const nodes = (await nodesOf(page(filter))).filter(
+    (node) => node["Node Type"] !== "Index Scan" || rowsRead([node]) > 0,
+  );
+  expect(await indexesOf(nodes)).toEqual(["event_terms_idx"]);
 });
 
 test.each([
@@ -271,7 +276,10 @@ test("a page of what PostgreSQL takes for rare is walked to all the same, also w
 });
 
 test("of what has a term, the events of a stretch of time are found by themselves", async () => {
-  const nodes = await nodesOf(page('source = "/acme/shop-7" time >= now-6d'));
+  // Of a whole month: one that has just begun has too few for it to matter.
+  const month = monthsOf()[1]!.replace("_", "-");
+  const days = `time >= "${month}-10T12:00:00Z" time < "${month}-16T12:00:00Z"`;
+  const nodes = await nodesOf(page(`source = "/acme/shop-7" ${days}`));
   expect(await indexesOf(nodes)).toContain("event_terms_idx");
   // 67 of the 1,000 that there are.
   expect(rowsRead(nodes)).toBeLessThan(100);
@@ -357,6 +365,15 @@ test("what came since the last sums is looked up by its offsets, however many ev
   const listed = nodes.filter((node) => node["Index Name"]?.startsWith("event_"));
   // And those of the two hours that are asked about in part.
   expect(listed.reduce((sum, node) => sum + node["Actual Rows"] * node["Actual Loops"], 0)).toBeLessThan(200);
+});
+
+test("what came since the last sums is not read for a total of which these know enough", async () => {
+  const read = async (text: string, limit: number): Promise<number> =>
+    rowsRead(await nodesOf((at) => countEvents(at, { ...question(text), limit })));
+  for (const text of ["", 'type = "com.acme.order.paid"']) {
+    expect(await read(text, 10_001)).toBe(0);
+    expect(await read(text, 100_000)).toBeGreaterThan(0);
+  }
 });
 
 test("an event is got by the term of its id, and with its time by the key", async () => {

@@ -1,10 +1,12 @@
 import { expect, test } from "vitest";
 
+import { attributeTerms } from "#core/terms.ts";
 import { insertEvents } from "#postgres/events.ts";
 import { storeStatistics } from "#postgres/store-statistics.ts";
 import { transaction } from "#postgres/tx.ts";
 
 import { sketchEvent, useDatabase } from "./fixture.ts";
+import { openBench, sketches } from "./sums.ts";
 
 const suite = useDatabase();
 
@@ -19,6 +21,32 @@ test("where a month's events end is known before PostgreSQL has analyzed it, and
     sketchEvent({ time: new Date(time).toISOString(), offset: BigInt(index) }),
   );
   await transaction(suite.db, (tx) => insertEvents(tx, events));
-  const month = (await storeStatistics(suite.db)).find(({ from }) => from === BigInt(first) * 1_000n);
-  expect(month).toMatchObject({ before: BigInt(next) * 1_000n, newest: BigInt(first + 999) * 1_000n });
+  const { months, end } = await storeStatistics(suite.db);
+  expect(months).toMatchObject([{ from: first, before: next }]);
+  expect(months[0]!.timeline.at(-1)!.time).toBe(first + 999);
+  expect(end).toBeGreaterThan(first + 999);
+  expect(end).toBeLessThan(first + 60_000);
+});
+
+test("a month that begins is known within seconds, with terms as frequent as in the one before", async () => {
+  const { db } = await openBench();
+  const now = new Date();
+  const fill = (month: number, from: number): Promise<unknown> => {
+    const first = Date.UTC(now.getUTCFullYear(), now.getUTCMonth() + month, 1);
+    const events = sketches(from, from + 2_000, (index) => ({
+      type: `t.${index % 4}`,
+      time: new Date(first + index).toISOString(),
+    }));
+    return transaction(db, async (tx) => {
+      await insertEvents(tx, events);
+      await tx.query({ text: "select pg_stat_force_next_flush()" });
+    });
+  };
+  const frequencies = async (): Promise<readonly number[]> =>
+    (await storeStatistics(db)).months.map((month) => month.frequencyOf(attributeTerms("type", "t.1")[0]!));
+  await fill(-1, 0);
+  await db.pool.query("analyze events.event");
+  expect(await frequencies()).toEqual([0.25]);
+  await fill(0, 2_000);
+  await expect.poll(frequencies, { timeout: 15_000 }).toEqual([0.25, 0.25]);
 });

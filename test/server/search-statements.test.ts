@@ -15,6 +15,7 @@ import { createTurns, type TurnsOptions } from "../../server/turns.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createTestDatabase, type TestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
+import { isOfStatistics } from "../support/recorded-statements.ts";
 import { createToken, startRpcServer } from "../support/rpc-server.ts";
 import { refusalOf } from "./clients.ts";
 
@@ -103,7 +104,7 @@ async function serve(
   });
   const owned = stack.move();
   const search = createClient(SearchService, transport);
-  // What is estimated of the store is read by now, once a minute.
+  // What is estimated of the store is read by now.
   await search.searchEvents({ pageSize: 1 });
   watched.statements.length = 0;
   watched.atOnce = 0;
@@ -119,6 +120,7 @@ function watch(database: Database): { statements: string[]; atOnce: number } {
     const query = client.query.bind(client) as (...args: unknown[]) => unknown;
     client.query = ((...args: unknown[]) => {
       const [statement] = args;
+      if (isOfStatistics(statement as pg.QueryConfig)) return query(...args);
       watched.statements.push(typeof statement === "string" ? statement : (statement as pg.QueryConfig).text);
       running += 1;
       watched.atOnce = Math.max(watched.atOnce, running);
@@ -155,7 +157,8 @@ describe("SearchEvents", () => {
   test("is four statements at once for a first page, and exactly one for each later page", async () => {
     await using searching = await serve();
     const { search, statements } = searching;
-    const filter = "type = com.example.test time >= now-1d";
+    // Of a partition row groups cannot tell, so that they are not asked first: this store has none.
+    const filter = "type = com.example.test partition = 0 time >= now-1d";
     const first = await search.searchEvents({ filter, pageSize: 10 });
     expect(first).toMatchObject({ missing: [], total: { count: 10_001n, capped: true } });
     expect(statements).toHaveLength(4);

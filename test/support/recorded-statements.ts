@@ -4,11 +4,14 @@ import { type Database } from "#postgres/pool.ts";
 
 /** A database that remembers what it was asked. */
 export interface RecordedDatabase extends Database {
-  /** The statements so far, in their order, but for those of `storeStatistics`, which come once a minute. */
+  /** The statements so far, in their order, but for those of `storeStatistics`, which come beside them. */
   readonly statements: readonly pg.QueryConfig[];
 }
 
-const STATISTICS = /pg_stats|as latest/;
+/** Whether a statement is one of `storeStatistics`, for which no search but the first waits. */
+export function isOfStatistics({ name }: pg.QueryConfig): boolean {
+  return name?.startsWith("statistics.") === true;
+}
 
 /** The same database, whose statements that only read are remembered (`postgres/read.ts` connects for each). */
 export function recordStatements(db: Database): RecordedDatabase {
@@ -21,7 +24,7 @@ export function recordStatements(db: Database): RecordedDatabase {
         if (typeof value !== "function") return value;
         return (...args: unknown[]): unknown => {
           const statement = args[0] as pg.QueryConfig;
-          if (name === "query" && !STATISTICS.test(statement.text)) statements.push(statement);
+          if (name === "query" && !isOfStatistics(statement)) statements.push(statement);
           return Reflect.apply(value, target, args);
         };
       },

@@ -1,0 +1,57 @@
+import { type Stretch } from "./time-blocks.ts";
+
+/** About how many events of a month there are before some moments (milliseconds since 1970), both never falling. Between two they are evenly spread. */
+export type Timeline = readonly { readonly time: number; readonly rows: number }[];
+
+/** What is known of when the events of a month happened. */
+export interface MonthSample extends Stretch {
+  readonly rows: number;
+  /** How many of them came after ANALYZE. */
+  readonly added: number;
+  /** Moments that part those before into stretches of equally many, oldest first; none where it never came. */
+  readonly times: readonly number[];
+  /** When the newest happened, and how many milliseconds lie between two of them; undefined where there are few. */
+  readonly head: { readonly time: number; readonly pace: number } | undefined;
+}
+
+/** What came after ANALYZE is taken to be later than the rest, and to have come at the pace of the newest, as far as there was time for that. */
+export function timelineOf({ from, before, rows, added, times, head }: MonthSample): Timeline {
+  const known = times.map((time, index) => ({ time, rows: ((rows - added) * index) / (times.length - 1) }));
+  const last = known.at(-1) ?? { time: from, rows: 0 };
+  const end = head?.time ?? before;
+  if (known.length > 0 && (added === 0 || end <= last.time))
+    return times.map((time, index) => ({ time, rows: (rows * index) / (times.length - 1) }));
+  const start = head === undefined ? last.time : Math.max(last.time, end - (rows - last.rows) * head.pace);
+  return [...known, { time: start, rows: last.rows }, { time: end, rows }];
+}
+
+/** About how many events there are before a moment. */
+export function rowsBefore(timeline: Timeline, moment: number): number {
+  return interpolate(timeline, "time", moment, "rows");
+}
+
+/** The moment before which there are about so many events. */
+export function momentOf(timeline: Timeline, rows: number): number {
+  return interpolate(timeline, "rows", rows, "time");
+}
+
+type Axis = keyof Timeline[number];
+
+function interpolate(timeline: Timeline, given: Axis, value: number, wanted: Axis): number {
+  let next = 0;
+  for (let end = timeline.length; next < end;) {
+    const middle = (next + end) >> 1;
+    if (timeline[middle]![given] < value) next = middle + 1;
+    else end = middle;
+  }
+  if (next === 0) return timeline[0]![wanted];
+  const a = timeline[next - 1]!;
+  const b = timeline[next];
+  if (b === undefined) return a[wanted];
+  return a[wanted] + ((b[wanted] - a[wanted]) * (value - a[given])) / (b[given] - a[given]);
+}
+
+/** About how many events there are in a stretch of time. */
+export function rowsIn(timeline: Timeline, { from, before }: Stretch): number {
+  return Math.max(0, rowsBefore(timeline, before) - rowsBefore(timeline, from));
+}
