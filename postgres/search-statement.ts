@@ -16,6 +16,7 @@ import {
   type BlockKind,
   blockKinds,
   IN_BLOCKS,
+  JOIN_KEYS,
   millisOf,
   needsBeside,
   requiredValue,
@@ -205,7 +206,7 @@ function gather(
     ...["end_time", bindMoment(before, parameters)].map((moment) => `occurred_at < all (array[${moment}])`),
   ];
   const candidates = `(select * from events.event${where(...times, indexed)} offset 0) as event`;
-  return `select found.* from unnest(${Object.values(arrays).join(", ")}) as each (${Object.keys(arrays).join(", ")}) cross join lateral (${select(candidates)}) as found`;
+  return `select found.* from unnest(${Object.values(arrays).join(", ")}) as each (${Object.keys(arrays).join(", ")})${inBlocks.length > 0 ? ` ${JOIN_KEYS}` : ""} cross join lateral (${select(candidates)}) as found`;
 }
 
 /** What an index is asked for in some windows, which have these kinds of blocks, or none. */

@@ -96,7 +96,7 @@ export function wholeBlocks({ from, before }: Stretch, { length }: BlockKind): S
 const ORIGIN = Date.UTC(2000, 0, 1);
 const keyOf = (millis: number): number => (millis / 1_000) * 4_096;
 
-/** SQL: by its name each array that {@link IN_BLOCKS} needs as a column, with an element for each of some finite stretches. */
+/** SQL: by its name each array that {@link JOIN_KEYS} needs as a column, with an element for each of some finite stretches. */
 export function bindBlocks(
   stretches: readonly (Stretch & { readonly blocks: BlockKind })[],
   { bind }: Parameters,
@@ -113,6 +113,12 @@ export function bindBlocks(
   };
 }
 
-/** SQL: whether an event is of the blocks that the columns of {@link bindBlocks} name. */
-export const IN_BLOCKS =
-  "events.blocks_of(occurred_at, type, source, subject) && array(select generate_series(first_key + (hashtext(shard_value) & (shards - 1)), end_key - 1, key_step))";
+/**
+ * SQL for behind the columns of {@link bindBlocks}: the keys of these blocks. They must not be a subquery of {@link IN_BLOCKS}: where a plan has one month
+ * alone, PostgreSQL 18.4 evaluates that once, and looks into the blocks of the first stretch for all (test/postgres/time-blocks.test.ts).
+ */
+export const JOIN_KEYS =
+  "cross join lateral (select array_agg(key) as keys from generate_series(first_key + (hashtext(shard_value) & (shards - 1)), end_key - 1, key_step) as key) as blocks";
+
+/** SQL: whether an event is of the blocks that {@link JOIN_KEYS} names. */
+export const IN_BLOCKS = "events.blocks_of(occurred_at, type, source, subject) && keys";

@@ -30,6 +30,12 @@ const MOMENTS = DAYS.flatMap((day) =>
 ).toSorted((a, b) => a.millis - b.millis);
 const ODD = String.raw`{"ü\, NULL}`;
 
+function offsetsBetween(from: number, before: number): readonly { readonly offset: string }[] {
+  return MOMENTS.flatMap(({ millis }, index) =>
+    millis >= from && millis < before ? [{ offset: String(index) }] : [],
+  );
+}
+
 beforeAll(async () => {
   const extensions = new Map([["tenant", "acme"]]);
   const events = MOMENTS.flatMap(({ time }, index) => [
@@ -53,13 +59,32 @@ test.each(["type = a.b", "source = /a", `subject = ${JSON.stringify(ODD)}`])(
         const before = from + 2 * blocks.length;
         const windows = [{ from, before, way: "blocks", blocks, candidates: 0 }] as const;
         const statement = selectStatement(`"offset"`, selection, { windows, needs: termNeeds(filter) });
-        const expected = MOMENTS.flatMap(({ millis }, index) =>
-          millis >= from && millis < before ? [{ offset: String(index) }] : [],
-        );
+        const expected = offsetsBetween(from, before);
         expect((await db.pool.query(statement)).rows).toEqual(expected);
         const looks = (await plansOf(db, [statement])).filter((node) => node["Index Name"] !== undefined);
         expect(looks.reduce((sum, node) => sum + node["Actual Rows"], 0)).toBe(expected.length);
       }
+  },
+);
+
+// A plan for the values at hand is what a search gets while some month is locked.
+test.each(["force_generic_plan", "force_custom_plan"])(
+  "each window of one month looks into its own blocks: %s",
+  async (mode) => {
+    await using db = openDatabase(suite.url, { settings: { ...SEARCH_SETTINGS, plan_cache_mode: mode } });
+    const blocks = blockKinds(undefined).at(-1)!;
+    const start = Date.parse(DAYS[3]!);
+    const windows = [0, 1, 2].map((index) => {
+      const from = start + index * blocks.length;
+      return { from, before: from + blocks.length, way: "blocks", blocks, candidates: 0 } as const;
+    });
+    for (const filter of [filterOf("type = a.b")!, filterOf("type = a.b acme")!]) {
+      const selection = { filter, now: 0, order: "time", after: undefined, limit: 500 } as const;
+      const { rows } = await db.pool.query(
+        selectStatement(`"offset"`, selection, { windows, needs: termNeeds(filter) }),
+      );
+      expect(rows).toEqual(offsetsBetween(start, windows.at(-1)!.before));
+    }
   },
 );
 
