@@ -67,7 +67,7 @@ const SORTED = 10_000;
  * Up to so many events of a walk are checked where they are read, in half the time. But then each month looks for its first match before any is
  * given, and may have none.
  */
-const SHORT_WALK = 200_000;
+const SHORT_WALK = 40_000;
 
 /** The order as SQL. */
 export function orderBy(order: EventOrder): string {

@@ -194,7 +194,7 @@ function byBlocks(search: Search, stretch: Stretch, blocks: BlockKind): Option |
   return { window: { ...own, way: "blocks", blocks, candidates: sumOf(search, own, "given") }, cost };
 }
 
-/** The first walk ends where there are enough, so it may be long. It comes to a later one where few of the candidates match, and goes over all of that. */
+/** The first walk ends where there are enough, so it may be long. It comes to a later one where the statistics were wrong, and that may end anywhere. */
 function byWalking(search: Search, at: number, stretch: Stretch, isFirst: boolean): Option {
   const { limit, depth } = search;
   const long = between(
@@ -204,7 +204,7 @@ function byWalking(search: Search, at: number, stretch: Stretch, isFirst: boolea
   const own = { from: Math.min(stretch.from, long.from), before: Math.max(stretch.before, long.before) };
   const rows = search.months.reduce((sum, { timeline }) => sum + rowsIn(timeline, own), 0);
   const matching = sumOf(search, own, "matching");
-  const walked = isFirst ? (rows * limit) / matching : rows;
+  const walked = isFirst ? (rows * limit) / matching : rows / 2;
   // What does not end by itself is not begun: there may be far more events than are known of.
   const cost = matching < limit ? Infinity : walked * WALK[depth];
   return { window: { ...own, way: "walk", candidates: rows }, cost };
