@@ -21,7 +21,16 @@ function month(
 ): MonthStatistics {
   const from = index * MONTH;
   const before = from + MONTH;
-  const sample = { from, before, rows, added: 0, head: undefined, times: [from, before - 1], ...sketch };
+  const sample = {
+    from,
+    before,
+    rows,
+    added: 0,
+    head: undefined,
+    times: [from, before - 2],
+    peaks: [],
+    ...sketch,
+  };
   return { frequencyOf: (term) => 0.5 / 10 ** term, ...sample, timeline: timelineOf(sample) };
 }
 

@@ -116,9 +116,12 @@ function combine(
     const rows = Math.max(counted, head === undefined ? 0 : AHEAD);
     if (rows === 0) continue;
     // Until PostgreSQL has looked at the terms of a new month, they are as in the one before.
-    const { times = [], frequencyOf = months.at(-1)?.frequencyOf ?? (() => DEFAULT_FREQUENCY / 4) } =
-      analyses.get(name) ?? {};
-    const timeline = timelineOf({ from, before, rows, added, times, head });
+    const {
+      times = [],
+      peaks = [],
+      frequencyOf = months.at(-1)?.frequencyOf ?? (() => DEFAULT_FREQUENCY / 4),
+    } = analyses.get(name) ?? {};
+    const timeline = timelineOf({ from, before, rows, added, times, peaks, head });
     months.push({ from, before, rows, timeline, frequencyOf });
     if (head !== undefined) end = head.time + 2 * AHEAD * head.pace + 1;
     else if (rows > AHEAD) end = before;
@@ -171,14 +174,13 @@ async function readHeads(db: Database): Promise<ReadonlyMap<string, MonthSample[
 }
 
 /** What ANALYZE has found of a month. */
-interface Analysis extends Pick<MonthSample, "times"> {
+interface Analysis extends Pick<MonthSample, "times" | "peaks"> {
   /** undefined where it has not looked at the terms. */
   readonly frequencyOf: MonthStatistics["frequencyOf"] | undefined;
 }
 
-interface AnalysisRow {
+interface AnalysisRow extends Pick<MonthSample, "times" | "peaks"> {
   readonly name: string;
-  readonly times: readonly number[];
   readonly terms: readonly number[] | null;
   readonly frequencies: readonly number[];
   readonly sources: readonly string[] | null;
@@ -191,6 +193,10 @@ interface AnalysisRow {
 const ANALYSES = `
 with ${MONTH}
 select name, array(select ${millis("each")} from unnest(moments.histogram_bounds::text::timestamptz[]) as each) as times,
+  to_json(array(
+    select json_build_object('time', ${millis("each")}, 'share', share)
+    from unnest(moments.most_common_vals::text::timestamptz[], moments.most_common_freqs) as peak (each, share)
+  )) as peaks,
   array_to_json(terms.most_common_elems) as terms, to_json(terms.most_common_elem_freqs) as frequencies,
   array_to_json(sources.most_common_vals) as sources, to_json(sources.most_common_freqs) as source_frequencies,
   array_to_json(subjects.most_common_vals) as subjects, to_json(subjects.most_common_freqs) as subject_frequencies
@@ -203,7 +209,9 @@ where reltuples > 0`;
 
 async function readAnalyses(db: Database): Promise<ReadonlyMap<string, Analysis>> {
   const rows = await read<AnalysisRow>(db, { name: "statistics.analyses", text: ANALYSES });
-  return new Map(rows.map((row) => [row.name, { times: row.times, frequencyOf: frequenciesOf(row) }]));
+  return new Map(
+    rows.map((row) => [row.name, { times: row.times, peaks: row.peaks, frequencyOf: frequenciesOf(row) }]),
+  );
 }
 
 function frequenciesOf(row: AnalysisRow): Analysis["frequencyOf"] {

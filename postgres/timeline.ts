@@ -10,19 +10,33 @@ export interface MonthSample extends Stretch {
   readonly added: number;
   /** Moments that part those before into stretches of equally many, oldest first; none where it never came. */
   readonly times: readonly number[];
+  /** Moments that many of those before have, which `times` leave out, and the share that has each, of 0 to 1. */
+  readonly peaks: readonly { readonly time: number; readonly share: number }[];
   /** When the newest happened, and how many milliseconds lie between two of them; undefined where there are few. */
   readonly head: { readonly time: number; readonly pace: number } | undefined;
 }
 
 /** What came after ANALYZE is taken to be later than the rest, and to have come at the pace of the newest, as far as there was time for that. */
-export function timelineOf({ from, before, rows, added, times, head }: MonthSample): Timeline {
-  const known = times.map((time, index) => ({ time, rows: ((rows - added) * index) / (times.length - 1) }));
+export function timelineOf(sample: MonthSample): Timeline {
+  const { from, before, rows, added, head } = sample;
+  const known = spread(sample, rows - added);
   const last = known.at(-1) ?? { time: from, rows: 0 };
   const end = head?.time ?? before;
-  if (known.length > 0 && (added === 0 || end <= last.time))
-    return times.map((time, index) => ({ time, rows: (rows * index) / (times.length - 1) }));
+  if (known.length > 0 && (added === 0 || end <= last.time)) return spread(sample, rows);
   const start = head === undefined ? last.time : Math.max(last.time, end - (rows - last.rows) * head.pace);
   return [...known, { time: start, rows: last.rows }, { time: end, rows }];
+}
+
+/** So many events, spread as ANALYZE has found them; empty where it never came. */
+function spread({ times, peaks }: MonthSample, rows: number): Timeline {
+  const inPeaks = (moment: number): number =>
+    rows * peaks.reduce((sum, { time, share }) => sum + (time < moment ? share : 0), 0);
+  const others = Math.max(0, rows - inPeaks(Infinity));
+  const even = times.map((time, index) => ({ time, rows: (others * index) / (times.length - 1) }));
+  const moments = new Set([...times, ...peaks.map(({ time }) => time)].flatMap((time) => [time, time + 1]));
+  return [...moments]
+    .toSorted((a, b) => a - b)
+    .map((time) => ({ time, rows: inPeaks(time) + (even.length > 0 ? rowsBefore(even, time) : 0) }));
 }
 
 /** About how many events there are before a moment. */

@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 
 import { attributeTerms } from "#core/terms.ts";
+import { estimateRows } from "#postgres/estimates.ts";
 import { insertEvents } from "#postgres/events.ts";
 import { storeStatistics } from "#postgres/store-statistics.ts";
 import { transaction } from "#postgres/tx.ts";
@@ -49,4 +50,17 @@ test("a month that begins is known within seconds, with terms as frequent as in 
   expect(await frequencies()).toEqual([0.25]);
   await fill(0, 2_000);
   await expect.poll(frequencies, { timeout: 15_000 }).toEqual([0.25, 0.25]);
+});
+
+test("events of one and the same moment are known to be there", async () => {
+  const { db } = await openBench();
+  const moment = new Date().setUTCDate(15);
+  const events = sketches(0, 1_000, (index) => ({
+    time: new Date(index < 600 ? moment : moment - index * 60_000).toISOString(),
+  }));
+  await transaction(db, (tx) => insertEvents(tx, events));
+  await db.pool.query("analyze events.event");
+  const statistics = await storeStatistics(db);
+  const all = estimateRows({ from: -Infinity, before: Infinity }, statistics);
+  expect(estimateRows({ from: moment, before: moment + 1 }, statistics) / all).toBeCloseTo(0.6);
 });
