@@ -102,7 +102,7 @@ export async function findTopics(admin: Admin, settings: TopicSettings): Promise
  *
  * @throws TopicMismatchError that names every mismatch which cannot be repaired: a partition count that differs (keys
  *   would move to other partitions, and order would be lost). No setting is changed then.
- * @throws KafkaError where the brokers do not answer, or refuse.
+ * @throws KafkaError where the brokers do not answer, or refuse, or one has not heard of a new topic yet: to try again is for the caller.
  */
 export async function ensureTopics(
   admin: Admin,

@@ -1,6 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { Admin, type ClusterPartitionMetadata } from "@platformatic/kafka";
+import {
+  Admin,
+  type ClusterPartitionMetadata,
+  ConfigResourceTypes,
+  describeConfigsV4,
+} from "@platformatic/kafka";
+
+import { isProtocolError } from "#kafka/platformatic/errors.ts";
 
 import { type OwnBroker } from "./own-broker.ts";
 import { type Publisher } from "./publishers.ts";
@@ -17,6 +24,8 @@ export interface Cluster extends AsyncDisposable {
   untilEnd(topic: string, partition: number, offset: bigint): Promise<void>;
   /** Resolves when every partition of the topic has a leader and all its copies are in step. */
   untilInStep(topic: string): Promise<void>;
+  /** Resolves when every broker knows the topic, with these settings: each hears of a change by itself, after it was acknowledged. */
+  untilKnown(topic: string, config: Readonly<Record<string, string>>): Promise<void>;
 }
 
 const POLL_MS = 100;
@@ -35,11 +44,28 @@ export function openCluster(nodes: readonly OwnBroker[]): Cluster {
     return topics.get(topic)!.partitions;
   }
 
+  /** undefined where this broker does not know the topic. */
+  async function configAt(
+    { port }: OwnBroker,
+    resourceName: string,
+  ): Promise<ReadonlyMap<string, unknown> | undefined> {
+    const connection = await admin.connections.get({ host: "127.0.0.1", port });
+    const resource = { resourceType: ConfigResourceTypes.TOPIC, resourceName, configurationKeys: null };
+    try {
+      const { results } = await describeConfigsV4.api.async(connection, [resource]);
+      return new Map(results[0]!.configs.map(({ name, value }) => [name, value]));
+    } catch (error) {
+      if (isProtocolError(error, "UNKNOWN_TOPIC_OR_PARTITION")) return undefined;
+      throw error;
+    }
+  }
+
   return {
     nodes,
     async topic(topic, replicas) {
       const assignments = replicas.map((brokers, partition) => ({ partition, brokers: [...brokers] }));
       await admin.createTopics({ topics: [topic], assignments });
+      await this.untilKnown(topic, {});
       await this.untilInStep(topic);
     },
     async leader(topic, partition) {
@@ -59,6 +85,14 @@ export function openCluster(nodes: readonly OwnBroker[]): Cluster {
         const all = await partitions(topic).catch(() => []);
         if (all.length > 0 && all.every(({ leader, isr }) => leader > 0 && isr.length === nodes.length))
           return;
+        await sleep(POLL_MS);
+      }
+    },
+    async untilKnown(topic, config) {
+      const wanted = Object.entries(config);
+      for (;;) {
+        const all = await Promise.all(nodes.map((node) => configAt(node, topic)));
+        if (all.every((known) => known && wanted.every(([name, value]) => known.get(name) === value))) return;
         await sleep(POLL_MS);
       }
     },

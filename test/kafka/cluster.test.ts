@@ -1,5 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
+import { type Admin } from "#kafka/ports.ts";
 import { ensureTopics, findTopics, missingCopies, type TopicSettings } from "#kafka/topics.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
@@ -65,9 +66,22 @@ const settingsFor = (broker: Broker): TopicSettings => ({
   deadLettersRetentionMs: 86_400_000,
 });
 
+/** An admin whose changes are known to whichever broker is asked next. Weir's processes try again instead. */
+const settling = (admin: Admin): Admin => ({
+  ...admin,
+  async createTopic(topic) {
+    await admin.createTopic(topic);
+    await cluster.untilKnown(topic.name, topic.config);
+  },
+  async changeTopic(name, config) {
+    await admin.changeTopic(name, config);
+    await cluster.untilKnown(name, config);
+  },
+});
+
 test.each(CLIENTS)("topics that were made with too few brokers are told by %s", async (name) => {
   const broker = brokers.get(name)!;
-  const { admin } = broker;
+  const admin = settling(broker.admin);
   const settings = settingsFor(broker);
   const { events } = settings;
   await admin.createTopic({ name: events, partitions: 1, replication: 2, config: {} });
@@ -81,7 +95,7 @@ test.each(CLIENTS)("topics that were made with too few brokers are told by %s", 
 
 test.each(CLIENTS)("two copies in sync are demanded by %s once there are two", async (name) => {
   const broker = brokers.get(name)!;
-  const { admin } = broker;
+  const admin = settling(broker.admin);
   const settings = settingsFor(broker);
   const config = { "min.insync.replicas": "1" };
   await admin.createTopic({ name: settings.events, partitions: 1, replication: 3, config });
