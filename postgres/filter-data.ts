@@ -1,10 +1,17 @@
-import { type Comparison, type DataField, type Glob, type Segment } from "#core/filter/tree.ts";
+import {
+  type Comparison,
+  type DataField,
+  type Glob,
+  type Operator,
+  type Segment,
+} from "#core/filter/tree.ts";
 import { ANY_ELEMENT } from "#core/terms.ts";
 
 import { compareText, isStorable, likePattern, NOTHING } from "./filter-value.ts";
 import { type Parameters } from "./parameters.ts";
 
 const TEXT = "convert_from(data, 'UTF8')";
+const HAS_ESCAPE = `position('\\x5c'::bytea in data) > 0`;
 
 type DataComparison = Extract<Comparison, { readonly field: DataField }>;
 
@@ -27,6 +34,9 @@ export function compareData({ field, op, value }: DataComparison, parameters: Pa
     return guarded(mayHaveName(path, parameters), found);
   }
   const found = exists(steps, `${op === "=" ? "==" : op} $value`, jsonOf(value), parameters);
+  // Of the events with the term of an equal number nearly all match; of those with a number of its size maybe none.
+  if (value.kind === "number" && op !== "=")
+    return guarded(mayHaveNumber(path, op, value.decimal, parameters), found);
   return guarded(mayHaveName(path, parameters), found);
 }
 
@@ -57,15 +67,33 @@ function guarded(guard: string | undefined, condition: string): string {
 
 function mayHaveString(text: string, { bind }: Parameters): string {
   const token = JSON.stringify(text);
-  const hasEscape = `position('\\x5c'::bytea in data) > 0`;
-  if (token.length > text.length + 2) return hasEscape;
-  return `(strpos(${TEXT}, ${bind(token, "text")}) > 0 or ${hasEscape})`;
+  if (token.length > text.length + 2) return HAS_ESCAPE;
+  return `(strpos(${TEXT}, ${bind(token, "text")}) > 0 or ${HAS_ESCAPE})`;
 }
 
 /** By the last name of the path. */
 function mayHaveName(path: readonly Segment[], parameters: Parameters): string | undefined {
   const name = path.findLast((segment) => typeof segment === "string");
   return name === undefined ? undefined : mayHaveString(name, parameters);
+}
+
+/** How what stands between a string and the next name ends. Such a name would be found there, and its own opening quote be used up. */
+const BETWEEN_STRINGS = /[\s,{]$/;
+
+/** By the numbers behind the name that ends the path, wherever it stands: in less than half the time that it takes to parse the payload. */
+function mayHaveNumber(
+  path: readonly Segment[],
+  op: Operator,
+  decimal: string,
+  parameters: Parameters,
+): string | undefined {
+  const { bind } = parameters;
+  const name = path.at(-1);
+  if (typeof name !== "string" || BETWEEN_STRINGS.test(name)) return mayHaveName(path, parameters);
+  const behind = `unnest((string_to_array(${TEXT}, ${bind(JSON.stringify(name), "text")}))[2:])`;
+  const values = `select split_part(split_part(split_part(${behind}, ',', 1), '}', 1), ':', 2) as value offset 0`;
+  const compares = `case when pg_input_is_valid(value, 'numeric') then value::numeric ${op} ${bind(decimal, "numeric")} end`;
+  return `case when ${HAS_ESCAPE} then true else exists (select from (${values}) as member where ${compares}) end`;
 }
 
 /** The path as one piece of jsonpath up to each `[*]`, that included, and one more; undefined where no payload can have it. */

@@ -3,6 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
+import { filterOf } from "#core/filter/event-sketch.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { INCOMPLETE_TERM } from "#core/terms.ts";
 import { insertEvents } from "#postgres/events.ts";
@@ -62,6 +63,32 @@ test("the SQL of a filter is true of exactly the events that the filter matches 
   expect(some).toBeGreaterThan(RUNS / 2);
   expect(all).toBeLessThan(RUNS / 4);
 }, 120_000);
+
+test.each([
+  ["data.a", '{"a":7}'],
+  ["data.a", '{ "a"\r\n\t: \n70E-1\r\n\t }'],
+  ["data.a", '{"a":5.00000000000000000000000000001}'],
+  ["data.a", '{"x":"a","y":["a"],"z":{"a":"1:2,}"},"a":1,"a":7}'],
+  ["data.a", String.raw`{"\u0061":7}`],
+  ["data.a.a", '{"a":{"a":7}}'],
+  ["data.a[*].b", '{"a":[{"b":1},{"b":null},{"b":7}]}'],
+  ["data.a[1]", '{"a":[1,7]}'],
+  ['data.""', '{"x":"","":7}'],
+  ['data.","', '{"x":"y",",":7}'],
+  ['data.", "', '{"x":"y", ", ":7}'],
+  ['data.x.":{"', '{"x":{":{":7}}'],
+  [String.raw`data."\""`, String.raw`{"\"":7}`],
+])("the number at %s is compared however it is written: %j", async (path, payload) => {
+  const parameters = createParameters();
+  const [more, less] = ["> 5", "<= 0"].map((comparison) =>
+    compileFilter(filterOf(`${path} ${comparison}`)!, { parameters, now: NOW }),
+  );
+  const event = `select 'j' as data_form, ${parameters.bind(Buffer.from(payload), "bytea")} as data`;
+  const { rows } = await suite.db.pool.query(
+    parameters.statement(`select ${more} as more, ${less} as less from (${event}) as event`),
+  );
+  expect(rows).toEqual([{ more: true, less: false }]);
+});
 
 function fulfils(terms: ReadonlySet<number>, needs: TermNeeds): boolean {
   if (needs.kind === "terms") return needs.all.every((term) => terms.has(term));
