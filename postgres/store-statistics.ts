@@ -141,14 +141,14 @@ interface Counts extends Pick<MonthSample, "from" | "before" | "rows" | "added">
   readonly analyses: string;
 }
 
-// Of a month without an estimate the counters of its activity tell how many rows there are. Nothing here waits for a lock.
+// The counters of activity are the more recent, and the estimate outlives a crash. What was added is not to be counted on top of it: VACUUM
+// renews the estimate, and leaves that counter. Nothing here waits for a lock.
 const COUNTS = `
 with ${MONTH}
-select name, ${millis("first")} as from, ${millis("first + interval '1 month'")} as before, greatest(reltuples, 0) + added as rows, added,
+select name, ${millis("first")} as from, ${millis("first + interval '1 month'")} as before, rows,
+  least(rows, pg_stat_get_mod_since_analyze(oid)) as added,
   pg_stat_get_analyze_count(oid) + pg_stat_get_autoanalyze_count(oid) as analyses
-from month, lateral (
-  select case when reltuples < 0 then pg_stat_get_live_tuples(oid) else pg_stat_get_mod_since_analyze(oid) end::float8 as added
-) as since
+from month, lateral (select greatest(reltuples::float8, pg_stat_get_live_tuples(oid)) as rows) as counted
 order by first`;
 
 const HEADS = `

@@ -64,3 +64,17 @@ test("events of one and the same moment are known to be there", async () => {
   const all = estimateRows({ from: -Infinity, before: Infinity }, statistics);
   expect(estimateRows({ from: moment, before: moment + 1 }, statistics) / all).toBeCloseTo(0.6);
 });
+
+test("events that VACUUM has seen, and ANALYZE has not, are counted once", async () => {
+  const { db } = await openBench();
+  const time = new Date().toISOString();
+  await transaction(db, async (tx) => {
+    await insertEvents(
+      tx,
+      sketches(0, 2_000, () => ({ time })),
+    );
+    await tx.query({ text: "select pg_stat_force_next_flush()" });
+  });
+  await db.pool.query("vacuum events.event");
+  expect((await storeStatistics(db)).months).toMatchObject([{ rows: 2_000 }]);
+});
