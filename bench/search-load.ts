@@ -66,10 +66,10 @@ async function removeLoad(db: Database, rows: number): Promise<void> {
       where inhparent = 'events.event'::regclass and relname >= $1 and relname ~ '^event_2'`,
     values: [`event_${new Date(END).toISOString().slice(0, 7).replace("-", "_")}`],
   });
-  await db.pool.query(`truncate ${later.map(({ name }) => name).join(", ")}`);
-  await db.pool.query("delete from pg_statistic where starelid = any($1::regclass[])", [
-    later.map(({ name }) => name),
-  ]);
+  const months = later.map(({ name }) => name);
+  await db.pool.query(`truncate ${months.join(", ")}`);
+  await db.pool.query("delete from pg_statistic where starelid = any($1::regclass[])", [months]);
+  await db.pool.query("select pg_stat_reset_single_table_counters(unnest($1::regclass[]))", [months]);
   await db.pool.query("delete from events.rollup where hour >= $1", [new Date(END)]);
   await db.pool.query("delete from events.row_group where day >= $1", [new Date(END)]);
   for (let partition = 0; partition < LOG_PARTITIONS; partition++) {

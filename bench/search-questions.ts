@@ -296,3 +296,16 @@ export async function cursorOf(db: Database, question: Question, n: number): Pro
   }
   return after;
 }
+
+/**
+ * How long a line is measured at least, in milliseconds. A round of pages takes half a second, and under load its p95 was 8 or 14 ms by what else fell
+ * into it.
+ */
+export const MEASURED_MS = 5_000;
+
+/** All of some questions, and all again until so many milliseconds have passed. */
+export function* inRounds<T>(questions: readonly T[], leastMs: number): Generator<T> {
+  const until = performance.now() + leastMs;
+  do yield* questions;
+  while (performance.now() < until);
+}

@@ -6,12 +6,10 @@ import { SearchService, Summary } from "#gen/weir/v1/search_pb.ts";
 import { freePort } from "../dev/ports.ts";
 import { printRow } from "./report.ts";
 import { END } from "./search-events.ts";
-import { type Prepared } from "./search-questions.ts";
+import { inRounds, MEASURED_MS, type Prepared } from "./search-questions.ts";
 import { type SearchStore } from "./search-store.ts";
 import { percentile } from "./statistics.ts";
 import { startServer } from "./weir.ts";
-
-const TIMES = 100;
 
 /** Asks a server process by RPC what was asked of PostgreSQL, so that its own share is seen. */
 export async function measureServer(store: SearchStore, prepared: Prepared): Promise<void> {
@@ -38,16 +36,18 @@ export async function measureServer(store: SearchStore, prepared: Prepared): Pro
   for (const [{ what, asks, target }, asked] of prepared) {
     if (asks === "later page" || asks === "summaries" || target === undefined) continue;
     // The server's own `now` is another than that of the events.
-    const filters = asked
-      .slice(0, TIMES)
-      .map(({ text }) => text.replace("now-1d", JSON.stringify(new Date(END - 86_400_000).toISOString())));
-    const took: number[] = [];
-    for (const filter of [...filters, ...filters]) {
+    const filters = asked.map(({ text }) =>
+      text.replace("now-1d", JSON.stringify(new Date(END - 86_400_000).toISOString())),
+    );
+    const summaries = asks === "all" ? [] : [Summary.NONE];
+    // A new process takes some hundred calls until its code is compiled.
+    for (const filter of inRounds(filters, MEASURED_MS)) await client.searchEvents({ filter, summaries });
+    const warm: number[] = [];
+    for (const filter of inRounds(filters, MEASURED_MS)) {
       const began = performance.now();
-      await client.searchEvents({ filter, summaries: asks === "all" ? [] : [Summary.NONE] });
-      took.push(performance.now() - began);
+      await client.searchEvents({ filter, summaries });
+      warm.push(performance.now() - began);
     }
-    const warm = took.slice(filters.length);
     printRow({
       what: `by RPC, of one who asks at a time: ${what}`,
       measured: `p50 ${percentile(warm, 0.5).toFixed(1)} ms, p95 ${percentile(warm, 0.95).toFixed(1)} ms`,

@@ -13,8 +13,10 @@ import {
   type Chance,
   createChance,
   cursorOf,
+  inRounds,
   type Line,
   LINES,
+  MEASURED_MS,
   type Prepared,
   questionOf,
 } from "./search-questions.ts";
@@ -96,7 +98,6 @@ async function questionsOf(
 }
 
 async function report(db: Database, line: Line, asked: readonly Asked[]): Promise<void> {
-  await measure(db, line, asked);
   const { latency, cpu, slowest } = await measure(db, line, asked);
   printRow({
     what: line.what,
@@ -113,10 +114,11 @@ async function measure(
   line: Line,
   asked: readonly Asked[],
 ): Promise<{ readonly latency: Latency; readonly cpu: string; readonly slowest: string }> {
+  for (const { question, after } of asked) await ask(db, line, question, after);
   const backends = await backendsOf(db);
   const before = cpuSeconds(backends);
   const took: { readonly text: string; readonly ms: number }[] = [];
-  for (const { text, question, after } of asked) {
+  for (const { text, question, after } of inRounds(asked, MEASURED_MS)) {
     const began = performance.now();
     await ask(db, line, question, after);
     took.push({ text, ms: performance.now() - began });
@@ -201,12 +203,10 @@ async function compareUnderLoad(
   rows: number,
 ): Promise<void> {
   const lines = [...prepared].filter(([{ target }]) => target !== undefined);
-  for (const [line, asked] of lines) await measure(db, line, asked);
   const quiet = new Map<Line, Latency>();
   for (const [line, asked] of lines) quiet.set(line, (await measure(db, line, asked)).latency);
   await underLoad(store, rows, async (progress) => {
     for (const [line, asked] of lines) {
-      await measure(db, line, asked);
       const { latency, slowest } = await measure(db, line, asked);
       const before = quiet.get(line)!;
       const target = 2 * line.target!;
