@@ -34,8 +34,8 @@ const MAX_WAIT_MS = 500;
 const COUNTS_MS = 2_000;
 /** The same of all else, which is also read where the counts say that it has changed. Those of a replica say nothing. */
 const REST_MS = 60_000;
-/** Where nobody has asked for so long, many events of the present may have come to a store that had none for days. */
-const STALE_MS = 10_000;
+/** How often they are read while nobody asks: the first search after a minute of full load took six times as long as the second. */
+const UNASKED_MS = 10_000;
 
 interface Reading {
   readonly statistics: StoreStatistics;
@@ -60,13 +60,15 @@ interface Kept {
   /** By performance.now(); -Infinity until the first came. */
   readAt: number;
   reading: Promise<void> | undefined;
+  timer?: NodeJS.Timeout;
 }
 
 const kept = new WeakMap<Database, Kept>();
 
 /**
  * The statistics, as this process has read them last. The first call reads them; later ones take what is there and have it read
- * beside them where it is some seconds old. Without any (a failure to read them is none of the caller's) they know of no month.
+ * beside them where it is some seconds old. From then on they are kept fresh until the database is disposed of.
+ * Without any (a failure to read them is none of the caller's) they know of no month.
  */
 export async function storeStatistics(db: Database): Promise<StoreStatistics> {
   const entry = kept.get(db) ?? { last: NOTHING_READ, readAt: -Infinity, reading: undefined };
@@ -76,8 +78,7 @@ export async function storeStatistics(db: Database): Promise<StoreStatistics> {
   const { statistics, headsAt } = entry.last;
   // Events have gone on coming.
   const end = Math.ceil(statistics.end + performance.now() - headsAt);
-  const isStale = performance.now() - entry.readAt > STALE_MS;
-  return { months: statistics.months, end: isStale ? Math.max(end, Date.now()) : end };
+  return { months: statistics.months, end };
 }
 
 async function refresh(db: Database, entry: Kept): Promise<void> {
@@ -88,6 +89,8 @@ async function refresh(db: Database, entry: Kept): Promise<void> {
   }
   entry.readAt = performance.now();
   entry.reading = undefined;
+  clearTimeout(entry.timer);
+  if (!db.pool.ending) entry.timer = setTimeout(() => void storeStatistics(db), UNASKED_MS).unref();
 }
 
 async function readChanges(db: Database, last: Reading): Promise<Reading> {

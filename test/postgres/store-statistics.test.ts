@@ -1,8 +1,12 @@
+import { once } from "node:events";
+
 import { expect, test } from "vitest";
 
+import { type StoredEvent } from "#core/event.ts";
 import { attributeTerms } from "#core/terms.ts";
 import { estimateRows } from "#postgres/estimates.ts";
 import { insertEvents } from "#postgres/events.ts";
+import { countConnections, type Database } from "#postgres/pool.ts";
 import { storeStatistics } from "#postgres/store-statistics.ts";
 import { transaction } from "#postgres/tx.ts";
 
@@ -10,6 +14,14 @@ import { sketchEvent, useDatabase } from "./fixture.ts";
 import { openBench, sketches } from "./sums.ts";
 
 const suite = useDatabase();
+
+/** Stores events so that PostgreSQL's counters have them at once. */
+function insertCounted(db: Database, events: readonly StoredEvent[]): Promise<void> {
+  return transaction(db, async (tx) => {
+    await insertEvents(tx, events);
+    await tx.query({ text: "select pg_stat_force_next_flush()" });
+  });
+}
 
 test("where a month's events end is known before PostgreSQL has analyzed it, and some wrong clocks change nothing", async () => {
   const now = new Date();
@@ -38,10 +50,7 @@ test("a month that begins is known within seconds, with terms as frequent as in 
       type: `t.${index % 4}`,
       time: new Date(first + index).toISOString(),
     }));
-    return transaction(db, async (tx) => {
-      await insertEvents(tx, events);
-      await tx.query({ text: "select pg_stat_force_next_flush()" });
-    });
+    return insertCounted(db, events);
   };
   const frequencies = async (): Promise<readonly number[]> =>
     (await storeStatistics(db)).months.map((month) => month.frequencyOf(attributeTerms("type", "t.1")[0]!));
@@ -68,13 +77,22 @@ test("events of one and the same moment are known to be there", async () => {
 test("events that VACUUM has seen, and ANALYZE has not, are counted once", async () => {
   const { db } = await openBench();
   const time = new Date().toISOString();
-  await transaction(db, async (tx) => {
-    await insertEvents(
-      tx,
-      sketches(0, 2_000, () => ({ time })),
-    );
-    await tx.query({ text: "select pg_stat_force_next_flush()" });
-  });
+  await insertCounted(
+    db,
+    sketches(0, 2_000, () => ({ time })),
+  );
   await db.pool.query("vacuum events.event");
   expect((await storeStatistics(db)).months).toMatchObject([{ rows: 2_000 }]);
 });
+
+test("events that came while nobody searched are known to the first who does", async () => {
+  const { db } = await openBench();
+  expect((await storeStatistics(db)).months).toEqual([]);
+  await insertCounted(
+    db,
+    sketches(0, 2_000, () => ({ time: new Date().toISOString() })),
+  );
+  await once(db.pool, "acquire");
+  await expect.poll(() => countConnections(db).used, { timeout: 15_000 }).toBe(0);
+  expect((await storeStatistics(db)).months).toMatchObject([{ rows: 2_000 }]);
+}, 30_000);
