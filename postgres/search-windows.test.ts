@@ -116,6 +116,13 @@ test("what came in a burst is gathered from its last seconds, also before Postgr
   expect(first).toMatchObject({ way: "blocks", from: 20 * DAY + 870_000 });
 });
 
+test("a burst is not read again with the quiet days before it", () => {
+  const head = { time: 20 * DAY + 120_000, pace: 0.25 };
+  const burst = month(0, 2_480_000, { times: [0, 20 * DAY], added: 480_000, head, frequencyOf: () => 0.05 });
+  const windows = choose(query(terms(0), { from: 19 * DAY, depth: "payload" }), storeOf(burst));
+  expect(windows.at(-1)).toMatchObject({ from: 19 * DAY, before: 20 * DAY });
+});
+
 test("of what is sent no more, not all of its last month is gathered", () => {
   const gone = { frequencyOf: () => 1e-6 };
   const store = storeOf(month(0, 3_000_000), ...[1, 2, 3, 4].map((index) => month(index, 3_000_000, gone)));

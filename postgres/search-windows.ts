@@ -49,7 +49,7 @@ const SPREAD = 6;
  */
 const TOGETHER = 16;
 /** Events that are walked over before more is gathered. */
-const WALKED = 10_000;
+const WALKED = { attributes: 10_000, terms: 10_000, payload: 2_000 } as const;
 /** Blocks are looked into again after a whole month only where the next costs so many times as much, as with a type that is sent no more. */
 const ABRUPT = 30;
 /** How many windows there are at most: of more, the last gathers all that is left. */
@@ -146,15 +146,31 @@ function nextWindow(search: Search, at: number, wanted: number, last: Window["wa
   // Next to no events are later than the known ones, and the index would give all of their month.
   if (stretch.from >= search.known.before && months.cost > LOOK_UP)
     return { ...stretch, way: "walk", candidates: 0 };
-  const others = search.kinds.flatMap((kind) => byBlocks(search, stretch, kind) ?? []);
-  const best = others.reduce((a, b) => (b.cost < a.cost ? b : a), months);
+  const best = cheapest(search, stretch, months);
   if (last === "gather") return (ABRUPT * best.cost < months.cost ? best : months).window;
-  if (last === "blocks") return best.window;
+  if (last === "blocks") return withoutRereading(search, at, best);
   const walk = byWalking(search, at, stretch, isFirst);
   // Of what is frequent enough for a walk it is known how frequent; and the stretch may have several months.
   const least = Math.min(best.cost, byMonths(search, at, stretch, GATHER).cost);
   const gathering = Math.max(least, GATHER * sumOf(search, stretch, "given"));
   return (walk.cost < LOOK_UP + gathering ? walk : best).window;
+}
+
+/** The blocks of a stretch that cost least, unless another option costs no more. */
+function cheapest(search: Search, stretch: Stretch, other: Option): Option {
+  return search.kinds
+    .flatMap((kind) => byBlocks(search, stretch, kind) ?? [])
+    .reduce((a, b) => (b.cost < a.cost ? b : a), other);
+}
+
+/** A window that begins within a block reads again what those before have had of it. Where that is much, as after a burst, finer blocks lead to its end. */
+function withoutRereading(search: Search, at: number, option: Option): Window {
+  const { window } = option;
+  if (window.way !== "blocks") return window;
+  const { from, before } = wholeBlocks(between(at, at), window.blocks);
+  const [near, far] = search.isNewestFirst ? [before, from] : [from, before];
+  if (GATHER * sumOf(search, between(near, at), "given") < MAX_BLOCKS * BLOCK) return window;
+  return cheapest(search, common(window, between(at, far)), option).window;
 }
 
 /**
@@ -199,7 +215,7 @@ function byWalking(search: Search, at: number, stretch: Stretch, isFirst: boolea
   const { limit, depth } = search;
   const long = between(
     at,
-    reach(search, at, WALKED, () => 1),
+    reach(search, at, WALKED[depth], () => 1),
   );
   const own = { from: Math.min(stretch.from, long.from), before: Math.max(stretch.before, long.before) };
   const rows = search.months.reduce((sum, { timeline }) => sum + rowsIn(timeline, own), 0);
