@@ -9,6 +9,7 @@ import { compileFilter } from "./filter.ts";
 import { compileLogRange, logRange, type OffsetsOfPartition } from "./log-range.ts";
 import { createParameters, type Parameters } from "./parameters.ts";
 import { chooseWindows, type Window, type WindowQuery } from "./search-windows.ts";
+import { areSkewedFewer, IS_SKEWED, punctualPart, skewedWindows } from "./skew.ts";
 import { type StoreStatistics } from "./store-statistics.ts";
 import { checksOf, compileCheck, compileNeeds, type TermNeeds, termNeeds } from "./term-needs.ts";
 import {
@@ -87,21 +88,45 @@ export interface Windows {
 
 /** The windows for a selection, whose limit may be Infinity; see {@link chooseWindows}. */
 export function windowsFor(selection: Selection, statistics: StoreStatistics): Windows {
-  const { filter, now, order, after, limit } = selection;
+  const { filter, now, order, after } = selection;
   const isNewestFirst = order === "time desc";
   let { from, before } = stretchOf(filter, now);
   if (after && isNewestFirst) before = Math.min(before, millisOf(after.occurredAt) + 1);
   else if (after) from = Math.max(from, millisOf(after.occurredAt));
-  const needs = filter && (logRange(filter) ?? termNeeds(filter));
-  if (needs === undefined) return { windows: [{ from, before, way: "walk", candidates: Infinity }], needs };
+  const all = { from, before };
   const atOnce = [{ from, before, way: "gather", candidates: 0 }] as const;
-  if ("partition" in needs) return { windows: atOnce, needs };
-  const asked = rareNeeds(needs, statistics);
+  const offsets = logRange(filter);
+  if (offsets !== undefined) return { windows: atOnce, needs: offsets };
+  const needs = filter && termNeeds(filter);
+  const asked = needs && rareNeeds(needs, statistics);
   // The statistics cannot know how rare an id is.
   if (requiredValue(filter, "id") !== undefined) return { windows: atOnce, needs: asked };
-  const kinds = blockKinds(filter);
-  const query = { from, before, needs, asked, kinds, depth: depthOf(filter, needs), isNewestFirst, limit };
-  return { windows: chooseWindows(query, statistics), needs: asked };
+  const own = areSkewedFewer(all, needs, statistics) ? punctualPart(all, filter, now) : all;
+  const windows = windowsWithin(own, selection, { needs, asked }, statistics);
+  const earlier = skewedWindows({ from, before: own.from }, statistics);
+  const later = skewedWindows({ from: own.before, before }, statistics);
+  return {
+    windows: isNewestFirst
+      ? [...later.toReversed(), ...windows, ...earlier.toReversed()]
+      : [...earlier, ...windows, ...later],
+    needs: asked,
+  };
+}
+
+function windowsWithin(
+  stretch: Stretch,
+  { filter, order, limit }: Selection,
+  { needs, asked }: Readonly<Record<"needs" | "asked", TermNeeds | undefined>>,
+  statistics: StoreStatistics,
+): readonly Window[] {
+  // For no time at all the index would give what a month has.
+  if (needs === undefined || asked === undefined || stretch.from >= stretch.before)
+    return [{ ...stretch, way: "walk", candidates: Infinity }];
+  const [kinds, depth] = [blockKinds(filter), depthOf(filter, needs)];
+  return chooseWindows(
+    { ...stretch, needs, asked, kinds, depth, isNewestFirst: order === "time desc", limit },
+    statistics,
+  );
 }
 
 function depthOf(filter: Filter | undefined, needs: TermNeeds): WindowQuery["depth"] {
@@ -135,6 +160,13 @@ export function selectEvents(
   const given = isDeep(filter) ? "*" : columns;
   const walk = (run: Run): string => {
     const check = isDeep(filter) ? compileHelping(filter!, parameters) : matches;
+    if (run[0].way === "skewed")
+      return walkSkewed(
+        run,
+        { filter, now },
+        parameters,
+        (...own) => `select ${given} from events.event${where(...own, isBeyond, check)} order by ${by}`,
+      );
     const isShort = run.reduce((sum, { candidates }) => sum + candidates, 0) <= SHORT_WALK;
     const ordered = `select * from events.event${where(...compileStretch(run, parameters), isBeyond, isShort && check)} order by ${by} offset 0`;
     return `select ${given} from (${ordered}) as event${where(!isShort && check)}`;
@@ -147,7 +179,7 @@ export function selectEvents(
   };
   const all = runsOf(windows)
     .map((run) =>
-      run[0].way === "walk"
+      run[0].way === "walk" || run[0].way === "skewed"
         ? walk(run)
         : gather(run, needs!, parameters, (candidates) => `select ${given} from ${candidates}${sort(run)}`),
     )
@@ -181,12 +213,10 @@ function gather(
   select: (candidates: string) => string,
 ): string {
   const { bind } = parameters;
-  const moments = (bound: keyof Stretch): string =>
-    bind(encodeTimestamptzs(run.map((each) => toMicros(each[bound]))), "timestamptz[]");
   const inBlocks = run.filter((each) => each.way === "blocks");
   const arrays = {
-    first_time: moments("from"),
-    end_time: moments("before"),
+    first_time: bindBounds(run, "from", parameters),
+    end_time: bindBounds(run, "before", parameters),
     are_many: bind(
       run.map(({ candidates }) => candidates > SORTED),
       "bool[]",
@@ -207,6 +237,29 @@ function gather(
   ];
   const candidates = `(select * from events.event${where(...times, indexed)} offset 0) as event`;
   return `select found.* from unnest(${Object.values(arrays).join(", ")}) as each (${Object.keys(arrays).join(", ")})${inBlocks.length > 0 ? ` ${JOIN_KEYS}` : ""} cross join lateral (${select(candidates)}) as found`;
+}
+
+/** As {@link gather}; `select` is given the conditions that event_skewed_idx serves. */
+function walkSkewed(
+  run: Run,
+  { filter, now }: Question,
+  parameters: Parameters,
+  select: (...conditions: readonly string[]) => string,
+): string {
+  const { from, before } = stretchOf(filter, now, "receive_time");
+  const found = select(
+    IS_SKEWED,
+    "occurred_at >= first_time and occurred_at < end_time",
+    // So that the months of no window are left out before it begins.
+    ...compileStretch(run, parameters),
+    `receive_time >= ${bindMoment(from, parameters)} and receive_time < ${bindMoment(before, parameters)}`,
+  );
+  const bounds = `${bindBounds(run, "from", parameters)}, ${bindBounds(run, "before", parameters)}`;
+  return `select found.* from unnest(${bounds}) as each (first_time, end_time) cross join lateral (${found} offset 0) as found`;
+}
+
+function bindBounds(run: Run, bound: keyof Stretch, { bind }: Parameters): string {
+  return bind(encodeTimestamptzs(run.map((each) => toMicros(each[bound]))), "timestamptz[]");
 }
 
 /** What an index is asked for in some windows, which have these kinds of blocks, or none. */
@@ -264,16 +317,18 @@ export function selectAll(
   const all: Selection = { filter, now, order: "time desc", after: undefined, limit: Infinity };
   const { windows, needs } = windowsFor(all, statistics);
   const matches = filter && `(${compileFilter(filter, { parameters, now })}) is true`;
-  const parts = runsOf(windows).map((run) =>
-    run[0].way === "walk"
-      ? `select ${columns} from events.event${where(...compileStretch(run, parameters), matches)}`
-      : gather(
-          run,
-          needs!,
-          parameters,
-          (candidates) => `select ${columns} from ${candidates}${where(matches)}`,
-        ),
-  );
+  const select = (...own: readonly string[]): string =>
+    `select ${columns} from events.event${where(...own, matches)}`;
+  const parts = runsOf(windows).map((run) => {
+    if (run[0].way === "walk") return select(...compileStretch(run, parameters));
+    if (run[0].way === "skewed") return walkSkewed(run, all, parameters, select);
+    return gather(
+      run,
+      needs!,
+      parameters,
+      (candidates) => `select ${columns} from ${candidates}${where(matches)}`,
+    );
+  });
   return parts.join(" union all ");
 }
 
@@ -302,11 +357,15 @@ export function selectSome(
 /** To list an event by the index takes a quarter of the time that it takes to read it. */
 const MANY_TIMES = 4;
 
-/** About how many events match, or more: by their terms and their time alone. */
+/** About how many events match, as a rule more: by their terms and their times alone. */
 export function estimateEvents({ filter, now }: Question, statistics: StoreStatistics): number {
   const range = logRange(filter);
   if (range !== undefined) return Number(range.before - range.from);
-  return estimateRows(stretchOf(filter, now), statistics, filter && termNeeds(filter));
+  return estimateRows(
+    punctualPart(stretchOf(filter, now), filter, now),
+    statistics,
+    filter && termNeeds(filter),
+  );
 }
 
 /** {@link selectEvents} as a statement. */

@@ -31,7 +31,7 @@ function month(
     peaks: [],
     ...sketch,
   };
-  return { frequencyOf: (term) => 0.5 / 10 ** term, ...sample, timeline: timelineOf(sample) };
+  return { frequencyOf: (term) => 0.5 / 10 ** term, skewed: 0, ...sample, timeline: timelineOf(sample) };
 }
 
 const storeOf = (...months: MonthStatistics[]): StoreStatistics => ({
@@ -163,6 +163,7 @@ test("whatever the statistics say, the windows are all of the time that is asked
   const asked = fc.record({
     needs,
     depth: fc.constantFrom("attributes", "terms", "payload"),
+    kinds: fc.constantFrom("word", "source = /a", "subject = a").map((text) => blockKinds(filterOf(text))),
     isNewestFirst: fc.boolean(),
     from: moment(-Infinity),
     before: moment(Infinity),
@@ -172,7 +173,8 @@ test("whatever the statistics say, the windows are all of the time that is asked
     .array(
       fc.record({
         rows: fc.constantFrom(1, 10, 10_000, 3_000_000),
-        added: fc.constantFrom(0, 10, 5_000),
+        added: fc.constantFrom(0, 10, 5_000, 500_000),
+        peak: fc.constantFrom(0, 0, 0.5),
         isKnown: fc.boolean(),
         pace: fc.constantFrom(0, 0.1, 1_000),
         rarity: fc.constantFrom(1, 1, 1e4),
@@ -180,9 +182,10 @@ test("whatever the statistics say, the windows are all of the time that is asked
       { maxLength: 8 },
     )
     .map((sketches) =>
-      sketches.map(({ rows, added, isKnown, pace, rarity }, index) =>
+      sketches.map(({ rows, added, peak, isKnown, pace, rarity }, index) =>
         month(index, rows + added, {
           added,
+          peaks: peak === 0 ? [] : [{ time: index * MONTH + DAY / 3, share: peak }],
           frequencyOf: (term) => 0.5 / 10 ** term / rarity,
           ...(!isKnown && { times: [], head: { time: index * MONTH + DAY, pace } }),
         }),

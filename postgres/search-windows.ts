@@ -6,12 +6,13 @@ import { momentOf, rowsBefore, rowsIn } from "./timeline.ts";
 
 /**
  * How the events of a stretch of time are found. "walk": one after another in the order asked for, until there are enough. "gather": the index gives
- * what has the needed terms in its months, and that is sorted. "blocks": the same, of its blocks of time alone.
+ * what has the needed terms in its months, and that is sorted. "blocks": the same, of its blocks of time alone. "skewed": a walk over the skewed
+ * events alone, where no others can match (skew.ts).
  */
 export type Window = Stretch & {
   /** About how many events are gathered, or walked over at most. */
   readonly candidates: number;
-} & ({ readonly way: "walk" | "gather" } | { readonly way: "blocks"; readonly blocks: BlockKind });
+} & ({ readonly way: "walk" | "skewed" | "gather" } | { readonly way: "blocks"; readonly blocks: BlockKind });
 
 /** What windows are chosen for. */
 export interface WindowQuery extends Stretch {

@@ -9,6 +9,8 @@ import { type MonthSample, type Timeline, timelineOf } from "./timeline.ts";
 /** What PostgreSQL has estimated of the rows of a month (ANALYZE), and what came since. */
 export interface MonthStatistics extends Stretch {
   readonly rows: number;
+  /** How many of them are skewed (skew.ts), or more. */
+  readonly skewed: number;
   readonly timeline: Timeline;
   /** How many of the rows have a term, of 0 to 1. */
   readonly frequencyOf: (term: number) => number;
@@ -113,7 +115,7 @@ function combine(
 ): StoreStatistics {
   const months: MonthStatistics[] = [];
   let end = Infinity;
-  for (const { name, from, before, rows: counted, added } of counts) {
+  for (const { name, from, before, rows: counted, added, skewed } of counts) {
     const head = heads.get(name);
     // The counters are some seconds behind.
     const rows = Math.max(counted, head === undefined ? 0 : AHEAD);
@@ -125,7 +127,7 @@ function combine(
       frequencyOf = months.at(-1)?.frequencyOf ?? (() => DEFAULT_FREQUENCY / 4),
     } = analyses.get(name) ?? {};
     const timeline = timelineOf({ from, before, rows, added, times, peaks, head });
-    months.push({ from, before, rows, timeline, frequencyOf });
+    months.push({ from, before, rows, skewed: skewed + added, timeline, frequencyOf });
     if (head !== undefined) end = head.time + 2 * AHEAD * head.pace + 1;
     else if (rows > AHEAD) end = before;
   }
@@ -140,6 +142,8 @@ const MONTH = `month as (
 
 interface Counts extends Pick<MonthSample, "from" | "before" | "rows" | "added"> {
   readonly name: string;
+  /** How many were skewed when PostgreSQL last looked. */
+  readonly skewed: number;
   /** How often it was analyzed. */
   readonly analyses: string;
 }
@@ -150,6 +154,10 @@ const COUNTS = `
 with ${MONTH}
 select name, ${millis("first")} as from, ${millis("first + interval '1 month'")} as before, rows,
   least(rows, pg_stat_get_mod_since_analyze(oid)) as added,
+  greatest(0, (
+    select reltuples::float8 from pg_index join pg_inherits on inhrelid = indexrelid join pg_class on pg_class.oid = indexrelid
+    where indrelid = month.oid and inhparent = to_regclass('events.event_skewed_idx')
+  )) as skewed,
   pg_stat_get_analyze_count(oid) + pg_stat_get_autoanalyze_count(oid) as analyses
 from month, lateral (select greatest(reltuples::float8, pg_stat_get_live_tuples(oid)) as rows) as counted
 order by first`;

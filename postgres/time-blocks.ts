@@ -1,5 +1,5 @@
 import { timeBounds } from "#core/filter/time-bounds.ts";
-import { type Filter } from "#core/filter/tree.ts";
+import { type Filter, type TimeField } from "#core/filter/tree.ts";
 import { attributeTerms } from "#core/terms.ts";
 import { floorMicros } from "#core/timestamp.ts";
 
@@ -18,9 +18,9 @@ export interface Stretch {
   readonly before: number;
 }
 
-/** The shortest stretch that has all events which a filter matches, asked at `now`. */
-export function stretchOf(filter: Filter | undefined, now: number): Stretch {
-  const { from, before } = filter ? timeBounds(filter, now) : {};
+/** The shortest stretch that has all events which a filter matches, asked at `now`; by their `time` unless said otherwise. */
+export function stretchOf(filter: Filter | undefined, now: number, by?: TimeField["name"]): Stretch {
+  const { from, before } = filter ? timeBounds(filter, now, by) : {};
   return {
     from: from === undefined ? -Infinity : millisOf(from),
     before: before === undefined ? Infinity : millisOf(before - 1n) + 1,

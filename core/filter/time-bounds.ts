@@ -1,4 +1,4 @@
-import { type Filter, type TimeValue } from "./tree.ts";
+import { type Filter, type TimeField, type TimeValue } from "./tree.ts";
 
 /** A stretch of time in microseconds since 1970. */
 export interface TimeBounds {
@@ -13,16 +13,16 @@ export function microsOf(value: TimeValue, now: number): bigint {
   return value.kind === "time" ? value.micros : BigInt(now + value.plusMs) * 1_000n;
 }
 
-/** The `time` that every event has that the filter matches; a stretch without bounds where the filter does not say. */
-export function timeBounds(filter: Filter, now: number): TimeBounds {
+/** The `time`, or `receive_time`, that every event has that the filter matches; a stretch without bounds where the filter does not say. */
+export function timeBounds(filter: Filter, now: number, name: TimeField["name"] = "time"): TimeBounds {
   switch (filter.kind) {
     case "and":
       return filter.of
-        .map((each) => timeBounds(each, now))
+        .map((each) => timeBounds(each, now, name))
         .reduce((a, b) => stretch(latest(a.from, b.from), earliest(a.before, b.before)));
     case "or":
       return filter.of
-        .map((each) => timeBounds(each, now))
+        .map((each) => timeBounds(each, now, name))
         .reduce((a, b) =>
           stretch(
             a.from === undefined || b.from === undefined ? undefined : earliest(a.from, b.from),
@@ -30,7 +30,7 @@ export function timeBounds(filter: Filter, now: number): TimeBounds {
           ),
         );
     case "compare": {
-      if (filter.field.kind !== "time" || filter.field.name !== "time") return {};
+      if (filter.field.kind !== "time" || filter.field.name !== name) return {};
       const at = microsOf(filter.value as TimeValue, now);
       switch (filter.op) {
         case "=":

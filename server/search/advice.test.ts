@@ -13,6 +13,7 @@ test.each([
   ["type = a OR time > now-1d", [TIME, INDEX]],
   ["type = a", [TIME]],
   ["time >= now-1h data.x:*", [INDEX]],
+  ["receive_time >= now-1h data.x:*", [INDEX]],
   ["time >= now-1h word", ["bound the time more closely, or add a further condition"]],
 ])("a search for %j that takes too long is told what it lacks", (text, lacks) => {
   const parsed = parseFilter(text);

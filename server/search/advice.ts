@@ -11,7 +11,10 @@ export function adviceFor({
   readonly now: number;
 }): string {
   const advice: string[] = [];
-  if (filter === undefined || timeBounds(filter, now).from === undefined)
+  if (
+    filter === undefined ||
+    (timeBounds(filter, now).from ?? timeBounds(filter, now, "receive_time").from) === undefined
+  )
     advice.push("bound the time, such as time >= now-1d");
   if (filter === undefined || termNeeds(filter) === undefined) {
     advice.push(

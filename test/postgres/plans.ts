@@ -47,3 +47,14 @@ export async function plansOf(
   }
   return nodes;
 }
+
+/** How many events were read. */
+export function rowsRead(nodes: readonly PlanNode[]): number {
+  return nodes
+    .filter((node) => node["Relation Name"]?.startsWith("event_"))
+    .reduce(
+      (sum, node) =>
+        sum + (node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0)) * node["Actual Loops"],
+      0,
+    );
+}

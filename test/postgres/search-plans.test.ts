@@ -13,7 +13,7 @@ import { transaction } from "#postgres/tx.ts";
 
 import { recordStatements } from "../support/recorded-statements.ts";
 import { openDatabase, sketchEvent, useDatabase } from "./fixture.ts";
-import { type PlanNode, plansOf } from "./plans.ts";
+import { type PlanNode, plansOf, rowsRead } from "./plans.ts";
 
 // Which indexes serve the questions of people who look for events, on a table that is large enough that it matters: 60,000
 // events of 90 days. What PostgreSQL did is asked of it with the very statements that are sent.
@@ -119,17 +119,6 @@ function monthsOf(days = 90): readonly string[] {
 function looked(nodes: readonly PlanNode[]): readonly string[] {
   const names = nodes.flatMap((node) => node["Relation Name"] ?? []);
   return monthsOf().filter((month) => names.includes(`event_${month}`));
-}
-
-/** How many events were read. */
-function rowsRead(nodes: readonly PlanNode[]): number {
-  return nodes
-    .filter((node) => node["Relation Name"]?.startsWith("event_"))
-    .reduce(
-      (sum, node) =>
-        sum + (node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0)) * node["Actual Loops"],
-      0,
-    );
 }
 
 function question(filter: string): Question {
