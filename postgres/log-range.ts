@@ -1,39 +1,57 @@
-import { type Condition, type Filter } from "#core/filter/tree.ts";
+import { type Condition, type Filter, type Operator } from "#core/filter/tree.ts";
 
 import { type Parameters } from "./parameters.ts";
+import { type StoreStatistics } from "./store-statistics.ts";
 
-/** Some offsets of a partition. */
-export interface OffsetsOfPartition {
-  readonly partition: number;
+/** Whole numbers from one on, and below another. */
+interface Range {
   readonly from: bigint;
   readonly before: bigint;
 }
 
-/** So many offsets are few enough to look at each, however rare what else is asked about. */
+/** Some offsets of some partitions. */
+export interface OffsetsOfPartitions {
+  readonly partitions: Range;
+  readonly offsets: Range;
+  /** About how many events are stored there, or more. */
+  readonly events: number;
+}
+
+/** So many events are few enough to look at each, however rare what else is asked about. */
 const FEW = 10_000n;
-const MAX_PARTITION = 2 ** 31 - 1;
 const MAX_OFFSET = 2n ** 63n - 1n;
 
-/** The few offsets of a partition that all events are of which a filter matches, as where it was copied from a receipt; undefined where it names none. */
-export function logRange(filter: Filter | undefined): OffsetsOfPartition | undefined {
+/** The few places on the log that all events are of which a filter matches, as where it was copied from a receipt; undefined where it names none, or many. */
+export function logRange(
+  filter: Filter | undefined,
+  { logEnds }: StoreStatistics,
+): OffsetsOfPartitions | undefined {
   const conditions = filter?.kind === "and" ? filter.of : filter === undefined ? [] : [filter];
-  let partition: bigint | undefined;
+  const asked = conditions.flatMap((each) => (each.kind === "compare" && positionOf(each)) || []);
+  if (asked.length === 0) return undefined;
+  const partitions = rangeOf(asked.filter(({ name }) => name === "partition"));
+  const offsets = rangeOf(asked.filter(({ name }) => name === "offset"));
+  let events = logEnds.size === 0 ? lengthOf(partitions) * lengthOf(offsets) : 0n;
+  for (const [partition, end] of logEnds)
+    if (partition >= partitions.from && partition < partitions.before) events += lengthOf(offsets, end);
+  return events > FEW ? undefined : { partitions, offsets, events: Number(events) };
+}
+
+function rangeOf(bounds: readonly { readonly op: Operator; readonly value: bigint }[]): Range {
   let [from, before] = [0n, MAX_OFFSET];
-  for (const each of conditions) {
-    const asked = each.kind === "compare" ? positionOf(each) : undefined;
-    if (asked === undefined) continue;
-    const { name, op, value } = asked;
-    if (name === "partition") {
-      if (op === "=") partition = value;
-      continue;
-    }
+  for (const { op, value } of bounds) {
     if (op === "=" || op === ">=") from = value > from ? value : from;
     if (op === ">") from = value + 1n > from ? value + 1n : from;
     if (op === "<") before = value < before ? value : before;
     if (op === "=" || op === "<=") before = value + 1n < before ? value + 1n : before;
   }
-  if (partition === undefined || partition > MAX_PARTITION || before - from > FEW) return undefined;
-  return { partition: Number(partition), from, before };
+  return { from, before };
+}
+
+/** How many of a range are below an end. */
+function lengthOf({ from, before }: Range, end = before): bigint {
+  const length = (end < before ? end : before) - from;
+  return length > 0n ? length : 0n;
 }
 
 /** What it compares with a whole number that a position may have. */
@@ -43,10 +61,9 @@ function positionOf({ field, op, value }: Extract<Condition, { readonly kind: "c
   return { name: field.name, op, value: BigInt(value.decimal) };
 }
 
-/** The same as a condition that event_log_idx serves. */
-export function compileLogRange(
-  { partition, from, before }: OffsetsOfPartition,
-  { bind }: Parameters,
-): string {
-  return `partition = ${bind(partition, "int4")} and "offset" >= ${bind(from, "int8")} and "offset" < ${bind(before, "int8")}`;
+/** The same as a condition that event_log_idx serves, which skips from one partition to the next. */
+export function compileLogRange({ partitions, offsets }: OffsetsOfPartitions, { bind }: Parameters): string {
+  const within = (column: string, { from, before }: Range): string =>
+    `${column} >= ${bind(from, "int8")} and ${column} < ${bind(before, "int8")}`;
+  return `${within("partition", partitions)} and ${within('"offset"', offsets)}`;
 }

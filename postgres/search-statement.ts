@@ -6,7 +6,7 @@ import { type Filter } from "#core/filter/tree.ts";
 import { encodeTimestamptz, encodeTimestamptzs } from "./binary-format.ts";
 import { estimateRows, rareNeeds } from "./estimates.ts";
 import { compileFilter } from "./filter.ts";
-import { compileLogRange, logRange, type OffsetsOfPartition } from "./log-range.ts";
+import { compileLogRange, logRange, type OffsetsOfPartitions } from "./log-range.ts";
 import { createParameters, type Parameters } from "./parameters.ts";
 import { chooseWindows, type Window, type WindowQuery } from "./search-windows.ts";
 import { areSkewedFewer, IS_SKEWED, punctualPart, skewedWindows } from "./skew.ts";
@@ -76,7 +76,7 @@ export function orderBy(order: EventOrder): string {
 }
 
 /** What an index is asked for. */
-type Needs = TermNeeds | OffsetsOfPartition;
+type Needs = TermNeeds | OffsetsOfPartitions;
 
 /** How the events are looked for. The answer is the same for any. */
 export interface Windows {
@@ -95,7 +95,7 @@ export function windowsFor(selection: Selection, statistics: StoreStatistics): W
   else if (after) from = Math.max(from, millisOf(after.occurredAt));
   const all = { from, before };
   const atOnce = [{ from, before, way: "gather", candidates: 0 }] as const;
-  const offsets = logRange(filter);
+  const offsets = logRange(filter, statistics);
   if (offsets !== undefined) return { windows: atOnce, needs: offsets };
   const needs = filter && termNeeds(filter);
   const asked = needs && rareNeeds(needs, statistics);
@@ -264,7 +264,7 @@ function bindBounds(run: Run, bound: keyof Stretch, { bind }: Parameters): strin
 
 /** What an index is asked for in some windows, which have these kinds of blocks, or none. */
 function compileIndexed(needs: Needs, kinds: readonly BlockKind[], parameters: Parameters): string {
-  if ("partition" in needs) return compileLogRange(needs, parameters);
+  if ("partitions" in needs) return compileLogRange(needs, parameters);
   if (kinds.length === 0) return compileNeeds(needs, parameters);
   return compileNeeds(needsBeside(kinds, needs), parameters, IN_BLOCKS);
 }
@@ -359,8 +359,8 @@ const MANY_TIMES = 4;
 
 /** About how many events match, as a rule more: by their terms and their times alone. */
 export function estimateEvents({ filter, now }: Question, statistics: StoreStatistics): number {
-  const range = logRange(filter);
-  if (range !== undefined) return Number(range.before - range.from);
+  const range = logRange(filter, statistics);
+  if (range !== undefined) return range.events;
   return estimateRows(
     punctualPart(stretchOf(filter, now), filter, now),
     statistics,

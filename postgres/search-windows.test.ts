@@ -36,6 +36,7 @@ function month(
 
 const storeOf = (...months: MonthStatistics[]): StoreStatistics => ({
   months,
+  logEnds: new Map(),
   end: (months.at(-1)?.timeline.at(-1)?.time ?? Infinity) + 1,
 });
 const MILLION = storeOf(...[0, 1, 2].map((index) => month(index, 1_000_000)));

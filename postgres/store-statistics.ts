@@ -22,6 +22,8 @@ export interface StoreStatistics {
   readonly months: readonly MonthStatistics[];
   /** The moment after which there are next to no events, in milliseconds since 1970; Infinity where none is known. */
   readonly end: number;
+  /** Of each partition of the log the offset after the last that is stored; empty where none is known. */
+  readonly logEnds: ReadonlyMap<number, bigint>;
 }
 
 /** So many events may have a time that lies ahead of the others', as by a wrong clock. */
@@ -50,7 +52,7 @@ interface Reading {
 }
 
 const NOTHING_READ: Reading = {
-  statistics: { months: [], end: Infinity },
+  statistics: { months: [], end: Infinity, logEnds: new Map() },
   headsAt: 0,
   counts: [],
   analyses: new Map(),
@@ -80,7 +82,7 @@ export async function storeStatistics(db: Database): Promise<StoreStatistics> {
   const { statistics, headsAt } = entry.last;
   // Events have gone on coming.
   const end = Math.ceil(statistics.end + performance.now() - headsAt);
-  return { months: statistics.months, end };
+  return { ...statistics, end };
 }
 
 async function refresh(db: Database, entry: Kept): Promise<void> {
@@ -111,7 +113,7 @@ async function readChanges(db: Database, last: Reading): Promise<Reading> {
 function combine(
   counts: readonly Counts[],
   analyses: ReadonlyMap<string, Analysis>,
-  heads: ReadonlyMap<string, MonthSample["head"]>,
+  { heads, logEnds }: Heads,
 ): StoreStatistics {
   const months: MonthStatistics[] = [];
   let end = Infinity;
@@ -131,7 +133,7 @@ function combine(
     if (head !== undefined) end = head.time + 2 * AHEAD * head.pace + 1;
     else if (rows > AHEAD) end = before;
   }
-  return { months, end };
+  return { months, end, logEnds };
 }
 
 const millis = (moment: string): string => `floor(date_part('epoch', ${moment}) * 1000)`;
@@ -162,7 +164,7 @@ select name, ${millis("first")} as from, ${millis("first + interval '1 month'")}
 from month, lateral (select greatest(reltuples::float8, pg_stat_get_live_tuples(oid)) as rows) as counted
 order by first`;
 
-const HEADS = `
+const MONTH_HEADS = `
 with ${MONTH}
 select name, ${millis("latest")} as time, date_part('epoch', latest - earliest) * 1000 / events as pace
 from month, lateral (
@@ -174,14 +176,39 @@ from month, lateral (
 ) as head
 where events > 0`;
 
-/** When the newest events of each month happened, but for {@link AHEAD}; of none where the table is locked. */
-async function readHeads(db: Database): Promise<ReadonlyMap<string, MonthSample["head"]>> {
-  const rows = await read<{ name: string; time: number; pace: number }>(
+const LOG_HEADS = `
+with recursive last as (
+  (select partition, "offset" from events.event order by partition desc, "offset" desc limit 1)
+  union all
+  select next.* from last, lateral (
+    select partition, "offset" from events.event where partition < last.partition order by partition desc, "offset" desc limit 1
+  ) as next
+)
+select partition, "offset"::text from last`;
+
+const HEADS = `select (select json_agg(each) from (${MONTH_HEADS}) as each) as months, (select json_agg(each) from (${LOG_HEADS}) as each) as log`;
+
+interface HeadsRow {
+  readonly months: readonly { name: string; time: number; pace: number }[] | null;
+  readonly log: readonly { partition: number; offset: string }[] | null;
+}
+
+interface Heads extends Pick<StoreStatistics, "logEnds"> {
+  /** When the newest events of each month happened, but for {@link AHEAD}. */
+  readonly heads: ReadonlyMap<string, MonthSample["head"]>;
+}
+
+/** None where the table is locked. */
+async function readHeads(db: Database): Promise<Heads> {
+  const [row] = await read<HeadsRow>(
     db,
     { name: "statistics.heads", text: HEADS },
     AbortSignal.timeout(MAX_WAIT_MS),
   ).catch(() => []);
-  return new Map(rows.map(({ name, ...head }) => [name, head]));
+  return {
+    heads: new Map(row?.months?.map(({ name, ...head }) => [name, head])),
+    logEnds: new Map(row?.log?.map(({ partition, offset }) => [partition, BigInt(offset) + 1n])),
+  };
 }
 
 /** What ANALYZE has found of a month. */

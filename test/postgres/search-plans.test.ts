@@ -148,6 +148,7 @@ test.each([
   ["a frequent value of a payload", 'data.status = "open"'],
   ["two frequent words", "parcel bicycle"],
   ["everything", ""],
+  ["much of a partition", "partition = 3 offset >= 100"],
   ["what an event has not", "NOT tags:rare"],
 ])("a page of %s is walked to in its order, and no further", async (_, filter) => {
   const nodes = await nodesOf(page(filter));
@@ -178,6 +179,9 @@ test.each([
 
 test.each([
   ["partition = 0 offset = 1234", 1],
+  ["offset = 1234", 1],
+  ["partition = 3 offset >= 59900", 10],
+  ["partition > 11", 0],
   ["partition = 0 offset >= 1000 offset < 1100 severity >= WARN", 100],
 ])("events by their place on the log are looked up there: %s", async (filter, offsets) => {
   const found = [
