@@ -7,6 +7,7 @@ import { encodeTimestamptz, encodeTimestamptzs } from "./binary-format.ts";
 import { estimateRows, rareNeeds } from "./estimates.ts";
 import { compileFilter } from "./filter.ts";
 import { compileLogRange, logRange, type OffsetsOfPartitions } from "./log-range.ts";
+import { BY_PAGE_INDEX, compileKeys, keyedNeeds } from "./page-keys.ts";
 import { createParameters, type Parameters } from "./parameters.ts";
 import { chooseWindows, type Window, type WindowQuery } from "./search-windows.ts";
 import { areSkewedFewer, IS_SKEWED, punctualPart, skewedWindows } from "./skew.ts";
@@ -124,7 +125,16 @@ function windowsWithin(
     return [{ ...stretch, way: "walk", candidates: Infinity }];
   const [kinds, depth] = [blockKinds(filter), depthOf(filter, needs)];
   return chooseWindows(
-    { ...stretch, needs, asked, kinds, depth, isNewestFirst: order === "time desc", limit },
+    {
+      ...stretch,
+      needs,
+      asked,
+      keyed: keyedNeeds(filter),
+      kinds,
+      depth,
+      isNewestFirst: order === "time desc",
+      limit,
+    },
     statistics,
   );
 }
@@ -160,15 +170,20 @@ export function selectEvents(
   const given = isDeep(filter) ? "*" : columns;
   const walk = (run: Run): string => {
     const check = isDeep(filter) ? compileHelping(filter!, parameters) : matches;
-    if (run[0].way === "skewed")
-      return walkSkewed(
-        run,
-        { filter, now },
-        parameters,
-        (...own) => `select ${given} from events.event${where(...own, isBeyond, check)} order by ${by}`,
-      );
+    const [index, passing] =
+      run[0].way === "skewed"
+        ? [IS_SKEWED, compileReceived({ filter, now }, parameters)]
+        : [BY_PAGE_INDEX, compileKeys(filter, parameters)];
+    const indexed = [index, ...passing, ...compileStretch(run, parameters), isBeyond];
     const isShort = run.reduce((sum, { candidates }) => sum + candidates, 0) <= SHORT_WALK;
-    const ordered = `select * from events.event${where(...compileStretch(run, parameters), isBeyond, isShort && check)} order by ${by} offset 0`;
+    // What the index checks cannot be put off, so the windows are begun one by one.
+    if (!isShort && passing.length > 0)
+      return inEach(
+        run,
+        `select ${given} from events.event${where(IN_WINDOW, ...indexed, check)} order by ${by}`,
+        parameters,
+      );
+    const ordered = `select * from events.event${where(...indexed, isShort && check)} order by ${by} offset 0`;
     return `select ${given} from (${ordered}) as event${where(!isShort && check)}`;
   };
   const sort = (run: Run): string => {
@@ -239,21 +254,19 @@ function gather(
   return `select found.* from unnest(${Object.values(arrays).join(", ")}) as each (${Object.keys(arrays).join(", ")})${inBlocks.length > 0 ? ` ${JOIN_KEYS}` : ""} cross join lateral (${select(candidates)}) as found`;
 }
 
-/** As {@link gather}; `select` is given the conditions that event_skewed_idx serves. */
-function walkSkewed(
-  run: Run,
-  { filter, now }: Question,
-  parameters: Parameters,
-  select: (...conditions: readonly string[]) => string,
-): string {
+/** The bounds of receive_time, as conditions that event_skewed_idx checks by itself. */
+function compileReceived({ filter, now }: Question, parameters: Parameters): readonly string[] {
   const { from, before } = stretchOf(filter, now, "receive_time");
-  const found = select(
-    IS_SKEWED,
-    "occurred_at >= first_time and occurred_at < end_time",
-    // So that the months of no window are left out before it begins.
-    ...compileStretch(run, parameters),
-    `receive_time >= ${bindMoment(from, parameters)} and receive_time < ${bindMoment(before, parameters)}`,
-  );
+  return [
+    `receive_time >= ${bindMoment(from, parameters)}`,
+    `receive_time < ${bindMoment(before, parameters)}`,
+  ];
+}
+
+const IN_WINDOW = "occurred_at >= first_time and occurred_at < end_time";
+
+/** A query for what another, which says {@link IN_WINDOW}, has found in each of some windows. */
+function inEach(run: Run, found: string, parameters: Parameters): string {
   const bounds = `${bindBounds(run, "from", parameters)}, ${bindBounds(run, "before", parameters)}`;
   return `select found.* from unnest(${bounds}) as each (first_time, end_time) cross join lateral (${found} offset 0) as found`;
 }
@@ -320,8 +333,9 @@ export function selectAll(
   const select = (...own: readonly string[]): string =>
     `select ${columns} from events.event${where(...own, matches)}`;
   const parts = runsOf(windows).map((run) => {
-    if (run[0].way === "walk") return select(...compileStretch(run, parameters));
-    if (run[0].way === "skewed") return walkSkewed(run, all, parameters, select);
+    if (run[0].way === "walk") return select(BY_PAGE_INDEX, ...compileStretch(run, parameters));
+    if (run[0].way === "skewed")
+      return select(...compileStretch(run, parameters), IS_SKEWED, ...compileReceived(all, parameters));
     return gather(
       run,
       needs!,

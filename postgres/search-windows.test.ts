@@ -44,6 +44,7 @@ const terms = (...all: number[]): TermNeeds => ({ kind: "terms", all });
 const query = (needs: TermNeeds, sketch: Partial<WindowQuery> = {}): WindowQuery => ({
   needs,
   asked: needs,
+  keyed: undefined,
   kinds: blockKinds(undefined),
   depth: "attributes",
   isNewestFirst: true,

@@ -19,6 +19,8 @@ export interface WindowQuery extends Stretch {
   readonly needs: TermNeeds;
   /** What of these the index is asked for (`rareNeeds`). */
   readonly asked: TermNeeds;
+  /** What those have that a walk reads (`keyedNeeds`). */
+  readonly keyed: TermNeeds | undefined;
   /** The blocks to choose among. */
   readonly kinds: readonly BlockKind[];
   /** What a walk looks at to see that an event does not match. */
@@ -31,6 +33,8 @@ export interface WindowQuery extends Stretch {
 // What it takes, in µs, among ten million events (docs/decisions/search-ways.md).
 /** To go on to the next event of the order, and look at it. */
 const WALK = { attributes: 0.5, terms: 1.2, payload: 5 } as const;
+/** To pass one by its keys. */
+const SKIP = 0.04;
 /** To look into the index at all, and for each block more; under load, when each is compared with all that is not merged yet. */
 const LOOK_UP = 500;
 const BLOCK = 130;
@@ -64,6 +68,8 @@ interface Month extends Pick<MonthStatistics, "from" | "before" | "rows" | "time
   readonly rarest: number;
   /** What it takes the index to see whether to give it, in µs. */
   readonly listing: number;
+  /** What it takes to walk over it, in µs. */
+  readonly walking: number;
 }
 
 interface Search extends WindowQuery {
@@ -114,7 +120,7 @@ export function chooseWindows(query: WindowQuery, statistics: StoreStatistics): 
 }
 
 function searchOf(query: WindowQuery, statistics: StoreStatistics): Search {
-  const { from, before, needs, asked, isNewestFirst } = query;
+  const { from, before, needs, asked, keyed, depth, isNewestFirst } = query;
   const months = statistics.months
     .filter((month) => month.from < before && month.before > from)
     .map((month) => {
@@ -122,7 +128,8 @@ function searchOf(query: WindowQuery, statistics: StoreStatistics): Search {
       const given = Math.max(matching, frequencyOf(asked, month));
       const rarest = rarestOf(needs, month);
       const listing = listedOf(asked, month) * PASS + (rarest > given ? rarest * INTERSECT : 0);
-      return { ...month, matching, given, rarest, listing };
+      const walking = keyed ? SKIP + frequencyOf(keyed, month) * WALK[depth] : WALK[depth];
+      return { ...month, matching, given, rarest, listing, walking };
     });
   // Where the first month's events begin is known too vaguely to walk there.
   const known = {
@@ -221,9 +228,9 @@ function byWalking(search: Search, at: number, stretch: Stretch, isFirst: boolea
   const own = { from: Math.min(stretch.from, long.from), before: Math.max(stretch.before, long.before) };
   const rows = search.months.reduce((sum, { timeline }) => sum + rowsIn(timeline, own), 0);
   const matching = sumOf(search, own, "matching");
-  const walked = isFirst ? (rows * limit) / matching : rows / 2;
+  const walked = isFirst ? limit / matching : 1 / 2;
   // What does not end by itself is not begun: there may be far more events than are known of.
-  const cost = matching < limit ? Infinity : walked * WALK[depth];
+  const cost = matching < limit ? Infinity : walked * sumOf(search, own, "walking");
   return { window: { ...own, way: "walk", candidates: rows }, cost };
 }
 
@@ -244,7 +251,7 @@ function reach(search: Search, at: number, count: number, weightOf: (month: Mont
   return stop;
 }
 
-function sumOf({ months }: Search, stretch: Stretch, share: "matching" | "given"): number {
+function sumOf({ months }: Search, stretch: Stretch, share: "matching" | "given" | "walking"): number {
   return months.reduce((sum, month) => sum + month[share] * rowsIn(month.timeline, stretch), 0);
 }
 

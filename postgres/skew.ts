@@ -49,6 +49,6 @@ export function skewedWindows({ from, before }: Stretch, { months }: StoreStatis
     from: start,
     before: starts[at + 1] ?? before,
     way: "skewed",
-    candidates: 0,
+    candidates: Infinity,
   }));
 }

@@ -1,5 +1,6 @@
 import { attributeTerms } from "#core/terms.ts";
 
+import { BY_PAGE_INDEX } from "./page-keys.ts";
 import { MONTHS } from "./partitions.ts";
 import { type Database } from "./pool.ts";
 import { read } from "./read.ts";
@@ -170,7 +171,7 @@ select name, ${millis("latest")} as time, date_part('epoch', latest - earliest) 
 from month, lateral (
   select max(occurred_at) as latest, min(occurred_at) as earliest, count(*) as events from (
     select occurred_at from events.event
-    where occurred_at >= first at time zone 'UTC' and occurred_at < (first + interval '1 month') at time zone 'UTC'
+    where ${BY_PAGE_INDEX} and occurred_at >= first at time zone 'UTC' and occurred_at < (first + interval '1 month') at time zone 'UTC'
     order by occurred_at desc, partition desc, "offset" desc offset ${AHEAD} limit ${PACED}
   ) as newest
 ) as head

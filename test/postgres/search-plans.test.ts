@@ -160,6 +160,15 @@ test.each([
   ["a rare type", 'type = "com.acme.stock7.moved"'],
   ["a source", 'source = "/acme/shop-7"'],
   ["a severity", "severity >= ERROR"],
+  ["a source of a type", 'type = "com.acme.order.paid" source = "/acme/shop-6"'],
+])("on the way to a page of %s the index passes the other events", async (_, filter) => {
+  const nodes = await nodesOf(page(filter));
+  expect(await indexesOf(nodes)).toEqual(["event_page_idx"]);
+  expect(rowsRead(nodes)).toBeLessThanOrEqual(51 + MONTHS);
+});
+
+test.each([
+  ["a source that no event has", 'source = "/acme/closed"'],
   ["a rare tag", "tags:rare"],
   ["an extension", 'ext.tenant = "t7"'],
   ["a value of a payload", 'data.voucher = "v7"'],
@@ -232,7 +241,8 @@ test("a page goes on where the stretch of time that is looked into first has too
 
 test.each([
   ["a frequent type", 'type = "com.acme.order.paid"', ["event_page_idx"]],
-  ["a source", 'source = "/acme/shop-7"', ["event_terms_idx"]],
+  ["a source", 'source = "/acme/shop-7"', ["event_page_idx"]],
+  ["an extension", 'ext.tenant = "t7"', ["event_terms_idx"]],
   ["everything", "", ["event_page_idx"]],
 ])("a later page of %s leaves out the months that are newer", async (_, filter, indexes) => {
   const nodes = await nodesOf(page(filter, 65));
@@ -272,9 +282,9 @@ test("of what has a term, the events of a stretch of time are found by themselve
   // Of a whole month: one that has just begun has too few for it to matter.
   const month = monthsOf()[1]!.replace("_", "-");
   const days = `time >= "${month}-10T12:00:00Z" time < "${month}-16T12:00:00Z"`;
-  const nodes = await nodesOf(page(`source = "/acme/shop-7" ${days}`));
+  const nodes = await nodesOf(page(`ext.tenant = "t7" OR ext.tenant = "t8" ${days}`));
   expect(await indexesOf(nodes)).toContain("event_terms_idx");
-  // 67 of the 1,000 that there are.
+  // 68 of the 1,020 that there are.
   expect(rowsRead(nodes)).toBeLessThan(100);
 });
 
