@@ -113,7 +113,7 @@ async function ensurePartition(tx: Tx, { name, start, end }: Month): Promise<boo
   // How closely columns are analyzed is what LIKE does not copy.
   const { rows: targets } = await tx.query<{ target: string }>({
     text: `select format('alter column %I set statistics %s', attname, attstattarget) as target
-      from pg_attribute where attrelid = 'events.event'::regclass and attstattarget > 0`,
+      from pg_attribute where attrelid = 'events.event'::regclass and attstattarget >= 0`,
   });
   if (targets.length > 0)
     await tx.query({

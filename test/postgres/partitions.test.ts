@@ -62,13 +62,13 @@ test("a month is analyzed as closely as the whole table is to be", async () => {
   await ensurePartitions(suite.db, new Date("2046-06-15T00:00:00Z"));
   const targetsOf = async (table: string): Promise<readonly unknown[]> => {
     const { rows } = await suite.db.pool.query({
-      text: "select attname, attstattarget from pg_attribute where attrelid = $1::regclass and attstattarget > 0 order by 1",
+      text: "select attname, attstattarget from pg_attribute where attrelid = $1::regclass and attstattarget >= 0 order by 1",
       values: [table],
     });
     return rows;
   };
   const targets = await targetsOf("events.event");
-  expect(targets).toHaveLength(3);
+  expect(targets).toHaveLength(9);
   expect(await targetsOf("events.event_2046_06")).toEqual(targets);
 });
 
