@@ -232,6 +232,19 @@ export const LINES: readonly Line[] = [
       ]),
   },
   {
+    what: "a minute of receive_time, or a place on the log, without a time bound",
+    target: 100,
+    asks: "page",
+    filterAt({ pick, event }) {
+      const { acceptTime, position, event: own } = event();
+      const [from, before] = [acceptTime, acceptTime + 60_000].map((each) =>
+        quote(new Date(each).toISOString()),
+      );
+      const minute = `receive_time >= ${from} receive_time < ${before}`;
+      return pick([minute, `${minute} type = ${quote(own.type)}`, `offset = ${position.offset}`]);
+    },
+  },
+  {
     what: "a rare condition without a time bound that no index serves",
     target: undefined,
     asks: "page",
