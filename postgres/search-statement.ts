@@ -96,12 +96,16 @@ export function windowsFor(selection: Selection, statistics: StoreStatistics): W
   else if (after) from = Math.max(from, millisOf(after.occurredAt));
   const all = { from, before };
   const atOnce = [{ from, before, way: "gather", candidates: 0 }] as const;
-  const offsets = logRange(filter, statistics);
-  if (offsets !== undefined) return { windows: atOnce, needs: offsets };
   const needs = filter && termNeeds(filter);
   const asked = needs && rareNeeds(needs, statistics);
   // The statistics cannot know how rare an id is.
   if (requiredValue(filter, "id") !== undefined) return { windows: atOnce, needs: asked };
+  const offsets = logRange(filter, statistics);
+  if (
+    offsets !== undefined &&
+    (needs === undefined || offsets.events <= estimateRows(all, statistics, needs))
+  )
+    return { windows: atOnce, needs: offsets };
   const own = areSkewedFewer(all, needs, statistics) ? punctualPart(all, filter, now) : all;
   const windows = windowsWithin(own, selection, { needs, asked }, statistics);
   const earlier = skewedWindows({ from, before: own.from }, statistics);

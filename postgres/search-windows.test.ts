@@ -31,11 +31,12 @@ function month(
     peaks: [],
     ...sketch,
   };
-  return { frequencyOf: (term) => 0.5 / 10 ** term, skewed: 0, ...sample, timeline: timelineOf(sample) };
+  return { frequencyOf: (term) => 0.5 / 10 ** term, ...sample, timeline: timelineOf(sample) };
 }
 
 const storeOf = (...months: MonthStatistics[]): StoreStatistics => ({
   months,
+  skewed: 0,
   logEnds: new Map(),
   end: (months.at(-1)?.timeline.at(-1)?.time ?? Infinity) + 1,
 });
@@ -130,6 +131,12 @@ test("of what is sent no more, not all of its last month is gathered", () => {
   const store = storeOf(month(0, 3_000_000), ...[1, 2, 3, 4].map((index) => month(index, 3_000_000, gone)));
   const there = choose(query(terms(1)), store).find(({ from }) => from < MONTH);
   expect(there!.candidates).toBeLessThan(10_000);
+});
+
+test("what has only begun to be sent is not walked to through the months before", () => {
+  const store = storeOf(month(0, 200_000, { frequencyOf: () => 1e-6 }), month(1, 5_000));
+  const [first] = choose(query(terms(0), { keyed: terms(0), isNewestFirst: false }), store);
+  expect(first!.way).not.toBe("walk");
 });
 
 test("for what is later than anything known of, its month is gathered only where it is rare", () => {

@@ -228,9 +228,10 @@ function byWalking(search: Search, at: number, stretch: Stretch, isFirst: boolea
   const own = { from: Math.min(stretch.from, long.from), before: Math.max(stretch.before, long.before) };
   const rows = search.months.reduce((sum, { timeline }) => sum + rowsIn(timeline, own), 0);
   const matching = sumOf(search, own, "matching");
-  const walked = isFirst ? limit / matching : 1 / 2;
+  const enough = reach(search, at, limit, (month) => month.matching);
+  const walking = isFirst ? sumOf(search, between(at, enough), "walking") : sumOf(search, own, "walking") / 2;
   // What does not end by itself is not begun: there may be far more events than are known of.
-  const cost = matching < limit ? Infinity : walked * sumOf(search, own, "walking");
+  const cost = matching < limit ? Infinity : walking;
   return { window: { ...own, way: "walk", candidates: rows }, cost };
 }
 

@@ -25,17 +25,13 @@ export function punctualPart({ from, before }: Stretch, filter: Filter | undefin
 /** To gather an event takes as long as to walk over so many, where all of them were received in the time that is asked about. */
 const WALKED_FOR_ONE = 4;
 
-/** Whether to go through the skewed events of a stretch takes less than through all that have the needed terms. */
+/** Whether to go through the skewed events takes less than through all of a stretch that have the needed terms. */
 export function areSkewedFewer(
   stretch: Stretch,
   needs: TermNeeds | undefined,
   statistics: StoreStatistics,
 ): boolean {
-  if (needs === undefined) return true;
-  const skewed = statistics.months
-    .filter(({ from, before }) => from < stretch.before && before > stretch.from)
-    .reduce((sum, month) => sum + month.skewed, 0);
-  return skewed < WALKED_FOR_ONE * estimateRows(stretch, statistics, needs);
+  return needs === undefined || statistics.skewed < WALKED_FOR_ONE * estimateRows(stretch, statistics, needs);
 }
 
 /**

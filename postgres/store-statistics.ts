@@ -10,8 +10,6 @@ import { type MonthSample, type Timeline, timelineOf } from "./timeline.ts";
 /** What PostgreSQL has estimated of the rows of a month (ANALYZE), and what came since. */
 export interface MonthStatistics extends Stretch {
   readonly rows: number;
-  /** How many of them are skewed (skew.ts), or more. */
-  readonly skewed: number;
   readonly timeline: Timeline;
   /** How many of the rows have a term, of 0 to 1. */
   readonly frequencyOf: (term: number) => number;
@@ -25,6 +23,8 @@ export interface StoreStatistics {
   readonly end: number;
   /** Of each partition of the log the offset after the last that is stored; empty where none is known. */
   readonly logEnds: ReadonlyMap<number, bigint>;
+  /** How many events are skewed (skew.ts), or more, of no month too; Infinity where that is not known. */
+  readonly skewed: number;
 }
 
 /** So many events may have a time that lies ahead of the others', as by a wrong clock. */
@@ -53,7 +53,7 @@ interface Reading {
 }
 
 const NOTHING_READ: Reading = {
-  statistics: { months: [], end: Infinity, logEnds: new Map() },
+  statistics: { months: [], end: Infinity, logEnds: new Map(), skewed: Infinity },
   headsAt: 0,
   counts: [],
   analyses: new Map(),
@@ -114,11 +114,11 @@ async function readChanges(db: Database, last: Reading): Promise<Reading> {
 function combine(
   counts: readonly Counts[],
   analyses: ReadonlyMap<string, Analysis>,
-  { heads, logEnds }: Heads,
+  { heads, logEnds, skewed }: Heads,
 ): StoreStatistics {
   const months: MonthStatistics[] = [];
   let end = Infinity;
-  for (const { name, from, before, rows: counted, added, skewed } of counts) {
+  for (const { name, from, before, rows: counted, added } of counts) {
     const head = heads.get(name);
     // The counters are some seconds behind.
     const rows = Math.max(counted, head === undefined ? 0 : AHEAD);
@@ -130,11 +130,11 @@ function combine(
       frequencyOf = months.at(-1)?.frequencyOf ?? (() => DEFAULT_FREQUENCY / 4),
     } = analyses.get(name) ?? {};
     const timeline = timelineOf({ from, before, rows, added, times, peaks, head });
-    months.push({ from, before, rows, skewed: skewed + added, timeline, frequencyOf });
+    months.push({ from, before, rows, timeline, frequencyOf });
     if (head !== undefined) end = head.time + 2 * AHEAD * head.pace + 1;
     else if (rows > AHEAD) end = before;
   }
-  return { months, end, logEnds };
+  return { months, end, logEnds, skewed };
 }
 
 const millis = (moment: string): string => `floor(date_part('epoch', ${moment}) * 1000)`;
@@ -145,8 +145,6 @@ const MONTH = `month as (
 
 interface Counts extends Pick<MonthSample, "from" | "before" | "rows" | "added"> {
   readonly name: string;
-  /** How many were skewed when PostgreSQL last looked. */
-  readonly skewed: number;
   /** How often it was analyzed. */
   readonly analyses: string;
 }
@@ -157,10 +155,6 @@ const COUNTS = `
 with ${MONTH}
 select name, ${millis("first")} as from, ${millis("first + interval '1 month'")} as before, rows,
   least(rows, pg_stat_get_mod_since_analyze(oid)) as added,
-  greatest(0, (
-    select reltuples::float8 from pg_index join pg_inherits on inhrelid = indexrelid join pg_class on pg_class.oid = indexrelid
-    where indrelid = month.oid and inhparent = to_regclass('events.event_skewed_idx')
-  )) as skewed,
   pg_stat_get_analyze_count(oid) + pg_stat_get_autoanalyze_count(oid) as analyses
 from month, lateral (select greatest(reltuples::float8, pg_stat_get_live_tuples(oid)) as rows) as counted
 order by first`;
@@ -187,14 +181,22 @@ with recursive last as (
 )
 select partition, "offset"::text from last`;
 
-const HEADS = `select (select json_agg(each) from (${MONTH_HEADS}) as each) as months, (select json_agg(each) from (${LOG_HEADS}) as each) as log`;
+// All that came after ANALYZE may be.
+const SKEWED = `
+select sum(greatest(0, reltuples::float8) + pg_stat_get_mod_since_analyze(indrelid))
+from pg_inherits join pg_index on indexrelid = inhrelid join pg_class on pg_class.oid = inhrelid
+where inhparent = to_regclass('events.event_skewed_idx')`;
+
+const HEADS = `select (${SKEWED}) as skewed,
+  (select json_agg(each) from (${MONTH_HEADS}) as each) as months, (select json_agg(each) from (${LOG_HEADS}) as each) as log`;
 
 interface HeadsRow {
+  readonly skewed: number | null;
   readonly months: readonly { name: string; time: number; pace: number }[] | null;
   readonly log: readonly { partition: number; offset: string }[] | null;
 }
 
-interface Heads extends Pick<StoreStatistics, "logEnds"> {
+interface Heads extends Pick<StoreStatistics, "logEnds" | "skewed"> {
   /** When the newest events of each month happened, but for {@link AHEAD}. */
   readonly heads: ReadonlyMap<string, MonthSample["head"]>;
 }
@@ -207,6 +209,7 @@ async function readHeads(db: Database): Promise<Heads> {
     AbortSignal.timeout(MAX_WAIT_MS),
   ).catch(() => []);
   return {
+    skewed: row?.skewed ?? Infinity,
     heads: new Map(row?.months?.map(({ name, ...head }) => [name, head])),
     logEnds: new Map(row?.log?.map(({ partition, offset }) => [partition, BigInt(offset) + 1n])),
   };

@@ -176,6 +176,7 @@ test.each([
   ["two words of which one is rare", "parcel zeppelin"],
   ["a phrase", '"zeppelin quartz"'],
   ["a needle", "needlehay"],
+  ["a needle among thousands of offsets", "partition = 5 offset < 9000 needlehay"],
   ["a word that no event has", "nobodyeversaidthis"],
   ["an event by its id", 'id = "id77"'],
 ])("a page of %s is gathered by the index of terms", async (_, filter) => {

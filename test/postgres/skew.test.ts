@@ -43,7 +43,9 @@ const EVENTS: readonly StoredEvent[] = [
       ...times,
       offset: BigInt(index),
       type: index % 3 === 0 ? "paid" : "placed",
-      data: Buffer.from(JSON.stringify({ n: index % 5, note: index === 20 ? "needle" : "hay" })),
+      data: Buffer.from(
+        JSON.stringify({ n: index % 5, note: index === 20 ? "needle" : index % 30 === 0 ? "straw" : "hay" }),
+      ),
     }),
   )
   .toSorted((a, b) => Number(occurredAt(a) - occurredAt(b)));
@@ -94,21 +96,35 @@ test("by when they were received all events are found, in the order of their tim
   );
 }, 120_000);
 
-test.each([
-  "receive_time >= now-241h receive_time < now-240h",
-  "receive_time >= now-241h receive_time < now-240h type = placed",
-  "receive_time >= now-241h receive_time < now-240h time >= now-5d hay",
-  "receive_time > now+119h data.n:*",
-  "receive_time >= now-50d needle",
-])("few events are read for the few of %s", async (text) => {
+/** How many events are read for a page and a total. */
+async function readFor(text: string): Promise<number> {
   const question = { filter: filterOf(text), now: NOW };
   const recorded = recordStatements(db);
   await searchEvents(recorded, { ...question, order: "time desc", after: undefined, limit: 51 });
   await countEvents(recorded, { ...question, limit: 10_001 });
-  expect(rowsRead(await plansOf(db, recorded.statements))).toBeLessThan(text.endsWith("needle") ? 10 : 200);
+  return rowsRead(await plansOf(db, recorded.statements));
+}
+
+test.each([
+  ["receive_time >= now-241h receive_time < now-240h", 200],
+  ["receive_time >= now-241h receive_time < now-240h type = placed", 200],
+  ["receive_time >= now-241h receive_time < now-240h time >= now-5d hay", 200],
+  ["receive_time > now+119h data.n:*", 200],
+  ["receive_time >= now-50d needle", 10],
+])("for the few of %s fewer than %i events are read", async (text, most) => {
+  expect(await readFor(text)).toBeLessThan(most);
 });
 
 test("an event is stored whose two times are further apart than PostgreSQL can subtract", async () => {
   const event = sketchEvent({ offset: 10_000n, time: "0001-01-01T00:00:00Z", acceptTime: 9.2e15 });
   expect((await transaction(suite.db, (tx) => insertEvents(tx, [event]))).written).toHaveLength(1);
+});
+
+test("a rare word is looked up and not walked to among many late events, also where these are of no month", async () => {
+  const late = Array.from({ length: 2_000 }, (_, index) =>
+    sketchEvent({ offset: BigInt(20_000 + index), time: textOf(index), acceptTime: NOW }),
+  );
+  await transaction(suite.db, (tx) => insertEvents(tx, late));
+  await suite.db.pool.query("analyze events.event");
+  expect(await readFor("receive_time >= now-1h straw")).toBeLessThan(500);
 });
