@@ -1,6 +1,7 @@
 import { type Parameters } from "./parameters.ts";
 import { matchedSums, sumsFor } from "./rollup-matches.ts";
-import { type Question, selectSome } from "./search-statement.ts";
+import { type Question } from "./search-plan.ts";
+import { selectSome } from "./search-statement.ts";
 import { type StoreStatistics } from "./store-statistics.ts";
 
 /**

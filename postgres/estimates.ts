@@ -1,6 +1,6 @@
 import { type MonthStatistics, type StoreStatistics } from "./store-statistics.ts";
 import { type TermNeeds } from "./term-needs.ts";
-import { type Stretch } from "./time-blocks.ts";
+import { type Stretch } from "./stretch.ts";
 import { rowsIn } from "./timeline.ts";
 
 /** What it takes, in µs, to look at a candidate. */

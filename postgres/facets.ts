@@ -8,7 +8,8 @@ import { type Database } from "./pool.ts";
 import { read } from "./read.ts";
 import { type Counts, findSooner, mostFrequent, tally } from "./row-group-search.ts";
 import { matchedSums, sumsFor, type SumsQuery } from "./rollup-matches.ts";
-import { estimateEvents, type Question, selectAll, selectNewest } from "./search-statement.ts";
+import { estimateEvents, type Question } from "./search-plan.ts";
+import { selectAll, selectNewest } from "./search-statement.ts";
 import { type StoreStatistics, storeStatistics } from "./store-statistics.ts";
 
 /** A field that can have a facet, by its name in a filter. */

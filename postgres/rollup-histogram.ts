@@ -6,9 +6,9 @@ import { type Database } from "./pool.ts";
 import { read } from "./read.ts";
 import { type RollupFilter, rollupFilter } from "./rollup-filter.ts";
 import { hoursBetween, matchedSums, newestHour, wholeHours } from "./rollup-matches.ts";
-import { type Question } from "./search-statement.ts";
+import { type Question } from "./search-plan.ts";
 import { storeStatistics } from "./store-statistics.ts";
-import { stretchOf } from "./time-blocks.ts";
+import { stretchOf } from "./stretch.ts";
 
 /** The lengths that intervals may have. */
 export interface Ladder {

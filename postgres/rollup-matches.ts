@@ -7,9 +7,10 @@ import { compileFilter } from "./filter.ts";
 import { type Parameters } from "./parameters.ts";
 import { countedRows, type KINDS, MAX_TAIL, sumsByDay, sumsByHour } from "./rollup-counts.ts";
 import { type RollupFilter, rollupFilter } from "./rollup-filter.ts";
-import { type Question } from "./search-statement.ts";
+import { type Question } from "./search-plan.ts";
 import { type StoreStatistics } from "./store-statistics.ts";
-import { requiredValue, stretchOf } from "./time-blocks.ts";
+import { stretchOf } from "./stretch.ts";
+import { requiredValue } from "./time-blocks.ts";
 
 const HOUR = 3_600_000_000n;
 const DAY = 24n * HOUR;

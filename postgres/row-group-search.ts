@@ -8,9 +8,9 @@ import { allPlaces } from "./places.ts";
 import { type Database } from "./pool.ts";
 import { type ColumnName, createGroupFilter } from "./row-group-filter.ts";
 import { type Found, type GroupQuery, readGroups } from "./row-groups.ts";
-import { estimateEvents } from "./search-statement.ts";
+import { estimateEvents } from "./search-plan.ts";
 import { storeStatistics } from "./store-statistics.ts";
-import { stretchOf } from "./time-blocks.ts";
+import { stretchOf } from "./stretch.ts";
 
 // In µs: what it takes to go through one event of the groups, with a share of reading it once; PostgreSQL to find one that matches and look at it; and to
 // begin with the groups.

@@ -1,7 +1,8 @@
 import { frequencyOf, listedOf, PASS, rarestOf } from "./estimates.ts";
 import { type MonthStatistics, type StoreStatistics } from "./store-statistics.ts";
+import { between, common, overlap, type Stretch } from "./stretch.ts";
 import { type TermNeeds } from "./term-needs.ts";
-import { type BlockKind, type Stretch, wholeBlocks } from "./time-blocks.ts";
+import { type BlockKind, wholeBlocks } from "./time-blocks.ts";
 import { momentOf, rowsBefore, rowsIn } from "./timeline.ts";
 
 /**
@@ -254,16 +255,4 @@ function reach(search: Search, at: number, count: number, weightOf: (month: Mont
 
 function sumOf({ months }: Search, stretch: Stretch, share: "matching" | "given" | "walking"): number {
   return months.reduce((sum, month) => sum + month[share] * rowsIn(month.timeline, stretch), 0);
-}
-
-function between(a: number, b: number): Stretch {
-  return { from: Math.min(a, b), before: Math.max(a, b) };
-}
-
-function common(a: Stretch, b: Stretch): Stretch {
-  return { from: Math.max(a.from, b.from), before: Math.min(a.before, b.before) };
-}
-
-function overlap(a: Stretch, b: Stretch): boolean {
-  return Math.max(a.from, b.from) < Math.min(a.before, b.before);
 }

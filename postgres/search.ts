@@ -16,10 +16,11 @@ import { INCOMPLETE } from "./filter-text.ts";
 import { createParameters } from "./parameters.ts";
 import { type Database } from "./pool.ts";
 import { read } from "./read.ts";
-import { orderBy, selectEvents, type Selection, selectStatement, windowsFor } from "./search-statement.ts";
+import { type Selection, windowsFor } from "./search-plan.ts";
+import { orderBy, selectEvents, selectStatement } from "./search-statement.ts";
 import { storeStatistics } from "./store-statistics.ts";
 
-export { type Cursor, type EventOrder, type Question, type Selection } from "./search-statement.ts";
+export { type Cursor, type EventOrder, type Question, type Selection } from "./search-plan.ts";
 
 /** What {@link getEvent} is asked for. */
 export interface EventKey {

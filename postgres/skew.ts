@@ -4,7 +4,7 @@ import { estimateRows } from "./estimates.ts";
 import { type Window } from "./search-windows.ts";
 import { type StoreStatistics } from "./store-statistics.ts";
 import { type TermNeeds } from "./term-needs.ts";
-import { type Stretch, stretchOf } from "./time-blocks.ts";
+import { type Stretch, stretchOf } from "./stretch.ts";
 
 // An event is skewed where its time and its receive_time are far apart. Of all others a bound on the one is a bound on the other, and the skewed have
 // an index of their own (event_skewed_idx, migration 0033).

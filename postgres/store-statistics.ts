@@ -4,7 +4,7 @@ import { BY_PAGE_INDEX } from "./page-keys.ts";
 import { MONTHS } from "./partitions.ts";
 import { type Database } from "./pool.ts";
 import { read } from "./read.ts";
-import { type Stretch } from "./time-blocks.ts";
+import { type Stretch } from "./stretch.ts";
 import { type MonthSample, type Timeline, timelineOf } from "./timeline.ts";
 
 /** What PostgreSQL has estimated of the rows of a month (ANALYZE), and what came since. */

@@ -6,7 +6,8 @@ import { read } from "./read.ts";
 import { histogramFromRollups, type HistogramRow } from "./rollup-histogram.ts";
 import { sumsFor } from "./rollup-matches.ts";
 import { countFound, findSooner } from "./row-group-search.ts";
-import { type Question, selectAll } from "./search-statement.ts";
+import { type Question } from "./search-plan.ts";
+import { selectAll } from "./search-statement.ts";
 import { storeStatistics } from "./store-statistics.ts";
 
 /**

@@ -1,36 +1,13 @@
-import { timeBounds } from "#core/filter/time-bounds.ts";
-import { type Filter, type TimeField } from "#core/filter/tree.ts";
+import { type Filter } from "#core/filter/tree.ts";
 import { attributeTerms } from "#core/terms.ts";
-import { floorMicros } from "#core/timestamp.ts";
 
 import { isStorable } from "./filter-value.ts";
 import { type Parameters } from "./parameters.ts";
+import { type Stretch } from "./stretch.ts";
 import { type TermNeeds } from "./term-needs.ts";
 
 // Beside the terms of an event, event_terms_idx has the blocks of time that it is of (events.blocks_of, migration 0032). By them it finds what has
 // a term in a stretch of time, and not all that a month has.
-
-/** Some of the time, in whole milliseconds since 1970. */
-export interface Stretch {
-  /** The first moment; -Infinity: none is too early. */
-  readonly from: number;
-  /** The first moment after it; Infinity: none is too late. */
-  readonly before: number;
-}
-
-/** The shortest stretch that has all events which a filter matches, asked at `now`; by their `time` unless said otherwise. */
-export function stretchOf(filter: Filter | undefined, now: number, by?: TimeField["name"]): Stretch {
-  const { from, before } = filter ? timeBounds(filter, now, by) : {};
-  return {
-    from: from === undefined ? -Infinity : millisOf(from),
-    before: before === undefined ? Infinity : millisOf(before - 1n) + 1,
-  };
-}
-
-/** Cut, not rounded, also before 1970, and after 2255, where a double does not hold every microsecond. */
-export function millisOf(micros: bigint): number {
-  return Number(floorMicros(micros, 1_000n) / 1_000n);
-}
 
 /** Blocks of one length. */
 export interface BlockKind {

@@ -1,4 +1,4 @@
-import { type Stretch } from "./time-blocks.ts";
+import { type Stretch } from "./stretch.ts";
 
 /** About how many events of a month there are before some moments (milliseconds since 1970), both never falling. Between two they are evenly spread. */
 export type Timeline = readonly { readonly time: number; readonly rows: number }[];
