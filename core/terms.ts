@@ -1,5 +1,5 @@
 import { type CloudEvent } from "./event.ts";
-import { declaredForm } from "./searchable.ts";
+import { declaredForm, type SearchablePayload } from "./searchable.ts";
 import { severityOf } from "./severity.ts";
 import { tagsOf } from "./tags.ts";
 import { decodeUtf8 } from "./utf8.ts";
@@ -217,8 +217,10 @@ function magnitudeTerm(path: number, magnitude: number): number {
  * schema, media type, severity, tags and extensions; of the words of id, type, source, subject and extensions; and of its payload
  * the values at their paths, how large its numbers are, and the words of its strings (but not of its names). The payload counts where it is JSON by its
  * media type or without one, and as words alone where it is text/*. Never throws; takes time linear in the event's size.
+ *
+ * @param payload `searchablePayload` of the event, where that is at hand: it spares parsing, and changes no term.
  */
-export function termsOf(event: CloudEvent): readonly number[] {
+export function termsOf(event: CloudEvent, payload?: SearchablePayload): readonly number[] {
   const { type, source, subject, dataschema, datacontenttype, extensions } = event;
   const terms = new Set<number>([idTerm(event.id), nameTerm("type", type), nameTerm("source", source)]);
   const addAll = (more: readonly number[]): void => more.forEach((term) => terms.add(term));
@@ -238,19 +240,19 @@ export function termsOf(event: CloudEvent): readonly number[] {
     addAll(extensionTerms(name, value));
     addAll(wordTerms(value));
   }
-  const isWhole = addData(terms, event);
+  const isWhole = addData(terms, event, payload);
   const all = [...terms];
   return isWhole && all.length <= MAX_TERMS ? all : [...all.slice(0, MAX_TERMS), INCOMPLETE_TERM];
 }
 
 /** Whether the payload has all of its terms among them, or none to add. */
-function addData(terms: Set<number>, event: CloudEvent): boolean {
+function addData(terms: Set<number>, event: CloudEvent, payload: SearchablePayload | undefined): boolean {
   const form = declaredForm(event);
   if (form === undefined || event.data === undefined) return true;
   if (event.data.bytes.byteLength > MAX_TERMS_BYTES) return false;
-  const text = decodeUtf8(event.data.bytes);
+  const text = payload?.text ?? decodeUtf8(event.data.bytes);
   if (text === undefined) return true;
-  if (form === "json") addJson(terms, text);
+  if (form === "json") addJson(terms, payload?.form === "json" ? payload.root : parseJson(text));
   else for (const term of wordTerms(text)) terms.add(term);
   return true;
 }
@@ -262,13 +264,15 @@ interface Place {
   readonly depth: number;
 }
 
-function addJson(terms: Set<number>, text: string): void {
-  let root: unknown;
+function parseJson(text: string): unknown {
   try {
-    root = JSON.parse(text.startsWith("\ufeff") ? text.slice(1) : text);
+    return JSON.parse(text.startsWith("\ufeff") ? text.slice(1) : text);
   } catch {
-    return; // What is no JSON has no paths.
+    return {}; // What is no JSON has no paths.
   }
+}
+
+function addJson(terms: Set<number>, root: unknown): void {
   const places: Place[] = [];
   function visit(value: unknown, path: number, depth: number): void {
     if (typeof value === "string") {

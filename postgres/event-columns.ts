@@ -1,5 +1,5 @@
 import { type StoredEvent } from "#core/event.ts";
-import { type SearchableForm, searchableForm } from "#core/searchable.ts";
+import { type SearchableForm, type SearchablePayload, searchablePayload } from "#core/searchable.ts";
 import { severityOf } from "#core/severity.ts";
 import { tagsOf } from "#core/tags.ts";
 import { termsOf } from "#core/terms.ts";
@@ -7,6 +7,14 @@ import { termsOf } from "#core/terms.ts";
 import { type ElementType, type ElementValue, encodeArray } from "./binary-format.ts";
 import { encodeCopy, type RowWriter } from "./copy-format.ts";
 import { extensionsJson, millisToMicros, occurredAt } from "./event-values.ts";
+import { shapeOf } from "./shape.ts";
+
+/** An event with its payload parsed, once for all columns. */
+interface Row extends StoredEvent {
+  readonly payload: SearchablePayload | undefined;
+}
+
+const toRow = (stored: StoredEvent): Row => ({ ...stored, payload: searchablePayload(stored.event) });
 
 /** How a column of events.event is filled, by either way of inserting. */
 interface Column {
@@ -14,21 +22,21 @@ interface Column {
   /** Of the elements of the array that `encode` makes, and the column's own type where they are the text of it. */
   readonly type: ElementType;
   readonly cast?: string;
-  encode(events: readonly StoredEvent[]): Buffer;
-  write(writer: RowWriter, stored: StoredEvent): void;
+  encode(rows: readonly Row[]): Buffer;
+  write(writer: RowWriter, row: Row): void;
 }
 
 function column<T extends ElementType>(
   name: string,
   type: T,
   write: Column["write"],
-  valueOf: (stored: StoredEvent) => ElementValue<T>,
+  valueOf: (row: Row) => ElementValue<T>,
   cast?: string,
 ): Column {
   return {
     name,
     type,
-    encode: (events) => encodeArray(type, events.map(valueOf)),
+    encode: (rows) => encodeArray(type, rows.map(valueOf)),
     write,
     ...(cast !== undefined && { cast }),
   };
@@ -96,24 +104,23 @@ const COLUMNS: readonly Column[] = [
   column(
     "terms",
     "text",
-    (writer, { event }) => writer.int4s(termsOf(event)),
-    ({ event }) => `{${termsOf(event).join(",")}}`,
+    (writer, { event, payload }) => writer.int4s(termsOf(event, payload)),
+    ({ event, payload }) => `{${termsOf(event, payload).join(",")}}`,
     "int4[]",
   ),
+  column("data_form", "text", (writer, row) => writer.char(dataForm(row)), dataForm, '"char"'),
   column(
-    "data_form",
-    "text",
-    (writer, { event }) => writer.char(dataForm(event)),
-    ({ event }) => dataForm(event),
-    '"char"',
+    "shape",
+    "int8",
+    (writer, { event, payload }) => writer.int8(shapeOf(event, payload)),
+    ({ event, payload }) => shapeOf(event, payload),
   ),
 ];
 
 const FORMS: Readonly<Record<SearchableForm, string>> = { json: "j", text: "t" };
 
-function dataForm(event: StoredEvent["event"]): string | undefined {
-  const form = searchableForm(event);
-  return form && FORMS[form];
+function dataForm({ payload }: Row): string | undefined {
+  return payload && FORMS[payload.form];
 }
 
 const NAMES = COLUMNS.map(({ name }) => `"${name}"`).join(", ");
@@ -135,13 +142,15 @@ returning topic, partition, "offset"`;
 /** Events as the data of {@link COPY_EVENTS}. */
 export function encodeRows(events: readonly StoredEvent[]): Buffer {
   return encodeCopy(COLUMNS.length, events, (writer, stored) => {
-    for (const each of COLUMNS) each.write(writer, stored);
+    const row = toRow(stored);
+    for (const each of COLUMNS) each.write(writer, row);
   });
 }
 
 /** Events as the parameters of {@link INSERT_EVENTS}. */
 export function encodeColumns(events: readonly StoredEvent[]): Buffer[] {
-  return COLUMNS.map((each) => each.encode(events));
+  const rows = events.map(toRow);
+  return COLUMNS.map((each) => each.encode(rows));
 }
 
 function quoteElement(value: string): string {

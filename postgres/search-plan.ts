@@ -5,6 +5,8 @@ import { estimateRows, rareNeeds } from "./estimates.ts";
 import { logRange, type OffsetsOfPartitions } from "./log-range.ts";
 import { keyedNeeds } from "./page-keys.ts";
 import { chooseWindows, type Window, type WindowQuery } from "./search-windows.ts";
+import { type Sieve, sievesOf } from "./sieve.ts";
+import { siftWindows } from "./sifted-windows.ts";
 import { areSkewedFewer, punctualPart, skewedWindows } from "./skew.ts";
 import { type StoreStatistics } from "./store-statistics.ts";
 import { millisOf, type Stretch, stretchOf } from "./stretch.ts";
@@ -39,6 +41,12 @@ export interface Selection extends Question {
   readonly limit: number;
 }
 
+/**
+ * Up to so many candidates are sorted first, where it takes their payload to see whether they match, and then looked at until enough do. They are
+ * sorted as whole rows; more have no room in memory.
+ */
+export const SORTED = 10_000;
+
 /** What an index is asked for. */
 export type Needs = TermNeeds | OffsetsOfPartitions;
 
@@ -48,6 +56,8 @@ export interface Windows {
   readonly windows: readonly Window[];
   /** What the index of terms is asked for, or that of the log. */
   readonly needs: Needs | undefined;
+  /** Of the windows that may be sifted. */
+  readonly sieves: readonly Sieve[];
 }
 
 /** The windows for a selection, whose limit may be Infinity; see {@link chooseWindows}. */
@@ -62,15 +72,21 @@ export function windowsFor(selection: Selection, statistics: StoreStatistics): W
   const needs = filter && termNeeds(filter);
   const asked = needs && rareNeeds(needs, statistics);
   // The statistics cannot know how rare an id is.
-  if (requiredValue(filter, "id") !== undefined) return { windows: atOnce, needs: asked };
+  if (requiredValue(filter, "id") !== undefined) return { windows: atOnce, needs: asked, sieves: [] };
   const offsets = logRange(filter, statistics);
   if (
     offsets !== undefined &&
     (needs === undefined || offsets.events <= estimateRows(all, statistics, needs))
   )
-    return { windows: atOnce, needs: offsets };
+    return { windows: atOnce, needs: offsets, sieves: [] };
   const own = areSkewedFewer(all, needs, statistics) ? punctualPart(all, filter, now) : all;
-  const windows = windowsWithin(own, selection, { needs, asked }, statistics);
+  const unsifted = windowsWithin(own, selection, { needs, asked }, statistics);
+  const sieves = sievesOf(filter);
+  const most = selection.limit === Infinity ? Infinity : SORTED;
+  const windows =
+    sieves.length === 0
+      ? unsifted
+      : siftWindows(unsifted, { isNewestFirst, keyed: keyedNeeds(filter), most }, statistics);
   const earlier = skewedWindows({ from, before: own.from }, statistics);
   const later = skewedWindows({ from: own.before, before }, statistics);
   return {
@@ -78,6 +94,7 @@ export function windowsFor(selection: Selection, statistics: StoreStatistics): W
       ? [...later.toReversed(), ...windows, ...earlier.toReversed()]
       : [...earlier, ...windows, ...later],
     needs: asked,
+    sieves,
   };
 }
 

@@ -13,6 +13,8 @@ import { momentOf, rowsBefore, rowsIn } from "./timeline.ts";
 export type Window = Stretch & {
   /** About how many events are gathered, or walked over at most. */
   readonly candidates: number;
+  /** Where a sieve lets no more than so many events of its days through, these are looked at instead (sifted-windows.ts). */
+  readonly sifted?: number;
 } & ({ readonly way: "walk" | "skewed" | "gather" } | { readonly way: "blocks"; readonly blocks: BlockKind });
 
 /** What windows are chosen for. */

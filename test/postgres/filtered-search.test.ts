@@ -19,6 +19,7 @@ import {
 } from "#postgres/search.ts";
 import { selectStatement } from "#postgres/search-statement.ts";
 import { type Window } from "#postgres/search-windows.ts";
+import { sievesOf } from "#postgres/sieve.ts";
 import { countEvents, histogramEvents, MAX_BUCKETS } from "#postgres/summaries.ts";
 import { termNeeds } from "#postgres/term-needs.ts";
 import { blockKinds } from "#postgres/time-blocks.ts";
@@ -91,9 +92,16 @@ test("a page is what the filter matches from the cursor on, in order, whichever 
       // Windows as no statistics would ever have it.
       const edges = inOrder([-Infinity, ...cut.toSorted((a, b) => a - b), Infinity], by);
       const needs = filter && termNeeds(filter);
+      const sieves = sievesOf(filter);
       const windows = edges.slice(1).map((edge, index): Window => {
         const [first, before] = [Math.min(edge, edges[index]!), Math.max(edge, edges[index]!)];
-        const window = { from: first, before, candidates: (index + limit) % 2 === 0 ? 10 : 1_000_000 };
+        const isSifted = sieves.length > 0 && Number.isFinite(before - first) && (index + from) % 3 > 0;
+        const window = {
+          from: first,
+          before,
+          candidates: (index + limit) % 2 === 0 ? 10 : 1_000_000,
+          ...(isSifted && { sifted: limit % 3 === 0 ? 2 : 1_000 }),
+        };
         const own = needs === undefined ? "walk" : way[index]!;
         if (typeof own === "string") return { ...window, way: own };
         const blocks = blockKinds(filter)[own];
@@ -102,7 +110,7 @@ test("a page is what the filter matches from the cursor on, in order, whichever 
           : { ...window, way: "gather" };
       });
       const { rows } = await suite.db.pool.query<{ offset: string }>(
-        selectStatement(`"offset"`, selection, { windows, needs }),
+        selectStatement(`"offset"`, selection, { windows, needs, sieves }),
       );
       expect(rows.map(({ offset }) => BigInt(offset))).toEqual(expected);
     }),

@@ -58,7 +58,11 @@ test.each(["type = a.b", "source = /a", `subject = ${JSON.stringify(ODD)}`])(
       for (const from of DAYS.map((day) => Date.parse(day))) {
         const before = from + 2 * blocks.length;
         const windows = [{ from, before, way: "blocks", blocks, candidates: 0 }] as const;
-        const statement = selectStatement(`"offset"`, selection, { windows, needs: termNeeds(filter) });
+        const statement = selectStatement(`"offset"`, selection, {
+          windows,
+          needs: termNeeds(filter),
+          sieves: [],
+        });
         const expected = offsetsBetween(from, before);
         expect((await db.pool.query(statement)).rows).toEqual(expected);
         const looks = (await plansOf(db, [statement])).filter((node) => node["Index Name"] !== undefined);
@@ -81,7 +85,7 @@ test.each(["force_generic_plan", "force_custom_plan"])(
     for (const filter of [filterOf("type = a.b")!, filterOf("type = a.b acme")!]) {
       const selection = { filter, now: 0, order: "time", after: undefined, limit: 500 } as const;
       const { rows } = await db.pool.query(
-        selectStatement(`"offset"`, selection, { windows, needs: termNeeds(filter) }),
+        selectStatement(`"offset"`, selection, { windows, needs: termNeeds(filter), sieves: [] }),
       );
       expect(rows).toEqual(offsetsBetween(start, windows.at(-1)!.before));
     }

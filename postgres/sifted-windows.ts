@@ -1,0 +1,110 @@
+import { estimateRows, frequencyOf } from "./estimates.ts";
+import { type Window } from "./search-windows.ts";
+import { type StoreStatistics } from "./store-statistics.ts";
+import { common, overlap, type Stretch } from "./stretch.ts";
+import { type TermNeeds } from "./term-needs.ts";
+import { momentOf, rowsBefore, rowsIn } from "./timeline.ts";
+
+/** What windows are sifted for. */
+export interface SiftQuery {
+  readonly isNewestFirst: boolean;
+  /** What those have that a walk reads (`keyedNeeds`). */
+  readonly keyed: TermNeeds | undefined;
+  /** Events at most that a sieve is to give of one window. */
+  readonly most: number;
+}
+
+/** So many events are read before a sieve is made, which takes about as long; and none is made for fewer than so many more. */
+const UNSIFTED = 10_000;
+/** A window is gone through by a sieve where that leaves one of so many of its events, or fewer: each is counted, then read and sorted. */
+const SPARED = 4;
+/** So many do no harm, however few a window is thought to have. */
+const FEW = 100;
+
+const DAY = 86_400_000;
+
+/** The whole days, UTC, that a stretch of time is of. */
+export function wholeDays({ from, before }: Stretch): Stretch {
+  return { from: Math.floor(from / DAY) * DAY, before: Math.ceil(before / DAY) * DAY };
+}
+
+/**
+ * Windows for the same time in the same order, of which those after the first thousands of events may be gone through by a sieve (sieve.ts). Their
+ * walks are parted into days: so what was frequent once, and is sent no more, is walked to from its last day on.
+ */
+export function siftWindows(
+  windows: readonly Window[],
+  query: SiftQuery,
+  statistics: StoreStatistics,
+): readonly Window[] {
+  const { isNewestFirst, keyed, most } = query;
+  const readIn = (window: Window): number =>
+    window.way === "walk" ? estimateRows(window, statistics, keyed) : window.candidates;
+  if (windows.reduce((sum, window) => sum + readIn(window), 0) <= 2 * UNSIFTED) return windows;
+  // What is of no month may be of any time, and a sieve would go through all of it for each key.
+  const known = { from: statistics.months[0]!.from, before: statistics.months.at(-1)!.before };
+  let left = UNSIFTED;
+  return windows.flatMap((window) => {
+    const read = readIn(window);
+    const head = left;
+    left -= read;
+    if (left >= 0) return window;
+    const rest = common(window.way === "walk" ? beyond(window, head, query, statistics) : window, known);
+    if (!overlap(rest, rest)) return window;
+    const parts = window.way === "walk" ? byDays(rest, statistics) : [rest];
+    const all = [
+      ...partOf(window, { from: window.from, before: rest.from }),
+      ...parts.flatMap((stretch) =>
+        partOf(window, stretch).map((part) => ({
+          ...part,
+          sifted: Math.min(most, Math.max(FEW, Math.floor(readIn(part) / SPARED))),
+        })),
+      ),
+      ...partOf(window, { from: rest.before, before: window.before }),
+    ];
+    return isNewestFirst ? all.toReversed() : all;
+  });
+
+  function partOf(window: Window, stretch: Stretch): readonly Window[] {
+    if (stretch.from >= stretch.before) return [];
+    const rows = estimateRows(stretch, statistics);
+    return [
+      { ...window, ...stretch, candidates: window.way === "walk" ? rows : Math.min(rows, window.candidates) },
+    ];
+  }
+}
+
+/** What is left of a stretch when a walk has read so many events. */
+function beyond(
+  stretch: Stretch,
+  reads: number,
+  { isNewestFirst, keyed }: SiftQuery,
+  { months }: StoreStatistics,
+): Stretch {
+  if (reads <= 0) return stretch;
+  const { from, before } = stretch;
+  let left = reads;
+  for (const month of isNewestFirst ? months.toReversed() : months) {
+    const { timeline } = month;
+    const share = keyed ? frequencyOf(keyed, month) : 1;
+    const rows = left / share;
+    left -= rowsIn(timeline, stretch) * share;
+    if (left >= 0) continue;
+    const place = isNewestFirst ? rowsBefore(timeline, before) - rows : rowsBefore(timeline, from) + rows;
+    const turn = Math.round(momentOf(timeline, place));
+    return common(stretch, isNewestFirst ? { from, before: turn } : { from: turn, before });
+  }
+  return { from, before: from };
+}
+
+/** A finite stretch in parts that end with a day, oldest first; days of few events go together. */
+function byDays(stretch: Stretch, statistics: StoreStatistics): readonly Stretch[] {
+  const parts: Stretch[] = [];
+  let from = stretch.from;
+  for (let before = wholeDays(stretch).from + DAY; before < stretch.before; before += DAY) {
+    if (estimateRows({ from, before }, statistics) < UNSIFTED) continue;
+    parts.push({ from, before });
+    from = before;
+  }
+  return [...parts, { from, before: stretch.before }];
+}
