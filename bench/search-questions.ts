@@ -245,11 +245,28 @@ export const LINES: readonly Line[] = [
     },
   },
   {
-    what: "a rare condition without a time bound that no index serves",
+    what: "a rare field, or a part of a rare type or source, without a time bound",
+    target: 100,
+    asks: "page",
+    most: 50,
+    filterAt: ({ pick, random }) =>
+      pick([
+        "data.audit.level:*",
+        `data.audit.waiver = "w-${1 + random(9)}*"`,
+        `data.state = ${pick(["open", "paid"])}`,
+        `ext.retries > ${random(5)}`,
+        "NOT subject:*",
+        'type = "com.acme.retur*"',
+        'source = "/acme/berlin/sto*"',
+        `source = "*${300 + random(700)}"`,
+      ]),
+  },
+  {
+    what: "a rare condition that no index serves, in the last day",
     target: undefined,
     asks: "page",
     most: 3,
-    filterAt: () => "data.audit.level:*",
+    filterAt: ({ event }) => `id = "${event().event.id.slice(0, 8)}*" time >= now-1d`,
   },
 ];
 
