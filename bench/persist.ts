@@ -67,8 +67,10 @@ export async function run(args: readonly string[]): Promise<void> {
 async function compare(server: Server, backlog: Backlog, rounds: number): Promise<void> {
   const now = new Date(backlog.events[0]!.acceptTime);
   const bare = await server.createStore("bare", now);
-  for (const index of ["event_page_idx", "event_log_idx", "event_terms_idx"])
-    await bare.query(`drop index events.${index}`);
+  const indexes = await bare.query<{ name: string }>(
+    "select indexrelid::regclass::text as name from pg_index where indrelid = 'events.event'::regclass and not indisprimary",
+  );
+  await bare.query(`drop index ${indexes.map(({ name }) => name).join(", ")}`);
   const whole = await server.createStore("whole", now);
 
   const limits: Round[] = [];
