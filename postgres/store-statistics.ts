@@ -107,7 +107,7 @@ async function readChanges(db: Database, last: Reading): Promise<Reading> {
   const { analyses, analysesAt } = areGood
     ? last
     : { analyses: await readAnalyses(db), analysesAt: performance.now() };
-  const statistics = combine(counts, analyses, await readHeads(db));
+  const statistics = combine(counts, analyses, await readHeads(db, last.statistics));
   return { statistics, headsAt: performance.now(), counts, analyses, analysesAt };
 }
 
@@ -181,9 +181,9 @@ with recursive last as (
 )
 select partition, "offset"::text from last`;
 
-// All that came after ANALYZE may be.
+// All that came after ANALYZE may be, as far as the index has room for them: 44 bytes each, behind its first page.
 const SKEWED = `
-select sum(greatest(0, reltuples::float8) + pg_stat_get_mod_since_analyze(indrelid))
+select sum(least(greatest(0, reltuples::float8) + pg_stat_get_mod_since_analyze(indrelid), (pg_relation_size(indexrelid) - 8192) / 44))
 from pg_inherits join pg_index on indexrelid = inhrelid join pg_class on pg_class.oid = inhrelid
 where inhparent = to_regclass('events.event_skewed_idx')`;
 
@@ -201,15 +201,15 @@ interface Heads extends Pick<StoreStatistics, "logEnds" | "skewed"> {
   readonly heads: ReadonlyMap<string, MonthSample["head"]>;
 }
 
-/** None where the table is locked. */
-async function readHeads(db: Database): Promise<Heads> {
+/** None where the table is locked, and as many skewed events as before. */
+async function readHeads(db: Database, last: StoreStatistics): Promise<Heads> {
   const [row] = await read<HeadsRow>(
     db,
     { name: "statistics.heads", text: HEADS },
     AbortSignal.timeout(MAX_WAIT_MS),
   ).catch(() => []);
   return {
-    skewed: row?.skewed ?? Infinity,
+    skewed: row?.skewed ?? last.skewed,
     heads: new Map(row?.months?.map(({ name, ...head }) => [name, head])),
     logEnds: new Map(row?.log?.map(({ partition, offset }) => [partition, BigInt(offset) + 1n])),
   };

@@ -8,6 +8,7 @@ import { examine } from "#core/filter/examine.ts";
 import { insertEvents, occurredAt } from "#postgres/events.ts";
 import { type Database } from "#postgres/pool.ts";
 import { type EventOrder, SEARCH_SETTINGS, searchEvents } from "#postgres/search.ts";
+import { storeStatistics } from "#postgres/store-statistics.ts";
 import { countEvents } from "#postgres/summaries.ts";
 import { transaction } from "#postgres/tx.ts";
 
@@ -113,6 +114,30 @@ test.each([
   ["receive_time >= now-50d needle", 10],
 ])("for the few of %s fewer than %i events are read", async (text, most) => {
   expect(await readFor(text)).toBeLessThan(most);
+});
+
+test("events that came in time are not taken for skewed until they are analyzed", async () => {
+  await suite.db.pool.query(
+    `do $$ declare month regclass; begin for month in select relid from pg_partition_tree('events.event') where isleaf loop
+      execute format('alter table %s set (autovacuum_enabled = off)', month); end loop; end $$`,
+  );
+  const burst = Array.from({ length: 10_000 }, (_, index) => {
+    const acceptTime = NOW + 6 * DAY + index;
+    return sketchEvent({
+      offset: BigInt(100_000 + index),
+      type: "burst",
+      time: textOf(acceptTime),
+      acceptTime,
+    });
+  });
+  await transaction(suite.db, async (tx) => {
+    await insertEvents(tx, burst);
+    await tx.query({ text: "select pg_stat_force_next_flush()" });
+  });
+  await using fresh = openDatabase(suite.url, { settings: SEARCH_SETTINGS });
+  // Or the index of terms would be asked for all events of a type.
+  expect((await storeStatistics(fresh)).skewed).toBeLessThan(1_000);
+  await suite.db.pool.query("delete from events.event where type = 'burst'");
 });
 
 test("an event is stored whose two times are further apart than PostgreSQL can subtract", async () => {
