@@ -82,7 +82,7 @@ export function windowsFor(selection: Selection, statistics: StoreStatistics): W
   const own = areSkewedFewer(all, needs, statistics) ? punctualPart(all, filter, now) : all;
   const unsifted = windowsWithin(own, selection, { needs, asked }, statistics);
   const sieves = sievesOf(filter);
-  const most = selection.limit === Infinity ? Infinity : SORTED;
+  const most = Math.max(SORTED, selection.limit);
   const windows =
     sieves.length === 0
       ? unsifted
