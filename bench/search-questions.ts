@@ -156,7 +156,7 @@ export const LINES: readonly Line[] = [
     filterAt: (chance) => chance.pick(EQUAL)(chance),
   },
   {
-    what: "data.path > number in the last day, a path named in the settings",
+    what: "data.amount > number in the last day",
     target: 20,
     asks: "page",
     filterAt: (chance) => `data.amount > ${amount(chance)} time >= now-1d`,
