@@ -1,5 +1,5 @@
 import { type StoredEvent } from "#core/event.ts";
-import { type SearchableForm, type SearchablePayload, searchablePayload } from "#core/searchable.ts";
+import { type SearchableForm, searchablePayload } from "#core/searchable.ts";
 import { severityOf } from "#core/severity.ts";
 import { tagsOf } from "#core/tags.ts";
 import { termsOf } from "#core/terms.ts";
@@ -9,12 +9,21 @@ import { encodeCopy, type RowWriter } from "./copy-format.ts";
 import { extensionsJson, millisToMicros, occurredAt } from "./event-values.ts";
 import { shapeOf } from "./shape.ts";
 
-/** An event with its payload parsed, once for all columns. */
+/** An event with what is made of its payload, which is parsed once for these, and not kept: parsed, a batch may take twenty times its size. */
 interface Row extends StoredEvent {
-  readonly payload: SearchablePayload | undefined;
+  readonly terms: readonly number[];
+  readonly form: string | undefined;
+  readonly shape: bigint;
 }
 
-const toRow = (stored: StoredEvent): Row => ({ ...stored, payload: searchablePayload(stored.event) });
+const FORMS: Readonly<Record<SearchableForm, string>> = { json: "j", text: "t" };
+
+function toRow(stored: StoredEvent): Row {
+  const { event } = stored;
+  const payload = searchablePayload(event);
+  const form = payload && FORMS[payload.form];
+  return { ...stored, terms: termsOf(event, payload), form, shape: shapeOf(event, payload) };
+}
 
 /** How a column of events.event is filled, by either way of inserting. */
 interface Column {
@@ -104,24 +113,24 @@ const COLUMNS: readonly Column[] = [
   column(
     "terms",
     "text",
-    (writer, { event, payload }) => writer.int4s(termsOf(event, payload)),
-    ({ event, payload }) => `{${termsOf(event, payload).join(",")}}`,
+    (writer, { terms }) => writer.int4s(terms),
+    ({ terms }) => `{${terms.join(",")}}`,
     "int4[]",
   ),
-  column("data_form", "text", (writer, row) => writer.char(dataForm(row)), dataForm, '"char"'),
+  column(
+    "data_form",
+    "text",
+    (writer, { form }) => writer.char(form),
+    ({ form }) => form,
+    '"char"',
+  ),
   column(
     "shape",
     "int8",
-    (writer, { event, payload }) => writer.int8(shapeOf(event, payload)),
-    ({ event, payload }) => shapeOf(event, payload),
+    (writer, { shape }) => writer.int8(shape),
+    ({ shape }) => shape,
   ),
 ];
-
-const FORMS: Readonly<Record<SearchableForm, string>> = { json: "j", text: "t" };
-
-function dataForm({ payload }: Row): string | undefined {
-  return payload && FORMS[payload.form];
-}
 
 const NAMES = COLUMNS.map(({ name }) => `"${name}"`).join(", ");
 
