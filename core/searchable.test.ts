@@ -1,14 +1,14 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { MAX_EXPONENT, MAX_JSON_DEPTH, MAX_NUMBER_LENGTH, searchableForm } from "./searchable.ts";
+import { MAX_EXPONENT, MAX_JSON_DEPTH, MAX_NUMBER_LENGTH, searchablePayload } from "./searchable.ts";
 import { encodeUtf8 } from "./utf8.ts";
 
 const formOf = (payload: string | Uint8Array, datacontenttype?: string, protoType?: string) =>
-  searchableForm({
+  searchablePayload({
     datacontenttype,
     data: { bytes: typeof payload === "string" ? encodeUtf8(payload) : payload, protoType },
-  });
+  })?.form;
 
 test.each([
   ["an object", '{"a":{"b":[1,-2.5e-3,true,null]}}'],
@@ -78,7 +78,7 @@ test("text may be anything but NUL", () => {
 
 test("neither a protobuf message nor an event without data is searchable", () => {
   expect(formOf("{}", undefined, "type.googleapis.com/x")).toBeUndefined();
-  expect(searchableForm({ datacontenttype: "application/json", data: undefined })).toBeUndefined();
+  expect(searchablePayload({ datacontenttype: "application/json", data: undefined })).toBeUndefined();
 });
 
 /** What the rule says, slowly: the engine parses it, and each token is looked at by itself. */

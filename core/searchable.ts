@@ -35,17 +35,12 @@ export function declaredForm({ data, datacontenttype }: PayloadOf): SearchableFo
 }
 
 /**
- * Whether and how a payload can be asked about, decided here alone, for the row's column, for SQL and for filters in the
+ * Whether and how a payload can be asked about, with what was decoded to find out. It is decided here alone, for the row's column, for SQL and for filters in the
  * process. "json": declared as JSON ({@link declaredForm}), UTF-8 without a byte order mark, JSON by RFC 8259, without
  * `\u0000` and without half of a surrogate pair, within {@link MAX_JSON_DEPTH}, {@link MAX_NUMBER_LENGTH} and
  * {@link MAX_EXPONENT}. So PostgreSQL's jsonb takes it, always. "text": declared as text, UTF-8 without NUL. What is stored
  * has these answers: changing anything here makes them wrong for every row that is there. Never throws, linear time.
  */
-export function searchableForm(event: PayloadOf): SearchableForm | undefined {
-  return searchablePayload(event)?.form;
-}
-
-/** As {@link searchableForm}, with what was decoded to find out. */
 export function searchablePayload(event: PayloadOf): SearchablePayload | undefined {
   const form = declaredForm(event);
   if (form === undefined || event.data === undefined) return undefined;

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 
-import { MAX_EXPONENT, MAX_JSON_DEPTH, MAX_NUMBER_LENGTH, searchableForm } from "#core/searchable.ts";
+import { MAX_EXPONENT, MAX_JSON_DEPTH, MAX_NUMBER_LENGTH, searchablePayload } from "#core/searchable.ts";
 import { INCOMPLETE_TERM, termsOf } from "#core/terms.ts";
 import { encodeUtf8 } from "#core/utf8.ts";
 import { migrate } from "#postgres/migrate.ts";
@@ -89,7 +89,7 @@ test("rows from before search are found as others are: with the form of their pa
       `select data_form, terms from events.event order by "offset"`,
     );
     expect(rows.map(({ data_form }) => data_form)).toEqual(
-      events.map(({ event }) => searchableForm(event)?.[0] ?? null),
+      events.map(({ event }) => searchablePayload(event)?.form[0] ?? null),
     );
     expect(rows.map(({ terms }) => terms)).toEqual(
       events.map(({ event }, index) => (index % 2 === 0 ? [...termsOf(event)] : [INCOMPLETE_TERM])),
