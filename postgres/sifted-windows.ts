@@ -1,7 +1,7 @@
 import { estimateRows, frequencyOf } from "./estimates.ts";
 import { type Window } from "./search-windows.ts";
 import { type StoreStatistics } from "./store-statistics.ts";
-import { common, overlap, type Stretch } from "./stretch.ts";
+import { common, overlap, spanOf, type Stretch } from "./stretch.ts";
 import { type TermNeeds } from "./term-needs.ts";
 import { momentOf, rowsBefore, rowsIn } from "./timeline.ts";
 
@@ -41,8 +41,7 @@ export function siftWindows(
   const readIn = (window: Window): number =>
     window.way === "walk" ? estimateRows(window, statistics, keyed) : window.candidates;
   if (windows.reduce((sum, window) => sum + readIn(window), 0) <= 2 * UNSIFTED) return windows;
-  // What is of no month may be of any time, and a sieve would go through all of it for each key.
-  const known = { from: statistics.months[0]!.from, before: statistics.months.at(-1)!.before };
+  const known = unbrokenMonths(spanOf(windows), statistics);
   let left = UNSIFTED;
   return windows.flatMap((window) => {
     const read = readIn(window);
@@ -72,6 +71,18 @@ export function siftWindows(
       { ...window, ...stretch, candidates: window.way === "walk" ? rows : Math.min(rows, window.candidates) },
     ];
   }
+}
+
+/**
+ * Of the months with events those that follow each other and have most of a stretch. Where one is missing, PostgreSQL cannot leave the default
+ * partition out, and a sieve would go through all of that for each key.
+ */
+function unbrokenMonths(stretch: Stretch, statistics: StoreStatistics): Stretch {
+  const runs: Stretch[] = [];
+  for (const { from, before } of statistics.months)
+    runs.push({ from: runs.at(-1)?.before === from ? runs.pop()!.from : from, before });
+  const rowsOf = (run: Stretch): number => estimateRows(common(run, stretch), statistics);
+  return runs.reduce((a, b) => (rowsOf(b) > rowsOf(a) ? b : a));
 }
 
 /** What is left of a stretch when a walk has read so many events. */
