@@ -5,10 +5,10 @@ import { type Condition, type Segment } from "#core/filter/tree.ts";
 import { type SearchablePayload } from "#core/searchable.ts";
 import { severityOf } from "#core/severity.ts";
 import { tagsOf } from "#core/tags.ts";
-import { ANY_ELEMENT, MAX_PATH } from "#core/terms.ts";
+import { ANY_ELEMENT, MAX_PATH, MAX_TERMS_BYTES } from "#core/terms.ts";
 
-/** The shape of rows from before migration 0036, and of those that a worker of before stores: it says nothing of them. */
-export const UNKNOWN_SHAPE = 0;
+/** The shape that says nothing of its events: those from before migration 0036 or of a worker of before, and those with very large JSON. */
+export const UNKNOWN_SHAPE = 0n;
 
 /** The attributes whose values are part of the shape. */
 const KINDS = ["type", "dataschema", "datacontenttype"] as const;
@@ -24,6 +24,8 @@ const KINDS = ["type", "dataschema", "datacontenttype"] as const;
  */
 export function shapeOf(event: CloudEvent, payload: SearchablePayload | undefined): bigint {
   const { subject, time, extensions } = event;
+  // A megabyte of names took a quarter of a second.
+  if (payload?.form === "json" && event.data!.bytes.byteLength > MAX_TERMS_BYTES) return UNKNOWN_SHAPE;
   let text = "";
   for (const name of KINDS) text += event[name] === undefined ? "-" : framed(event[name]);
   for (const value of [subject, time, severityOf(event), tagsOf(event)[0]])

@@ -7,7 +7,8 @@ import { filterOf, type Sketch, stored } from "#core/filter/event-sketch.ts";
 import { examine } from "#core/filter/examine.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { searchablePayload } from "#core/searchable.ts";
-import { shapeOf } from "#postgres/shape.ts";
+import { MAX_TERMS_BYTES } from "#core/terms.ts";
+import { shapeOf, UNKNOWN_SHAPE } from "#postgres/shape.ts";
 import { sievesOf } from "#postgres/sieve.ts";
 
 import { filters, storedEvents } from "./filter-cases.ts";
@@ -69,6 +70,12 @@ test.each<readonly [string, Sketch, Sketch]>([
   ["whether there is a tag", { extensions: { tags: " " } }, { extensions: { tags: "a" } }],
 ])("events that differ in %s have two", (_, a, b) => {
   expect(shape(stored(a))).not.toBe(shape(stored(b)));
+});
+
+test("a payload that is too large to have terms has no known shape either", () => {
+  const sized = (bytes: number): bigint => shape(stored({ data: `"${"x".repeat(bytes - 2)}"` }));
+  expect(sized(MAX_TERMS_BYTES)).not.toBe(UNKNOWN_SHAPE);
+  expect(sized(MAX_TERMS_BYTES + 1)).toBe(UNKNOWN_SHAPE);
 });
 
 test.each([
