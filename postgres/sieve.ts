@@ -1,3 +1,4 @@
+import { costOf } from "#core/filter/cost.ts";
 import { type Condition, type Filter } from "#core/filter/tree.ts";
 
 import { compileFilter } from "./filter.ts";
@@ -86,6 +87,12 @@ function boundOf(filter: Filter, side: "above" | "below", knowledge: Knowledge):
 
 /** More shapes or sources than these are not gone through, at some 20 µs each, and the sieve is of no use. */
 export const MAX_KEYS = 5_000;
+/**
+ * Bytes of payload that a sieve looks into at most, at 10 to 90 ns each: they may be of any day of its months, and of anybody. An event that would take more than
+ * a share of what is left passes unasked, so that large ones leave some for the small.
+ */
+const MAX_BYTES = 4 * 1024 * 1024;
+const SHARES = 16;
 
 /**
  * SQL for a WITH: the keys that pass a sieve, of all that a finite stretch of time has, for {@link isSifted}. It is run where it is first needed,
@@ -96,11 +103,14 @@ export function compileSieve({ by, filter }: Sieve, stretch: Stretch, parameters
   const first = parameters.bind(by === "source" ? prefixOf(filter) : -(2n ** 63n), type);
   // Of whole months: else all events of a key would be read on the way to one of the stretch.
   const months = occursWithin(bindStretch(wholeMonths(stretch), parameters));
+  const bytes = costOf(filter) > 0 ? "data_size" : "0";
+  const isAsked = `${bytes} <= bytes_left / ${SHARES}`;
+  const passes = `case when ${isAsked} then ${compileFilter(filter, { parameters, now: 0 })} else true end`;
   return `passed_${by} (keys) as materialized (
-with recursive seen (key, next, passes) as (
-  select null::${type}${collate}, ${first}${collate}, false
+with recursive seen (key, next, passes, bytes_left) as (
+  select null::${type}${collate}, ${first}${collate}, false, ${MAX_BYTES}
   union all
-  select ${key}, ${next}, ${compileFilter(filter, { parameters, now: 0 })} from seen, lateral (
+  select ${key}, ${next}, ${passes}, bytes_left - case when ${isAsked} then ${bytes} else 0 end from seen, lateral (
     select * from events.event where ${months} and ${key} >= seen.next order by ${key} limit 1
   ) as event${by === "source" ? ` where starts_with(source, ${first})` : ""}
 )

@@ -7,6 +7,7 @@ import { filterOf } from "#core/filter/event-sketch.ts";
 import { examine } from "#core/filter/examine.ts";
 import { insertEvents, occurredAt } from "#postgres/events.ts";
 import { facetEvents } from "#postgres/facets.ts";
+import { ensureMonth } from "#postgres/partitions.ts";
 import { type Database } from "#postgres/pool.ts";
 import { type EventOrder, SEARCH_SETTINGS, searchEvents } from "#postgres/search.ts";
 import { MAX_KEYS } from "#postgres/sieve.ts";
@@ -160,8 +161,42 @@ test("among more sources than a sieve goes through, all events are looked at", a
   expect(await readForPage('source = "*asel"')).toBeGreaterThan(COUNT);
 });
 
+test("of large payloads a sieve parses a few, and goes on asking the small ones", async () => {
+  const time = new Date(NOW + 10 * DAY).toISOString();
+  const large = Array.from({ length: 100 }, (_, index) =>
+    sketchEvent({ offset: BigInt(100_000 + index), type: "large", time, data: Buffer.from("{}") }),
+  );
+  await transaction(suite.db, (tx) => insertEvents(tx, large));
+  // They come first, and to parse one of the later half fails.
+  await suite.db.pool.query(
+    `update events.event set shape = "offset" - 9223372036854775000, data_size = 100000, data = case when "offset" < 100050 then data else '{"audit"' end
+    where type = 'large'`,
+  );
+  expect(await readForPage("data.audit:* time < now")).toBeLessThan(11_000);
+  await suite.db.pool.query("delete from events.event where type = 'large'");
+});
+
 test("events whose shape is not known, as of a worker of before, are found all the same", async () => {
   await suite.db.pool.query(`update events.event set shape = default where "offset" between 20000 and 21500`);
   expect(await readForPage("data.audit.level:*")).toBeLessThan(15_000);
   expect(await readForPage("NOT subject:*")).toBeLessThan(15_000);
+});
+
+test("events of no month are not gone through for each key, also where a month lies far from the others", async () => {
+  const far = sketchEvent({ offset: 200_000n, time: "2020-03-15T00:00:00Z" });
+  const older = Array.from({ length: 2_000 }, (_, index) =>
+    sketchEvent({ offset: BigInt(200_001 + index), source: "/shops/z", time: "2019-01-01T00:00:00Z" }),
+  );
+  await ensureMonth(suite.db, "2020-03");
+  await transaction(suite.db, (tx) => insertEvents(tx, [far, ...older]));
+  await suite.db.pool.query("analyze events.event");
+  await using fresh = openDatabase(suite.url, { settings: SEARCH_SETTINGS });
+  const recorded = recordStatements(fresh);
+  const question = questionOf('source = "/shops/bas*" time >= "2020-01-01T00:00:00Z"');
+  expect(
+    await searchEvents(recorded, { ...question, order: "time desc", after: undefined, limit: 51 }),
+  ).toHaveLength(30);
+  const nodes = await plansOf(fresh, recorded.statements);
+  expect(rowsRead(nodes.filter((node) => node["Relation Name"] === "event_default"))).toBeLessThan(10);
+  expect(nodes.map((node) => node["Node Type"])).toContain("Recursive Union");
 });
