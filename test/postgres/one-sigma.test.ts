@@ -26,7 +26,10 @@ test("what was stored with a term for a final sigma is looked at by every search
     // Bytes that mean something else have no terms.
     { data: data("λόγος"), datacontenttype: "image/png" },
   ].map((sketch, offset) => sketchEvent({ ...sketch, offset: BigInt(offset) }));
+  // Rows are written with a column that came later.
+  await db.pool.query("alter table events.event add column shape bigint");
   await transaction(db, (tx) => insertEvents(tx, events));
+  await db.pool.query("alter table events.event drop column shape");
   await migrate({ url: database.url, logger: silentLogger });
   const { rows } = await db.pool.query<{ offset: string }>(
     `select "offset" from events.event where terms @> $1::int4[] order by 1`,

@@ -68,7 +68,7 @@ test("a month is analyzed as closely as the whole table is to be", async () => {
     return rows;
   };
   const targets = await targetsOf("events.event");
-  expect(targets).toHaveLength(9);
+  expect(targets).toHaveLength(10);
   expect(await targetsOf("events.event_2046_06")).toEqual(targets);
 });
 
