@@ -1,3 +1,4 @@
+import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { type Condition, type Filter, type Operator } from "#core/filter/tree.ts";
 
 import { type Parameters } from "./parameters.ts";
@@ -26,7 +27,7 @@ export function logRange(
   filter: Filter | undefined,
   { logEnds }: StoreStatistics,
 ): OffsetsOfPartitions | undefined {
-  const conditions = filter?.kind === "and" ? filter.of : filter === undefined ? [] : [filter];
+  const conditions = filter === undefined ? [] : conjunctsOf(filter);
   const asked = conditions.flatMap((each) => (each.kind === "compare" && positionOf(each)) || []);
   if (asked.length === 0) return undefined;
   const partitions = rangeOf(asked.filter(({ name }) => name === "partition"));

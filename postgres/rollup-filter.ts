@@ -1,3 +1,4 @@
+import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { timeBounds, type TimeBounds } from "#core/filter/time-bounds.ts";
 import { type Condition, type Filter, type SeverityValue } from "#core/filter/tree.ts";
 import { type KINDS } from "./rollup-counts.ts";
@@ -14,7 +15,7 @@ export interface RollupFilter {
 /** A filter as sums can be asked; undefined where only the events themselves can tell. `now` as of `timeBounds`. */
 export function rollupFilter(filter: Filter | undefined, now: number): RollupFilter | undefined {
   if (filter === undefined) return { bounds: {}, rest: undefined, kind: "all" };
-  const conditions = filter.kind === "and" ? filter.of : [filter];
+  const conditions = conjunctsOf(filter);
   const rest = conditions.filter((each) => !isTimeBound(each));
   const asked = new Set<"type" | "source">();
   if (!rest.every((each) => isTold(each, asked)) || asked.size > 1) return undefined;

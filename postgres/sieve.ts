@@ -1,3 +1,4 @@
+import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { costOf } from "#core/filter/cost.ts";
 import { type Condition, type Filter } from "#core/filter/tree.ts";
 
@@ -50,10 +51,6 @@ export function sievesOf(filter: Filter | undefined): readonly Sieve[] {
       ? { by, filter: boundOf(filter, "above", KNOWLEDGE[by])! }
       : [],
   );
-}
-
-function conjunctsOf(filter: Filter): readonly Filter[] {
-  return filter.kind === "and" ? filter.of : [filter];
 }
 
 /** A string of a payload or an extension may have the term of its word alone, which does not say where that stands. */
