@@ -3,7 +3,7 @@ import { type MonthStatistics, type StoreStatistics } from "./store-statistics.t
 import { between, common, overlap, type Stretch } from "./stretch.ts";
 import { type TermNeeds } from "./term-needs.ts";
 import { type BlockKind, wholeBlocks } from "./time-blocks.ts";
-import { momentOf, rowsBefore, rowsIn } from "./timeline.ts";
+import { reach, rowsIn } from "./timeline.ts";
 
 /**
  * How the events of a stretch of time are found. "walk": one after another in the order asked for, until there are enough. "gather": the index gives
@@ -236,23 +236,6 @@ function byWalking(search: Search, at: number, stretch: Stretch, isFirst: boolea
   // What does not end by itself is not begun: there may be far more events than are known of.
   const cost = matching < limit ? Infinity : walking;
   return { window: { ...own, way: "walk", candidates: rows }, cost };
-}
-
-/** The moment beyond `at` until which there are so many events, each counted by a weight; the end of what is asked about where there are fewer. */
-function reach(search: Search, at: number, count: number, weightOf: (month: Month) => number): number {
-  const { months, stop, isNewestFirst } = search;
-  let left = count;
-  for (const month of months) {
-    const { timeline } = month;
-    const rows = left / weightOf(month);
-    left -= rowsIn(timeline, between(at, stop)) * weightOf(month);
-    if (left >= 0) continue;
-    const moment = momentOf(timeline, rowsBefore(timeline, at) + (isNewestFirst ? -rows : rows));
-    return isNewestFirst
-      ? Math.max(stop, Math.min(Math.floor(moment), at - 1))
-      : Math.min(stop, Math.max(Math.ceil(moment), at) + 1);
-  }
-  return stop;
 }
 
 function sumOf({ months }: Search, stretch: Stretch, share: "matching" | "given" | "walking"): number {

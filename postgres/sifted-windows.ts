@@ -1,9 +1,10 @@
 import { estimateRows, frequencyOf } from "./estimates.ts";
 import { type Window } from "./search-windows.ts";
 import { type StoreStatistics } from "./store-statistics.ts";
-import { common, overlap, spanOf, type Stretch } from "./stretch.ts";
+import { between, common, overlap, spanOf, type Stretch } from "./stretch.ts";
 import { type TermNeeds } from "./term-needs.ts";
-import { momentOf, rowsBefore, rowsIn } from "./timeline.ts";
+import { DAY, wholeDays } from "./time-blocks.ts";
+import { reach } from "./timeline.ts";
 
 /** What windows are sifted for. */
 export interface SiftQuery {
@@ -20,13 +21,6 @@ const UNSIFTED = 10_000;
 const SPARED = 4;
 /** So many do no harm, however few a window is thought to have. */
 const FEW = 100;
-
-const DAY = 86_400_000;
-
-/** The whole days, UTC, that a stretch of time is of. */
-export function wholeDays({ from, before }: Stretch): Stretch {
-  return { from: Math.floor(from / DAY) * DAY, before: Math.ceil(before / DAY) * DAY };
-}
 
 /**
  * Windows for the same time in the same order, of which those after the first thousands of events may be gone through by a sieve (sieve.ts). Their
@@ -92,20 +86,13 @@ function beyond(
   { isNewestFirst, keyed }: SiftQuery,
   { months }: StoreStatistics,
 ): Stretch {
-  if (reads <= 0) return stretch;
-  const { from, before } = stretch;
-  let left = reads;
-  for (const month of isNewestFirst ? months.toReversed() : months) {
-    const { timeline } = month;
-    const share = keyed ? frequencyOf(keyed, month) : 1;
-    const rows = left / share;
-    left -= rowsIn(timeline, stretch) * share;
-    if (left >= 0) continue;
-    const place = isNewestFirst ? rowsBefore(timeline, before) - rows : rowsBefore(timeline, from) + rows;
-    const turn = Math.round(momentOf(timeline, place));
-    return common(stretch, isNewestFirst ? { from, before: turn } : { from: turn, before });
-  }
-  return { from, before: from };
+  if (reads <= 0 || stretch.from >= stretch.before) return stretch;
+  const [start, stop] = isNewestFirst ? [stretch.before, stretch.from] : [stretch.from, stretch.before];
+  const course = { months: isNewestFirst ? months.toReversed() : months, stop, isNewestFirst };
+  return between(
+    reach(course, start, reads, (month) => (keyed ? frequencyOf(keyed, month) : 1)),
+    stop,
+  );
 }
 
 /** A finite stretch in parts that end with a day, oldest first; days of few events go together. */

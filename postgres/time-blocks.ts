@@ -23,7 +23,8 @@ export interface BlockKind {
   };
 }
 
-const DAY = 86_400_000;
+/** In milliseconds. */
+export const DAY = 86_400_000;
 const WHOLE: readonly BlockKind[] = [DAY, DAY / 8, 600_000, 30_000].map((length, mark) => ({ length, mark }));
 /** Those with the fewest events in a shard first, as a rule. */
 const SHARDED = [
@@ -66,8 +67,13 @@ export function needsBeside(kinds: readonly BlockKind[], needs: TermNeeds): Term
 }
 
 /** The whole blocks that a stretch of time is of. */
-export function wholeBlocks({ from, before }: Stretch, { length }: BlockKind): Stretch {
+export function wholeBlocks({ from, before }: Stretch, { length }: Pick<BlockKind, "length">): Stretch {
   return { from: Math.floor(from / length) * length, before: Math.ceil(before / length) * length };
+}
+
+/** The whole days, UTC, that a stretch of time is of. */
+export function wholeDays(stretch: Stretch): Stretch {
+  return wholeBlocks(stretch, { length: DAY });
 }
 
 const ORIGIN = Date.UTC(2000, 0, 1);

@@ -1,4 +1,4 @@
-import { type Stretch } from "./stretch.ts";
+import { between, type Stretch } from "./stretch.ts";
 
 /** About how many events of a month there are before some moments (milliseconds since 1970), both never falling. Between two they are evenly spread. */
 export type Timeline = readonly { readonly time: number; readonly rows: number }[];
@@ -68,4 +68,34 @@ function interpolate(timeline: Timeline, given: Axis, value: number, wanted: Axi
 /** About how many events there are in a stretch of time. */
 export function rowsIn(timeline: Timeline, { from, before }: Stretch): number {
   return Math.max(0, rowsBefore(timeline, before) - rowsBefore(timeline, from));
+}
+
+/** A way through the time. */
+export interface Course<M> {
+  /** In the order in which it comes to them. */
+  readonly months: readonly M[];
+  /** Where it ends. */
+  readonly stop: number;
+  readonly isNewestFirst: boolean;
+}
+
+/** The moment beyond `at` until which there are so many events, each counted by a weight; `stop` where there are fewer. */
+export function reach<M extends { readonly timeline: Timeline }>(
+  { months, stop, isNewestFirst }: Course<M>,
+  at: number,
+  count: number,
+  weightOf: (month: M) => number,
+): number {
+  let left = count;
+  for (const month of months) {
+    const { timeline } = month;
+    const rows = left / weightOf(month);
+    left -= rowsIn(timeline, between(at, stop)) * weightOf(month);
+    if (left >= 0) continue;
+    const moment = momentOf(timeline, rowsBefore(timeline, at) + (isNewestFirst ? -rows : rows));
+    return isNewestFirst
+      ? Math.max(stop, Math.min(Math.floor(moment), at - 1))
+      : Math.min(stop, Math.max(Math.ceil(moment), at) + 1);
+  }
+  return stop;
 }

@@ -3,10 +3,9 @@ import { type Parameters } from "./parameters.ts";
 import { type Needs, SORTED, type Windows } from "./search-plan.ts";
 import { type Window } from "./search-windows.ts";
 import { areFewSifted, compileSieve, isSifted, type Sieve } from "./sieve.ts";
-import { wholeDays } from "./sifted-windows.ts";
 import { bindBounds, bindStretch, isWithin, occursWithin, spanOf } from "./stretch.ts";
 import { compileNeeds } from "./term-needs.ts";
-import { bindBlocks, IN_BLOCKS, JOIN_KEYS, needsBeside } from "./time-blocks.ts";
+import { bindBlocks, IN_BLOCKS, JOIN_KEYS, needsBeside, wholeDays } from "./time-blocks.ts";
 
 /** Windows that follow each other and are gone through in the same way. */
 export type Run = [Window, ...Window[]];
