@@ -1,4 +1,4 @@
-import { type Database } from "#postgres/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
 
 import { describeLoad } from "./report.ts";
 

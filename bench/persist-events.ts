@@ -1,6 +1,6 @@
-import { encodedSize } from "#core/encoded-size.ts";
+import { encodedSize } from "#core/cloudevents/encoded-size.ts";
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
-import { parseTimestamp } from "#core/timestamp.ts";
+import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
 import { createRandom } from "./random.ts";
 

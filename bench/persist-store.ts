@@ -1,7 +1,7 @@
 import pg from "pg";
 
-import { migrate } from "#postgres/migrate.ts";
-import { createDatabase, type Database } from "#postgres/pool.ts";
+import { migrate } from "#postgres/schema/migrate.ts";
+import { createDatabase, type Database } from "#postgres/db/pool.ts";
 
 import { createServiceFolder, startLocalPostgres } from "../test/support/local-services.ts";
 import { silentLogger } from "../test/support/logger.ts";

@@ -1,17 +1,17 @@
 import { parseArgs } from "node:util";
 
 import { type StoredEvent } from "#core/event.ts";
-import { termsOf } from "#core/terms.ts";
-import { type Claim, persistBatch, takeOver } from "#postgres/claims.ts";
-import { COPY_EVENTS, encodeRows } from "#postgres/event-columns.ts";
-import { type Database } from "#postgres/pool.ts";
-import { mergeTerms } from "#postgres/term-index.ts";
-import { transaction } from "#postgres/tx.ts";
+import { termsOf } from "#core/search/terms.ts";
+import { type Claim, persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { COPY_EVENTS, encodeRows } from "#postgres/persist/event-columns.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { mergeTerms } from "#postgres/search/term-index.ts";
+import { transaction } from "#postgres/db/tx.ts";
 import { WORKERS } from "#runtime/settings/workers.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { silentLogger } from "../test/support/logger.ts";
-import { createIndexTerms } from "../workers/index-terms.ts";
+import { createIndexTerms } from "../workers/search/index-role.ts";
 import { cpuSeconds } from "./child-task.ts";
 import { bytesOf, describeGrowth, sizesOf } from "./growth.ts";
 import { createEvents, LOG_PARTITIONS } from "./persist-events.ts";

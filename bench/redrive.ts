@@ -6,14 +6,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
 import { type AcceptedEvent } from "#core/event.ts";
-import { parseTimestamp } from "#core/timestamp.ts";
+import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { loadKafkaClient } from "#kafka/client.ts";
 import { type Producer } from "#kafka/ports.ts";
 import { encodeRecord } from "#kafka/record.ts";
 import { ensureTopics, type TopicSettings, topicTable } from "#kafka/topics.ts";
-import { migrate } from "#postgres/migrate.ts";
-import { createDatabase, type Database } from "#postgres/pool.ts";
-import { getRedrive, type Redrive, startRedrive } from "#postgres/redrives.ts";
+import { migrate } from "#postgres/schema/migrate.ts";
+import { createDatabase, type Database } from "#postgres/db/pool.ts";
+import { getRedrive, type Redrive, startRedrive } from "#postgres/dead-letters/redrives.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createWeirAdminClient } from "../sdk/admin.ts";

@@ -1,4 +1,4 @@
-import { encodedSize } from "#core/encoded-size.ts";
+import { encodedSize } from "#core/cloudevents/encoded-size.ts";
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 
 import { createRandom } from "./random.ts";

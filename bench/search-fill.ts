@@ -1,6 +1,6 @@
-import { COPY_EVENTS, encodeRows } from "#postgres/event-columns.ts";
-import { createDatabase } from "#postgres/pool.ts";
-import { transaction } from "#postgres/tx.ts";
+import { COPY_EVENTS, encodeRows } from "#postgres/persist/event-columns.ts";
+import { createDatabase } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
 import { silentLogger } from "../test/support/logger.ts";
 import { answer, order } from "./child-task.ts";

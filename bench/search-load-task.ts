@@ -1,11 +1,11 @@
 import { type StoredEvent } from "#core/event.ts";
-import { type Claim, persistBatch, takeOver } from "#postgres/claims.ts";
-import { createDatabase } from "#postgres/pool.ts";
+import { type Claim, persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { createDatabase } from "#postgres/db/pool.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { silentLogger } from "../test/support/logger.ts";
-import { createIndexTerms } from "../workers/index-terms.ts";
-import { createRollUp } from "../workers/roll-up.ts";
+import { createIndexTerms } from "../workers/search/index-role.ts";
+import { createRollUp } from "../workers/rollups/roll-up.ts";
 import { answer, order } from "./child-task.ts";
 import { CHUNK, createChunk, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./search-events.ts";
 

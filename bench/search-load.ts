@@ -2,7 +2,7 @@ import { fork } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 
-import { type Database } from "#postgres/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
 
 import type { LoadOrder, LoadReport } from "./search-load-task.ts";
 import { END, GROUP, LOG_PARTITIONS } from "./search-events.ts";

@@ -5,13 +5,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import pg from "pg";
 
-import { takeOver } from "#postgres/claims.ts";
-import { encodeRows } from "#postgres/event-columns.ts";
-import { migrate, MigrationError } from "#postgres/migrate.ts";
-import { groupRows } from "#postgres/group-rows.ts";
-import { createDatabase, type Database, type DatabaseOptions } from "#postgres/pool.ts";
-import { rollUp } from "#postgres/roll-up.ts";
-import { mergeTerms } from "#postgres/term-index.ts";
+import { takeOver } from "#postgres/persist/claims.ts";
+import { encodeRows } from "#postgres/persist/event-columns.ts";
+import { migrate, MigrationError } from "#postgres/schema/migrate.ts";
+import { groupRows } from "#postgres/search/row-groups/build.ts";
+import { createDatabase, type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
+import { rollUp } from "#postgres/rollups/roll-up.ts";
+import { mergeTerms } from "#postgres/search/term-index.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { cacheFolder } from "../dev/kafka-jars.ts";
@@ -20,7 +20,7 @@ import { choosePostgresPlace, type PostgresPlace } from "../dev/postgres-place.t
 import { POSTGRES_DATABASE, postgresUrl, startPostgres } from "../dev/postgres.ts";
 import { freePort } from "../dev/ports.ts";
 import { silentLogger } from "../test/support/logger.ts";
-import { createIndexTerms } from "../workers/index-terms.ts";
+import { createIndexTerms } from "../workers/search/index-role.ts";
 import { cpuSeconds, runClient } from "./child-task.ts";
 import { bytesOf, describeGrowth } from "./growth.ts";
 import { createChunk, DAYS, END, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./search-events.ts";

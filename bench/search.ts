@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 
-import { type Database } from "#postgres/pool.ts";
-import { type Cursor, SEARCH_SETTINGS } from "#postgres/search.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Cursor, SEARCH_SETTINGS } from "#postgres/search/search.ts";
 
 import { recordStatements } from "../test/support/recorded-statements.ts";
 import { cpuSeconds } from "./child-task.ts";

@@ -8,7 +8,7 @@ import { createConnectTransport } from "@connectrpc/connect-node";
 
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
-import { migrate } from "#postgres/migrate.ts";
+import { migrate } from "#postgres/schema/migrate.ts";
 
 import { startChild } from "../dev/child.ts";
 import { freePort } from "../dev/ports.ts";

@@ -1,15 +1,15 @@
 import { once } from "node:events";
 import { Worker } from "node:worker_threads";
 
-import { DEFAULT_LIMITS } from "#core/admission.ts";
+import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { type Producer, type PublishResult } from "#kafka/ports.ts";
 import { traceProducer } from "#kafka/traced.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 import { createTracer } from "#runtime/tracing.ts";
 
-import { createAdmission } from "../server/admit.ts";
-import { createIngest } from "../server/ingest.ts";
+import { createAdmission } from "../server/ingest/admit.ts";
+import { createIngest } from "../server/ingest/service.ts";
 import { silentLogger } from "../test/support/logger.ts";
 import { describeLoad } from "./report.ts";
 import { spreadOf } from "./statistics.ts";

@@ -1,6 +1,6 @@
-import { type KafkaHeader } from "./kafka-binary.ts";
-import { parseTimestamp } from "./timestamp.ts";
-import { decodeUtf8 } from "./utf8.ts";
+import { type KafkaHeader } from "./cloudevents/kafka-binary.ts";
+import { parseTimestamp } from "./encoding/timestamp.ts";
+import { decodeUtf8 } from "./encoding/utf8.ts";
 
 /** The header of a record that says when its event was accepted. */
 export const ACCEPT_TIME = "weir-accept-time";

@@ -1,6 +1,6 @@
-import { asciiSet, consistsOf, LETTERS_AND_DIGITS } from "./ascii.ts";
-import { refuse } from "./faults.ts";
-import { percentDecode, percentEncode, UNRESERVED } from "./percent.ts";
+import { asciiSet, consistsOf, LETTERS_AND_DIGITS } from "./encoding/ascii.ts";
+import { refuse } from "./violations.ts";
+import { percentDecode, percentEncode, UNRESERVED } from "./encoding/percent.ts";
 import { type Result } from "./reason.ts";
 
 const ENCODED = asciiSet(`${LETTERS_AND_DIGITS}-._~%`);

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { type KafkaHeader } from "./kafka-binary.ts";
+import { type KafkaHeader } from "./cloudevents/kafka-binary.ts";
 import { contentSize, recordSize, varintSize } from "./record-size.ts";
 
 const NONE = { key: null, value: null, headers: [] };

@@ -1,4 +1,4 @@
-import { utf8Length } from "./utf8.ts";
+import { utf8Length } from "./encoding/utf8.ts";
 
 /** What a record batch takes beside its records, in bytes (Kafka protocol guide, Record batch). */
 export const BATCH_OVERHEAD = 61;

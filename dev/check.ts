@@ -108,11 +108,11 @@ async function checkPage(path: string, page: string, source: string): Promise<un
   throw new Error(`${path} differs from ${source}; run \`npm run config -- --markdown\`.`);
 }
 
-/** Compares postgres/schema.snapshot.txt with what the migrations make of an empty database. */
+/** Compares postgres/schema/snapshot.txt with what the migrations make of an empty database. */
 async function checkSchema(): Promise<undefined> {
   // The run of tests would bring a broker up, too, and this needs none.
   const env = { WEIR_TEST_KAFKA_BROKERS: "none" };
-  await toolWith(env, "vitest", "run", "--project", "integration", "test/postgres/schema.test.ts");
+  await toolWith(env, "vitest", "run", "--project", "integration", "test/postgres/schema/schema.test.ts");
 }
 
 function once<T>(work: () => Promise<T>): () => Promise<T> {

@@ -1,9 +1,9 @@
-import { type DeadLetterReason, encodeDeadLetter } from "#core/dead-letter.ts";
+import { type DeadLetterReason, encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { type LogPosition } from "#core/event.ts";
-import { partitionFor } from "#core/partition.ts";
-import { REPLAY_ATTEMPT } from "#core/replay.ts";
-import { timestampFrom } from "#core/timestamp.ts";
-import { decodeUtf8 } from "#core/utf8.ts";
+import { partitionFor } from "#core/partition-key.ts";
+import { REPLAY_ATTEMPT } from "#core/dead-letters/replay.ts";
+import { timestampFrom } from "#core/encoding/timestamp.ts";
+import { decodeUtf8 } from "#core/encoding/utf8.ts";
 
 import { KafkaError, type Producer, type ReceivedRecord } from "./ports.ts";
 import { type Topic } from "./topics.ts";

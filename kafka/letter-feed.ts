@@ -1,6 +1,6 @@
-import { type DeadLetter, decodeDeadLetter, deadLetterId } from "#core/dead-letter.ts";
+import { type DeadLetter, decodeDeadLetter, deadLetterId } from "#core/dead-letters/dead-letter.ts";
 import { type Result } from "#core/reason.ts";
-import { encodeUtf8 } from "#core/utf8.ts";
+import { encodeUtf8 } from "#core/encoding/utf8.ts";
 
 import {
   findStart,

@@ -1,9 +1,9 @@
-import { type DeadLetter, decodeDeadLetter, deadLetterId } from "#core/dead-letter.ts";
+import { type DeadLetter, decodeDeadLetter, deadLetterId } from "#core/dead-letters/dead-letter.ts";
 import { type LogPosition } from "#core/event.ts";
-import { partitionFor } from "#core/partition.ts";
-import { type ReplayOwner, toReplayRecord } from "#core/replay.ts";
+import { partitionFor } from "#core/partition-key.ts";
+import { type ReplayOwner, toReplayRecord } from "#core/dead-letters/replay.ts";
 import { type Result } from "#core/reason.ts";
-import { encodeUtf8 } from "#core/utf8.ts";
+import { encodeUtf8 } from "#core/encoding/utf8.ts";
 
 import { type Admin, type OutgoingRecord, type ReceivedRecord } from "./ports.ts";
 import { type Topic } from "./topics.ts";

@@ -16,7 +16,7 @@ export interface RecordContent {
   readonly timestamp: number;
 }
 
-/** A record to publish. Its partition is chosen by us (core/partition.ts), never by the client library. */
+/** A record to publish. Its partition is chosen by us (core/partition-key.ts), never by the client library. */
 export interface OutgoingRecord extends RecordContent {
   readonly topic: string;
   readonly partition: number;

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
 
 import { type AcceptedEvent } from "#core/event.ts";
-import { onLog } from "#core/kafka-rig.ts";
-import { parseTimestamp } from "#core/timestamp.ts";
+import { onLog } from "#core/testing/kafka-message.ts";
+import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
 import { type ReceivedRecord, type RecordHeader } from "./ports.ts";
 import { decodeRecord, encodeRecord } from "./record.ts";

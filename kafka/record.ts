@@ -1,10 +1,10 @@
 import { ACCEPT_TIME, acceptTimeOf } from "#core/accept-time.ts";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
-import { refuse } from "#core/faults.ts";
-import { decodeKafkaRecord, encodeKafkaBinary } from "#core/kafka-binary.ts";
-import { partitionFor, partitionKey } from "#core/partition.ts";
+import { refuse } from "#core/violations.ts";
+import { decodeKafkaRecord, encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
+import { partitionFor, partitionKey } from "#core/partition-key.ts";
 import { type Result } from "#core/reason.ts";
-import { decodeUtf8, encodeUtf8 } from "#core/utf8.ts";
+import { decodeUtf8, encodeUtf8 } from "#core/encoding/utf8.ts";
 import { type TraceContext, traceContextOf } from "#runtime/trace-context.ts";
 
 import {
@@ -19,7 +19,7 @@ const TRACE_PARENT = "traceparent";
 const TRACE_STATE = "tracestate";
 
 /**
- * The record of an accepted event: binary mode (CloudEvents Kafka binding), its key and partition by core/partition.ts,
+ * The record of an accepted event: binary mode (CloudEvents Kafka binding), its key and partition by core/partition-key.ts,
  * its timestamp the accept time. What Weir knows of the event stands in headers of its own (design § 3).
  */
 export function encodeRecord(accepted: AcceptedEvent, topic: string, partitions: number): OutgoingRecord {

@@ -1,5 +1,5 @@
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
-import { parseTimestamp } from "#core/timestamp.ts";
+import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
 /** A stored event without its payload, as lists have it. */
 export interface EventSummary extends Omit<StoredEvent, "event"> {

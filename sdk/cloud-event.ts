@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { timestampFromDate, TimestampSchema } from "@bufbuild/protobuf/wkt";
-import { parseTimestamp, timestampFrom } from "../core/timestamp.ts";
+import { parseTimestamp, timestampFrom } from "../core/encoding/timestamp.ts";
 import { type CloudEvent, CloudEventSchema } from "./gen/io/cloudevents/v1/cloudevents_pb.ts";
 
 /** The value of an extension attribute: text, a 32-bit integer, a boolean, a time (to the millisecond) or bytes. */

@@ -1,11 +1,11 @@
 import { create } from "@bufbuild/protobuf";
 import { TimestampSchema } from "@bufbuild/protobuf/wkt";
-import { attributesOf } from "../core/attributes.ts";
-import { encodeBase64 } from "../core/base64.ts";
-import { decodeEventMessage } from "../core/event-message.ts";
-import { createFaults } from "../core/faults.ts";
-import { decodeStructuredJson, toStructuredJson } from "../core/structured-json.ts";
-import { timestampFrom } from "../core/timestamp.ts";
+import { attributesOf } from "../core/cloudevents/attributes.ts";
+import { encodeBase64 } from "../core/encoding/base64.ts";
+import { decodeEventMessage } from "../core/cloudevents/event-message.ts";
+import { createFaults } from "../core/violations.ts";
+import { decodeStructuredJson, toStructuredJson } from "../core/cloudevents/structured-json.ts";
+import { timestampFrom } from "../core/encoding/timestamp.ts";
 import { type Violation } from "./error.ts";
 import {
   type CloudEvent,

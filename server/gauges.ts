@@ -1,10 +1,10 @@
-import { countConnections, type Database } from "#postgres/pool.ts";
+import { countConnections, type Database } from "#postgres/db/pool.ts";
 import { type Observation, type Telemetry } from "#runtime/telemetry.ts";
 import { type BodyBudget } from "./http/body-budget.ts";
 import { type Listener } from "./http/listener.ts";
-import { type Rpc } from "./http/rpc.ts";
+import { type Rpc } from "./rpc/rpc.ts";
 import { type TailReader } from "./tail/reader.ts";
-import { type Turns } from "./turns.ts";
+import { type Turns } from "./semaphore.ts";
 
 /** What the gauges of a server look at. */
 export interface Observed {

@@ -1,5 +1,5 @@
-import { createDatabase } from "#postgres/pool.ts";
-import { defaultMonths, ensureMonth } from "#postgres/partitions.ts";
+import { createDatabase } from "#postgres/db/pool.ts";
+import { defaultMonths, ensureMonth } from "#postgres/schema/partitions.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 

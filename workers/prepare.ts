@@ -2,8 +2,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Admin } from "#kafka/ports.ts";
 import { ensureTopics, missingCopies, TopicMismatchError, type TopicSettings } from "#kafka/topics.ts";
-import { classify } from "#postgres/failures.ts";
-import { migrate } from "#postgres/migrate.ts";
+import { classify } from "#postgres/db/errors.ts";
+import { migrate } from "#postgres/schema/migrate.ts";
 import { type Logger } from "#runtime/log.ts";
 
 /** What preparing needs. */

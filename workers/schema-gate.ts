@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { compareSchema, type SchemaDifference } from "#postgres/migrate.ts";
-import { type Database } from "#postgres/pool.ts";
+import { compareSchema, type SchemaDifference } from "#postgres/schema/migrate.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 

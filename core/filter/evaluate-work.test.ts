@@ -1,10 +1,10 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { INCOMPLETE_TERM, termsOf } from "../terms.ts";
-import { encodeUtf8 } from "../utf8.ts";
+import { INCOMPLETE_TERM, termsOf } from "../search/terms.ts";
+import { encodeUtf8 } from "../encoding/utf8.ts";
 import { createEvaluator } from "./evaluate.ts";
-import { filterOf, matches, NOW, type Sketch, stored } from "./event-sketch.ts";
+import { filterOf, matches, NOW, type Sketch, stored } from "../testing/event-sketch.ts";
 import { examine } from "./examine.ts";
 
 const payload = (data: string): Sketch => ({ data });

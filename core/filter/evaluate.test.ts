@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 
-import { matches, type Sketch } from "./event-sketch.ts";
+import { matches, type Sketch } from "../testing/event-sketch.ts";
 
 const payload = (data: string): Sketch => ({ data });
 

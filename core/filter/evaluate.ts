@@ -1,4 +1,4 @@
-import { INCOMPLETE_TERM } from "../terms.ts";
+import { INCOMPLETE_TERM } from "../search/terms.ts";
 import { cheapestFirst } from "./cost.ts";
 import { decimalOf } from "./decimal.ts";
 import { type ExaminedEvent, type JsonNode } from "./examine.ts";

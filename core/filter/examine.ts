@@ -1,9 +1,9 @@
 import { type StoredEvent } from "../event.ts";
-import { searchablePayload } from "../searchable.ts";
-import { severityOf } from "../severity.ts";
-import { tagsOf } from "../tags.ts";
-import { termsOf } from "../terms.ts";
-import { toMicros } from "../timestamp.ts";
+import { searchablePayload } from "../search/searchable.ts";
+import { severityOf } from "../search/severity.ts";
+import { tagsOf } from "../search/tags.ts";
+import { termsOf } from "../search/terms.ts";
+import { toMicros } from "../encoding/timestamp.ts";
 import { type Decimal, decimalOf } from "./decimal.ts";
 import { foldCase } from "./fold-case.ts";
 

@@ -1,5 +1,5 @@
-import { quote } from "../faults.ts";
-import { ANY_ELEMENT, MAX_PATH } from "../terms.ts";
+import { quote } from "../violations.ts";
+import { ANY_ELEMENT, MAX_PATH } from "../search/terms.ts";
 import { type Scan, take, takeQuoted } from "./scan.ts";
 import { nearest } from "./suggest.ts";
 import { type Field, type Segment } from "./tree.ts";

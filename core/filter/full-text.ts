@@ -1,5 +1,5 @@
-import { wordTerms } from "../terms.ts";
-import { wordsOf } from "../words.ts";
+import { wordTerms } from "../search/terms.ts";
+import { wordsOf } from "../search/words.ts";
 import { foldCase } from "./fold-case.ts";
 
 /** What an event must have to fulfil a text condition: the terms, and the text itself where they do not say it all. */

@@ -1,4 +1,4 @@
-import { ANY_ELEMENT } from "../terms.ts";
+import { ANY_ELEMENT } from "../search/terms.ts";
 import { compareDecimals, type Decimal, decimalOf, isDecimal } from "./decimal.ts";
 import { type JsonNode } from "./examine.ts";
 import { compareStrings } from "./strings.ts";

@@ -1,4 +1,4 @@
-import { quote } from "../faults.ts";
+import { quote } from "../violations.ts";
 import { type WrittenOperator } from "./condition.ts";
 import { peek, type Scan, skipSpace, take, takeQuoted, type Written, written } from "./scan.ts";
 

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { ANY_ELEMENT } from "../terms.ts";
+import { ANY_ELEMENT } from "../search/terms.ts";
 import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, parseFilter } from "./parse.ts";
 
 /** The faults of a text as position and description. */

@@ -1,6 +1,6 @@
-import { quote } from "../faults.ts";
+import { quote } from "../violations.ts";
 import { type Result } from "../reason.ts";
-import { utf8Length } from "../utf8.ts";
+import { utf8Length } from "../encoding/utf8.ts";
 import { filterOf } from "./condition.ts";
 import { takeField } from "./field.ts";
 import { OPERATORS, takeOperator, takeValue } from "./operand.ts";

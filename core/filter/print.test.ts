@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { ANY_ELEMENT } from "../terms.ts";
-import { utf8Length } from "../utf8.ts";
+import { ANY_ELEMENT } from "../search/terms.ts";
+import { utf8Length } from "../encoding/utf8.ts";
 import { decimalOf, plainLength, toPlain } from "./decimal.ts";
 import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, parseFilter } from "./parse.ts";
 import { printFilter } from "./print.ts";

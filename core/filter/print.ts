@@ -1,6 +1,6 @@
-import { SEVERITY_NAMES } from "../severity.ts";
-import { ANY_ELEMENT } from "../terms.ts";
-import { floorMicros, timestampFrom } from "../timestamp.ts";
+import { SEVERITY_NAMES } from "../search/severity.ts";
+import { ANY_ELEMENT } from "../search/terms.ts";
+import { floorMicros, timestampFrom } from "../encoding/timestamp.ts";
 import { TIME_UNITS } from "./time-units.ts";
 import { type Comparison, type Condition, type Field, type Filter, type Segment } from "./tree.ts";
 

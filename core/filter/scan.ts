@@ -1,4 +1,4 @@
-import { createFaults, quote } from "../faults.ts";
+import { createFaults, quote } from "../violations.ts";
 import { type Result } from "../reason.ts";
 
 /** A filter's text that is being read, and what was found wrong with it. Positions are offsets in UTF-16 units from 0. */

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { encodeUtf8 } from "../utf8.ts";
+import { encodeUtf8 } from "../encoding/utf8.ts";
 import { compareStrings, createFinder, createGlob } from "./strings.ts";
 
 const text = fc.oneof(

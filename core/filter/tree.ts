@@ -1,4 +1,4 @@
-import { type ANY_ELEMENT } from "../terms.ts";
+import { type ANY_ELEMENT } from "../search/terms.ts";
 
 // What a filter means: the one tree that is parsed from text, printed in canonical form, evaluated in the process and compiled
 // to SQL. It is two-valued: a comparison with what is absent or of another type is false, and `not` inverts. `a != b` is

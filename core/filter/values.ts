@@ -1,6 +1,6 @@
-import { quote } from "../faults.ts";
-import { SEVERITY_NAMES } from "../severity.ts";
-import { readTimestamp, toMicros } from "../timestamp.ts";
+import { quote } from "../violations.ts";
+import { SEVERITY_NAMES } from "../search/severity.ts";
+import { readTimestamp, toMicros } from "../encoding/timestamp.ts";
 import { decimalOf, plainLength, toPlain } from "./decimal.ts";
 import { type Scan, type Written } from "./scan.ts";
 import { nearest } from "./suggest.ts";

@@ -2,7 +2,7 @@ import { Reader, readRecordsBatch } from "@platformatic/kafka";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { onLog } from "#core/kafka-rig.ts";
+import { onLog } from "#core/testing/kafka-message.ts";
 import { BATCH_OVERHEAD, recordSize, SHARED_OVERHEAD } from "#core/record-size.ts";
 
 import { encodeRecordBatch } from "./record-batch.ts";

@@ -4,7 +4,7 @@ import { gzip, zstdCompress } from "node:zlib";
 import { crc32c } from "@platformatic/kafka";
 
 import { BATCH_OVERHEAD, contentSize, varintSize, zigzag } from "#core/record-size.ts";
-import { utf8Length, writeUtf8 } from "#core/utf8.ts";
+import { utf8Length, writeUtf8 } from "#core/encoding/utf8.ts";
 
 import { type Compression } from "../adapter.ts";
 import { type OutgoingRecord } from "../ports.ts";

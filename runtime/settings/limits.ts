@@ -1,4 +1,4 @@
-import { type Limits } from "#core/admission.ts";
+import { type Limits } from "#core/cloudevents/admission.ts";
 import { duration, integer, size } from "./forms.ts";
 import { type Group } from "./setting.ts";
 

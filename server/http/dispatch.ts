@@ -1,10 +1,10 @@
 import { Code } from "@connectrpc/connect";
 import { type Cors } from "./cors.ts";
-import { httpAnswerOf, toConnectError } from "../errors.ts";
+import { httpAnswerOf, toConnectError } from "../rpc/errors.ts";
 import { writeAnswer } from "./http-answer.ts";
 import { type HttpRoutes } from "./http-routes.ts";
 import { type RequestHandler } from "./listener.ts";
-import { type Rpc } from "./rpc.ts";
+import { type Rpc } from "../rpc/rpc.ts";
 
 /** How the path of any RPC method looks, known or not. */
 const RPC_PATH = /^\/(?:\w+\.)+\w+\/\w+$/;

@@ -3,9 +3,9 @@ import { Code, type ConnectError } from "@connectrpc/connect";
 import { type StoredEvent } from "#core/event.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { type ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
-import { toConnectError } from "../errors.ts";
-import { toEventMessage, viewOf } from "../wire.ts";
-import { type Question } from "./question.ts";
+import { toConnectError } from "../rpc/errors.ts";
+import { toEventMessage, viewOf } from "../rpc/mappers.ts";
+import { type Question } from "./query.ts";
 
 /** What a message of an export holds at most, in bytes of protobuf: a quarter of what gRPC's clients read by default. */
 const MESSAGE_BYTES = 1024 * 1024;

@@ -1,11 +1,11 @@
 import { Code, ConnectError } from "@connectrpc/connect";
 import { type Reason } from "#core/reason.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { reasonOf, toConnectError } from "../errors.ts";
+import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { endOf } from "../http/deadlines.ts";
-import { toReadError } from "../read-errors.ts";
-import { type SchemaWatch } from "../schema-watch.ts";
-import { type Turns, type Urgency } from "../turns.ts";
+import { toReadError } from "../rpc/read-errors.ts";
+import { type SchemaWatch } from "../health/schema-watch.ts";
+import { type Turns, type Urgency } from "../semaphore.ts";
 
 /** What reads of the store need. */
 export interface ReadsOptions {

@@ -6,15 +6,15 @@ import {
   type SearchEventsResponseSchema,
   Summary,
 } from "#gen/weir/v1/search_pb.ts";
-import { type FacetField, facetEvents } from "#postgres/facets.ts";
-import { type Database } from "#postgres/pool.ts";
-import { countEvents, histogramEvents } from "#postgres/summaries.ts";
-import { type ErrorFunnel } from "../error-funnel.ts";
-import { reasonOf } from "../errors.ts";
+import { type FacetField, facetEvents } from "#postgres/search/facets.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { countEvents, histogramEvents } from "#postgres/search/summaries.ts";
+import { type ErrorFunnel } from "../rpc/error-funnel.ts";
+import { reasonOf } from "../rpc/errors.ts";
 import { adviceFor } from "./advice.ts";
-import { type Question } from "./question.ts";
+import { type Question } from "./query.ts";
 import { type InReadTurn, type Read } from "./reads.ts";
-import { toFacetMessage, toHistogramMessage } from "./summary-wire.ts";
+import { toFacetMessage, toHistogramMessage } from "./summary-mappers.ts";
 
 /** A summary that can be asked for. */
 export type Wanted = typeof Summary.FACETS | typeof Summary.HISTOGRAM | typeof Summary.TOTAL;

@@ -1,4 +1,4 @@
-import { encodeTailCursor, type LogPlace } from "#core/tail-cursor.ts";
+import { encodeTailCursor, type LogPlace } from "#core/tail/cursor.ts";
 
 /** The cursor of a place, made once for each: tails share places. */
 export type CursorOf = (place: LogPlace) => string;

@@ -1,17 +1,17 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
-import { type LogOffsets, type LogPlace } from "#core/tail-cursor.ts";
+import { type LogOffsets, type LogPlace } from "#core/tail/cursor.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type TailEventsResponseSchema } from "#gen/weir/v1/tail_pb.ts";
-import { isUnreadable } from "#postgres/failures.ts";
+import { isUnreadable } from "#postgres/db/errors.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { fromMillis } from "../wire.ts";
+import { fromMillis } from "../rpc/mappers.ts";
 import { type CursorOf } from "./cursors.ts";
-import { distance, furthest, presentPart } from "./places.ts";
+import { distance, furthest, presentPart } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
-import { cursorExpired } from "./refusals.ts";
+import { cursorExpired } from "./errors.ts";
 import { type TailQuestion } from "./request.ts";
 import { type TailStore } from "./store.ts";
-import { type Form, type Stretch, type TailEvent } from "./stretch.ts";
+import { type Form, type Stretch, type TailEvent } from "./chunk.ts";
 
 /** A message of a tail. */
 export type TailMessage = MessageInitShape<typeof TailEventsResponseSchema>;

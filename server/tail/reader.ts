@@ -1,13 +1,13 @@
-import { type LogOffsets } from "#core/tail-cursor.ts";
-import { type LogProgress } from "#postgres/log-progress.ts";
-import { readLog } from "#postgres/log-reader.ts";
-import { type Database } from "#postgres/pool.ts";
-import { type Progress } from "#postgres/progress.ts";
+import { type LogOffsets } from "#core/tail/cursor.ts";
+import { type LogProgress } from "#postgres/log/positions.ts";
+import { readLog } from "#postgres/log/reader.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Progress } from "#postgres/log/progress.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { furthest, hasReached } from "./places.ts";
+import { furthest, hasReached } from "./offsets.ts";
 import { createRing, type Ring } from "./ring.ts";
-import { createStretch } from "./stretch.ts";
+import { createStretch } from "./chunk.ts";
 
 /** The one reader of all tails of a process. */
 export interface TailReader {

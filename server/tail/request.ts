@@ -1,11 +1,11 @@
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Fault, type Result } from "#core/reason.ts";
-import { decodeTailCursor, type LogPlace } from "#core/tail-cursor.ts";
+import { decodeTailCursor, type LogPlace } from "#core/tail/cursor.ts";
 import { OnLag, OnLagSchema, type TailEventsRequest } from "#gen/weir/v1/tail_pb.ts";
-import { readFilter } from "../filter.ts";
-import { toMicros } from "../wire.ts";
-import { type TailFilter } from "./stretch.ts";
+import { readFilter } from "../rpc/filter.ts";
+import { toMicros } from "../rpc/mappers.ts";
+import { type TailFilter } from "./chunk.ts";
 
 /** Where a tail is to begin. */
 export type TailStart =

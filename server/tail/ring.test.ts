@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 
 import { createRing } from "./ring.ts";
-import { type Stretch } from "./stretch.ts";
+import { type Stretch } from "./chunk.ts";
 
 const place = (a: number, b = 0): ReadonlyMap<number, bigint> =>
   new Map([

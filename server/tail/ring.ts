@@ -1,6 +1,6 @@
-import { type LogOffsets } from "#core/tail-cursor.ts";
-import { hasReached } from "./places.ts";
-import { type Stretch } from "./stretch.ts";
+import { type LogOffsets } from "#core/tail/cursor.ts";
+import { hasReached } from "./offsets.ts";
+import { type Stretch } from "./chunk.ts";
 
 /** The newest stretches of the log, one after the other, numbered. */
 export interface Ring {

@@ -1,11 +1,11 @@
-import { type LogOffsets, type LogPlace } from "#core/tail-cursor.ts";
-import { placesOfNewest, placesSince } from "#postgres/log-places.ts";
-import { type Database } from "#postgres/pool.ts";
-import { type Turns } from "../turns.ts";
+import { type LogOffsets, type LogPlace } from "#core/tail/cursor.ts";
+import { placesOfNewest, placesSince } from "#postgres/log/seek.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Turns } from "../semaphore.ts";
 import { type CursorOf } from "./cursors.ts";
-import { furthest, hasReached, presentPart } from "./places.ts";
+import { furthest, hasReached, presentPart } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
-import { cursorAhead, cursorExpired, progressUnknown, tailCapacityReached } from "./refusals.ts";
+import { cursorAhead, cursorExpired, progressUnknown, tailCapacityReached } from "./errors.ts";
 import { type TailQuestion } from "./request.ts";
 import { type TailStore } from "./store.ts";
 

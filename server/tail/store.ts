@@ -1,11 +1,11 @@
-import { type LogOffsets } from "#core/tail-cursor.ts";
-import { type LogFloor, logFloor } from "#postgres/log-floor.ts";
-import { readLog } from "#postgres/log-reader.ts";
-import { type Database } from "#postgres/pool.ts";
+import { type LogOffsets } from "#core/tail/cursor.ts";
+import { type LogFloor, logFloor } from "#postgres/log/floor.ts";
+import { readLog } from "#postgres/log/reader.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type Turns } from "../turns.ts";
-import { furthest, hasReached } from "./places.ts";
-import { createStretch, type Stretch } from "./stretch.ts";
+import { type Turns } from "../semaphore.ts";
+import { furthest, hasReached } from "./offsets.ts";
+import { createStretch, type Stretch } from "./chunk.ts";
 
 /** What reading the store for tails that are behind needs. */
 export interface TailStoreOptions {

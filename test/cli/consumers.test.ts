@@ -12,7 +12,7 @@ import { DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
 
 import { consumers } from "../../cli/consumers.ts";
 import { createClients } from "../server/clients.ts";
-import { publish } from "../server/poison.ts";
+import { publish } from "../server/dead-letters/poison.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { type Run, type Running, startCommand } from "./command.ts";
 

@@ -11,11 +11,11 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vit
 
 import { type StoredEvent } from "#core/event.ts";
 import { SearchEventsResponseSchema, SearchService } from "#gen/weir/v1/search_pb.ts";
-import { insertEvents } from "#postgres/events.ts";
-import { transaction } from "#postgres/tx.ts";
+import { insertEvents } from "#postgres/persist/events.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
 import { cloudEvent } from "../../sdk/index.ts";
-import { toConnectError } from "../../server/errors.ts";
+import { toConnectError } from "../../server/rpc/errors.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { type FaultProxy, startFaultProxy } from "../sdk/fault-proxy.ts";
 import { createToken, startRpcServer } from "../support/rpc-server.ts";

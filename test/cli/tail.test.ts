@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 
 import { type FaultProxy, startFaultProxy } from "../sdk/fault-proxy.ts";
-import { openTail, useTails } from "../server/tailing.ts";
+import { openTail, useTails } from "../server/tail/tailing.ts";
 import { type Running, startCommand } from "./command.ts";
 
 const suite = useTails();

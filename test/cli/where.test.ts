@@ -4,8 +4,8 @@ import { create } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { GetEventJourneyResponseSchema } from "#gen/weir/v1/search_pb.ts";
-import { insertEvents } from "#postgres/events.ts";
-import { transaction } from "#postgres/tx.ts";
+import { insertEvents } from "#postgres/persist/events.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
 import { describeJourney, journeyAsJson } from "../../cli/where.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";

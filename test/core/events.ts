@@ -1,8 +1,8 @@
 import fc from "fast-check";
-import { buildEvent } from "#core/attributes.ts";
+import { buildEvent } from "#core/cloudevents/attributes.ts";
 import { type CloudEvent, type EventData } from "#core/event.ts";
-import { timestampFrom } from "#core/timestamp.ts";
-import { encodeUtf8 } from "#core/utf8.ts";
+import { timestampFrom } from "#core/encoding/timestamp.ts";
+import { encodeUtf8 } from "#core/encoding/utf8.ts";
 
 // Lengths around the steps of a varint matter most. Four events in ten have one at the second step: with more of them a case
 // takes milliseconds, and thousands a test's whole time.

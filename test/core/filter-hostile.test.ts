@@ -7,9 +7,9 @@ import { MAX_FILTER_BYTES, parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Result } from "#core/reason.ts";
-import { encodeUtf8 } from "#core/utf8.ts";
-import { compileFilter } from "#postgres/filter.ts";
-import { createParameters } from "#postgres/parameters.ts";
+import { encodeUtf8 } from "#core/encoding/utf8.ts";
+import { compileFilter } from "#postgres/filter/compile.ts";
+import { createParameters } from "#postgres/db/parameters.ts";
 
 import { createRandom } from "../server/hostile/random.ts";
 import { createFilterText, MARK } from "./filter-texts.ts";

@@ -3,14 +3,14 @@ import { BinaryReader, BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import { AnySchema, TimestampSchema } from "@bufbuild/protobuf/wkt";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type Decoded } from "#core/attributes.ts";
-import { decodeBatchProtobuf, encodeBatchProtobuf } from "#core/batch-protobuf.ts";
-import { concatBytes } from "#core/utf8.ts";
-import { decodeStructuredProtobuf, encodeStructuredProtobuf } from "#core/structured-protobuf.ts";
+import { type Decoded } from "#core/cloudevents/attributes.ts";
+import { decodeBatchProtobuf, encodeBatchProtobuf } from "#core/cloudevents/batch-protobuf.ts";
+import { concatBytes } from "#core/encoding/utf8.ts";
+import { decodeStructuredProtobuf, encodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
 import { CloudEventBatchSchema, CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { BatchCreateEventsRequestSchema, CreateEventRequestSchema } from "#gen/weir/v1/ingest_pb.ts";
-import { messageSize } from "../../server/message-size.ts";
-import { fromCloudEventMessage, readSoundEvents, toCloudEventMessage } from "../../server/wire.ts";
+import { messageSize } from "../../server/rpc/message-size.ts";
+import { fromCloudEventMessage, readSoundEvents, toCloudEventMessage } from "../../server/rpc/mappers.ts";
 import { events } from "./events.ts";
 
 // Core's own protobuf codec against protobuf-es, on messages that generated code writes and on the same bytes broken.

@@ -1,4 +1,4 @@
-import { type KafkaMessage } from "#core/kafka-binary.ts";
+import { type KafkaMessage } from "#core/cloudevents/kafka-binary.ts";
 
 /** A way in which events travel. Not every SDK knows every one. */
 export type Mode =

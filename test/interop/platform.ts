@@ -1,15 +1,15 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Message as ProducerMessage, Producer } from "kafkajs";
 
-import { attributesOf } from "#core/attributes.ts";
-import { encodeBatchJson } from "#core/batch-json.ts";
-import { decodeDeadLetter } from "#core/dead-letter.ts";
+import { attributesOf } from "#core/cloudevents/attributes.ts";
+import { encodeBatchJson } from "#core/cloudevents/batch-json.ts";
+import { decodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { type CloudEvent } from "#core/event.ts";
-import { encodeHttpBinary } from "#core/http-binary.ts";
-import { encodeKafkaBinary } from "#core/kafka-binary.ts";
-import { onLog } from "#core/kafka-rig.ts";
-import { decodeStructuredJson, encodeStructuredJson } from "#core/structured-json.ts";
-import { encodeStructuredProtobuf } from "#core/structured-protobuf.ts";
+import { encodeHttpBinary } from "#core/cloudevents/http-binary.ts";
+import { encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
+import { onLog } from "#core/testing/kafka-message.ts";
+import { decodeStructuredJson, encodeStructuredJson } from "#core/cloudevents/structured-json.ts";
+import { encodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
 import { type ReceivedRecord } from "#kafka/ports.ts";
 

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { onLog } from "#core/kafka-rig.ts";
+import { onLog } from "#core/testing/kafka-message.ts";
 import { type ConsumerHandler, type OutgoingHeader, type OutgoingRecord } from "#kafka/ports.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";

@@ -9,7 +9,7 @@ import {
 } from "@platformatic/kafka";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { onLog } from "#core/kafka-rig.ts";
+import { onLog } from "#core/testing/kafka-message.ts";
 import { type KafkaClientName } from "#kafka/client.ts";
 import { openProduceSession } from "#kafka/platformatic/produce-session.ts";
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";

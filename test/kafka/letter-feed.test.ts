@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { encodeDeadLetter } from "#core/dead-letter.ts";
-import { timestampFrom } from "#core/timestamp.ts";
+import { encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
+import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { createLetterFeed } from "#kafka/letter-feed.ts";
 import { type LogStarts, readLetter, type SoughtLetter } from "#kafka/letter-reader.ts";
 import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { afterAll, beforeAll } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
-import { parseTimestamp } from "#core/timestamp.ts";
-import { createDatabase, type Database, type DatabaseOptions } from "#postgres/pool.ts";
+import { parseTimestamp } from "#core/encoding/timestamp.ts";
+import { createDatabase, type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
 
 import { createTestDatabase, type TestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";

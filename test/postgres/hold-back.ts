@@ -1,6 +1,6 @@
 import { randomInt } from "node:crypto";
 
-import { type Database } from "#postgres/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
 
 /** Whoever would write to a table, held back. */
 export interface HeldBack extends AsyncDisposable {

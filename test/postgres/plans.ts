@@ -1,4 +1,4 @@
-import { type Database } from "#postgres/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import type pg from "pg";
 
 /** A step of a plan, as PostgreSQL tells it after it ran. */

@@ -149,7 +149,7 @@ describe("of code and package, npm run check", () => {
     copyHere(["kafka", "postgres", "server", "workers", "sdk", "cli", "bench", "test", "knip.json"]);
     copyHere(["tsconfig.base.json", "tsconfig.json", "vitest.config.ts"]);
     writeFileSync(join(copy, "core/forgotten.ts"), "export const one = 1;\n");
-    appendFileSync(join(copy, "core/admission.ts"), "export const forgotten = 1;\n");
+    appendFileSync(join(copy, "core/cloudevents/admission.ts"), "export const forgotten = 1;\n");
     edit("package.json", (text) =>
       text.replace('"dependencies": {', '"dependencies": { "left-pad": "1.3.0",'),
     );
@@ -175,10 +175,10 @@ describe("of code and package, npm run check", () => {
 
   it("refuses a file that is not formatted", () => {
     copyHere([".oxfmtrc.json"]);
-    appendFileSync(join(copy, "core/admission.ts"), "export const  twice = 2 ;\n");
+    appendFileSync(join(copy, "core/cloudevents/admission.ts"), "export const  twice = 2 ;\n");
     const { failed, output } = check(["format"]);
     expect(failed).toEqual(["format"]);
-    expect(output.match(/^\S+[.](?:ts|mjs|json)\b/gm)).toEqual(["core/admission.ts"]);
+    expect(output.match(/^\S+[.](?:ts|mjs|json)\b/gm)).toEqual(["core/cloudevents/admission.ts"]);
   });
 });
 

@@ -43,7 +43,7 @@ it("every rule of docs/cloudevents.md names a test, or says whose it is", () => 
 });
 
 it("a title that no test has is missed, be it part of one or a word of a comment", () => {
-  const file = "core/attributes.test.ts";
+  const file = "core/cloudevents/attributes.test.ts";
   expect(hasTest(file, 'the name "data" is reserved')).toBe(true);
   expect(hasTest(file, "%s is required and not empty")).toBe(true);
   for (const title of ["the name", "is reserved", "REQUIRED", "CloudEvents, required attributes"]) {

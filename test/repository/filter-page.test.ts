@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 
-import { decodeBatchJson } from "#core/batch-json.ts";
+import { decodeBatchJson } from "#core/cloudevents/batch-json.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { type ExaminedEvent, examine } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";

@@ -2,7 +2,7 @@ import { Code } from "@connectrpc/connect";
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { createClients, refusalOf } from "./clients.ts";
-import { publish, sql, usePoisoned } from "./poison.ts";
+import { publish, sql, usePoisoned } from "./dead-letters/poison.ts";
 
 const suite = usePoisoned();
 const METHOD = "weir.admin.v1.DeadLetterAdminService/ReplayDeadLetters";

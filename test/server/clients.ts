@@ -18,7 +18,7 @@ import { SearchService } from "#gen/weir/v1/search_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
 
 import { type WeirError, weirErrorOf } from "../../sdk/error.ts";
-import { DETAIL_TYPES } from "../../server/errors.ts";
+import { DETAIL_TYPES } from "../../server/rpc/errors.ts";
 
 /** Every way to call an RPC method. */
 export const PROTOCOLS = ["Connect JSON", "Connect binary", "gRPC", "gRPC-Web"] as const;

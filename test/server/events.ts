@@ -7,7 +7,7 @@ import {
   CloudEventSchema,
 } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 
-import { parseTimestamp } from "../../core/timestamp.ts";
+import { parseTimestamp } from "../../core/encoding/timestamp.ts";
 
 /** An event as a sender has it in mind: attributes as text, specversion too, and data as text. */
 export interface Sketch {

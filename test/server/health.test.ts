@@ -2,10 +2,10 @@ import { Code, ConnectError, createClient } from "@connectrpc/connect";
 import { createGrpcTransport } from "@connectrpc/connect-node";
 import { afterEach, describe, expect, it } from "vitest";
 import { Health, HealthCheckResponse_ServingStatus as Status } from "#gen/health/v1/health_pb.ts";
-import { createHealthService } from "../../server/health.ts";
-import { createReadiness, type Readiness } from "../../server/ready.ts";
+import { createHealthService } from "../../server/health/service.ts";
+import { createReadiness, type Readiness } from "../../server/health/readiness.ts";
 import { shuttingDown } from "../../server/http/serving.ts";
-import { healthzRoute, metricsRoute, readyzRoute } from "../../server/http/status-routes.ts";
+import { healthzRoute, metricsRoute, readyzRoute } from "../../server/health/status-routes.ts";
 import { silentLogger } from "../support/logger.ts";
 import { type RpcServer, startRpcServer } from "../support/rpc-server.ts";
 

@@ -4,8 +4,8 @@ import { delimiter, join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { insertEvents } from "#postgres/events.ts";
-import { transaction } from "#postgres/tx.ts";
+import { insertEvents } from "#postgres/persist/events.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { startWeir, type Weir } from "../support/weir.ts";

@@ -1,11 +1,11 @@
-import { deadLetterId, encodeDeadLetter } from "#core/dead-letter.ts";
-import { onLog } from "#core/kafka-rig.ts";
-import { partitionFor } from "#core/partition.ts";
-import { timestampFrom } from "#core/timestamp.ts";
+import { deadLetterId, encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
+import { onLog } from "#core/testing/kafka-message.ts";
+import { partitionFor } from "#core/partition-key.ts";
+import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
-import { insertDeadLetters, type SetAsideRecord } from "#postgres/accounting.ts";
-import { type Database } from "#postgres/pool.ts";
-import { transaction } from "#postgres/tx.ts";
+import { insertDeadLetters, type SetAsideRecord } from "#postgres/persist/accounting.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
 /** Where letters are to be made. */
 export interface LetterPlace {

@@ -1,6 +1,6 @@
 import type pg from "pg";
 
-import { type Database } from "#postgres/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
 
 /** A database that remembers what it was asked. */
 export interface RecordedDatabase extends Database {
@@ -13,7 +13,7 @@ export function isOfStatistics({ name }: pg.QueryConfig): boolean {
   return name?.startsWith("statistics.") === true;
 }
 
-/** The same database, whose statements that only read are remembered (`postgres/read.ts` connects for each). */
+/** The same database, whose statements that only read are remembered (`postgres/db/read.ts` connects for each). */
 export function recordStatements(db: Database): RecordedDatabase {
   const statements: pg.QueryConfig[] = [];
   const connect = async (): Promise<pg.PoolClient> => {

@@ -8,11 +8,11 @@ import { type BodyBudget, createBodyBudget } from "../../server/http/body-budget
 import { createCors } from "../../server/http/cors.ts";
 import { type DeadlineLimits } from "../../server/http/deadlines.ts";
 import { createDispatch } from "../../server/http/dispatch.ts";
-import { createErrorFunnel } from "../../server/error-funnel.ts";
+import { createErrorFunnel } from "../../server/rpc/error-funnel.ts";
 import { createHttpRoutes, type HttpRoute } from "../../server/http/http-routes.ts";
 import { createTokenKeys } from "../../server/auth/token-keys.ts";
 import { listen, type ListenerOptions } from "../../server/http/listener.ts";
-import { createRpc, type Rpc } from "../../server/http/rpc.ts";
+import { createRpc, type Rpc } from "../../server/rpc/rpc.ts";
 import { silentLogger } from "./logger.ts";
 
 /** What a server of a test serves, and what differs from the defaults. */

@@ -3,7 +3,7 @@ import { fromJson, type JsonValue } from "@bufbuild/protobuf";
 import pg from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { partitionFor } from "#core/partition.ts";
+import { partitionFor } from "#core/partition-key.ts";
 import { type Receipt } from "#gen/weir/v1/event_pb.ts";
 import { CreateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { type ReceivedRecord } from "#kafka/ports.ts";

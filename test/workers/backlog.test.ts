@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 
-import { type GroupCommand } from "#core/consumer-state.ts";
-import { commandGroup, listMembers } from "#postgres/consumer-control.ts";
-import { transaction } from "#postgres/tx.ts";
+import { type GroupCommand } from "#core/consumers/state.ts";
+import { commandGroup, listMembers } from "#postgres/consumers/control.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
 import { eventRecords, openBench } from "./bench.ts";
 

@@ -1,17 +1,17 @@
 import { randomUUID } from "node:crypto";
 
 import { type AcceptedEvent } from "#core/event.ts";
-import { parseTimestamp } from "#core/timestamp.ts";
+import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { createDeadLetters } from "#kafka/dead-letters.ts";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
 import { type OutgoingRecord } from "#kafka/ports.ts";
 import { encodeRecord } from "#kafka/record.ts";
 import { topicTable } from "#kafka/topics.ts";
-import { type Database } from "#postgres/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createPersistRole } from "../../workers/persist-role.ts";
-import { createPersist, type Persist, type PersistOptions } from "../../workers/persist.ts";
+import { createPersistRole } from "../../workers/persist/role.ts";
+import { createPersist, type Persist, type PersistOptions } from "../../workers/persist/persist.ts";
 import { type Role } from "../../workers/role.ts";
 import { type Broker, createKeptLog, type KeptLog, openBroker } from "../kafka/broker.ts";
 import { openDatabase } from "../postgres/fixture.ts";

@@ -3,17 +3,17 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { type MemberState } from "#core/consumer-state.ts";
+import { type MemberState } from "#core/consumers/state.ts";
 import { ConsumerState, DesiredState, RestartStep } from "#gen/weir/admin/v1/consumer_pb.ts";
-import { moveCheckpoints } from "#postgres/checkpoints.ts";
-import { commandGroup, type GroupMember, listMembers } from "#postgres/consumer-control.ts";
-import { accountFor, passedBy } from "#postgres/log-audit.ts";
-import { lastRestart } from "#postgres/restarts.ts";
-import { transaction } from "#postgres/tx.ts";
+import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { commandGroup, type GroupMember, listMembers } from "#postgres/consumers/control.ts";
+import { accountFor, passedBy } from "#postgres/accounting/log-audit.ts";
+import { lastRestart } from "#postgres/consumers/restarts.ts";
+import { transaction } from "#postgres/db/tx.ts";
 
 import { holdBack } from "../postgres/hold-back.ts";
 import { type Clients, createClients, refusalOf } from "../server/clients.ts";
-import { type Fleet, openFleet } from "../server/consumer-fleet.ts";
+import { type Fleet, openFleet } from "../server/consumers/consumer-fleet.ts";
 import { createServiceFolder, type LocalPostgres, startLocalPostgres } from "../support/local-services.ts";
 import { type Bench, eventRecords } from "./bench.ts";
 import { startWorkerProcess, type WorkerProcess } from "./process.ts";

@@ -3,8 +3,8 @@ import { randomBytes } from "node:crypto";
 import type { Message } from "kafkajs";
 import { expect, test } from "vitest";
 
-import { type DeadLetterReason, decodeDeadLetter } from "#core/dead-letter.ts";
-import { onLog } from "#core/kafka-rig.ts";
+import { type DeadLetterReason, decodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
+import { onLog } from "#core/testing/kafka-message.ts";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
 import { type OutgoingRecord, type ReceivedRecord, type RecordHeader } from "#kafka/ports.ts";
 

@@ -4,9 +4,9 @@ import { expect, test } from "vitest";
 
 import { type SetAside } from "#kafka/dead-letters.ts";
 import { type ReceivedRecord } from "#kafka/ports.ts";
-import { takeOver } from "#postgres/claims.ts";
+import { takeOver } from "#postgres/persist/claims.ts";
 
-import { createPersist, type Persist } from "../../workers/persist.ts";
+import { createPersist, type Persist } from "../../workers/persist/persist.ts";
 import { readTopic } from "../support/topic.ts";
 import { createProxy } from "../postgres/fixture.ts";
 import { type Bench, eventRecords, openBench } from "./bench.ts";

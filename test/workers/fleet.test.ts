@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { expect, test, vi } from "vitest";
 
-import { accountFor, passedBy } from "#postgres/log-audit.ts";
+import { accountFor, passedBy } from "#postgres/accounting/log-audit.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 import { startWorkerProcess, type WorkerProcess } from "./process.ts";

@@ -1,13 +1,13 @@
 import { expect, test } from "vitest";
 
-import { insertEvents } from "#postgres/events.ts";
-import { type Database } from "#postgres/pool.ts";
-import { mergeTerms } from "#postgres/term-index.ts";
-import { transaction } from "#postgres/tx.ts";
-import { wordTerms } from "#core/terms.ts";
+import { insertEvents } from "#postgres/persist/events.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { mergeTerms } from "#postgres/search/term-index.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { wordTerms } from "#core/search/terms.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createIndexTerms } from "../../workers/index-terms.ts";
+import { createIndexTerms } from "../../workers/search/index-role.ts";
 import { createKeptLog } from "../kafka/broker.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";

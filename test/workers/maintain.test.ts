@@ -1,14 +1,14 @@
 import { expect, test } from "vitest";
 
-import { persistBatch, takeOver } from "#postgres/claims.ts";
+import { persistBatch, takeOver } from "#postgres/persist/claims.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createMaintain } from "../../workers/maintain.ts";
+import { createMaintain } from "../../workers/maintain/role.ts";
 import { createProxy, openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createKeptLog, type KeptLog } from "../kafka/broker.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { type Role } from "../../workers/role.ts";
-import { type Database } from "#postgres/pool.ts";
+import { type Database } from "#postgres/db/pool.ts";
 
 const soon = { timeout: 15_000, interval: 25 };
 

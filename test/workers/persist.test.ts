@@ -4,9 +4,9 @@ import type { Message } from "kafkajs";
 import { describe, expect, test } from "vitest";
 
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
-import { parseTimestamp } from "#core/timestamp.ts";
+import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
-import { getEvent } from "#postgres/search.ts";
+import { getEvent } from "#postgres/search/search.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { type TopicSettings } from "#kafka/topics.ts";
-import { pendingMigrations } from "#postgres/migrate.ts";
+import { pendingMigrations } from "#postgres/schema/migrate.ts";
 
 import { prepare } from "../../workers/prepare.ts";
 import { type Broker, brokerConnection, createKeptLog, openBroker } from "../kafka/broker.ts";

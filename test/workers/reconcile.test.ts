@@ -1,12 +1,12 @@
 import { expect, test } from "vitest";
 
-import { encodeDeadLetter } from "#core/dead-letter.ts";
+import { encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { type LogPosition } from "#core/event.ts";
-import { timestampFrom } from "#core/timestamp.ts";
+import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createReconcile, type Reconcile } from "../../workers/reconcile.ts";
+import { createReconcile, type Reconcile } from "../../workers/dead-letters/reconcile.ts";
 import { makeDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
 import { accepted, type Bench, eventRecord, openBench } from "./bench.ts";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { controlRedrive, startRedrive } from "#postgres/redrives.ts";
+import { controlRedrive, startRedrive } from "#postgres/dead-letters/redrives.ts";
 
 import { openBench } from "./bench.ts";
 import { startWorkerProcess } from "./process.ts";

@@ -2,10 +2,15 @@ import { randomUUID } from "node:crypto";
 
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
 import { topicTable } from "#kafka/topics.ts";
-import { getRedrive, type Redrive, type RedriveOrder, startRedrive } from "#postgres/redrives.ts";
+import {
+  getRedrive,
+  type Redrive,
+  type RedriveOrder,
+  startRedrive,
+} from "#postgres/dead-letters/redrives.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createRedriveRole, type RedriveRoleOptions } from "../../workers/redrive.ts";
+import { createRedriveRole, type RedriveRoleOptions } from "../../workers/dead-letters/redrive-role.ts";
 import { createKeptLog } from "../kafka/broker.ts";
 import { makeDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";

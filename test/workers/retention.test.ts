@@ -4,14 +4,14 @@ import { promisify } from "node:util";
 
 import { describe, expect, test } from "vitest";
 
-import { insertEvents } from "#postgres/events.ts";
-import { ensureMonth, ensurePartitions } from "#postgres/partitions.ts";
-import { type Database } from "#postgres/pool.ts";
-import { before, certainTime, retirePartitions } from "#postgres/retention.ts";
-import { transaction } from "#postgres/tx.ts";
+import { insertEvents } from "#postgres/persist/events.ts";
+import { ensureMonth, ensurePartitions } from "#postgres/schema/partitions.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { before, certainTime, retirePartitions } from "#postgres/schema/retention.ts";
+import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createMaintain, type Retention } from "../../workers/maintain.ts";
+import { createMaintain, type Retention } from "../../workers/maintain/role.ts";
 import { createKeptLog, type KeptLog } from "../kafka/broker.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 
 import { type OutgoingRecord } from "#kafka/ports.ts";
-import { persistBatch, takeOver } from "#postgres/claims.ts";
-import { accountFor, passedBy } from "#postgres/log-audit.ts";
+import { persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { accountFor, passedBy } from "#postgres/accounting/log-audit.ts";
 
 import { type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { ensureMonth } from "#postgres/partitions.ts";
+import { ensureMonth } from "#postgres/schema/partitions.ts";
 
 import { makeDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";

@@ -1,0 +1,226 @@
+import { freePlaces, isAnotherLog, REFUSED_LOG } from "../persist/claims.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
+import { skipRest } from "./skips.ts";
+import { type Tx } from "../db/tx.ts";
+
+/** How far a group has come in a partition. */
+export interface Checkpoint {
+  readonly topic: string;
+  readonly partition: number;
+  /** The offset to read next; undefined where there is none: nothing was stored yet, or the checkpoint was cleared. */
+  readonly nextOffset: bigint | undefined;
+  /** The highest there was on this log; below it all is accounted for. */
+  readonly highWater: bigint | undefined;
+  /** How often the group was restarted, from 1 on. */
+  readonly generation: bigint;
+  /** As of a claim. */
+  readonly logId: string | undefined;
+  /** The worker that took it over last. */
+  readonly owner: string;
+}
+
+interface CheckpointRow {
+  readonly topic: string;
+  readonly partition: number;
+  readonly next_offset: string | null;
+  readonly high_water: string | null;
+  readonly generation: string;
+  readonly log_id: string | null;
+  readonly owner: string;
+}
+
+const COLUMNS = "topic, partition, next_offset, high_water, generation, log_id, owner";
+
+/** The checkpoints of a group, by topic and partition. */
+export async function listCheckpoints(db: Database, group: string): Promise<readonly Checkpoint[]> {
+  const rows = await read<CheckpointRow>(db, {
+    name: "checkpoints.list",
+    text: `select ${COLUMNS} from consumer.checkpoint where group_id = $1 order by topic, partition`,
+    values: [group],
+  });
+  return rows.map(toCheckpoint);
+}
+
+/** The groups that have checkpoints, by name. */
+export async function listGroups(db: Database): Promise<readonly string[]> {
+  const rows = await read<{ group_id: string }>(db, {
+    name: "checkpoints.groups",
+    text: "select distinct group_id from consumer.checkpoint order by group_id",
+  });
+  return rows.map(({ group_id: group }) => group);
+}
+
+/** What the brokers say of a partition's log; topicId is undefined where they give none. */
+interface LogEnds {
+  readonly start: bigint;
+  readonly end: bigint;
+  readonly topicId: string | undefined;
+}
+
+/** The offset that a group reads next in a partition; undefined where its checkpoint is not of this log. */
+export function nextOf(
+  checkpoint: Pick<Checkpoint, "nextOffset" | "logId"> | undefined,
+  { start, end, topicId }: LogEnds,
+  committed: bigint | undefined,
+): bigint | undefined {
+  if (isAnotherLog(checkpoint?.logId, topicId)) return undefined;
+  const next = checkpoint?.nextOffset ?? committed ?? start;
+  if (next > end) return undefined;
+  return next < start ? start : next;
+}
+
+/**
+ * Fences whoever holds a partition of a group, and answers how far it has come: that is final until somebody takes the partition
+ * over. Waits for a batch that is being committed.
+ */
+export async function fenceCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
+  const { rows } = await tx.query<CheckpointRow>({
+    text: `update consumer.checkpoint set epoch = epoch + 1, updated_at = now() where group_id = $1 returning ${COLUMNS}`,
+    values: [group],
+  });
+  return rows.map(toCheckpoint);
+}
+
+/** Where a partition goes on, and the log that this was chosen on. */
+export interface CheckpointMove {
+  readonly topic: string;
+  readonly partition: number;
+  readonly to: bigint;
+  /** The first offset on the log. */
+  readonly logStart: bigint;
+  /** As the brokers give it; undefined where they give none. */
+  readonly topicId: string | undefined;
+}
+
+// For the whole group, so that whoever held a partition is fenced, also one that stays where it is.
+const WRITE = `
+insert into consumer.checkpoint as held
+  (group_id, topic, partition, next_offset, high_water, log_id, log_since, generation, epoch, owner)
+select $1, topic, partition, next_offset, high_water, log_id, case when is_new then clock_timestamp() else '-infinity' end, $2, 1, ''
+from unnest($3::text[], $4::int4[], $5::int8[], $6::int8[], $7::text[], $8::bool[])
+  as place (topic, partition, next_offset, high_water, log_id, is_new)
+on conflict (group_id, topic, partition) do update
+set next_offset = excluded.next_offset, high_water = excluded.high_water, log_id = excluded.log_id, generation = excluded.generation,
+  epoch = held.epoch + 1, log_since = greatest(held.log_since, excluded.log_since), updated_at = now()
+returning topic, partition, log_since::text`;
+
+/** A checkpoint as it is to be written. */
+interface Place extends Pick<Checkpoint, "topic" | "partition" | "nextOffset" | "highWater" | "logId"> {
+  /** The log is another one than before. */
+  readonly isNewLog: boolean;
+}
+
+/**
+ * Moves checkpoints of a group that nobody consumes, in the transaction of its restart, and answers the new generation. Whoever
+ * held a partition is fenced. What is passed over becomes skips (RESTART), but for what is accounted for already; what is read
+ * again keeps its accounts until it is. The log is taken as it is now: also where the group had failed on it, since it is
+ * another one than was read before.
+ *
+ * @throws OtherGroupError where another group has a checkpoint of one of the partitions.
+ */
+export async function moveCheckpoints(
+  tx: Tx,
+  { group, moves }: { readonly group: string; readonly moves: readonly CheckpointMove[] },
+): Promise<bigint> {
+  await freePlaces(tx, group, moves);
+  const held = await lockCheckpoints(tx, group);
+  const moved = new Map(moves.map((move) => [keyOf(move), move]));
+  const places = held
+    .filter((each) => !moved.has(keyOf(each)))
+    .map((each): Place => ({ ...each, isNewLog: false }));
+  const gaps: (CheckpointMove & { readonly from: bigint })[] = [];
+  for (const move of moves) {
+    const { topic, partition, to, logStart, topicId } = move;
+    const before = held.find((each) => keyOf(each) === keyOf(move));
+    const known = before?.logId;
+    const isNewLog = isAnotherLog(known, topicId);
+    const highWater = isNewLog ? undefined : before?.highWater;
+    const logId = topicId ?? (known === REFUSED_LOG ? undefined : known);
+    places.push({ topic, partition, nextOffset: to, highWater: later(highWater, to), logId, isNewLog });
+    gaps.push({ ...move, from: highWater ?? logStart });
+  }
+  const generation = held.reduce((last, each) => (each.generation > last ? each.generation : last), 1n) + 1n;
+  const written = await writePlaces(tx, group, generation, places);
+  for (const { topic, partition, from, to, logStart } of gaps) {
+    const logSince = written.get(keyOf({ topic, partition }))!;
+    const range = { group, topic, partition, logSince };
+    if (from < logStart) await skipRest(tx, { ...range, from, to: logStart }, "LOST");
+    if (from < to) await skipRest(tx, { ...range, from: later(from, logStart), to }, "RESTART");
+  }
+  return generation;
+}
+
+/**
+ * Forgets how far a group has come, in the transaction that sees to it that nobody consumes, and answers what is forgotten.
+ * The rows stay without offsets, so that whoever held a partition is fenced; the group goes on at Kafka's committed offsets, or
+ * another takes the topic over.
+ */
+export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
+  const held = (await lockCheckpoints(tx, group)).filter(({ nextOffset }) => nextOffset !== undefined);
+  await tx.query({
+    // Generation is raised, since what is read next may lie before.
+    text: `update consumer.checkpoint
+      set next_offset = null, high_water = null, records = 0, owner = '', generation = generation + 1, epoch = epoch + 1, updated_at = now(),
+        log_since = case log_id when '${REFUSED_LOG}' then clock_timestamp() else log_since end, log_id = nullif(log_id, '${REFUSED_LOG}')
+      where group_id = $1 and (next_offset is not null or owner <> '')`,
+    values: [group],
+  });
+  return held;
+}
+
+/** Waits for a batch that is being committed, and for what is being summed up; until the transaction ends none can be. */
+async function lockCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
+  const { rows } = await tx.query<CheckpointRow>({
+    text: `select ${COLUMNS} from consumer.checkpoint where group_id = $1 order by topic, partition for update`,
+    values: [group],
+  });
+  // In the order of eras.ts, and not in that in which a trigger comes to them: else each could have what the other waits for.
+  await tx.query({ text: "select from events.rollup_era where end_offset is null order by era for update" });
+  return rows.map(toCheckpoint);
+}
+
+/** Answers since when the log of each is read. */
+async function writePlaces(
+  tx: Tx,
+  group: string,
+  generation: bigint,
+  places: readonly Place[],
+): Promise<ReadonlyMap<string, string>> {
+  const list = <T>(valueOf: (place: Place) => T): T[] => places.map(valueOf);
+  const { rows } = await tx.query<{ topic: string; partition: number; log_since: string }>({
+    text: WRITE,
+    values: [
+      group,
+      generation,
+      list(({ topic }) => topic),
+      list(({ partition }) => partition),
+      list(({ nextOffset }) => nextOffset),
+      list(({ highWater }) => highWater),
+      list(({ logId }) => logId),
+      list(({ isNewLog }) => isNewLog),
+    ],
+  });
+  return new Map(rows.map((row) => [keyOf(row), row.log_since]));
+}
+
+function toCheckpoint(row: CheckpointRow): Checkpoint {
+  const { topic, partition, owner } = row;
+  return {
+    topic,
+    partition,
+    owner,
+    nextOffset: row.next_offset === null ? undefined : BigInt(row.next_offset),
+    highWater: row.high_water === null ? undefined : BigInt(row.high_water),
+    generation: BigInt(row.generation),
+    logId: row.log_id ?? undefined,
+  };
+}
+
+function later(a: bigint | undefined, b: bigint): bigint {
+  return a === undefined || a < b ? b : a;
+}
+
+function keyOf({ topic, partition }: Pick<Checkpoint, "topic" | "partition">): string {
+  return `${topic}/${partition}`;
+}

@@ -1,0 +1,147 @@
+import {
+  type Comparison,
+  type DataField,
+  type Glob,
+  type Operator,
+  type Segment,
+} from "#core/filter/tree.ts";
+import { ANY_ELEMENT } from "#core/search/terms.ts";
+
+import { compareText, isStorable, likePattern, NOTHING } from "./values.ts";
+import { type Parameters } from "../db/parameters.ts";
+
+const TEXT = "convert_from(data, 'UTF8')";
+const HAS_ESCAPE = `position('\\x5c'::bytea in data) > 0`;
+
+type DataComparison = Extract<Comparison, { readonly field: DataField }>;
+
+// Paths are strict: a name enters objects alone, an index arrays alone, and what is not there is an error. Within the
+// predicate of a filter that error is "unknown", which selects nothing; outside of one it would end the whole search of the
+// path, also where another element has what is asked for. So each step after `[*]` stands in a filter of its own.
+
+/** `data.PATH op value`. */
+export function compareData({ field, op, value }: DataComparison, parameters: Parameters): string {
+  const { path } = field;
+  const steps = stepsOf(path);
+  if (steps === undefined) return NOTHING;
+  if (value.kind === "string" && op === "=") {
+    if (!isStorable(value.text)) return NOTHING;
+    const found = exists(steps, "== $value", jsonOf(value), parameters);
+    return guarded(mayHaveString(value.text, parameters), found);
+  }
+  if (value.kind === "string" && !isStorable(value.text)) {
+    const found = anyText(steps, (text) => compareText(text, op, value.text, parameters), parameters);
+    return guarded(mayHaveName(path, parameters), found);
+  }
+  const found = exists(steps, `${op === "=" ? "==" : op} $value`, jsonOf(value), parameters);
+  // Of the events with the term of an equal number nearly all match; of those with a number of its size maybe none.
+  if (value.kind === "number" && op !== "=")
+    return guarded(mayHaveNumber(path, op, value.decimal, parameters), found);
+  return guarded(mayHaveName(path, parameters), found);
+}
+
+/** `data.PATH:*`. */
+export function hasData({ path }: DataField, parameters: Parameters): string {
+  const steps = stepsOf(path);
+  if (steps === undefined) return NOTHING;
+  return guarded(mayHaveName(path, parameters), exists(steps, undefined, "null", parameters));
+}
+
+/** `data.PATH = "a*b"`. */
+export function matchData({ path }: DataField, glob: Glob, parameters: Parameters): string {
+  const steps = stepsOf(path);
+  const pattern = likePattern(glob);
+  if (steps === undefined || pattern === undefined) return NOTHING;
+  const like = anyText(steps, (text) => `${text} like ${parameters.bind(pattern, "text")}`, parameters);
+  return guarded(mayHaveName(path, parameters), like);
+}
+
+// To parse a payload of 400 bytes as jsonb costs 4 µs. These look at its text first, for 0.6 µs, and let through whatever has an
+// escape: then its strings may be written in another way than they are meant.
+
+/** Conditions one after another: AND would go on to the next where one is null, and fail at a payload that is no JSON. */
+function guarded(guard: string | undefined, condition: string): string {
+  const inner = guard === undefined ? condition : `case when ${guard} then ${condition} else false end`;
+  return `case when data_form = 'j' then ${inner} else false end`;
+}
+
+function mayHaveString(text: string, { bind }: Parameters): string {
+  const token = JSON.stringify(text);
+  if (token.length > text.length + 2) return HAS_ESCAPE;
+  return `(strpos(${TEXT}, ${bind(token, "text")}) > 0 or ${HAS_ESCAPE})`;
+}
+
+/** By the last name of the path. */
+function mayHaveName(path: readonly Segment[], parameters: Parameters): string | undefined {
+  const name = path.findLast((segment) => typeof segment === "string");
+  return name === undefined ? undefined : mayHaveString(name, parameters);
+}
+
+/** How what stands between a string and the next name ends. Such a name would be found there, and its own opening quote be used up. */
+const BETWEEN_STRINGS = /[\s,{]$/;
+
+/** By the numbers behind the name that ends the path, wherever it stands: in less than half the time that it takes to parse the payload. */
+function mayHaveNumber(
+  path: readonly Segment[],
+  op: Operator,
+  decimal: string,
+  parameters: Parameters,
+): string | undefined {
+  const { bind } = parameters;
+  const name = path.at(-1);
+  if (typeof name !== "string" || BETWEEN_STRINGS.test(name)) return mayHaveName(path, parameters);
+  const behind = `unnest((string_to_array(${TEXT}, ${bind(JSON.stringify(name), "text")}))[2:])`;
+  const values = `select split_part(split_part(split_part(${behind}, ',', 1), '}', 1), ':', 2) as value offset 0`;
+  const compares = `case when pg_input_is_valid(value, 'numeric') then value::numeric ${op} ${bind(decimal, "numeric")} end`;
+  return `case when ${HAS_ESCAPE} then true else exists (select from (${values}) as member where ${compares}) end`;
+}
+
+/** The path as one piece of jsonpath up to each `[*]`, that included, and one more; undefined where no payload can have it. */
+function stepsOf(path: readonly Segment[]): readonly string[] | undefined {
+  const steps = [""];
+  for (const segment of path) {
+    if (typeof segment === "string" && !isStorable(segment)) return undefined;
+    if (typeof segment === "number" && segment > MAX_INDEX) return undefined;
+    steps.push(`${steps.pop()!}${stepOf(segment)}`);
+    if (segment === ANY_ELEMENT) steps.push("");
+  }
+  return steps;
+}
+
+/** More elements than any payload has; jsonpath takes 32 bits. */
+const MAX_INDEX = 2_147_483_647;
+
+function stepOf(segment: Segment): string {
+  if (segment === ANY_ELEMENT) return "[*]";
+  return typeof segment === "number" ? `[${segment}]` : `.${JSON.stringify(segment)}`;
+}
+
+/** Whether the path leads to something that compares so; without a comparison, whether it leads somewhere. */
+function exists(
+  steps: readonly string[],
+  comparison: string | undefined,
+  value: string,
+  { bind }: Parameters,
+): string {
+  const last = steps.at(-1)!;
+  const innermost = comparison === undefined ? `exists(@${last})` : `@${last} ${comparison}`;
+  const whole = steps.slice(0, -1).reduceRight((inner, step) => `exists(@${step} ? (${inner}))`, innermost);
+  const path = bind(`strict $ ? (${whole})`, "jsonpath");
+  return `jsonb_path_exists(${TEXT}::jsonb, ${path}, ${bind(`{"value":${value}}`, "jsonb")}, true)`;
+}
+
+/** Whether the path leads to a string of which the condition is true. */
+function anyText(
+  steps: readonly string[],
+  condition: (text: string) => string,
+  { bind }: Parameters,
+): string {
+  const path = steps.map((step) => (step === "" ? "" : ` ? (exists(@${step}))${step}`)).join("");
+  const found = `jsonb_path_query(${TEXT}::jsonb, ${bind(`strict $${path} ? (@.type() == "string")`, "jsonpath")}, '{}', true)`;
+  return `exists (select from ${found} as found where ${condition(`(found #>> '{}') collate "C"`)})`;
+}
+
+function jsonOf(value: DataComparison["value"]): string {
+  if (value.kind === "number") return value.decimal;
+  return JSON.stringify(value.kind === "string" ? value.text : value.value);
+}

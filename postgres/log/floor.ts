@@ -1,0 +1,63 @@
+import { type LogOffsets } from "#core/tail/cursor.ts";
+
+import { IS_OF_LOG, logBegins } from "./resets.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
+import { type Tx } from "../db/tx.ts";
+
+// An era's row is there for each partition that was ever stored, and stays. So the last event of each is one probe of the index; but of
+// a month with nothing of a log that was made anew all of a partition would be gone through.
+const raiseFrom = (month: string): string => `
+insert into events.log_floor as floor (topic, partition, log_since, next_offset, receive_time)
+select log.topic, log.partition, log.log_since, last."offset" + 1, last.receive_time
+from (
+  select * from (
+    select era.topic, era.partition, coalesce(max(log_since), '-infinity') as log_since
+    from events.rollup_era as era left join consumer.checkpoint using (topic, partition) group by era.topic, era.partition
+  ) as known
+  where log_since = '-infinity' or exists (select from events.${month} where (stored_at at time zone 'UTC') >= (log_since at time zone 'UTC')) offset 0
+) as log
+cross join lateral (
+  select "offset", receive_time from events.${month} as event
+  where event.topic = log.topic and event.partition = log.partition and ${IS_OF_LOG} order by "offset" desc limit 1
+) as last
+on conflict (topic, partition) do update
+set log_since = excluded.log_since, next_offset = excluded.next_offset,
+  receive_time = greatest(floor.receive_time, excluded.receive_time)
+where (floor.log_since, floor.next_offset) < (excluded.log_since, excluded.next_offset)`;
+
+/**
+ * Writes down that the events of a monthly table are taken out of events.event, in the transaction that does it.
+ *
+ * @param month its name, one of ours.
+ */
+export async function raiseFloor(tx: Tx, month: string): Promise<void> {
+  await tx.query({ text: raiseFrom(month) });
+}
+
+/** How far retention has come into a topic. */
+export interface LogFloor {
+  /** By partition, from where on no event is missing; a partition of which none is missing is absent. */
+  readonly offsets: LogOffsets;
+  /** When the last event was accepted that is missing, in milliseconds since 1970; undefined where none is. */
+  readonly receiveTime: number | undefined;
+}
+
+/** @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout. */
+export async function logFloor(db: Database, topic: string, signal?: AbortSignal): Promise<LogFloor> {
+  const rows = await read<{ partition: number; next_offset: string; millis: string }>(
+    db,
+    {
+      name: "log-floor.read",
+      text: `select partition, next_offset, floor(extract(epoch from receive_time) * 1000)::bigint as millis
+        from events.log_floor as floor left join ${logBegins("$1")} as log on log_partition = partition
+        where topic = $1 and floor.log_since = coalesce(log.log_since, '-infinity')`,
+      values: [topic],
+    },
+    signal,
+  );
+  return {
+    offsets: new Map(rows.map((row) => [row.partition, BigInt(row.next_offset)])),
+    receiveTime: rows.length === 0 ? undefined : Math.max(...rows.map(({ millis }) => Number(millis))),
+  };
+}

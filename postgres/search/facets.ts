@@ -1,0 +1,242 @@
+import { type Field } from "#core/filter/tree.ts";
+import { withoutField } from "#core/filter/without-field.ts";
+
+import { compileCount } from "./count.ts";
+import { SEVERITY_RANGE } from "../event-row.ts";
+import { createParameters, type Parameters } from "../db/parameters.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
+import { type Counts, findSooner, mostFrequent, tally } from "./row-groups/search.ts";
+import { matchedSums, sumsFor, type SumsQuery } from "../rollups/matches.ts";
+import { estimateEvents, type Question } from "./planner/plan.ts";
+import { selectAll, selectNewest } from "./sql.ts";
+import { type StoreStatistics, storeStatistics } from "./planner/store-statistics.ts";
+
+/** A field that can have a facet, by its name in a filter. */
+export type FacetField = "type" | "source" | "subject" | "severity" | "tags" | `ext.${string}`;
+
+/** What {@link facetEvents} is asked for. */
+export interface FacetQuery extends Question {
+  readonly fields: readonly FacetField[];
+  /** Up to how many events all are counted. */
+  readonly candidates: number;
+  /** How many are counted where there are more: the newest. At most `candidates`. */
+  readonly sample: number;
+  /** How many values of each field are given. */
+  readonly values: number;
+}
+
+/** The values that events have most often. */
+export interface Facet {
+  readonly field: FacetField;
+  /** Most frequent first, equally frequent ones by value; of severity the OpenTelemetry number that its range begins with. */
+  readonly values: readonly { readonly value: string; readonly count: number }[];
+  /** Whether only the newest of the events were counted, as there are too many. */
+  readonly capped: boolean;
+}
+
+/**
+ * The values that the events have most often, for each field: of the events that match, whatever the filter says of that field
+ * by itself (`withoutField`). One statement, and another where it was wrongly expected that all events are counted, or that they are too
+ * many. Where the sums by hour can tell, all events count, however many there are.
+ *
+ * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ */
+export async function facetEvents(
+  db: Database,
+  query: FacetQuery,
+  signal?: AbortSignal,
+): Promise<readonly Facet[]> {
+  const sets = setsOf(query);
+  const inGroups = await countInGroups(db, sets, query, signal);
+  return inGroups ?? countBySql(db, sets, query, signal);
+}
+
+/** By the row groups: of all events, however many there are; undefined where these cannot tell. */
+async function countInGroups(
+  db: Database,
+  sets: readonly FieldSet[],
+  { now, fields, values }: FacetQuery,
+  signal: AbortSignal | undefined,
+): Promise<readonly Facet[] | undefined> {
+  const found = await findSooner(db, { sets, now }, signal);
+  if (found === undefined) return undefined;
+  return fields.map((field) => {
+    const set = sets.findIndex((each) => each.fields.includes(field));
+    const counts = tally(found[set]!, field);
+    const compare = field === "severity" ? (a: string, b: string) => Number(a) - Number(b) : undefined;
+    return { field, values: mostFrequent(PARTS[field]?.(counts) ?? counts, values, compare), capped: false };
+  });
+}
+
+/** What the values of a column say of those of its facet. */
+const PARTS: Readonly<Record<string, (counts: Counts) => Counts>> = {
+  tags: (counts) => sumBy(counts, (tags) => new Set(tags.split(","))),
+  severity: (counts) =>
+    sumBy(counts, (severity) => [String(Number(severity) - ((Number(severity) - 1) % 4))]),
+};
+
+function sumBy(counts: Counts, partsOf: (value: string) => Iterable<string>): Counts {
+  const sums = new Map<string, number>();
+  for (const [value, count] of counts)
+    for (const part of partsOf(value)) sums.set(part, (sums.get(part) ?? 0) + count);
+  return sums;
+}
+
+async function countBySql(
+  db: Database,
+  found: readonly FieldSet[],
+  query: FacetQuery,
+  signal: AbortSignal | undefined,
+): Promise<readonly Facet[]> {
+  const statistics = await storeStatistics(db);
+  const { now, fields, candidates } = query;
+  const sets = found.map((set) => ({
+    ...set,
+    areMany: estimateEvents({ filter: set.filter, now }, statistics) > candidates,
+  }));
+  const count = (of: readonly SizedSet[]): Promise<readonly FacetRow[]> => {
+    const parameters = createParameters();
+    const compiled = of.map((set, index) => compileSet(set, index, query, statistics, parameters));
+    const text = `with ${compiled.flatMap(({ withs }) => withs).join(", ")} ${compiled.flatMap(({ parts }) => parts).join(" union all ")}`;
+    return read<FacetRow>(db, parameters.statement(text), signal);
+  };
+  const isLarge = (row: FacetRow): boolean => row.value === null && Number(row.count) > candidates;
+  let rows = await count(sets);
+  const corrected = sets.map((set) => {
+    const size = rows.find(({ field, value }) => value === null && set.fields.includes(field));
+    return size === undefined || isLarge(size) === set.areMany ? set : { ...set, areMany: !set.areMany };
+  });
+  if (corrected.some((set, index) => set !== sets[index])) rows = await count(corrected);
+  return fields.map((field) => {
+    const mine = rows.filter((row) => row.field === field);
+    return {
+      field,
+      values: mine.flatMap(({ value, count: n }) => (value === null ? [] : [{ value, count: Number(n) }])),
+      capped: mine.some(isLarge),
+    };
+  });
+}
+
+interface FacetRow {
+  readonly field: FacetField;
+  /** Null where `count` is how many events there are, as far as that was counted; where sums tell, there is no such row. */
+  readonly value: string | null;
+  readonly count: string;
+}
+
+/** Fields that the filter says nothing of by itself, so that they are of the same events. */
+interface FieldSet {
+  readonly filter: Question["filter"];
+  readonly fields: FacetField[];
+}
+
+interface SizedSet extends FieldSet {
+  /** Whether there are more events than are all counted, as far as is known. */
+  readonly areMany: boolean;
+}
+
+function setsOf({ filter, fields }: FacetQuery): readonly FieldSet[] {
+  const sets: FieldSet[] = [];
+  for (const field of fields) {
+    const left = withoutField(filter, fieldOf(field));
+    const set = sets.find((each) => each.filter === left);
+    if (set === undefined) sets.push({ filter: left, fields: [field] });
+    else set.fields.push(field);
+  }
+  return sets;
+}
+
+/** The events of a set, and what each of its fields makes of them; where sums tell, the events are not looked for. */
+function compileSet(
+  { filter, fields, areMany }: SizedSet,
+  index: number,
+  { now, candidates, sample, values }: FacetQuery,
+  statistics: StoreStatistics,
+  parameters: Parameters,
+): { readonly withs: readonly string[]; readonly parts: readonly string[] } {
+  const { bind } = parameters;
+  const most = bind(values, "int8");
+  const [size, found] = [`size${index}`, `found${index}`];
+  const sums = fields.map((field) => sumsOf(field, { filter, now }, statistics));
+  // Where few events are looked at for one of the fields, they tell of the others sooner than sums do.
+  const areAsked = areMany || sums.every((each) => each !== undefined);
+  const [withs, parts, columns]: [string[], string[], string[]] = [[], [], []];
+  for (const [at, field] of fields.entries()) {
+    const name = bind(field, "text");
+    const asked = areAsked ? sums[at] : undefined;
+    const column = columnOf(field, parameters);
+    let isOpen = "true";
+    if (asked === undefined) columns.push(`${column} as v${at}`);
+    else {
+      const told = `told${index}_${at}`;
+      withs.push(`${told} (v, n, is_exact) as materialized (${compileSums(asked, most, parameters)})`);
+      isOpen = `not (select bool_and(is_exact) from ${told})`;
+      columns.push(`case when ${isOpen} then ${column} end as v${at}`);
+      parts.push(
+        `select ${name} as field, v::text as value, n::int8 as count from ${told} where is_exact and v is not null`,
+      );
+    }
+    const counted = `${found} where g = ${maskOf(at, fields.length)} and v${at} is not null and ${isOpen}`;
+    parts.push(
+      `select ${name} as field, null as value, n as count from ${size} where ${isOpen}`,
+      field === "tags"
+        ? `(select ${name}, tag, sum(n)::int8 as n from (select v${at} as v, n from ${counted}) as each, lateral (select distinct unnest(v) as tag) as own group by tag order by n desc, tag limit ${most})`
+        : `(select ${name}, v${at}::text as value, n from ${counted} order by n desc, v${at} limit ${most})`,
+    );
+  }
+  const what = columns.join(", ");
+  if (areMany) {
+    const newest = selectNewest(what, { filter, now, limit: sample }, statistics, parameters);
+    withs.push(
+      `${size} (n) as materialized (${compileCount({ filter, now, limit: candidates + 1 }, statistics, parameters)})`,
+      `${found} as materialized (${countValues(newest, fields.length)})`,
+    );
+  } else {
+    const every = selectAll(what, { filter, now }, statistics, parameters);
+    withs.push(
+      `${found} as materialized (${countValues(`${every} limit ${bind(candidates + 1, "int8")}`, fields.length)})`,
+      `${size} (n) as materialized (select coalesce(sum(n), 0) from ${found} where g = ${maskOf(0, fields.length)})`,
+    );
+  }
+  return { withs, parts };
+}
+
+/** A query for how often each value of each column v0, v1, … is there: in one go over the rows. `g` is the {@link maskOf} its column. */
+function countValues(found: string, columns: number): string {
+  const names = Array.from({ length: columns }, (_, at) => `v${at}`);
+  return `select grouping(${names.join(", ")}) as g, ${names.join(", ")}, count(*) as n from (${found}) as found group by grouping sets (${names.map((name) => `(${name})`).join(", ")})`;
+}
+
+/** What GROUPING says of the groups of one of some columns: a bit for each other one, of the last one the lowest. */
+function maskOf(at: number, columns: number): number {
+  return 2 ** columns - 1 - 2 ** (columns - 1 - at);
+}
+
+/** What to ask the sums for a field; undefined where they need not be asked. */
+function sumsOf(field: FacetField, question: Question, statistics: StoreStatistics): SumsQuery | undefined {
+  if (field !== "type" && field !== "source" && field !== "severity") return undefined;
+  const by = field === "severity" ? undefined : field;
+  const asked = sumsFor(question, statistics, by);
+  if (asked === undefined) return undefined;
+  return { asked, kind: by ?? asked.kind, by: { v: by ?? SEVERITY_RANGE }, isByDay: true, now: question.now };
+}
+
+/** The most frequent values by the sums, and whether these can tell. */
+function compileSums(sums: SumsQuery, most: string, parameters: Parameters): string {
+  return `${matchedSums(sums, parameters)}
+select v, n, is_exact from told left join (select v, n from matched where v is not null order by n desc, v limit ${most}) as top on true
+order by n desc, v`;
+}
+
+function fieldOf(field: FacetField): Field {
+  if (field === "severity" || field === "tags") return { kind: field };
+  if (field === "type" || field === "source" || field === "subject") return { kind: "string", name: field };
+  return { kind: "extension", name: field.slice("ext.".length) };
+}
+
+function columnOf(field: FacetField, parameters: Parameters): string {
+  if (field === "severity") return SEVERITY_RANGE;
+  if (!field.startsWith("ext.")) return field;
+  return `(extensions ->> ${parameters.bind(field.slice("ext.".length), "text")}) collate "C"`;
+}

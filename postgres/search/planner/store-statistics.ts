@@ -1,0 +1,276 @@
+import { attributeTerms } from "#core/search/terms.ts";
+
+import { BY_PAGE_INDEX } from "./page-keys.ts";
+import { MONTHS } from "../../schema/partitions.ts";
+import { type Database } from "../../db/pool.ts";
+import { read } from "../../db/read.ts";
+import { type Stretch } from "./time-range.ts";
+import { type MonthSample, type Timeline, timelineOf } from "./timeline.ts";
+
+/** What PostgreSQL has estimated of the rows of a month (ANALYZE), and what came since. */
+export interface MonthStatistics extends Stretch {
+  readonly rows: number;
+  readonly timeline: Timeline;
+  /** How many of the rows have a term, of 0 to 1. */
+  readonly frequencyOf: (term: number) => number;
+}
+
+/** What is known of the stored events. It decides how long a search takes, never what it finds. */
+export interface StoreStatistics {
+  /** Those that have events, oldest first. */
+  readonly months: readonly MonthStatistics[];
+  /** The moment after which there are next to no events, in milliseconds since 1970; Infinity where none is known. */
+  readonly end: number;
+  /** Of each partition of the log the offset after the last that is stored; empty where none is known. */
+  readonly logEnds: ReadonlyMap<number, bigint>;
+  /** How many events are skewed (skew.ts), or more, of no month too; Infinity where that is not known. */
+  readonly skewed: number;
+}
+
+/** So many events may have a time that lies ahead of the others', as by a wrong clock. */
+const AHEAD = 1_000;
+/** So many before these tell at what pace events come. */
+const PACED = 2_000;
+
+/** How long a look at the events may take, which waits where somebody has locked them. */
+const MAX_WAIT_MS = 500;
+
+/** How long the counts of rows are used before they are read anew: with those of a minute ago, pages under load took 200 ms. */
+const COUNTS_MS = 2_000;
+/** The same of all else, which is also read where the counts say that it has changed. Those of a replica say nothing. */
+const REST_MS = 60_000;
+/** How often they are read while nobody asks: the first search after a minute of full load took six times as long as the second. */
+const UNASKED_MS = 10_000;
+
+interface Reading {
+  readonly statistics: StoreStatistics;
+  /** When the newest events were looked at, by performance.now(). */
+  readonly headsAt: number;
+  readonly counts: readonly Counts[];
+  readonly analyses: ReadonlyMap<string, Analysis>;
+  /** When these were read, by performance.now(). */
+  readonly analysesAt: number;
+}
+
+const NOTHING_READ: Reading = {
+  statistics: { months: [], end: Infinity, logEnds: new Map(), skewed: Infinity },
+  headsAt: 0,
+  counts: [],
+  analyses: new Map(),
+  analysesAt: -Infinity,
+};
+
+interface Kept {
+  last: Reading;
+  /** By performance.now(); -Infinity until the first came. */
+  readAt: number;
+  reading: Promise<void> | undefined;
+  timer?: NodeJS.Timeout;
+}
+
+const kept = new WeakMap<Database, Kept>();
+
+/**
+ * The statistics, as this process has read them last. The first call reads them; later ones take what is there and have it read
+ * beside them where it is some seconds old. From then on they are kept fresh until the database is disposed of.
+ * Without any (a failure to read them is none of the caller's) they know of no month.
+ */
+export async function storeStatistics(db: Database): Promise<StoreStatistics> {
+  const entry = kept.get(db) ?? { last: NOTHING_READ, readAt: -Infinity, reading: undefined };
+  kept.set(db, entry);
+  if (performance.now() - entry.readAt > COUNTS_MS) entry.reading ??= refresh(db, entry);
+  if (entry.readAt === -Infinity) await entry.reading;
+  const { statistics, headsAt } = entry.last;
+  // Events have gone on coming.
+  const end = Math.ceil(statistics.end + performance.now() - headsAt);
+  return { ...statistics, end };
+}
+
+async function refresh(db: Database, entry: Kept): Promise<void> {
+  try {
+    entry.last = await readChanges(db, entry.last);
+  } catch {
+    // What the caller asks next says what is wrong with the database.
+  }
+  entry.readAt = performance.now();
+  entry.reading = undefined;
+  clearTimeout(entry.timer);
+  if (!db.pool.ending) entry.timer = setTimeout(() => void storeStatistics(db), UNASKED_MS).unref();
+}
+
+async function readChanges(db: Database, last: Reading): Promise<Reading> {
+  const counts = await read<Counts>(db, { name: "statistics.counts", text: COUNTS });
+  const isSame = (key: keyof Counts): boolean =>
+    counts.length === last.counts.length && counts.every((each, at) => each[key] === last.counts[at]![key]);
+  const areGood = isSame("analyses") && performance.now() - last.analysesAt < REST_MS;
+  if (areGood && isSame("rows")) return last;
+  const { analyses, analysesAt } = areGood
+    ? last
+    : { analyses: await readAnalyses(db), analysesAt: performance.now() };
+  const statistics = combine(counts, analyses, await readHeads(db, last.statistics));
+  return { statistics, headsAt: performance.now(), counts, analyses, analysesAt };
+}
+
+function combine(
+  counts: readonly Counts[],
+  analyses: ReadonlyMap<string, Analysis>,
+  { heads, logEnds, skewed }: Heads,
+): StoreStatistics {
+  const months: MonthStatistics[] = [];
+  let end = Infinity;
+  for (const { name, from, before, rows: counted, added } of counts) {
+    const head = heads.get(name);
+    // The counters are some seconds behind.
+    const rows = Math.max(counted, head === undefined ? 0 : AHEAD);
+    if (rows === 0) continue;
+    // Until PostgreSQL has looked at the terms of a new month, they are as in the one before.
+    const {
+      times = [],
+      peaks = [],
+      frequencyOf = months.at(-1)?.frequencyOf ?? (() => DEFAULT_FREQUENCY / 4),
+    } = analyses.get(name) ?? {};
+    const timeline = timelineOf({ from, before, rows, added, times, peaks, head });
+    months.push({ from, before, rows, timeline, frequencyOf });
+    if (head !== undefined) end = head.time + 2 * AHEAD * head.pace + 1;
+    else if (rows > AHEAD) end = before;
+  }
+  return { months, end, logEnds, skewed };
+}
+
+const millis = (moment: string): string => `floor(date_part('epoch', ${moment}) * 1000)`;
+
+const MONTH = `month as (
+  select pg_class.oid, relname as name, reltuples, to_date(relname, '"event_"YYYY"_"MM')::timestamp as first from ${MONTHS}
+)`;
+
+interface Counts extends Pick<MonthSample, "from" | "before" | "rows" | "added"> {
+  readonly name: string;
+  /** How often it was analyzed. */
+  readonly analyses: string;
+}
+
+// The counters of activity are the more recent, and the estimate outlives a crash. What was added is not to be counted on top of it: VACUUM
+// renews the estimate, and leaves that counter. Nothing here waits for a lock.
+const COUNTS = `
+with ${MONTH}
+select name, ${millis("first")} as from, ${millis("first + interval '1 month'")} as before, rows,
+  least(rows, pg_stat_get_mod_since_analyze(oid)) as added,
+  pg_stat_get_analyze_count(oid) + pg_stat_get_autoanalyze_count(oid) as analyses
+from month, lateral (select greatest(reltuples::float8, pg_stat_get_live_tuples(oid)) as rows) as counted
+order by first`;
+
+const MONTH_HEADS = `
+with ${MONTH}
+select name, ${millis("latest")} as time, date_part('epoch', latest - earliest) * 1000 / events as pace
+from month, lateral (
+  select max(occurred_at) as latest, min(occurred_at) as earliest, count(*) as events from (
+    select occurred_at from events.event
+    where ${BY_PAGE_INDEX} and occurred_at >= first at time zone 'UTC' and occurred_at < (first + interval '1 month') at time zone 'UTC'
+    order by occurred_at desc, partition desc, "offset" desc offset ${AHEAD} limit ${PACED}
+  ) as newest
+) as head
+where events > 0`;
+
+const LOG_HEADS = `
+with recursive last as (
+  (select partition, "offset" from events.event order by partition desc, "offset" desc limit 1)
+  union all
+  select next.* from last, lateral (
+    select partition, "offset" from events.event where partition < last.partition order by partition desc, "offset" desc limit 1
+  ) as next
+)
+select partition, "offset"::text from last`;
+
+// All that came after ANALYZE may be, as far as the index has room for them: 44 bytes each, behind its first page.
+const SKEWED = `
+select sum(least(greatest(0, reltuples::float8) + pg_stat_get_mod_since_analyze(indrelid), (pg_relation_size(indexrelid) - 8192) / 44))
+from pg_inherits join pg_index on indexrelid = inhrelid join pg_class on pg_class.oid = inhrelid
+where inhparent = to_regclass('events.event_skewed_idx')`;
+
+const HEADS = `select (${SKEWED}) as skewed,
+  (select json_agg(each) from (${MONTH_HEADS}) as each) as months, (select json_agg(each) from (${LOG_HEADS}) as each) as log`;
+
+interface HeadsRow {
+  readonly skewed: number | null;
+  readonly months: readonly { name: string; time: number; pace: number }[] | null;
+  readonly log: readonly { partition: number; offset: string }[] | null;
+}
+
+interface Heads extends Pick<StoreStatistics, "logEnds" | "skewed"> {
+  /** When the newest events of each month happened, but for {@link AHEAD}. */
+  readonly heads: ReadonlyMap<string, MonthSample["head"]>;
+}
+
+/** None where the table is locked, and as many skewed events as before. */
+async function readHeads(db: Database, last: StoreStatistics): Promise<Heads> {
+  const [row] = await read<HeadsRow>(
+    db,
+    { name: "statistics.heads", text: HEADS },
+    AbortSignal.timeout(MAX_WAIT_MS),
+  ).catch(() => []);
+  return {
+    skewed: row?.skewed ?? last.skewed,
+    heads: new Map(row?.months?.map(({ name, ...head }) => [name, head])),
+    logEnds: new Map(row?.log?.map(({ partition, offset }) => [partition, BigInt(offset) + 1n])),
+  };
+}
+
+/** What ANALYZE has found of a month. */
+interface Analysis extends Pick<MonthSample, "times" | "peaks"> {
+  /** undefined where it has not looked at the terms. */
+  readonly frequencyOf: MonthStatistics["frequencyOf"] | undefined;
+}
+
+interface AnalysisRow extends Pick<MonthSample, "times" | "peaks"> {
+  readonly name: string;
+  readonly terms: readonly number[] | null;
+  readonly frequencies: readonly number[];
+  readonly sources: readonly string[] | null;
+  readonly source_frequencies: readonly number[];
+  readonly subjects: readonly string[] | null;
+  readonly subject_frequencies: readonly number[];
+}
+
+// As JSON, which is read several times as fast as pg reads an array.
+const ANALYSES = `
+with ${MONTH}
+select name, array(select ${millis("each")} from unnest(moments.histogram_bounds::text::timestamptz[]) as each) as times,
+  to_json(array(
+    select json_build_object('time', ${millis("each")}, 'share', share)
+    from unnest(moments.most_common_vals::text::timestamptz[], moments.most_common_freqs) as peak (each, share)
+  )) as peaks,
+  array_to_json(terms.most_common_elems) as terms, to_json(terms.most_common_elem_freqs) as frequencies,
+  array_to_json(sources.most_common_vals) as sources, to_json(sources.most_common_freqs) as source_frequencies,
+  array_to_json(subjects.most_common_vals) as subjects, to_json(subjects.most_common_freqs) as subject_frequencies
+from month
+left join pg_stats moments on moments.schemaname = 'events' and moments.tablename = name and moments.attname = 'occurred_at'
+left join pg_stats terms on terms.schemaname = 'events' and terms.tablename = name and terms.attname = 'terms'
+left join pg_stats sources on sources.schemaname = 'events' and sources.tablename = name and sources.attname = 'source'
+left join pg_stats subjects on subjects.schemaname = 'events' and subjects.tablename = name and subjects.attname = 'subject'
+where reltuples > 0`;
+
+async function readAnalyses(db: Database): Promise<ReadonlyMap<string, Analysis>> {
+  const rows = await read<AnalysisRow>(db, { name: "statistics.analyses", text: ANALYSES });
+  return new Map(
+    rows.map((row) => [row.name, { times: row.times, peaks: row.peaks, frequencyOf: frequenciesOf(row) }]),
+  );
+}
+
+function frequenciesOf(row: AnalysisRow): Analysis["frequencyOf"] {
+  if (row.terms === null) return undefined;
+  const frequencies = new Map(row.terms.map((term, index) => [term, row.frequencies[index]!]));
+  // A term that is not among the most frequent is about as rare as the rarest of them, or rarer.
+  const rarest = Math.min(DEFAULT_FREQUENCY, ...frequencies.values());
+  // Of sources and subjects rarer ones are known than of terms.
+  for (const [name, values, shares] of [
+    ["source", row.sources, row.source_frequencies],
+    ["subject", row.subjects, row.subject_frequencies],
+  ] as const)
+    for (const [index, value] of (values ?? []).entries())
+      for (const term of attributeTerms(name, value))
+        frequencies.set(term, Math.max(shares[index]!, frequencies.get(term) ?? 0));
+  return (term) => frequencies.get(term) ?? rarest / 2;
+}
+
+/** Of a term that nothing is known of. */
+const DEFAULT_FREQUENCY = 0.004;

@@ -1,0 +1,30 @@
+import { expect, test } from "vitest";
+
+import { type CloudEvent } from "#core/event.ts";
+import { parseFilter } from "#core/filter/parse.ts";
+import { termsOf } from "#core/search/terms.ts";
+
+import { termNeeds } from "./term-needs.ts";
+
+const event = (name: string, value: string): CloudEvent => ({
+  id: "a",
+  source: "/a",
+  type: "a",
+  subject: undefined,
+  time: undefined,
+  datacontenttype: undefined,
+  dataschema: undefined,
+  extensions: new Map([[name, value]]),
+  data: undefined,
+});
+
+const EXTENSIONS = ["attempt", "tags", "severitytext", "severitynumber"];
+const SPELLINGS = ["17", "1.7e1", "170e-1", "17.0"];
+
+test.for(EXTENSIONS)("a number is found in ext.%s however it is written there", (name) => {
+  const filter = parseFilter(`ext.${name} = 17`);
+  const needs = filter.ok && filter.value ? termNeeds(filter.value) : undefined;
+  const needed = needs?.kind === "terms" ? needs.all : [];
+  for (const spelling of SPELLINGS)
+    expect(termsOf(event(name, spelling))).toEqual(expect.arrayContaining([...needed]));
+});

@@ -1,0 +1,244 @@
+import {
+  type Comparison,
+  type Condition,
+  type ConstantValue,
+  type Filter,
+  type Glob,
+  type NumberValue,
+  type Operator,
+  type Segment,
+  type SeverityValue,
+  type StringValue,
+} from "#core/filter/tree.ts";
+import {
+  ANY_ELEMENT,
+  attributeTerms,
+  dataTerms,
+  extensionNumberTerms,
+  extensionTerms,
+  idTerm,
+  INCOMPLETE_TERM,
+  type JsonScalar,
+  numberTerms,
+  severityTerm,
+  tagTerm,
+  type TermSegment,
+  wordTerms,
+} from "#core/search/terms.ts";
+
+import { type Parameters } from "../../db/parameters.ts";
+
+/** The terms that an event must have, unless it has the INCOMPLETE_TERM: all of some, or what is put together of such. */
+export type TermNeeds =
+  | { readonly kind: "terms"; /** One or more. */ readonly all: readonly number[] }
+  | {
+      readonly kind: "and" | "or";
+      /** Two or more; of "and", the terms that all are needed come first. */ readonly of: readonly TermNeeds[];
+    };
+
+/** What every event needs that the filter matches; undefined where that is no term, so that the index has no say. */
+export function termNeeds(filter: Filter): TermNeeds | undefined {
+  switch (filter.kind) {
+    case "and": {
+      const needs = filter.of.map(termNeeds).filter((each) => each !== undefined);
+      const all = needs.flatMap((each) => (each.kind === "terms" ? each.all : []));
+      const others = needs.filter(({ kind }) => kind !== "terms");
+      const parts = [...(all.length > 0 ? [needAll(all)!] : []), ...others];
+      return parts.length > 1 ? { kind: "and", of: parts } : parts[0];
+    }
+    case "or": {
+      const needs = filter.of.map(termNeeds).filter((each) => each !== undefined);
+      return needs.length < filter.of.length ? undefined : { kind: "or", of: needs };
+    }
+    case "not":
+      return undefined;
+    default:
+      return needsOfCondition(filter);
+  }
+}
+
+function needAll(terms: readonly number[]): TermNeeds | undefined {
+  return terms.length === 0 ? undefined : { kind: "terms", all: [...new Set(terms)] };
+}
+
+function needAny(terms: readonly number[]): TermNeeds | undefined {
+  return terms.length > 1 ? { kind: "or", of: terms.map((term) => needAll([term])!) } : needAll(terms);
+}
+
+function needsOfCondition(condition: Condition): TermNeeds | undefined {
+  switch (condition.kind) {
+    case "text":
+      return needAll(wordTerms(condition.text));
+    case "glob":
+      return needAll(termsOfGlob(condition));
+    case "present":
+      return undefined;
+    case "compare":
+      return needsOfComparison(condition);
+  }
+}
+
+function needsOfComparison({ field, op, value }: Comparison): TermNeeds | undefined {
+  if (value.kind === "severity") {
+    const [low, high] = severitiesOf(op, value);
+    return needAny(Array.from({ length: high - low + 1 }, (_, more) => severityTerm(low + more)));
+  }
+  if (op !== "=" && field.kind === "data" && value.kind === "number") {
+    const number = Number(value.decimal);
+    const [from, to] = op === "<" || op === "<=" ? [-Infinity, number] : [number, Infinity];
+    return needAny(numberTerms(field.path.map(termSegment), from, to));
+  }
+  if (op !== "=" || value.kind === "time" || value.kind === "now") return undefined;
+  const scalar = scalarOf(value);
+  switch (field.kind) {
+    case "data":
+      return needAll(dataTerms(field.path.map(termSegment), scalar));
+    case "extension":
+      return needAll(
+        value.kind === "number"
+          ? extensionNumberTerms(field.name, value.decimal)
+          : extensionTerms(field.name, String(scalar)),
+      );
+    case "string":
+      return needAll(
+        field.name === "id" ? [idTerm(String(scalar))] : attributeTerms(field.name, String(scalar)),
+      );
+    case "tags":
+      return needAll([tagTerm(String(scalar))]);
+    default:
+      return undefined;
+  }
+}
+
+/** The numbers that compare so; the first is above the last where none does. */
+function severitiesOf(op: Operator, { low, high }: SeverityValue): readonly [low: number, high: number] {
+  switch (op) {
+    case "=":
+      return [low, high];
+    case "<":
+      return [1, low - 1];
+    case "<=":
+      return [1, high];
+    case ">":
+      return [high + 1, 24];
+    case ">=":
+      return [low, 24];
+  }
+}
+
+/** Equal numbers are equal doubles, so a number's term is that of its double, also where that does not hold it exactly. */
+function scalarOf(value: StringValue | NumberValue | ConstantValue): JsonScalar {
+  if (value.kind === "string") return value.text;
+  return value.kind === "number" ? Number(value.decimal) : value.value;
+}
+
+/** Terms know no index, only that it is an element. */
+function termSegment(segment: Segment): TermSegment {
+  return typeof segment === "number" ? ANY_ELEMENT : segment;
+}
+
+/** Of the words that stand whole in the glob, where the words of the field's values have terms. */
+function termsOfGlob({ field, runs }: Glob): readonly number[] {
+  if (field.kind === "string" && !WORDED.has(field.name)) return [];
+  return runs.flatMap((run, index) =>
+    wholeWords(run, index === 0, index === runs.length - 1).flatMap(wordTerms),
+  );
+}
+
+/** The attributes whose words have terms. */
+const WORDED: ReadonlySet<string> = new Set(["type", "source", "subject"]);
+
+// What is at an end of a run may go on beyond it, unless that is an end of the whole. Nor does it show what the hyphens beside
+// hexadecimal digits belong to: a UUID is one word with them.
+const WORD = /[\p{L}\p{M}\p{N}]+(?:-[\p{L}\p{M}\p{N}]+)*/gu;
+const HEXADECIMAL = /^[0-9a-f]+$/;
+
+function wholeWords(run: string, isFirst: boolean, isLast: boolean): readonly string[] {
+  const lower = run.toLowerCase();
+  const words: string[] = [];
+  for (const { 0: found, index } of lower.matchAll(WORD)) {
+    const [start, end] = [index, index + found.length];
+    const parts = found.split("-");
+    parts.forEach((part, at) => {
+      const isCut =
+        (at === 0 && start === 0 && !isFirst) || (at === parts.length - 1 && end === lower.length && !isLast);
+      const touchesHyphen = at > 0 || at < parts.length - 1 || lower[start - 1] === "-" || lower[end] === "-";
+      if (!isCut && !(touchesHyphen && HEXADECIMAL.test(part))) words.push(part);
+    });
+  }
+  return words;
+}
+
+/** Lists of terms at most that are a condition each; what needs more is seldom asked, and each number of them has a plan of its own. */
+const MAX_LISTS = 4;
+
+/**
+ * The needs as a condition that the index of terms serves; `within`, a condition too, has it look into a stretch of time alone. As a rule that is
+ * one look, as each reads all that is not merged yet. Where it takes several, each way to have the terms names the time by itself: PostgreSQL would
+ * look for all events of that time, and for all that have the terms, and compare.
+ */
+export function compileNeeds(needs: TermNeeds, parameters: Parameters, within?: string): string {
+  const lists = listsOf(needs);
+  if (lists.length <= MAX_LISTS && lists.every((list) => list !== undefined)) {
+    const all = lists.map((list) => `terms && ${parameters.bind([...list, INCOMPLETE_TERM], "int4[]")}`);
+    return `(${(within === undefined ? all : [...all, within]).join(" and ")})`;
+  }
+  const ways = compileWays(needs.kind === "or" ? needs.of : [needs], [INCOMPLETE_TERM], parameters);
+  if (within === undefined) return anyOf(ways);
+  return anyOf(ways.map((way) => `(${way} and ${within})`));
+}
+
+/** The needs as lists, of each of which an event has a term; undefined for what is no such list. */
+function listsOf(needs: TermNeeds): readonly (readonly number[] | undefined)[] {
+  if (needs.kind === "terms") return needs.all.map((term) => [term]);
+  const lists = needs.of.flatMap(listsOf);
+  if (needs.kind === "and") return lists;
+  const isOne = lists.length === needs.of.length && lists.every((list) => list !== undefined);
+  return [isOne ? lists.flat() : undefined];
+}
+
+/** Ways to have the terms at most that a row is looked at for: each takes as long as a comparison of an attribute, or longer. */
+const MAX_CHECKS = 4;
+
+/**
+ * The needs as a condition on a row that is there, true of each that has them; undefined where that takes longer than it may spare.
+ * `&&`, which the index is asked with, takes ten times as long on a row as `@>`.
+ */
+export function compileCheck(needs: TermNeeds, parameters: Parameters): string | undefined {
+  const checks = checksOf(needs);
+  return (
+    checks && anyOf([...checks, [INCOMPLETE_TERM]].map((all) => `terms @> ${parameters.bind(all, "int4[]")}`))
+  );
+}
+
+/** The ways to have the terms that {@link compileCheck} looks for; undefined where it makes no condition. */
+export function checksOf(needs: TermNeeds): readonly (readonly number[])[] | undefined {
+  if (needs.kind === "and") return checksOf(needs.of[0]!);
+  const ways = needs.kind === "or" ? needs.of : [needs];
+  const terms = ways.flatMap((way) => (way.kind === "terms" ? [way.all] : []));
+  return terms.length < ways.length || terms.length > MAX_CHECKS ? undefined : terms;
+}
+
+function compileEach(needs: TermNeeds, parameters: Parameters): string {
+  if (needs.kind === "terms") return `terms @> ${parameters.bind(needs.all, "int4[]")}`;
+  if (needs.kind === "or") return anyOf(compileWays(needs.of, [], parameters));
+  return `(${needs.of.map((each) => compileEach(each, parameters)).join(" and ")})`;
+}
+
+/** Any of the needs, or any of the terms: those that are single terms are one look into the index. */
+function compileWays(
+  needs: readonly TermNeeds[],
+  terms: readonly number[],
+  parameters: Parameters,
+): readonly string[] {
+  const isSingle = (each: TermNeeds): boolean => each.kind === "terms" && each.all.length === 1;
+  const single = needs.filter(isSingle).flatMap((each) => (each.kind === "terms" ? each.all : []));
+  const parts = needs.filter((each) => !isSingle(each)).map((each) => compileEach(each, parameters));
+  const any = [...single, ...terms];
+  if (any.length > 0) parts.push(`terms && ${parameters.bind(any, "int4[]")}`);
+  return parts;
+}
+
+function anyOf(conditions: readonly string[]): string {
+  return `(${conditions.join(" or ")})`;
+}

@@ -1,0 +1,227 @@
+import fc from "fast-check";
+import { expect, test } from "vitest";
+
+import { filterOf } from "#core/testing/event-sketch.ts";
+
+import { rareNeeds } from "./estimates.ts";
+import { chooseWindows, MAX_WINDOWS, type Window, type WindowQuery } from "./windows.ts";
+import { type MonthStatistics, type StoreStatistics } from "./store-statistics.ts";
+import { type TermNeeds } from "./term-needs.ts";
+import { blockKinds } from "./time-blocks.ts";
+import { type MonthSample, timelineOf } from "./timeline.ts";
+
+const DAY = 86_400_000;
+const MONTH = 30 * DAY;
+
+/** A month of evenly spread events, the first term in a half of them, each further one in a tenth of those of the one before. */
+function month(
+  index: number,
+  rows: number,
+  sketch: Partial<MonthSample & MonthStatistics> = {},
+): MonthStatistics {
+  const from = index * MONTH;
+  const before = from + MONTH;
+  const sample = {
+    from,
+    before,
+    rows,
+    added: 0,
+    head: undefined,
+    times: [from, before - 2],
+    peaks: [],
+    ...sketch,
+  };
+  return { frequencyOf: (term) => 0.5 / 10 ** term, ...sample, timeline: timelineOf(sample) };
+}
+
+const storeOf = (...months: MonthStatistics[]): StoreStatistics => ({
+  months,
+  skewed: 0,
+  logEnds: new Map(),
+  end: (months.at(-1)?.timeline.at(-1)?.time ?? Infinity) + 1,
+});
+const MILLION = storeOf(...[0, 1, 2].map((index) => month(index, 1_000_000)));
+const terms = (...all: number[]): TermNeeds => ({ kind: "terms", all });
+const query = (needs: TermNeeds, sketch: Partial<WindowQuery> = {}): WindowQuery => ({
+  needs,
+  asked: needs,
+  keyed: undefined,
+  kinds: blockKinds(undefined),
+  depth: "attributes",
+  isNewestFirst: true,
+  from: -Infinity,
+  before: Infinity,
+  limit: 51,
+  ...sketch,
+});
+/** The windows in which events are expected. */
+const choose = (asked: WindowQuery, statistics = MILLION): readonly Window[] =>
+  chooseWindows(asked, statistics).filter(({ candidates }) => candidates > 0);
+/** Each way once for as long as it lasts. */
+const waysOf = (windows: readonly Window[]): string =>
+  windows.flatMap(({ way }, index) => (way === windows[index - 1]?.way ? [] : way)).join(" ");
+
+test("what is rare is gathered at once, over all months", () => {
+  expect(chooseWindows(query(terms(6)), MILLION)).toMatchObject([
+    { from: -Infinity, before: Infinity, way: "gather" },
+  ]);
+});
+
+test("what is frequent is walked over", () => {
+  expect(waysOf(choose(query(terms(0))))).toBe("walk");
+});
+
+test("what is walked over has an end, where it costs less to gather the rest than to walk over all of it in vain", () => {
+  const windows = choose(query(terms(1)));
+  expect(waysOf(windows)).toBe("walk blocks gather");
+  expect(windows[0]!.from).toBeGreaterThan(3 * MONTH - 2 * DAY);
+});
+
+test("what is in between is gathered from a short stretch first, then from longer ones, then month by month", () => {
+  const windows = choose(query(terms(2)));
+  expect(waysOf(windows)).toBe("blocks gather");
+  expect(windows[0]!.candidates).toBeGreaterThan(51);
+  expect(windows[0]!.candidates).toBeLessThan(4 * 51);
+  expect(windows.slice(-2)).toMatchObject([
+    { from: MONTH, before: 2 * MONTH },
+    { from: -Infinity, before: MONTH },
+  ]);
+});
+
+test("of a few days not all is gathered where the newest of it are enough", () => {
+  // One event in 500 of 5.5 million.
+  const large = storeOf(month(0, 5_500_000, { frequencyOf: () => 0.002 }));
+  const windows = choose(query(terms(0), { from: 20 * DAY, before: 25 * DAY }), large);
+  expect(waysOf(windows)).toBe("blocks");
+  expect(windows[0]!.from).toBeGreaterThan(24 * DAY);
+});
+
+test("days are looked into by their shard where the filter names a type, source or subject", () => {
+  const kinds = blockKinds(filterOf("source = /a"));
+  expect(choose(query(terms(3), { kinds }))[0]).toMatchObject({ blocks: { shard: { value: "/a" } } });
+});
+
+test("terms that are thought to be seldom together are looked for in a short stretch first, as they may nearly always be", () => {
+  const store = storeOf(month(0, 3_000_000, { frequencyOf: () => 0.01 }));
+  expect(choose(query(terms(1, 2)), store)[0]!.from).toBeGreaterThanOrEqual(MONTH - 2 * DAY);
+});
+
+test("what came in a burst is gathered from its last seconds, also before PostgreSQL has analyzed it", () => {
+  // Two million events in a quarter of an hour, after as many in the month and two quiet days.
+  const head = { time: 20 * DAY + 899_000, pace: 0.45 };
+  const burst = month(0, 4_000_000, {
+    times: [0, 18 * DAY],
+    added: 2_000_000,
+    head,
+    frequencyOf: () => 0.002,
+  });
+  const [first] = choose(query(terms(0)), storeOf(burst));
+  expect(first).toMatchObject({ way: "blocks", from: 20 * DAY + 870_000 });
+});
+
+test("a burst is not read again with the quiet days before it", () => {
+  const head = { time: 20 * DAY + 120_000, pace: 0.25 };
+  const burst = month(0, 2_480_000, { times: [0, 20 * DAY], added: 480_000, head, frequencyOf: () => 0.05 });
+  const windows = choose(query(terms(0), { from: 19 * DAY, depth: "payload" }), storeOf(burst));
+  expect(windows.at(-1)).toMatchObject({ from: 19 * DAY, before: 20 * DAY });
+});
+
+test("of what is sent no more, not all of its last month is gathered", () => {
+  const gone = { frequencyOf: () => 1e-6 };
+  const store = storeOf(month(0, 3_000_000), ...[1, 2, 3, 4].map((index) => month(index, 3_000_000, gone)));
+  const there = choose(query(terms(1)), store).find(({ from }) => from < MONTH);
+  expect(there!.candidates).toBeLessThan(10_000);
+});
+
+test("what has only begun to be sent is not walked to through the months before", () => {
+  const store = storeOf(month(0, 200_000, { frequencyOf: () => 1e-6 }), month(1, 5_000));
+  const [first] = choose(query(terms(0), { keyed: terms(0), isNewestFirst: false }), store);
+  expect(first!.way).not.toBe("walk");
+});
+
+test("for what is later than anything known of, its month is gathered only where it is rare", () => {
+  const store = storeOf(month(0, 1_000_000, { times: [0, 10 * DAY] }));
+  expect(waysOf(chooseWindows(query(terms(6), { from: 11 * DAY }), store))).toBe("gather");
+  expect(waysOf(chooseWindows(query(terms(1), { from: 11 * DAY }), store))).toBe("walk");
+  const onward = query(terms(2), { from: 9.9 * DAY, isNewestFirst: false });
+  expect(waysOf(chooseWindows(onward, store))).toBe("blocks walk");
+});
+
+test("without statistics it gathers", () => {
+  expect(waysOf(chooseWindows(query(terms(0)), storeOf()))).toBe("gather");
+});
+
+test("whatever the statistics say, the windows are all of the time that is asked about, once, in order", () => {
+  const moment = (none: number) => fc.option(fc.integer({ min: -MONTH, max: 5 * MONTH }), { nil: none });
+  const needs = fc.constantFrom<TermNeeds>(
+    ...[0, 1, 2, 3, 4, 9].map((term) => ({ kind: "terms" as const, all: [term] })),
+    {
+      kind: "and",
+      of: [
+        { kind: "terms", all: [0, 1] },
+        {
+          kind: "or",
+          of: [
+            { kind: "terms", all: [2] },
+            { kind: "terms", all: [3] },
+          ],
+        },
+      ],
+    },
+  );
+  const asked = fc.record({
+    needs,
+    depth: fc.constantFrom("attributes", "terms", "payload"),
+    kinds: fc.constantFrom("word", "source = /a", "subject = a").map((text) => blockKinds(filterOf(text))),
+    isNewestFirst: fc.boolean(),
+    from: moment(-Infinity),
+    before: moment(Infinity),
+    limit: fc.constantFrom(1, 51, 501, 10_001, 50_001, Infinity),
+  });
+  const months = fc
+    .array(
+      fc.record({
+        rows: fc.constantFrom(1, 10, 10_000, 3_000_000),
+        added: fc.constantFrom(0, 10, 5_000, 500_000),
+        peak: fc.constantFrom(0, 0, 0.5),
+        isKnown: fc.boolean(),
+        pace: fc.constantFrom(0, 0.1, 1_000),
+        rarity: fc.constantFrom(1, 1, 1e4),
+      }),
+      { maxLength: 8 },
+    )
+    .map((sketches) =>
+      sketches.map(({ rows, added, peak, isKnown, pace, rarity }, index) =>
+        month(index, rows + added, {
+          added,
+          peaks: peak === 0 ? [] : [{ time: index * MONTH + DAY / 3, share: peak }],
+          frequencyOf: (term) => 0.5 / 10 ** term / rarity,
+          ...(!isKnown && { times: [], head: { time: index * MONTH + DAY, pace } }),
+        }),
+      ),
+    );
+  fc.assert(
+    fc.property(asked, months, (each, statistics) => {
+      const windows = chooseWindows(query(each.needs, each), storeOf(...statistics));
+      const oldestFirst = each.isNewestFirst ? windows.toReversed() : windows;
+      expect(oldestFirst[0]!.from).toBe(each.from);
+      expect(oldestFirst.at(-1)!.before).toBe(each.before);
+      for (const [index, { from }] of oldestFirst.entries())
+        expect(index === 0 || from === oldestFirst[index - 1]!.before).toBe(true);
+      expect(each.from >= each.before || windows.every(({ from, before }) => from < before)).toBe(true);
+      expect(windows.length).toBeLessThanOrEqual(MAX_WINDOWS);
+    }),
+    { numRuns: 2_000 },
+  );
+});
+
+test("the index is not asked for a frequent term beside a rare one", () => {
+  const either = (...of: TermNeeds[]): TermNeeds => ({ kind: "or", of });
+  expect(rareNeeds(terms(0, 4), MILLION)).toEqual(terms(4));
+  expect(rareNeeds(terms(0, 1, 2), MILLION)).toEqual(terms(2, 1));
+  expect(rareNeeds({ kind: "and", of: [terms(0), either(terms(4), terms(5))] }, MILLION)).toEqual(
+    either(terms(4), terms(5)),
+  );
+  expect(rareNeeds(either(terms(0, 4), terms(1)), MILLION)).toEqual(either(terms(4), terms(1)));
+  expect(rareNeeds(terms(0, 4), storeOf())).toEqual(terms(0, 4));
+});

@@ -1,0 +1,177 @@
+import { compileCount } from "./count.ts";
+import { SEVERITY_RANGE } from "../event-row.ts";
+import { createParameters } from "../db/parameters.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
+import { histogramFromRollups, type HistogramRow } from "../rollups/histogram.ts";
+import { sumsFor } from "../rollups/matches.ts";
+import { countFound, findSooner } from "./row-groups/search.ts";
+import { type Question } from "./planner/plan.ts";
+import { selectAll } from "./sql.ts";
+import { storeStatistics } from "./planner/store-statistics.ts";
+
+/**
+ * How many events match, counted up to `limit`: one statement. Where the sums by hour can tell, it is by these.
+ *
+ * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout; so do the others here.
+ */
+export async function countEvents(
+  db: Database,
+  { filter, now, limit }: Question & { readonly limit: number },
+  signal?: AbortSignal,
+): Promise<number> {
+  const statistics = await storeStatistics(db);
+  if (sumsFor({ filter, now }, statistics) === undefined) {
+    const [found] = (await findSooner(db, { sets: [{ filter, fields: [] }], now }, signal)) ?? [];
+    if (found !== undefined) return Math.min(countFound(found), limit);
+  }
+  const parameters = createParameters();
+  const count = compileCount({ filter, now, limit }, statistics, parameters);
+  const [row] = await read<{ count: number }>(
+    db,
+    parameters.statement(`select (${count})::int as count`),
+    signal,
+  );
+  return row!.count;
+}
+
+/** How many events there are over time. */
+export interface Histogram {
+  /** The length of an interval in seconds. */
+  readonly interval: number;
+  /** Without holes, oldest first, {@link MAX_BUCKETS} at most. */
+  readonly buckets: readonly Bucket[];
+}
+
+/** One interval of a histogram. */
+export interface Bucket {
+  /** Microseconds since 1970; a whole multiple of the interval. */
+  readonly start: bigint;
+  readonly count: number;
+  /** By the OpenTelemetry severity number that the range begins with; undefined: of events without severity. */
+  readonly bySeverity: ReadonlyMap<number | undefined, number>;
+}
+
+/** The most intervals of a histogram. */
+export const MAX_BUCKETS = 120;
+const DAY = 86_400;
+/** The lengths of an interval, in seconds; beyond the last, twice as much and so on. */
+const INTERVALS: readonly number[] = [
+  1,
+  5,
+  15,
+  30,
+  60,
+  300,
+  900,
+  1_800,
+  3_600,
+  10_800,
+  21_600,
+  43_200,
+  DAY,
+  7 * DAY,
+  30 * DAY,
+  ...Array.from({ length: 12 }, (_, index) => 30 * DAY * 2 ** (index + 1)),
+];
+
+const HISTOGRAM = `
+span as (select floor(extract(epoch from min(occurred_at))) as first, floor(extract(epoch from max(occurred_at))) as last from found),
+width as (
+  select interval from span, unnest($1::int8[]) as interval
+  where floor(last / interval) - floor(first / interval) < $2::int8 order by interval limit 1
+)
+select interval, (extract(epoch from start) / interval)::int8 as bucket, severity, count
+from width, lateral (
+  select date_bin(interval * interval '1 second', occurred_at, '1970-01-01Z') as start, ${SEVERITY_RANGE} as severity, count(*) as count
+  from found group by 1, 2
+) as line order by start`;
+
+/**
+ * All events that match, counted by intervals of the shortest length that makes few enough; undefined where none matches. Of a
+ * wide range the sums by hour are asked first (`histogramFromRollups`); else, and where these cannot tell, one statement counts
+ * the events.
+ */
+export async function histogramEvents(
+  db: Database,
+  question: Question,
+  signal?: AbortSignal,
+): Promise<Histogram | undefined> {
+  const ladder = { intervals: INTERVALS, maxBuckets: MAX_BUCKETS };
+  const rows =
+    (await histogramFromRollups(db, question, ladder, signal)) ??
+    (await countInGroups(db, question, signal)) ??
+    (await countByInterval(db, question, signal));
+  const [first, last] = [rows[0], rows.at(-1)];
+  if (first === undefined || last === undefined) return undefined;
+  const interval = Number(first.interval);
+  const [start, end] = [Number(first.bucket), Number(last.bucket)];
+  const counts = Array.from({ length: end - start + 1 }, () => new Map<number | undefined, number>());
+  for (const { bucket, severity, count } of rows)
+    counts[Number(bucket) - start]!.set(severity ?? undefined, Number(count));
+  return {
+    interval,
+    buckets: counts.map((bySeverity, index) => ({
+      start: BigInt(start + index) * BigInt(interval) * 1_000_000n,
+      count: [...bySeverity.values()].reduce((sum, each) => sum + each, 0),
+      bySeverity,
+    })),
+  };
+}
+
+/** By the row groups; undefined where these cannot tell. */
+async function countInGroups(
+  db: Database,
+  { filter, now }: Question,
+  signal: AbortSignal | undefined,
+): Promise<readonly HistogramRow[] | undefined> {
+  const query = { sets: [{ filter, fields: ["severity"] }], isTimed: true, now } as const;
+  const [found] = (await findSooner(db, query, signal)) ?? [];
+  if (found === undefined) return undefined;
+  // In loops, as this goes through all events of a day.
+  let first = Infinity;
+  let last = -Infinity;
+  for (const { group, places } of found) {
+    const day = Number(group.day / 1_000_000n);
+    for (let at = 0; at < places.length; at += 1) {
+      const second = day + Math.floor(group.times[places[at]!]! / 1e6);
+      if (second < first) first = second;
+      if (second > last) last = second;
+    }
+  }
+  const interval = INTERVALS.find((each) => Math.floor(last / each) - Math.floor(first / each) < MAX_BUCKETS);
+  if (first > last || interval === undefined) return first > last ? [] : undefined;
+  const start = Math.floor(first / interval);
+  // Of each bucket events without severity, and of each of the six ranges.
+  const counts = new Uint32Array(MAX_BUCKETS * 7);
+  for (const { group, places } of found) {
+    const day = Number(group.day / 1_000_000n);
+    const { codes } = group.columns.get("severity")!;
+    for (let at = 0; at < places.length; at += 1) {
+      const place = places[at]!;
+      const second = day + Math.floor(group.times[place]! / 1e6);
+      counts[(Math.floor(second / interval) - start) * 7 + ((codes[place]! + 3) >> 2)]! += 1;
+    }
+  }
+  return [...counts.entries()]
+    .filter(([, count]) => count > 0)
+    .map(([place, count]) => ({
+      interval: String(interval),
+      bucket: String(start + Math.floor(place / 7)),
+      severity: place % 7 === 0 ? null : (place % 7) * 4 - 3,
+      count: String(count),
+    }));
+}
+
+async function countByInterval(
+  db: Database,
+  question: Question,
+  signal: AbortSignal | undefined,
+): Promise<readonly HistogramRow[]> {
+  const parameters = createParameters();
+  parameters.bind(INTERVALS, "int8[]");
+  parameters.bind(MAX_BUCKETS, "int8");
+  const found = selectAll("occurred_at, severity", question, await storeStatistics(db), parameters);
+  const text = `with found as materialized (${found}), ${HISTOGRAM}`;
+  return read<HistogramRow>(db, parameters.statement(text), signal);
+}

@@ -1,0 +1,149 @@
+import { type MessageInitShape } from "@bufbuild/protobuf";
+import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
+import { formatConsumerName } from "#core/consumers/name.ts";
+import {
+  type ClearCheckpointsRequest,
+  type ClearCheckpointsResponseSchema,
+} from "#gen/weir/admin/v1/consumer_pb.ts";
+import { type Admin, type LogRange } from "#kafka/ports.ts";
+import { type Checkpoint, clearCheckpoints, listCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { isAnotherLog } from "#postgres/persist/claims.ts";
+import { holdStopped, readControl } from "#postgres/consumers/control.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { pastSilentWorkers } from "#postgres/consumers/stalled-sessions.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { toConnectError } from "../rpc/errors.ts";
+import { type InTurn } from "../rpc/admin-limiter.ts";
+import { auditKey } from "../audit/interceptor.ts";
+import { readName } from "./request.ts";
+import { describeStranger } from "./restart-runner.ts";
+
+/** What ClearCheckpoints needs. */
+export interface ClearOptions {
+  readonly database: Database;
+  readonly admin: Pick<Admin, "committedOffsets" | "groupMembers" | "logRanges">;
+  readonly inTurn: InTurn;
+  readonly demandKnown: (group: string) => Promise<void>;
+}
+
+/** ClearCheckpoints: only of a group that is stopped, and that nobody is in; a plan is refused for the same. */
+export function createClearCheckpoints({ database, admin, inTurn, demandKnown }: ClearOptions) {
+  return (
+    { name, dryRun }: ClearCheckpointsRequest,
+    context: HandlerContext,
+  ): Promise<MessageInitShape<typeof ClearCheckpointsResponseSchema>> => {
+    const group = readName(name);
+    return inTurn(context.signal, async () => {
+      await demandKnown(group);
+      const held = (await listCheckpoints(database, group)).filter(
+        ({ nextOffset }) => nextOffset !== undefined,
+      );
+      await demandLeft(group);
+      const committed = await readCommitted(group, new Set(held.map(({ topic }) => topic)));
+      const logs = await readLogs(committed);
+      const cleared = await (dryRun === false
+        ? clear(group, committed, logs)
+        : plan(group, held, committed, logs));
+      const entry = context.values.get(auditKey);
+      if (entry !== undefined) entry.outcome = { checkpoints: cleared.length };
+      return {
+        cleared: cleared.map(({ topic, partition, nextOffset: stored }) => {
+          const offset = committed.get(topic)?.get(partition);
+          return {
+            topic,
+            partition,
+            ...(stored !== undefined && { stored }),
+            ...(offset !== undefined && { committed: offset }),
+          };
+        }),
+      };
+    });
+  };
+
+  async function readCommitted(group: string, topics: ReadonlySet<string>): Promise<Committed> {
+    const offsets = Array.from(
+      topics,
+      async (topic) => [topic, await admin.committedOffsets(group, topic)] as const,
+    );
+    return new Map(await Promise.all(offsets));
+  }
+
+  async function demandLeft(group: string): Promise<void> {
+    const members = await admin.groupMembers(group);
+    if (members.length > 0)
+      throw hasMembers(group, `has members: ${members.map(describeStranger).join(", ")}`);
+  }
+
+  async function readLogs(committed: Committed): Promise<Logs> {
+    // A topic that is gone has no offsets either.
+    const there = [...committed].filter(([, offsets]) => offsets.size > 0);
+    return new Map(
+      await Promise.all(there.map(async ([topic]) => [topic, await admin.logRanges(topic)] as const)),
+    );
+  }
+
+  async function plan(
+    group: string,
+    held: readonly Checkpoint[],
+    committed: Committed,
+    logs: Logs,
+  ): Promise<readonly Checkpoint[]> {
+    const { desired } = await readControl(database, group);
+    if (desired !== "STOPPED") throw hasMembers(group, "is not stopped");
+    demandNonePassed(group, held, committed, logs);
+    return held;
+  }
+
+  function clear(group: string, committed: Committed, logs: Logs): Promise<readonly Checkpoint[]> {
+    const cleared = transaction(database, async (tx) => {
+      if (!(await holdStopped(tx, group))) throw hasMembers(group, "is not stopped");
+      const held = await clearCheckpoints(tx, group);
+      demandNonePassed(group, held, committed, logs);
+      return held;
+    });
+    return pastSilentWorkers(database, cleared);
+  }
+}
+
+/** Kafka's offsets of a group, by topic and partition. */
+type Committed = ReadonlyMap<string, ReadonlyMap<number, bigint>>;
+/** Of those topics. */
+type Logs = ReadonlyMap<string, ReadonlyMap<number, Pick<LogRange, "topicId">>>;
+
+/** @throws ConnectError OFFSETS_AHEAD where the group would pass over records that are not stored. */
+function demandNonePassed(
+  group: string,
+  held: readonly Checkpoint[],
+  committed: Committed,
+  logs: Logs,
+): void {
+  const passed = held.filter(({ topic, partition, nextOffset = 0n, logId }) => {
+    // Of another log the checkpoint says nothing about what Kafka's offset passes over.
+    const isSame = !isAnotherLog(logId, logs.get(topic)?.get(partition)?.topicId);
+    return isSame && (committed.get(topic)?.get(partition) ?? 0n) > nextOffset;
+  });
+  if (passed.length > 0) throw wouldPassOver(group, passed, committed);
+}
+
+function wouldPassOver(group: string, passed: readonly Checkpoint[], committed: Committed): ConnectError {
+  const places = passed.map(({ topic, partition, nextOffset }) => {
+    const offset = committed.get(topic)?.get(partition);
+    return `partition ${partition} of ${topic} is stored up to ${nextOffset}, and Kafka says ${offset}`;
+  });
+  const more = places.length > 3 ? `; and ${places.length - 3} more` : "";
+  return toConnectError({
+    code: Code.FailedPrecondition,
+    reason: "OFFSETS_AHEAD",
+    message:
+      `Somebody has moved Kafka's offsets of ${formatConsumerName(group)} beyond what is stored: what lies between would be passed over. ` +
+      `Nothing was forgotten. RestartConsumer with stored puts them right. (${places.slice(0, 3).join("; ")}${more}.)`,
+  });
+}
+
+function hasMembers(group: string, why: string): ConnectError {
+  return toConnectError({
+    code: Code.FailedPrecondition,
+    reason: "GROUP_HAS_MEMBERS",
+    message: `${formatConsumerName(group)} ${why}. Stop it with StopConsumer first; nothing was forgotten.`,
+  });
+}

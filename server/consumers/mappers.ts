@@ -1,0 +1,200 @@
+import { type MessageInitShape } from "@bufbuild/protobuf";
+import { formatConsumerName } from "#core/consumers/name.ts";
+import { type DesiredState as Desired, type MemberState } from "#core/consumers/state.ts";
+import {
+  type ConsumerMemberSchema,
+  type ConsumerPartitionSchema,
+  type ConsumerRestartSchema,
+  type ConsumerSchema,
+  ConsumerState,
+  DesiredState,
+  RestartStep,
+  type SeekSchema,
+} from "#gen/weir/admin/v1/consumer_pb.ts";
+import { type GroupMember as JoinedMember } from "#kafka/ports.ts";
+import { nextOf } from "#postgres/consumers/checkpoints.ts";
+import { type GroupMember } from "#postgres/consumers/control.ts";
+import { type Restart, type Seek } from "#postgres/consumers/restarts.ts";
+import { fromMicros, toDuration } from "../rpc/mappers.ts";
+import { type GroupFacts, type GroupLog } from "./facts.ts";
+import { distanceOf } from "./restart-plan.ts";
+import { describeStranger } from "./restart-runner.ts";
+
+/** What a group is to do, as the wire has it. */
+export const DESIRED: Readonly<Record<Desired, DesiredState>> = {
+  RUNNING: DesiredState.RUNNING,
+  PAUSED: DesiredState.PAUSED,
+  STOPPED: DesiredState.STOPPED,
+  RESTARTING: DesiredState.RESTARTING,
+};
+
+const STATES: Readonly<Record<MemberState, ConsumerState>> = {
+  STARTING: ConsumerState.STARTING,
+  RUNNING: ConsumerState.RUNNING,
+  PAUSING: ConsumerState.PAUSING,
+  PAUSED: ConsumerState.PAUSED,
+  STOPPING: ConsumerState.STOPPING,
+  STOPPED: ConsumerState.STOPPED,
+  FAILED: ConsumerState.FAILED,
+};
+
+const STEPS: Readonly<Record<Restart["step"], RestartStep>> = {
+  DRAINING: RestartStep.DRAINING,
+  MOVING: RestartStep.MOVING,
+  STARTING: RestartStep.STARTING,
+  COMPLETED: RestartStep.COMPLETED,
+};
+
+/** Where a member is at last when its group is to do this. */
+const SETTLED: Readonly<Record<Desired, MemberState>> = {
+  RUNNING: "RUNNING",
+  PAUSED: "PAUSED",
+  STOPPED: "STOPPED",
+  RESTARTING: "STOPPED",
+};
+/** What goes before all else in how a group is. */
+const TELLING: readonly MemberState[] = ["PAUSING", "STOPPING", "STARTING", "FAILED"];
+
+/**
+ * How a group is: as its living members where they agree, else as those that have to get there still; FAILED where one has failed and
+ * none is on its way. undefined where none lives.
+ */
+export function observe(
+  members: readonly Pick<GroupMember, "gone" | "state">[],
+  desired: Desired,
+): MemberState | undefined {
+  const states = members.filter(({ gone }) => !gone).map(({ state }) => state);
+  return (
+    TELLING.find((state) => states.includes(state)) ??
+    states.find((state) => state !== SETTLED[desired]) ??
+    states[0]
+  );
+}
+
+/**
+ * Who is in a group by Kafka and no worker of Weir's. Kafka knows a worker that is joining before that knows its own id: until it
+ * does, it is told by the client id that Weir's processes have.
+ */
+export function findStrangers<T extends Pick<JoinedMember, "id" | "clientId">>(
+  joined: readonly T[],
+  members: readonly Pick<GroupMember, "gone" | "state" | "memberId">[],
+  clientId: string,
+): readonly T[] {
+  let joining = members.filter(({ gone, state }) => !gone && state === "STARTING").length;
+  return joined
+    .filter(({ id }) => !members.some(({ memberId }) => memberId === id))
+    .filter((each) => each.clientId !== clientId || joining-- <= 0);
+}
+
+/** The message of what is known of a group. */
+export function toConsumerMessage(facts: GroupFacts): MessageInitShape<typeof ConsumerSchema> {
+  const { group, control, members, restart, checkpoints, log, unknown } = facts;
+  const { desired, changedBy, changedAt } = control;
+  const state = observe(members, desired);
+  const partitions = toPartitionMessages(facts);
+  const lags = partitions.map(({ lag }) => lag);
+  const lag = lags.reduce(
+    (sum, each) => (sum === undefined || each === undefined ? undefined : sum + each),
+    0n,
+  );
+  const ageMs = log?.oldest === undefined ? undefined : Math.max(0, Date.now() - log.oldest);
+  return {
+    name: formatConsumerName(group),
+    desiredState: DESIRED[desired],
+    observedState: state === undefined ? ConsumerState.UNSPECIFIED : STATES[state],
+    generation: checkpoints.reduce((last, each) => (each.generation > last ? each.generation : last), 1n),
+    members: members.map(toMemberMessage),
+    ...(restart && { restart: toRestartMessage(restart) }),
+    partitions,
+    changedBy: changedBy ?? "",
+    ...(changedAt !== undefined && { changeTime: fromMicros(changedAt) }),
+    ...(log !== undefined && lag !== undefined && { lag }),
+    ...(ageMs !== undefined && { oldestAge: toDuration(ageMs) }),
+    unknown,
+    strangers: findStrangers(log?.joined ?? [], members, facts.clientId).map(describeStranger),
+  };
+}
+
+function toMemberMessage(member: GroupMember): MessageInitShape<typeof ConsumerMemberSchema> {
+  const { worker, state, gone, generation, partitions, records, error, startedAt, heartbeatAt } = member;
+  return {
+    worker,
+    state: STATES[state],
+    gone,
+    generation,
+    // What it said last is nobody's any more, or another's.
+    partitions: gone ? [] : [...partitions],
+    records,
+    error,
+    startTime: fromMicros(startedAt),
+    heartbeatTime: fromMicros(heartbeatAt),
+  };
+}
+
+function toPartitionMessages({
+  topic = "",
+  log,
+  checkpoints,
+  members,
+}: GroupFacts): MessageInitShape<typeof ConsumerPartitionSchema>[] {
+  const own = checkpoints.filter((each) => each.topic === topic);
+  const numbers = new Set([...(log?.ranges.keys() ?? []), ...own.map(({ partition }) => partition)]);
+  return [...numbers]
+    .toSorted((a, b) => a - b)
+    .map((partition) => {
+      const checkpoint = own.find((each) => each.partition === partition);
+      const holder = members.find(({ gone, partitions }) => !gone && partitions.includes(partition));
+      const stored = checkpoint?.nextOffset;
+      return {
+        topic,
+        partition,
+        ...(stored !== undefined && { stored }),
+        ...(log && toLogFields(log, partition, checkpoint)),
+        worker: holder?.worker ?? "",
+      };
+    });
+}
+
+function toLogFields(
+  { ranges, committed: allCommitted }: GroupLog,
+  partition: number,
+  checkpoint: GroupFacts["checkpoints"][number] | undefined,
+): MessageInitShape<typeof ConsumerPartitionSchema> {
+  const committed = allCommitted.get(partition);
+  const range = ranges.get(partition);
+  const next = range && nextOf(checkpoint, range, committed);
+  const stored = checkpoint?.nextOffset;
+  return {
+    ...(committed !== undefined && { committed }),
+    ...(range && { logStart: range.start, logEnd: range.end }),
+    ...(range && next !== undefined && { lag: range.end - next }),
+    ...(stored !== undefined && committed !== undefined && { divergence: stored - committed }),
+  };
+}
+
+function toRestartMessage(restart: Restart): MessageInitShape<typeof ConsumerRestartSchema> {
+  const { step, failure, seeks, generation, startedBy, startedAt, endedAt } = restart;
+  return {
+    step: STEPS[step],
+    error: failure === undefined ? "" : `${failure.reason}: ${failure.error}`,
+    seeks: seeks.map(toSeekMessage),
+    generation: generation ?? 0n,
+    startedBy,
+    startTime: fromMicros(startedAt),
+    ...(endedAt !== undefined && { endTime: fromMicros(endedAt) }),
+  };
+}
+
+/** The message of a partition's way to another offset. */
+export function toSeekMessage(seek: Seek): MessageInitShape<typeof SeekSchema> {
+  const { topic, partition, from, to, logStart, logEnd } = seek;
+  return {
+    topic,
+    partition,
+    ...(from !== undefined && { from }),
+    to,
+    logStart,
+    logEnd,
+    ...distanceOf(seek),
+  };
+}

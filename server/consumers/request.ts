@@ -1,0 +1,84 @@
+import { Code, type ConnectError } from "@connectrpc/connect";
+import { formatConsumerName, parseConsumerName } from "#core/consumers/name.ts";
+import { type DesiredState, type GroupRefusal } from "#core/consumers/state.ts";
+import { quote } from "#core/violations.ts";
+import { type Fault, type Reason } from "#core/reason.ts";
+import { type GroupControl } from "#postgres/consumers/control.ts";
+import { demandNone, toConnectError } from "../rpc/errors.ts";
+
+const MOST_WAIT_MS = 60_000;
+
+/** What the requests that change a group have in common. */
+export interface ControlRequest {
+  readonly name: string;
+  readonly wait?: { readonly seconds: bigint; readonly nanos: number } | undefined;
+}
+
+/** The group and the wait, in milliseconds, that a request names. */
+export function readControlRequest({ name, wait }: ControlRequest): {
+  readonly group: string;
+  readonly wait: number;
+} {
+  const group = parseConsumerName(name);
+  const faults: Fault[] = group.ok ? [] : [...group.faults];
+  const { seconds, nanos } = wait ?? { seconds: 0n, nanos: 0 };
+  const millis = Number(seconds) * 1_000 + nanos / 1e6;
+  const refuse = (description: string): number =>
+    faults.push({ field: "wait", reason: "INVALID_REQUEST", description });
+  if (millis < 0 || millis > MOST_WAIT_MS)
+    refuse(`It is not possible to wait for ${millis / 1_000} s: give 0 to ${MOST_WAIT_MS / 1_000} s.`);
+  else if (nanos < 0 || nanos >= 1e9) refuse(`It has ${nanos} nanos: give 0 to 999999999.`);
+  demandNone(faults);
+  return { group: group.ok ? group.value : "", wait: millis };
+}
+
+/** The group that a resource name is of. */
+export function readName(name: string): string {
+  return readControlRequest({ name }).group;
+}
+
+/** The error of a group that Weir does not know. */
+export function notFound(group: string): ConnectError {
+  return toConnectError({
+    code: Code.NotFound,
+    reason: "CONSUMER_NOT_FOUND",
+    message: `Weir knows nothing of a consumer group ${quote(group)}: ListConsumers has those that there are.`,
+  });
+}
+
+const REFUSED: Readonly<Record<GroupRefusal, string>> = {
+  CONSUMER_STOPPED: "is stopped. StartConsumer starts it where it was, RestartConsumer elsewhere",
+  RESTART_OPEN:
+    "is being restarted: GetConsumer tells how far that is. Wait for its end, or give it up with StopConsumer",
+  RESTART_ENDED: "is not being restarted any more",
+};
+
+/** The error of a command that a group does not take as it is. */
+export function refusal(group: string, reason: GroupRefusal): ConnectError {
+  const name = formatConsumerName(group);
+  return toConnectError({
+    code: Code.FailedPrecondition,
+    reason,
+    message: `${name} ${REFUSED[reason]}.`,
+    metadata: { consumer: name },
+  });
+}
+
+/** Why a group does not come to what it was told, by what it is to do in its place. */
+const IN_THE_WAY: Readonly<Record<DesiredState, Reason>> = {
+  RUNNING: "GROUP_HAS_MEMBERS",
+  PAUSED: "CONSUMER_STOPPED",
+  STOPPED: "CONSUMER_STOPPED",
+  RESTARTING: "RESTART_OPEN",
+};
+
+/** The error of a command that is waited for, once the group was told something else. */
+export function overtaken(group: string, { desired, changedBy = "" }: GroupControl): ConnectError {
+  const name = formatConsumerName(group);
+  return toConnectError({
+    code: Code.FailedPrecondition,
+    reason: IN_THE_WAY[desired],
+    message: `${name} was told something else meanwhile: it is to be ${desired}, as ${changedBy} said. This command does not stand any more.`,
+    metadata: { consumer: name, desired_state: desired, changed_by: changedBy },
+  });
+}

@@ -1,0 +1,199 @@
+import { type MessageInitShape } from "@bufbuild/protobuf";
+import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
+import { type Fault } from "#core/reason.ts";
+import {
+  type ConsumerSchema,
+  type RestartConsumerRequest,
+  type RestartConsumerResponseSchema,
+} from "#gen/weir/admin/v1/consumer_pb.ts";
+import { type Admin } from "#kafka/ports.ts";
+import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { beginRestart, readRestart, type Restart, type Seek } from "#postgres/consumers/restarts.ts";
+import { principalKey } from "../auth/auth.ts";
+import { demandNone, toConnectError } from "../rpc/errors.ts";
+import { toMicros } from "../rpc/mappers.ts";
+import { type InTurn } from "../rpc/admin-limiter.ts";
+import { auditKey } from "../audit/interceptor.ts";
+import { type FactSources, topicOf } from "./facts.ts";
+import { readControlRequest, refusal } from "./request.ts";
+import { type DoAndWait } from "./wait.ts";
+import { toSeekMessage } from "./mappers.ts";
+import { distanceOf, planRestart, type Target } from "./restart-plan.ts";
+import { type RestartRunner } from "./restart-runner.ts";
+
+/** What RestartConsumer needs. */
+export interface RestartOptions extends Pick<FactSources, "group" | "topic"> {
+  readonly doAndWait: DoAndWait;
+  readonly database: Database;
+  readonly admin: Pick<Admin, "logRanges" | "committedOffsets" | "offsetAt">;
+  readonly runner: Pick<RestartRunner, "take" | "owner" | "leaseMs">;
+  readonly inTurn: InTurn;
+  readonly demandKnown: (group: string) => Promise<void>;
+  readonly describe: (group: string, signal: AbortSignal) => Promise<MessageInitShape<typeof ConsumerSchema>>;
+}
+
+type Answer = MessageInitShape<typeof RestartConsumerResponseSchema>;
+
+/** RestartConsumer: the plan, and its beginning; the runner carries it out. */
+export function createRestartConsumer(
+  options: RestartOptions,
+): (request: RestartConsumerRequest, context: HandlerContext) => Promise<Answer> {
+  const { database, runner, inTurn, demandKnown, describe } = options;
+  return async (request, context) => {
+    const { group, wait } = readControlRequest(request);
+    const { signal } = context;
+    const note = (seeks: readonly Seek[]): void => {
+      const entry = context.values.get(auditKey);
+      if (entry !== undefined) entry.outcome = summarise(seeks);
+    };
+    const answer = async (seeks: readonly Seek[]): Promise<Answer> => ({
+      seeks: seeks.map(toSeekMessage),
+      consumer: await inTurn(signal, () => describe(group, signal)),
+    });
+    const plan = async (): Promise<{ readonly kind: Restart["kind"]; readonly seeks: readonly Seek[] }> => {
+      await demandKnown(group);
+      return resolve(options, group, request.target);
+    };
+    if (request.dryRun !== false) {
+      const { seeks } = await inTurn(signal, plan);
+      note(seeks);
+      return answer(seeks);
+    }
+    const { begun } = await options.doAndWait(group, wait, context, async () => {
+      const { kind, seeks } = await plan();
+      const startedBy = context.values.get(principalKey);
+      const { owner, leaseMs } = runner;
+      const started = await beginRestart(database, { group, kind, seeks, startedBy, owner, leaseMs });
+      if ("refused" in started) throw refusal(group, started.refused);
+      note(seeks);
+      runner.take(started.begun);
+      const { id } = started.begun;
+      return {
+        done: started,
+        isReached: ({ restart }) => restart?.id !== id || restart.endedAt !== undefined,
+      };
+    });
+    if (wait === 0) return answer(begun.seeks);
+    // Not the last one of the group: another may have begun since.
+    const now = await inTurn(signal, () => readRestart(database, begun.id));
+    if (now?.failure !== undefined) throw hasFailed(now, now.failure);
+    return answer((now ?? begun).seeks);
+  };
+}
+
+/** Makes the target of a request concrete. */
+async function resolve(
+  { database, admin, ...own }: RestartOptions,
+  group: string,
+  target: RestartConsumerRequest["target"],
+): Promise<{ readonly kind: Restart["kind"]; readonly seeks: readonly Seek[] }> {
+  const at = readTarget(target);
+  const checkpoints = await listCheckpoints(database, group);
+  const topic = topicOf(own, group, checkpoints) ?? "";
+  if (at === "STORED" && !checkpoints.some((each) => each.topic === topic && each.nextOffset !== undefined))
+    throw noCheckpoints(group);
+  const [log, committed] = await Promise.all([admin.logRanges(topic), admin.committedOffsets(group, topic)]);
+  const ground = { topic, log, committed, checkpoints };
+  const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), ground);
+  if (!planned.ok) {
+    demandNone(planned.faults);
+    throw new Error("A plan that is refused has faults.");
+  }
+  return { kind: typeof at === "object" ? at.kind : at, seeks: planned.value };
+}
+
+/** A target as the request has it. */
+type Asked =
+  | "STORED"
+  | "EARLIEST"
+  | "LATEST"
+  | { readonly kind: "TIME"; readonly since: number }
+  | Extract<Target, { kind: "EXPLICIT" }>;
+
+function readTarget(target: RestartConsumerRequest["target"]): Asked {
+  const refuse = (field: string, description: string): never => {
+    const fault: Fault = { field, reason: "INVALID_TARGET", description };
+    demandNone([fault]);
+    throw new Error("A fault is refused.");
+  };
+  switch (target.case) {
+    case "stored":
+      return "STORED";
+    case "earliest":
+      return "EARLIEST";
+    case "latest":
+      return "LATEST";
+    case "time": {
+      const micros = toMicros(target.value);
+      if (micros === undefined) return refuse("time", "It is no time of the years 1 to 9999.");
+      if (micros > BigInt(Date.now()) * 1_000n)
+        return refuse(
+          "time",
+          "It has not come yet. To go on at the log's end, and pass over what was not read: latest.",
+        );
+      // Kafka knows milliseconds: nothing that was accepted at the time or later is passed over.
+      return { kind: "TIME", since: Math.max(0, Number(micros / 1_000n)) };
+    }
+    case "explicit":
+      return { kind: "EXPLICIT", offsets: target.value.offsets };
+    case undefined:
+      return refuse(
+        "target",
+        "Say where the group goes on: stored, earliest, latest, time, or explicit offsets.",
+      );
+  }
+}
+
+async function toTarget(
+  at: Asked,
+  admin: RestartOptions["admin"],
+  topic: string,
+  partitions: readonly number[],
+): Promise<Target> {
+  if (typeof at === "string") return { kind: at };
+  if (at.kind === "EXPLICIT") return at;
+  const offsets = partitions.map(
+    async (partition) => [partition, await admin.offsetAt({ topic, partition }, at.since)] as const,
+  );
+  return { kind: "TIME", offsets: new Map(await Promise.all(offsets)) };
+}
+
+/** For the audit. */
+function summarise(seeks: readonly Seek[]): Readonly<Record<string, unknown>> {
+  const total = { skipped: 0n, repeated: 0n };
+  for (const seek of seeks) {
+    const { skipped, repeated } = distanceOf(seek);
+    total.skipped += skipped;
+    total.repeated += repeated;
+  }
+  return {
+    offsets: Object.fromEntries(seeks.map(({ partition, to }) => [partition, String(to)])),
+    skipped: String(total.skipped),
+    repeated: String(total.repeated),
+  };
+}
+
+function noCheckpoints(group: string): ConnectError {
+  return toConnectError({
+    code: Code.FailedPrecondition,
+    reason: "NO_CHECKPOINTS",
+    message: `The store has no checkpoint of ${group}: say where it goes on by another target.`,
+  });
+}
+
+function hasFailed(
+  { step, group }: Restart,
+  { reason, error }: NonNullable<Restart["failure"]>,
+): ConnectError {
+  const isAway = reason === "KAFKA_UNAVAILABLE";
+  return toConnectError({
+    code: isAway ? Code.Unavailable : Code.FailedPrecondition,
+    reason,
+    message:
+      `The restart of ${group} has failed at the step ${step}: ${error}. The group is stopped: ` +
+      "call RestartConsumer again once that is mended, or StartConsumer to go on where it was.",
+    metadata: { restart_step: step },
+    ...(isAway && { retryAfterMs: 1_000 }),
+  });
+}

@@ -1,0 +1,136 @@
+import { describe, expect, test } from "vitest";
+
+import { type Checkpoint } from "#postgres/consumers/checkpoints.ts";
+
+import { aimAgain, distanceOf, type Ground, planRestart } from "./restart-plan.ts";
+
+const TOPIC = "events";
+
+function checkpoint(partition: number, nextOffset: bigint | undefined, logId = "log"): Checkpoint {
+  return {
+    topic: TOPIC,
+    partition,
+    nextOffset,
+    highWater: nextOffset,
+    generation: 1n,
+    logId,
+    owner: "worker",
+  };
+}
+
+/** Three partitions whose logs go from 100 to 200. */
+function ground(
+  checkpoints: readonly Checkpoint[],
+  committed: readonly (readonly [number, bigint])[] = [],
+): Ground {
+  const range = { start: 100n, end: 200n, stable: 200n, topicId: "log" };
+  const log = new Map([0, 1, 2].map((partition) => [partition, range]));
+  return { topic: TOPIC, log, checkpoints, committed: new Map(committed) };
+}
+
+const faultsOf = (plan: ReturnType<typeof planRestart>) =>
+  plan.ok ? [] : plan.faults.map(({ field, reason }) => [field, reason]);
+
+describe("the plan of a restart", () => {
+  test("goes where the store has come to, also below Kafka's offsets; where nothing is stored, to the log's start", () => {
+    const plan = planRestart(
+      { kind: "STORED" },
+      ground([checkpoint(0, 150n), checkpoint(1, 50n)], [[2, 170n]]),
+    );
+    expect(plan).toMatchObject({
+      ok: true,
+      value: [
+        { partition: 0, from: 150n, to: 150n },
+        // What was between has left the log.
+        { partition: 1, from: 50n, to: 100n },
+        { partition: 2, from: 170n, to: 100n },
+      ],
+    });
+  });
+
+  test("names each partition whose checkpoint is of another log, or beyond the end of this", () => {
+    const known = [checkpoint(0, 150n, "former"), checkpoint(1, 201n), checkpoint(2, 150n, "")];
+    expect(faultsOf(planRestart({ kind: "STORED" }, ground(known)))).toEqual(
+      Array(3).fill(["stored", "INVALID_TARGET"]),
+    );
+    // Of another log the group was nowhere yet.
+    expect(planRestart({ kind: "LATEST" }, ground(known))).toMatchObject({
+      ok: true,
+      value: [
+        { from: undefined, to: 200n },
+        { from: 201n, to: 200n },
+        { from: undefined, to: 200n },
+      ],
+    });
+  });
+
+  test("goes to the first record of a time, or to the log's end where there is none", () => {
+    const offsets = new Map([
+      [0, 120n],
+      [1, undefined],
+    ]);
+    const plan = planRestart({ kind: "TIME", offsets }, ground([checkpoint(0, 150n)]));
+    expect(plan).toMatchObject({ ok: true, value: [{ to: 120n }, { to: 200n }, { to: 200n }] });
+  });
+
+  test("moves only the partitions that are named, from the log's start to its end", () => {
+    const offsets = [
+      { topic: "", partition: 2, offset: 200n },
+      { topic: TOPIC, partition: 0, offset: 100n },
+    ];
+    const plan = planRestart({ kind: "EXPLICIT", offsets }, ground([checkpoint(0, 150n)]));
+    expect(plan).toMatchObject({
+      ok: true,
+      value: [
+        { partition: 2, from: undefined, to: 200n },
+        { partition: 0, from: 150n, to: 100n },
+      ],
+    });
+  });
+
+  test("is refused with every fault of its offsets at once", () => {
+    const offsets = [
+      { topic: "another", partition: 0, offset: 100n },
+      { topic: "", partition: 3, offset: 100n },
+      { topic: "", partition: 0, offset: 99n },
+      { topic: "", partition: 0, offset: 201n },
+    ];
+    expect(faultsOf(planRestart({ kind: "EXPLICIT", offsets }, ground([])))).toEqual([
+      ["explicit.offsets[0].topic", "INVALID_TARGET"],
+      ["explicit.offsets[1].partition", "INVALID_TARGET"],
+      ["explicit.offsets[2].offset", "INVALID_TARGET"],
+      ["explicit.offsets[3].partition", "INVALID_TARGET"],
+      ["explicit.offsets[3].offset", "INVALID_TARGET"],
+    ]);
+    expect(faultsOf(planRestart({ kind: "EXPLICIT", offsets: [] }, ground([])))).toEqual([
+      ["explicit.offsets", "INVALID_TARGET"],
+    ]);
+  });
+});
+
+test("what was in flight moves the target only where it is the store's place, or where the log ended", () => {
+  const seek = {
+    topic: TOPIC,
+    partition: 0,
+    from: 150n,
+    to: 150n,
+    logStart: 100n,
+    logEnd: 200n,
+    topicId: "log",
+  };
+  const now = [checkpoint(0, 160n)];
+  expect(aimAgain("STORED", [seek], now)).toMatchObject([{ from: 160n, to: 160n }]);
+  expect(aimAgain("LATEST", [seek], now)).toMatchObject([{ from: 160n, to: 160n }]);
+  expect(aimAgain("TIME", [seek], now)).toMatchObject([{ from: 160n, to: 150n }]);
+  expect(aimAgain("LATEST", [{ ...seek, to: 170n }], now)).toMatchObject([{ from: 160n, to: 170n }]);
+  expect(aimAgain("STORED", [seek], [checkpoint(0, 160n, "former")])).toEqual([seek]);
+});
+
+test("a seek says how many records it passes over or reads again, of those on the log", () => {
+  const distance = (from: bigint | undefined, to: bigint) => distanceOf({ from, to, logStart: 100n });
+  expect(distance(150n, 170n)).toEqual({ skipped: 20n, repeated: 0n });
+  expect(distance(150n, 120n)).toEqual({ skipped: 0n, repeated: 30n });
+  expect(distance(undefined, 120n)).toEqual({ skipped: 20n, repeated: 0n });
+  expect(distance(50n, 120n)).toEqual({ skipped: 20n, repeated: 0n });
+  expect(distance(120n, 120n)).toEqual({ skipped: 0n, repeated: 0n });
+});

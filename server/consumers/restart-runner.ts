@@ -1,0 +1,246 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { type Reason } from "#core/reason.ts";
+import { type Admin, KafkaError } from "#kafka/ports.ts";
+import { OtherGroupError } from "#postgres/persist/claims.ts";
+import { listMembers, readControl } from "#postgres/consumers/control.ts";
+import { classify } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import {
+  beginMoving,
+  beginStarting,
+  claimRestart,
+  endRestart,
+  giveUpRestart,
+  renewRestart,
+  type Restart,
+} from "#postgres/consumers/restarts.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Service } from "#runtime/service.ts";
+import { aimAgain } from "./restart-plan.ts";
+
+/** What running restarts needs. */
+export interface RestartRunnerOptions {
+  readonly database: Database;
+  readonly admin: Pick<Admin, "groupMembers" | "moveOffsets">;
+  /** Which server this is, for people to read. No other has it. */
+  readonly owner: string;
+  readonly log: Logger;
+  /** How long a restart is left to a server that says nothing, in milliseconds; 5 s by default. */
+  readonly leaseMs?: number;
+  /** How long the workers have to finish, and all members to be gone, in milliseconds; 30 and 60 s by default. */
+  readonly drainMs?: readonly [workers: number, all: number];
+  /** How long Kafka and PostgreSQL each have to take the offsets, in milliseconds; 30 s by default. */
+  readonly moveMs?: number;
+}
+
+/** Runs restarts of consumer groups. */
+export interface RestartRunner extends Service {
+  readonly owner: string;
+  readonly leaseMs: number;
+  /** Carries out a restart that was begun for this server. */
+  take(restart: Restart): void;
+}
+
+const LEASE_MS = 5_000;
+const DRAIN_MS = [30_000, 60_000] as const;
+const MOVE_MS = 30_000;
+/** How often to look for a restart that nobody works on. */
+const SEARCH_MS = 1_000;
+/** How often to look whether members have left or come; after a minute in which none came, seldom. */
+const LOOK_MS = 200;
+const LOOK_SELDOM_MS = 2_000;
+const SELDOM_AFTER_MS = 60_000;
+
+/**
+ * Carries restarts out, step by step, those that were asked of this server and those of one that is gone. Each step is written down
+ * with its effects in one transaction, or is the same again; a lease with an epoch keeps servers apart.
+ */
+export function createRestartRunner(options: RestartRunnerOptions): RestartRunner {
+  const { database, admin, owner, log, leaseMs = LEASE_MS, drainMs = DRAIN_MS, moveMs = MOVE_MS } = options;
+  const running = new Set<Promise<void>>();
+  const stopping = new AbortController();
+
+  const STEPS: Readonly<
+    Record<Restart["step"], (restart: Restart, signal: AbortSignal) => Promise<Restart | undefined>>
+  > = { DRAINING: drain, MOVING: move, STARTING: start, COMPLETED: () => Promise.resolve(undefined) };
+
+  async function drain(restart: Restart, signal: AbortSignal): Promise<Restart | undefined> {
+    const { group, kind, seeks } = restart;
+    const [workersMs, allMs] = drainMs;
+    const began = performance.now() - restart.ageMs;
+    for (;;) {
+      const left = await whoIsLeft(group);
+      const waited = performance.now() - began;
+      const isWaiting = waited < workersMs && left.isWorking;
+      if (left.members?.length === 0 && !isWaiting)
+        return write(restart, signal, () =>
+          beginMoving(database, restart, (checkpoints) => aimAgain(kind, seeks, checkpoints)),
+        );
+      if (waited > allMs) {
+        if (left.members === undefined) return giveUp(restart, "KAFKA_UNAVAILABLE", left.error);
+        return giveUp(
+          restart,
+          "GROUP_HAS_MEMBERS",
+          `${left.members.join(", ")} ${left.members.length === 1 ? "is" : "are"} in the group still, ${allMs / 1_000} s after all were to leave; nothing was moved`,
+        );
+      }
+      await sleep(LOOK_MS, undefined, { signal });
+    }
+  }
+
+  /** The members by Kafka, undefined where it does not answer; and whether workers say that they have something in flight. */
+  async function whoIsLeft(group: string): Promise<{
+    readonly members: readonly string[] | undefined;
+    readonly isWorking: boolean;
+    readonly error: string;
+  }> {
+    const workers = await listMembers(database, group);
+    const isWorking = workers.some(({ gone, state }) => !gone && state !== "STOPPED" && state !== "FAILED");
+    try {
+      const members = (await admin.groupMembers(group)).map(({ id, clientId, host }) => {
+        const worker = workers.find(({ memberId }) => memberId === id);
+        return worker === undefined ? describeStranger({ clientId, host }) : `the worker ${worker.worker}`;
+      });
+      return { members, isWorking, error: "" };
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error;
+      return { members: undefined, isWorking, error: error.message };
+    }
+  }
+
+  async function move(restart: Restart, signal: AbortSignal): Promise<Restart | undefined> {
+    const { group, seeks } = restart;
+    const until = performance.now() + moveMs;
+    for (;;) {
+      const [reason, error] = await moveOffsets(group, seeks);
+      if (reason === undefined) return write(restart, signal, () => beginStarting(database, restart));
+      if (performance.now() > until) return giveUp(restart, reason, error);
+      await sleep(LOOK_MS, undefined, { signal });
+    }
+  }
+
+  /** Ends a step in the database. What PostgreSQL refuses for good would keep the group from everybody: the restart is given up. */
+  async function write(
+    restart: Restart,
+    signal: AbortSignal,
+    step: () => Promise<Restart | undefined>,
+  ): Promise<Restart | undefined> {
+    const until = performance.now() + moveMs;
+    for (;;) {
+      try {
+        return await step();
+      } catch (error) {
+        if (error instanceof OtherGroupError) return giveUp(restart, "NO_CHECKPOINTS", error.message);
+        // Without the database nothing can be given up either.
+        if (classify(error) === "unavailable") throw error;
+        if (performance.now() > until) return giveUp(restart, "INTERNAL", String(error));
+      }
+      await sleep(LOOK_MS, undefined, { signal });
+    }
+  }
+
+  /** Moves Kafka's offsets; answers why that could not be done. */
+  async function moveOffsets(
+    group: string,
+    seeks: Restart["seeks"],
+  ): Promise<readonly [reason?: Reason, error?: string]> {
+    try {
+      for (const [topic, own] of Map.groupBy(seeks, (seek) => seek.topic)) {
+        const offsets = new Map(own.map(({ partition, to }) => [partition, to]));
+        if (!(await admin.moveOffsets(group, topic, offsets)))
+          return ["GROUP_HAS_MEMBERS", "somebody has joined the group since it was drained"];
+      }
+      return [];
+    } catch (error) {
+      return error instanceof KafkaError ? ["KAFKA_UNAVAILABLE", error.message] : ["INTERNAL", String(error)];
+    }
+  }
+
+  async function start(restart: Restart, signal: AbortSignal): Promise<undefined> {
+    const began = performance.now();
+    const { group, generation = 0n } = restart;
+    for (;;) {
+      const members = await listMembers(database, group);
+      const runs = members.some(
+        (each) => !each.gone && each.state === "RUNNING" && each.generation >= generation,
+      );
+      const isOver = runs || (await readControl(database, group)).desired !== "RUNNING";
+      if (isOver) {
+        log.info("A consumer group was restarted", { group, generation, isRunning: runs });
+        await endRestart(database, restart, runs);
+        return;
+      }
+      const isSeldom = performance.now() - began > SELDOM_AFTER_MS;
+      await sleep(isSeldom ? LOOK_SELDOM_MS : LOOK_MS, undefined, { signal });
+    }
+  }
+
+  async function giveUp(restart: Restart, reason: Reason, error = ""): Promise<undefined> {
+    const { group, step } = restart;
+    log.error("A restart was given up, and its consumer group is stopped", { group, step, reason, error });
+    await giveUpRestart(database, restart, { reason, error });
+  }
+
+  async function carryOut(restart: Restart): Promise<void> {
+    const lost = new AbortController();
+    const signal = AbortSignal.any([stopping.signal, lost.signal]);
+    // A renewal that fails is no reason to stop: each write looks whether the restart is still ours.
+    const timer = setInterval(() => {
+      renewRestart(database, restart, leaseMs).then(
+        (isOurs) => !isOurs && lost.abort(),
+        () => {},
+      );
+    }, leaseMs / 4);
+    try {
+      for (
+        let now: Restart | undefined = restart;
+        now !== undefined;
+        now = await STEPS[now.step](now, signal)
+      )
+        log.info("A consumer group is being restarted", { group: now.group, step: now.step });
+    } catch (error) {
+      if (!signal.aborted)
+        log.warn("A restart was interrupted and is taken up again", { group: restart.group, error });
+    } finally {
+      clearInterval(timer);
+      if (!lost.signal.aborted) await renewRestart(database, restart, 0).catch(() => {});
+    }
+  }
+
+  function take(restart: Restart): void {
+    const run = carryOut(restart).finally(() => running.delete(run));
+    running.add(run);
+  }
+
+  return {
+    name: "restarts",
+    ready: Promise.resolve(),
+    owner,
+    leaseMs,
+    take,
+    async run(signal) {
+      signal.addEventListener("abort", () => stopping.abort(), { once: true });
+      while (!signal.aborted) {
+        try {
+          const found = await claimRestart(database, { owner, leaseMs });
+          if (found !== undefined) take(found);
+        } catch (error) {
+          log.debug("Restarts cannot be looked for at the moment", { error });
+        }
+        await sleep(SEARCH_MS, undefined, { signal }).catch(() => undefined);
+      }
+      await Promise.all(running);
+    },
+  };
+}
+
+/** Somebody in a group who is no worker of Weir's, for people to find. */
+export function describeStranger({
+  clientId,
+  host,
+}: {
+  readonly clientId: string;
+  readonly host: string;
+}): string {
+  return `${clientId} (${host.replace(/^\//, "")})`;
+}

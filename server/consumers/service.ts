@@ -1,0 +1,121 @@
+import { type MessageInitShape } from "@bufbuild/protobuf";
+import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { type DesiredState as Desired, type GroupCommand } from "#core/consumers/state.ts";
+import { type ConsumerAdminService, type ConsumerSchema } from "#gen/weir/admin/v1/consumer_pb.ts";
+import { type Admin } from "#kafka/ports.ts";
+import { listGroups } from "#postgres/consumers/checkpoints.ts";
+import { type Commanded, commandGroup, type GroupControl } from "#postgres/consumers/control.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { stopGroup } from "#postgres/consumers/restarts.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { principalKey } from "../auth/auth.ts";
+import { auditKey } from "../audit/interceptor.ts";
+import { createClearCheckpoints } from "./clear-checkpoints.ts";
+import { type FactSources, findFacts, type GroupRecord } from "./facts.ts";
+import {
+  type ControlRequest,
+  notFound,
+  overtaken,
+  readControlRequest,
+  readName,
+  refusal,
+} from "./request.ts";
+import { createDoAndWait, type DoAndWaitOptions } from "./wait.ts";
+import { DESIRED, toConsumerMessage } from "./mappers.ts";
+import { createRestartConsumer, type RestartOptions } from "./restart-consumer.ts";
+
+/** What ConsumerAdminService needs. */
+export interface ConsumerAdminOptions extends Omit<FactSources, "admin">, DoAndWaitOptions {
+  readonly admin: FactSources["admin"] & Pick<Admin, "offsetAt">;
+  readonly runner: RestartOptions["runner"];
+}
+
+type Command = Extract<GroupCommand, "PAUSE" | "RESUME" | "STOP" | "START">;
+
+const WANTED: Readonly<Record<Command, Desired>> = {
+  PAUSE: "PAUSED",
+  RESUME: "RUNNING",
+  STOP: "STOPPED",
+  START: "RUNNING",
+};
+
+/** weir.admin.v1.ConsumerAdminService: what the groups are to do is a row in PostgreSQL, which the workers act on. */
+export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<typeof ConsumerAdminService> {
+  const { database, inTurn } = options;
+
+  async function groupsOf(): Promise<readonly string[]> {
+    return [...new Set([options.group, ...(await listGroups(database))])].toSorted();
+  }
+
+  async function demandKnown(group: string): Promise<void> {
+    if (group !== options.group && !(await groupsOf()).includes(group)) throw notFound(group);
+  }
+
+  async function describe(
+    group: string,
+    signal: AbortSignal,
+  ): Promise<MessageInitShape<typeof ConsumerSchema>> {
+    return toConsumerMessage(await findFacts(options, group, signal));
+  }
+
+  const doAndWait = createDoAndWait(options);
+
+  const command = (what: Command) => async (request: ControlRequest, context: HandlerContext) => {
+    const { group, wait } = readControlRequest(request);
+    const by = context.values.get(principalKey);
+    let seen: GroupControl | undefined;
+    const done = await doAndWait(group, wait, context, async () => {
+      await demandKnown(group);
+      const commanded = await give(database, { group, command: what, by });
+      if ("refused" in commanded) throw refusal(group, commanded.refused);
+      const { from, to, changed } = commanded;
+      const entry = context.values.get(auditKey);
+      if (entry !== undefined) entry.outcome = { from, to, changed };
+      const isReached = (now: GroupRecord): boolean => {
+        seen = now.control;
+        return seen.desired !== WANTED[what] || hasObeyed(now);
+      };
+      return { done: { from, changed }, isReached };
+    });
+    if (seen !== undefined && seen.desired !== WANTED[what]) throw overtaken(group, seen);
+    const consumer = await inTurn(context.signal, () => describe(group, context.signal));
+    return { changed: done.changed, from: DESIRED[done.from], consumer };
+  };
+
+  return {
+    listConsumers: (_request, { signal }) =>
+      inTurn(signal, async () => ({
+        consumers: await Promise.all((await groupsOf()).map((group) => describe(group, signal))),
+      })),
+    getConsumer({ name }, { signal }) {
+      const group = readName(name);
+      return inTurn(signal, async () => {
+        await demandKnown(group);
+        return { consumer: await describe(group, signal) };
+      });
+    },
+    pauseConsumer: command("PAUSE"),
+    resumeConsumer: command("RESUME"),
+    stopConsumer: command("STOP"),
+    startConsumer: command("START"),
+    restartConsumer: createRestartConsumer({ ...options, doAndWait, demandKnown, describe }),
+    clearCheckpoints: createClearCheckpoints({ ...options, demandKnown }),
+  };
+}
+
+function give(
+  database: Database,
+  { group, command, by }: { readonly group: string; readonly command: Command; readonly by: string },
+): Promise<Commanded> {
+  // Of a group that is being restarted the restart ends with it.
+  if (command === "STOP") return stopGroup(database, { group, by });
+  return transaction(database, (tx) => commandGroup(tx, { group, command, by }));
+}
+
+/** Whether the workers do what they are to. */
+function hasObeyed({ control, members }: GroupRecord): boolean {
+  const living = members.filter(({ gone }) => !gone);
+  const isThere = ({ revision, state }: (typeof living)[number]): boolean =>
+    revision >= control.revision && state === control.desired;
+  return control.desired === "RUNNING" ? living.some(isThere) : living.every(isThere);
+}

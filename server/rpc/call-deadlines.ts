@@ -1,0 +1,69 @@
+import { causeOf, deadlineExceeded, endOf, GRACE_MS } from "../http/deadlines.ts";
+import { type ServerResponse } from "../http/listener.ts";
+
+/**
+ * Runs the work of one request with a signal that is raised at its deadline, when its client goes away, and at the end of a
+ * stop. Settles as the work does, or, whatever the work does, soon after the signal with what it was raised for.
+ *
+ * @param timeoutMs the deadline, from now.
+ * @param work is given the signal, and what brings the deadline forward to one that is so many milliseconds from then.
+ */
+export type WithDeadline = <T>(
+  timeoutMs: number,
+  response: ServerResponse,
+  work: (signal: AbortSignal, endWithin: (timeoutMs: number) => void) => Promise<T>,
+) => Promise<T>;
+
+/**
+ * The deadlines of a server's requests. `shutdown` is raised, with an error of toConnectError's, when what is in flight must
+ * end. It has one listener for all of them, as an AbortSignal walks through all that it has whenever one comes or goes.
+ */
+export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
+  const open = new Set<(reason: unknown) => void>();
+  shutdown.addEventListener("abort", () => {
+    for (const end of open) end(shutdown.reason);
+  });
+  return (timeoutMs, response, work) =>
+    new Promise((resolve, reject) => {
+      const controller = new AbortController();
+      const { signal } = controller;
+      let grace: NodeJS.Timeout | undefined;
+      const end = (reason?: unknown): void => {
+        if (signal.aborted) return;
+        controller.abort(reason);
+        // The work is waited for a moment longer: it may know more (an event was sent and no acknowledgement seen).
+        grace = setTimeout(() => {
+          settled();
+          reject(endOf(signal));
+        }, GRACE_MS);
+      };
+      const onClose = (): void => end();
+      const dueAt = performance.now() + timeoutMs;
+      const endAfter = (ms: number): NodeJS.Timeout => setTimeout(() => end(deadlineExceeded()), ms);
+      let deadline = endAfter(timeoutMs);
+      const endWithin = (ms: number): void => {
+        if (performance.now() + ms >= dueAt) return;
+        clearTimeout(deadline);
+        deadline = endAfter(Math.max(0, ms));
+      };
+      response.once("close", onClose);
+      open.add(end);
+      const settled = (): void => {
+        clearTimeout(deadline);
+        clearTimeout(grace);
+        response.off("close", onClose);
+        open.delete(end);
+      };
+      if (shutdown.aborted) end(shutdown.reason);
+      work(signal, endWithin).then(
+        (value) => {
+          settled();
+          resolve(value);
+        },
+        (error: unknown) => {
+          settled();
+          reject(causeOf(error, signal) as Error);
+        },
+      );
+    });
+}

@@ -1,0 +1,85 @@
+import { expect, test, vi } from "vitest";
+
+import { type StoredEvent } from "#core/event.ts";
+
+import { createStretch } from "./chunk.ts";
+
+const data = vi.fn<() => Uint8Array<ArrayBuffer>>(() => new TextEncoder().encode('{"n": 7}'));
+/** An event whose payload says how often it was taken. */
+const stored = (offset: bigint): StoredEvent => ({
+  event: {
+    id: String(offset),
+    source: "/s",
+    type: "t",
+    subject: undefined,
+    time: undefined,
+    datacontenttype: "application/json",
+    dataschema: undefined,
+    extensions: new Map(),
+    data: {
+      get bytes() {
+        return data();
+      },
+      protoType: undefined,
+    },
+  },
+  acceptTime: 0,
+  principal: "alice",
+  traceParent: undefined,
+  traceState: undefined,
+  position: { topic: "t", partition: 0, offset },
+});
+
+test("however many tails look at an event, a filter is asked once, and a message made once of each form", () => {
+  const events = [0n, 1n, 2n].map((offset) => ({ stored: stored(offset), terms: [] }));
+  const stretch = createStretch(new Map(), { events, next: new Map([[0, 3n]]) });
+  const matches = vi.fn<(event: { readonly stored: StoredEvent }) => boolean>(
+    ({ stored: { event } }) => event.id !== "1",
+  );
+  data.mockClear();
+  for (let tail = 0; tail < 1_000; tail += 1) {
+    // Each has a filter of its own that says the same.
+    expect([...stretch.matching({ canonical: "same", matches: (event) => matches(event) }, 0)]).toEqual([
+      0, 2,
+    ]);
+    const [event] = stretch.events;
+    expect(event!.shown("data")).toBe(event!.shown("data"));
+    expect(event!.shown("summary").message).not.toBe(event!.shown("data").message);
+  }
+  expect(matches).toHaveBeenCalledTimes(3);
+  expect(data.mock.calls.length).toBeLessThan(10);
+});
+
+test("what is remembered of the answers has a bound, however many filters ask", () => {
+  const events = [{ stored: stored(0n), terms: [] }];
+  const stretch = createStretch(new Map(), { events, next: new Map([[0, 1n]]) });
+  let asked = 0;
+  for (let round = 0; round < 2; round += 1) {
+    for (let filter = 0; filter < 1_000; filter += 1) {
+      const matches = (): boolean => (asked += 1) > 0;
+      expect([...stretch.matching({ canonical: `ext.tenant = "t${filter}"`, matches }, 0)]).toEqual([0]);
+    }
+  }
+  expect(2_000 - asked).toBeGreaterThan(0);
+  expect(2_000 - asked).toBeLessThan(10);
+});
+
+test("of an answer that is not remembered no more is asked than is taken, wherever that begins", () => {
+  const events = Array.from({ length: 100 }, (_, offset) => ({ stored: stored(BigInt(offset)), terms: [] }));
+  const stretch = createStretch(new Map(), { events, next: new Map([[0, 100n]]) });
+  const odd = ({ stored: { position } }: { readonly stored: StoredEvent }): boolean =>
+    position.offset % 2n === 1n;
+  const seen = new Set<number>();
+  for (let filter = 0; filter < 200; filter += 1) {
+    let asked = 0;
+    const matches = (event: { readonly stored: StoredEvent }): boolean => (asked += 1) > 0 && odd(event);
+    const taken: number[] = [];
+    for (const index of stretch.matching({ canonical: String(filter), matches }, 50)) {
+      taken.push(index);
+      if (taken.length === 3) break;
+    }
+    expect(taken).toEqual([51, 53, 55]);
+    seen.add(asked);
+  }
+  expect([...seen]).toEqual([100, 6]);
+});

@@ -1,0 +1,264 @@
+import { randomUUID } from "node:crypto";
+import { expect, test } from "vitest";
+
+import {
+  type CheckpointMove,
+  clearCheckpoints,
+  listCheckpoints,
+  moveCheckpoints,
+} from "#postgres/consumers/checkpoints.ts";
+import {
+  type Batch,
+  type Claim,
+  OtherGroupError,
+  passOver,
+  persistBatch,
+  REFUSED_LOG,
+  setLog,
+  takeOver,
+} from "#postgres/persist/claims.ts";
+import { accountFor, type Accounts, passedBy } from "#postgres/accounting/log-audit.ts";
+import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
+import { transaction } from "#postgres/db/tx.ts";
+
+import { sketchEvent, useDatabase } from "../fixture.ts";
+
+const suite = useDatabase();
+const LOG = { logStart: 0n, topicId: "log" };
+
+async function join(of: Partial<Pick<Claim, "group" | "topic">> = {}, owner = "a"): Promise<Claim> {
+  const { group = `g-${randomUUID()}`, topic = `events-${randomUUID()}` } = of;
+  const claim = await takeOver(suite.db, { group, topic, partition: 0, owner });
+  return (await setLog(suite.db, claim, claim.logId ?? "log"))!;
+}
+
+const eventsOf = (claim: Claim, from: number, to: number): Batch["events"] =>
+  Array.from({ length: to - from }, (_, index) =>
+    sketchEvent({
+      offset: BigInt(from + index),
+      topic: claim.topic,
+      id: `${claim.topic} ${String(from + index)}`,
+      time: "2026-12-01T00:00:00Z",
+    }),
+  );
+const store = (claim: Claim, from: number, to: number) =>
+  persistBatch(suite.db, claim, {
+    events: eventsOf(claim, from, to),
+    deadLetters: [],
+    skips: [],
+    nextOffset: BigInt(to),
+  });
+
+const restart = ({ group, topic }: Claim, to: bigint, log: Partial<CheckpointMove> = {}): Promise<bigint> =>
+  transaction(suite.db, (tx) =>
+    moveCheckpoints(tx, { group, moves: [{ topic, partition: 0, to, ...LOG, ...log }] }),
+  );
+const clear = ({ group }: Claim) => transaction(suite.db, (tx) => clearCheckpoints(tx, group));
+
+/** What became of all that the checkpoint has passed. Nothing may ever be unaccounted or contradicted. */
+async function audit({ group, topic }: Claim, from = 0n): Promise<Partial<Accounts>> {
+  const passed = (await passedBy(suite.db, { group, topic })).get(0)!;
+  const range = { group, topic, partition: 0, from, to: passed.highWater, logSince: passed.logSince };
+  const accounts = await accountFor(suite.db, range, AbortSignal.timeout(5_000));
+  expect(accounts).toMatchObject({ unaccountedRanges: [], contradictedRanges: [] });
+  return { stored: accounts.stored, skipped: accounts.skipped };
+}
+
+const skips = async ({ topic }: Claim): Promise<unknown[]> =>
+  (
+    await suite.db.pool.query(
+      `select kind, from_offset::int as from, to_offset::int as to from consumer.skip where topic = $1 order by from_offset`,
+      [topic],
+    )
+  ).rows;
+
+test("a forward jump is a skip, which gives way piece by piece where it is read after all", async () => {
+  const before = await join();
+  await store(before, 0, 10);
+  expect(await restart(before, 100n)).toBe(2n);
+  expect(await audit(before)).toEqual({ stored: 10n, skipped: 90n });
+
+  expect(await restart(before, 5n)).toBe(3n);
+  expect(await audit(before)).toEqual({ stored: 10n, skipped: 90n });
+  const claim = await join(before);
+  expect(claim).toMatchObject({ generation: 3n, nextOffset: 5n, highWater: 100n });
+  // From within what is stored to within the skip; then with a hole of the log; then beyond it.
+  expect(await store(claim, 5, 20)).toMatchObject({ written: 10, redelivered: 5 });
+  expect(await audit(claim)).toEqual({ stored: 20n, skipped: 80n });
+  expect(await skips(claim)).toEqual([{ kind: "RESTART", from: 20, to: 100 }]);
+  await persistBatch(suite.db, claim, {
+    events: eventsOf(claim, 25, 30),
+    deadLetters: [],
+    skips: [{ from: 20n, to: 25n, kind: "NO_RECORD" }],
+    nextOffset: 30n,
+  });
+  expect(await skips(claim)).toEqual([
+    { kind: "NO_RECORD", from: 20, to: 25 },
+    { kind: "RESTART", from: 30, to: 100 },
+  ]);
+  await store(claim, 30, 110);
+  expect(await audit(claim)).toEqual({ stored: 105n, skipped: 5n });
+});
+
+test("a skip gives way in its middle, and keeps both of its ends", async () => {
+  const former = await join();
+  await restart(former, 100n);
+  await restart(former, 40n);
+  const claim = await join(former);
+  await store(claim, 40, 60);
+  // The same again, as after a COMMIT whose answer was lost.
+  await store(claim, 40, 60);
+  expect(await audit(claim)).toEqual({ stored: 20n, skipped: 80n });
+  expect(await skips(claim)).toEqual([
+    { kind: "RESTART", from: 0, to: 40 },
+    { kind: "RESTART", from: 60, to: 100 },
+  ]);
+});
+
+test("a restart fences who held a partition, also one that stays where it is", async () => {
+  const claim = await join();
+  const other = await takeOver(suite.db, { ...claim, partition: 1, owner: "a" });
+  await store(claim, 0, 3);
+  await restart(claim, 3n);
+  expect(await store(claim, 3, 4)).toEqual({ outcome: "fenced" });
+  expect(await store(other, 0, 1)).toEqual({ outcome: "fenced" });
+  expect(await listCheckpoints(suite.db, claim.group)).toMatchObject([
+    { partition: 0, generation: 2n, nextOffset: 3n, highWater: 3n },
+    { partition: 1, generation: 2n, nextOffset: undefined },
+  ]);
+});
+
+test("a partition that was never read can be sent anywhere", async () => {
+  const { group, topic } = await join();
+  const moves = [4, 5].map((partition) => ({ topic, partition, to: 50n, logStart: 20n, topicId: "log" }));
+  await transaction(suite.db, (tx) => moveCheckpoints(tx, { group, moves }));
+  const found = await listCheckpoints(suite.db, group);
+  expect(found.slice(1)).toMatchObject([
+    { partition: 4, nextOffset: 50n, highWater: 50n, generation: 2n, logId: "log" },
+    { partition: 5, nextOffset: 50n, highWater: 50n, generation: 2n, logId: "log" },
+  ]);
+});
+
+test("what left the log before a restart passed it is lost, not skipped", async () => {
+  const claim = await join();
+  await store(claim, 0, 10);
+  await restart(claim, 50n, { logStart: 30n });
+  expect(await skips(claim)).toEqual([
+    { kind: "LOST", from: 10, to: 30 },
+    { kind: "RESTART", from: 30, to: 50 },
+  ]);
+});
+
+test.each([
+  ["made anew", "log", "another"],
+  ["refused", REFUSED_LOG, "log"],
+])(
+  "a restart takes a log that was %s as it is, and counts nothing of the former one for it",
+  async (_, known, topicId) => {
+    const claim = await join();
+    await store(claim, 0, 100);
+    await setLog(suite.db, claim, known);
+    await restart(claim, 10n, { topicId });
+    const next = await takeOver(suite.db, { ...claim, owner: "b" });
+    expect(next).toMatchObject({ nextOffset: 10n, highWater: 10n, logId: topicId });
+    expect(await audit(next)).toEqual({ stored: 0n, skipped: 10n });
+  },
+);
+
+test("cleared checkpoints hold the topic for nobody: another group takes it over", async () => {
+  const claim = await join();
+  await store(claim, 0, 30);
+  const other = { ...claim, group: `${claim.group}-other` };
+  await expect(takeOver(suite.db, other)).rejects.toThrow(OtherGroupError);
+  await clear(claim);
+  expect(await takeOver(suite.db, other)).toMatchObject({ nextOffset: undefined });
+  await expect(takeOver(suite.db, claim)).rejects.toThrow(OtherGroupError);
+});
+
+test("a restart, too, finds the place free that cleared checkpoints held, also of a partition that had nothing", async () => {
+  const claim = await join();
+  const empty = await takeOver(suite.db, { ...claim, partition: 1, owner: "a" });
+  await store(claim, 0, 30);
+  const group = `${claim.group}-other`;
+  const moves = [claim, empty].map(({ topic, partition }) => ({ topic, partition, to: 30n, ...LOG }));
+  const move = () => transaction(suite.db, (tx) => moveCheckpoints(tx, { group, moves }));
+  const refusal = await move().catch((error: unknown) => error);
+  expect(refusal).toBeInstanceOf(OtherGroupError);
+  expect((refusal as Error).message).toContain(`The consumer group ${claim.group} stores ${claim.topic}`);
+  expect(await listCheckpoints(suite.db, claim.group)).toHaveLength(2);
+  await clear(claim);
+  await move();
+  expect(await listCheckpoints(suite.db, claim.group)).toEqual([]);
+  expect(await listCheckpoints(suite.db, group)).toMatchObject([{ nextOffset: 30n }, { nextOffset: 30n }]);
+});
+
+test.each(["worker", "restart"])(
+  "another group's %s, too, counts nothing of the log before the topic was made anew",
+  async (first) => {
+    const former = await join();
+    await store(former, 0, 30);
+    await restart(former, 0n, { topicId: "another" });
+    await clear(former);
+    const other = { ...former, group: `${former.group}-other` };
+    if (first === "restart") await restart(other, 0n, { topicId: undefined });
+    // The first try finds out that the place is free.
+    else await takeOver(suite.db, other).catch(() => {});
+    const claim = await takeOver(suite.db, other);
+    expect(claim.logId).toBe("another");
+    expect(await passOver(suite.db, claim, { from: 0n, to: 10n, kind: "ELSEWHERE" })).toBe(10n);
+    expect(await audit(claim)).toEqual({ stored: 0n, skipped: 10n });
+    // The sums by hour follow the group as well.
+    const eras = await suite.db.pool.query(
+      "select group_id from events.rollup_era where topic = $1 and end_offset is null",
+      [claim.topic],
+    );
+    expect(eras.rows).toEqual([{ group_id: claim.group }]);
+  },
+);
+
+test("cleared checkpoints forget the offsets, and still fence who held a partition", async () => {
+  const claim = await join();
+  await store(claim, 0, 30);
+  expect(await clear(claim)).toMatchObject([{ partition: 0, nextOffset: 30n }]);
+  expect(await clear(claim)).toEqual([]);
+  expect(await store(claim, 30, 31)).toEqual({ outcome: "fenced" });
+  expect(await takeOver(suite.db, { ...claim, owner: "b" })).toMatchObject({
+    nextOffset: undefined,
+    highWater: undefined,
+  });
+});
+
+test.each([
+  ["a restart", 0n, 0],
+  ["the offset that Kafka has", undefined, 40],
+])("a skip gives way to what is read once the checkpoints were cleared, from %s on", async (_, to, from) => {
+  const former = await join();
+  await store(former, 0, 40);
+  await restart(former, 100n);
+  await clear(former);
+  if (to !== undefined) await restart(former, to);
+  const claim = await join(former);
+  const batch = { events: eventsOf(claim, from, 60), deadLetters: [], skips: [], nextOffset: 60n };
+  // As the workers do it: a small batch of what is new may share its transaction.
+  await createBatchWriter(suite.db).persist(claim, batch);
+  expect(await audit(claim)).toEqual({ stored: 60n, skipped: 0n });
+  expect(await skips(claim)).toEqual([{ kind: "RESTART", from: 60, to: 100 }]);
+});
+
+test("what is passed without a checkpoint is a skip only where the database has nothing of it", async () => {
+  const former = await join();
+  await store(former, 0, 10);
+  await restart(former, 20n);
+  await store(await join(former), 20, 30);
+  await clear(former);
+  const claim = await join(former);
+  // Kafka says 25,040: 30 and the rest were read on behalf of another database.
+  expect(await passOver(suite.db, claim, { from: 0n, to: 25_040n, kind: "ELSEWHERE" })).toBe(25_010n);
+  expect(await skips(claim)).toEqual([
+    { kind: "RESTART", from: 10, to: 20 },
+    { kind: "ELSEWHERE", from: 30, to: 25_040 },
+  ]);
+  expect(await audit(claim)).toEqual({ stored: 20n, skipped: 25_020n });
+  await takeOver(suite.db, { ...claim, owner: "b" });
+  expect(await passOver(suite.db, claim, { from: 0n, to: 9n, kind: "LOST" })).toBeUndefined();
+});

@@ -1,0 +1,70 @@
+import { randomUUID } from "node:crypto";
+import { expect, test } from "vitest";
+
+import { persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { fatesOf } from "#postgres/log/outcomes.ts";
+
+import { sketchEvent, useDatabase } from "../fixture.ts";
+
+const suite = useDatabase();
+
+test("a repeat is stored with the event that it repeats, and one that differs from it is not", async () => {
+  const [group, topic] = ["weir.persist.v1", `events-${randomUUID()}`];
+  const claim = await takeOver(suite.db, { group, topic, partition: 0, owner: "a" });
+  const events = ["one", "one", "two"].map((data, offset) =>
+    sketchEvent({
+      topic,
+      offset: BigInt(offset),
+      id: topic,
+      time: "2026-11-30T10:00:00Z",
+      data: new TextEncoder().encode(data),
+    }),
+  );
+  await persistBatch(suite.db, claim, { events, deadLetters: [], skips: [], nextOffset: 3n });
+  const places = events.map(({ position }) => position);
+  expect(await fatesOf(suite.db, { group, topic }, places)).toEqual(["stored", "stored", "conflict"]);
+});
+
+test("what became of a record is told by what the store has of it, and only of the log that there is", async () => {
+  const [group, topic] = ["weir.persist.v1", `events-${randomUUID()}`];
+  const claim = await takeOver(suite.db, { group, topic, partition: 0, owner: "a" });
+  const event = (offset: bigint, id: string) =>
+    sketchEvent({ topic, partition: 0, offset, id, time: "2026-11-30T10:00:00Z" });
+  const position = { topic, partition: 0, offset: 2n };
+  const letter = {
+    position,
+    reason: "UNPERSISTABLE" as const,
+    detail: "",
+    time: 0,
+    recordTime: 0,
+    attempt: 0,
+    value: null,
+    event: undefined,
+    principal: undefined,
+    letter: { ...position, topic: "dlq" },
+  };
+  await persistBatch(suite.db, claim, {
+    events: [event(0n, topic), event(1n, topic)],
+    deadLetters: [letter],
+    skips: [{ from: 3n, to: 4n, kind: "NO_RECORD" }],
+    nextOffset: 4n,
+  });
+  const fates = () =>
+    fatesOf(
+      suite.db,
+      { group, topic },
+      [0n, 1n, 2n, 3n].map((offset) => ({ partition: 0, offset })),
+    );
+  expect(await fates()).toEqual(["stored", "stored", "dead_lettered", "skipped"]);
+
+  // The topic is made anew: other records stand at these offsets, of which one is stored.
+  await suite.db.pool.query({
+    text: "update consumer.checkpoint set log_since = clock_timestamp() where topic = $1",
+    values: [topic],
+  });
+  expect(await fates()).toEqual(["skipped", "skipped", "skipped", "skipped"]);
+  const again = await takeOver(suite.db, { group, topic, partition: 0, owner: "b" });
+  const events = [event(2n, `${topic} again`)];
+  await persistBatch(suite.db, again, { events, deadLetters: [], skips: [], nextOffset: 4n });
+  expect(await fates()).toEqual(["skipped", "skipped", "stored", "skipped"]);
+});

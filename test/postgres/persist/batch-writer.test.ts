@@ -1,0 +1,142 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { randomUUID } from "node:crypto";
+import { expect, test } from "vitest";
+
+import { type Batch, type Claim, type PersistResult, takeOver } from "#postgres/persist/claims.ts";
+import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
+
+import { sketchEvent, useDatabase } from "../fixture.ts";
+
+const suite = useDatabase();
+const TIME = "2026-11-30T10:00:00Z";
+
+/** Claims of some partitions of a topic that no other test touches. */
+async function takePartitions(count: number): Promise<readonly Claim[]> {
+  const topic = `events-${randomUUID()}`;
+  const group = "weir.persist.v1";
+  return Promise.all(
+    Array.from({ length: count }, (_, partition) =>
+      takeOver(suite.db, { group, topic, partition, owner: "a" }),
+    ),
+  );
+}
+
+/** Events at the beginning of a partition. */
+function batchOf({ topic, partition }: Claim, length = 2): Batch {
+  const events = Array.from({ length }, (_, index) =>
+    sketchEvent({
+      topic,
+      partition,
+      offset: BigInt(index),
+      id: `${topic}/${partition}/${index}`,
+      time: TIME,
+    }),
+  );
+  return { events, deadLetters: [], skips: [], nextOffset: BigInt(length) };
+}
+
+const stored = (written: number, duplicates = 0): PersistResult => ({
+  outcome: "stored",
+  written,
+  duplicates,
+  conflicts: 0,
+  redelivered: 0,
+});
+
+/** How many rows each partition has, and by how many transactions they were written. */
+async function rowsOf({ topic }: Claim): Promise<unknown> {
+  const { rows } = await suite.db.pool.query<{ counts: unknown }>({
+    text: `select json_build_object('transactions', count(distinct xmin::text), 'partitions', array_agg(distinct partition), 'rows', count(*)) as counts
+      from events.event where topic = $1`,
+    values: [topic],
+  });
+  return rows[0]!.counts;
+}
+
+async function checkpointsOf({ topic }: Claim): Promise<readonly (number | null)[]> {
+  const { rows } = await suite.db.pool.query<{ at: number | null }>({
+    text: "select next_offset::int as at from consumer.checkpoint where topic = $1 order by partition",
+    values: [topic],
+  });
+  return rows.map(({ at }) => at);
+}
+
+test("a few events each of several partitions are stored in one transaction", async () => {
+  const claims = await takePartitions(4);
+  const writer = createBatchWriter(suite.db);
+  const results = await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim))));
+  expect(results).toEqual(claims.map(() => stored(2)));
+  expect(await rowsOf(claims[0]!)).toEqual({ transactions: 1, partitions: [0, 1, 2, 3], rows: 8 });
+  expect(await checkpointsOf(claims[0]!)).toEqual([2, 2, 2, 2]);
+});
+
+test("many events of a partition have a transaction of their own", async () => {
+  const claims = await takePartitions(3);
+  const writer = createBatchWriter(suite.db);
+  await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim, 300))));
+  expect(await rowsOf(claims[0]!)).toEqual({ transactions: 3, partitions: [0, 1, 2], rows: 900 });
+});
+
+test("a partition that was taken over is fenced, and the others are stored", async () => {
+  const claims = await takePartitions(3);
+  await takeOver(suite.db, { ...claims[1]!, owner: "b" });
+  const writer = createBatchWriter(suite.db);
+  const results = await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim))));
+  expect(results).toEqual([stored(2), { outcome: "fenced" }, stored(2)]);
+  expect(await checkpointsOf(claims[0]!)).toEqual([2, null, 2]);
+});
+
+test("an event that comes twice in one transaction is stored once, and the other is a duplicate", async () => {
+  const claims = await takePartitions(2);
+  const writer = createBatchWriter(suite.db);
+  const results = await Promise.all(
+    claims.map(({ topic, ...claim }) => {
+      const event = sketchEvent({ topic, partition: claim.partition, offset: 0n, id: topic, time: TIME });
+      const batch = { events: [event], deadLetters: [], skips: [], nextOffset: 1n };
+      return writer.persist({ ...claim, topic }, batch);
+    }),
+  );
+  expect(results).toContainEqual(stored(1));
+  expect(results).toContainEqual(stored(0, 1));
+});
+
+test("what one partition waits for holds up no other", async () => {
+  const claims = await takePartitions(3);
+  const other = await suite.db.pool.connect();
+  try {
+    await other.query("begin");
+    await other.query({
+      text: "select from consumer.checkpoint where topic = $1 and partition = 1 for update",
+      values: [claims[0]!.topic],
+    });
+    const writer = createBatchWriter(suite.db);
+    const results = claims.map((claim) => writer.persist(claim, batchOf(claim)));
+    expect(await Promise.all([results[0], results[2]])).toEqual([stored(2), stored(2)]);
+    expect(await checkpointsOf(claims[0]!)).toEqual([2, null, 2]);
+    await other.query("commit");
+    expect(await results[1]).toEqual(stored(2));
+  } finally {
+    other.release(true);
+  }
+});
+
+test("a transaction is told of in the trace of each of its batches", async () => {
+  const claims = await takePartitions(3);
+  const within = new AsyncLocalStorage<number>();
+  const begun: (number | undefined)[] = [];
+  const ended: (string | undefined)[] = [];
+  const startSpan = () => {
+    begun.push(within.getStore());
+    return {
+      context: { traceParent: undefined, traceState: undefined },
+      set: () => {},
+      end: (error?: string) => void ended.push(error),
+    };
+  };
+  const writer = createBatchWriter({ ...suite.db, startSpan });
+  await Promise.all(
+    claims.map((claim) => within.run(claim.partition, () => writer.persist(claim, batchOf(claim)))),
+  );
+  expect(begun).toEqual([0, 1, 2]);
+  expect(ended).toEqual([undefined, undefined, undefined]);
+});

@@ -1,0 +1,105 @@
+import { afterEach, expect } from "vitest";
+
+import { type StoredEvent } from "#core/event.ts";
+import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { type Claim, persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { rollUp } from "#postgres/rollups/roll-up.ts";
+import { transaction } from "#postgres/db/tx.ts";
+
+import { createTestDatabase } from "../../support/database.ts";
+import { type EventSketch, openDatabase, sketchEvent } from "../fixture.ts";
+
+/** A database for the sums of one test. */
+export interface Bench {
+  readonly url: string;
+  readonly db: Database;
+}
+
+const opened: AsyncDisposable[] = [];
+afterEach(async () => {
+  for (const each of opened.splice(0).toReversed()) await each[Symbol.asyncDispose]();
+});
+
+/** A migrated database, until the test has ended. */
+export async function openBench(): Promise<Bench> {
+  const database = await createTestDatabase();
+  opened.push(database);
+  const db = openDatabase(database.url);
+  opened.push(db);
+  return { url: database.url, db };
+}
+
+/** Takes a partition of the topic "events" over. */
+export const claim = (db: Database, partition = 0, group = "persist"): Promise<Claim> =>
+  takeOver(db, { group, topic: "events", partition, owner: "test" });
+
+/** Stores events as the persist role does, up to an offset. */
+export async function store(
+  db: Database,
+  held: Claim,
+  events: readonly StoredEvent[],
+  nextOffset: bigint,
+): Promise<void> {
+  const result = await persistBatch(db, held, { events, deadLetters: [], skips: [], nextOffset });
+  expect(result.outcome).toBe("stored");
+}
+
+/** Events of these offsets. */
+export function sketches(
+  from: number,
+  to: number,
+  each: (index: number) => Partial<EventSketch> = () => ({}),
+): StoredEvent[] {
+  return Array.from({ length: to - from }, (_, index) =>
+    sketchEvent({ offset: BigInt(from + index), ...each(from + index) }),
+  );
+}
+
+/** Rolls up until nothing is left to do; answers the rows of each step. */
+export async function rollUpAll(db: Database): Promise<number[]> {
+  for (const steps: number[] = []; ;) {
+    const { rows, lag } = (await rollUp(db))!;
+    steps.push(rows);
+    if (lag === 0) return steps;
+  }
+}
+
+const ROWS = `select kind, date_trunc(unit, occurred_at, 'UTC') as hour, value,
+  case when severity is null then 0 else ceil(severity / 4.0)::int end as severity, count(*) as count
+  from events.event cross join lateral (values (0, 'hour', ''), (1, 'hour', type), (2, 'hour', source), (3, 'day', ''), (4, 'day', type), (5, 'day', source)) as one (kind, unit, value) group by 1, 2, 3, 4`;
+// Days as kinds of their own.
+const SUMS = `select kind, hour, value, severity, count from events.rollup
+  union all select kind + 3, day, value, severity, count from events.rollup_day`;
+
+/** What is in one and not in the other, of what the table has and what the sums say. */
+export async function differences(db: Database): Promise<unknown[]> {
+  const { rows } = await db.pool.query(
+    `(${ROWS} except (${SUMS})) union all ((${SUMS}) except ${ROWS}) order by 1 limit 10`,
+  );
+  return rows;
+}
+
+/** How many rows the sums tell of. */
+export async function countSums(db: Database): Promise<number> {
+  const { rows } = await db.pool.query<{ count: number }>(
+    "select coalesce(sum(count), 0)::int as count from events.rollup where kind = 0",
+  );
+  return rows[0]!.count;
+}
+
+/** Sends the group to an offset of each partition, as a restart does. */
+export const restart = (db: Database, offset: number): Promise<unknown> =>
+  transaction(db, async (tx) => {
+    const { rows } = await tx.query<{ partition: number }>({
+      text: "select partition from consumer.checkpoint",
+    });
+    const moves = rows.map(({ partition }) => ({
+      topic: "events",
+      partition,
+      to: BigInt(offset),
+      logStart: 0n,
+      topicId: undefined,
+    }));
+    await moveCheckpoints(tx, { group: "persist", moves });
+  });

@@ -1,0 +1,399 @@
+import { beforeAll, expect, test } from "vitest";
+
+import { parseFilter } from "#core/filter/parse.ts";
+import { type FacetField, facetEvents } from "#postgres/search/facets.ts";
+import { takeOver } from "#postgres/persist/claims.ts";
+import { insertEvents } from "#postgres/persist/events.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import {
+  exportEvents,
+  getEvent,
+  type Question,
+  SEARCH_SETTINGS,
+  searchEvents,
+} from "#postgres/search/search.ts";
+import { rollUp } from "#postgres/rollups/roll-up.ts";
+import { countEvents, histogramEvents } from "#postgres/search/summaries.ts";
+import { mergeTerms } from "#postgres/search/term-index.ts";
+import { transaction } from "#postgres/db/tx.ts";
+
+import { recordStatements } from "../../support/recorded-statements.ts";
+import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
+import { type PlanNode, plansOf, rowsRead } from "../plans.ts";
+
+// Which indexes serve the questions of people who look for events, on a table that is large enough that it matters: 60,000
+// events of 90 days. What PostgreSQL did is asked of it with the very statements that are sent.
+
+const suite = useDatabase();
+
+/** Well into the month, whenever this runs: for one with the events of some hours any index is as good. */
+const NOW = new Date().setUTCDate(20);
+const DAY_MS = 86_400_000;
+const TEMPLATES = 2_000;
+/** Each template happens again every three days. */
+const COPIES = 30;
+
+let db: Database;
+
+beforeAll(async () => {
+  db = openDatabase(suite.url, { settings: SEARCH_SETTINGS });
+  const events = Array.from({ length: TEMPLATES }, (_, index) =>
+    sketchEvent({
+      offset: BigInt(index),
+      partition: index % 12,
+      id: `id${index}`,
+      type: index % 3 === 0 ? "com.acme.order.paid" : `com.acme.stock${index % 90}.moved`,
+      source: `/acme/shop-${index % 60}`,
+      time: new Date(NOW - ((index + 1) * 3 * DAY_MS) / TEMPLATES).toISOString(),
+      extensions: new Map([
+        ["severitytext", index % 100 === 0 ? "ERROR" : "INFO"],
+        ["tags", index % 500 === 1 ? "rare" : "usual"],
+        ["tenant", `t${index % 120}`],
+      ]),
+      datacontenttype: "application/json",
+      data: Buffer.from(
+        JSON.stringify({
+          amount: index % 1_000,
+          weight: index,
+          status: index % 2 === 0 ? "open" : "paid",
+          voucher: `v${index}`,
+          note: `parcel ${index % 400 === 7 ? "zeppelin" : "bicycle"} ${index % 300 === 7 ? "quartz" : "granite"} ${index === 77 ? "needlehay" : ""}`,
+        }),
+      ),
+    }),
+  );
+  await transaction(suite.db, (tx) => insertEvents(tx, events));
+  const { rows } = await suite.db.pool.query<{ name: string }>(
+    "select attname as name from pg_attribute where attrelid = 'events.event'::regclass and attnum > 0 and not attisdropped",
+  );
+  const again = new Map([
+    ["occurred_at", "occurred_at - copy * interval '3 days'"],
+    ["offset", `"offset" + copy * ${TEMPLATES}`],
+    ["id", "id || '-' || copy"],
+  ]);
+  const columns = rows.map(({ name }) => `"${name}"`).join(", ");
+  const values = rows.map(({ name }) => again.get(name) ?? `"${name}"`).join(", ");
+  // A busy machine takes its time for these.
+  await using patient = openDatabase(suite.url, { statementTimeoutMs: 50_000 });
+  await patient.pool.query(
+    `insert into events.event (${columns}) select ${values} from events.event, generate_series(1, ${COPIES - 1}) as copy`,
+  );
+  await mergeTerms(patient);
+  await patient.pool.query("analyze events.event");
+  return () => db[Symbol.asyncDispose]();
+}, 60_000);
+
+/** What ran of the plans of the statements that something sends. */
+async function nodesOf(asking: (db: Database) => Promise<unknown>): Promise<readonly PlanNode[]> {
+  const recorded = recordStatements(db);
+  await asking(recorded);
+  const nodes = await plansOf(db, recorded.statements);
+  expect(nodes.length).toBeGreaterThan(0);
+  return nodes;
+}
+
+/** The indexes of events that are used, by the names that those of the whole table have, each once. */
+async function indexesOf(nodes: readonly PlanNode[]): Promise<readonly string[]> {
+  expect(
+    nodes.filter((node) => node["Node Type"] === "Seq Scan" && node["Relation Name"]?.startsWith("event")),
+  ).toEqual([]);
+  const names = nodes.flatMap((node) => node["Index Name"] ?? []).filter((name) => !isEmptyMonth(name));
+  const { rows } = await suite.db.pool.query<{ name: string }>({
+    text: `select distinct parent.relname as name from pg_class c join pg_inherits on inhrelid = c.oid join pg_class parent on parent.oid = inhparent
+      where c.relname = any($1) order by 1`,
+    values: [names],
+  });
+  return rows.map(({ name }) => name);
+}
+
+/** Of partitions without rows, any index is as good. */
+function isEmptyMonth(index: string): boolean {
+  return (
+    index.startsWith("event_default") || monthsOf().every((month) => !index.startsWith(`event_${month}`))
+  );
+}
+
+/** The months that have events, newest first. */
+function monthsOf(days = 90): readonly string[] {
+  const months = Array.from({ length: days + 1 }, (_, day) =>
+    new Date(NOW - day * DAY_MS).toISOString().slice(0, 7).replace("-", "_"),
+  );
+  return [...new Set(months)];
+}
+
+/** The months of events that are looked into, newest first. */
+function looked(nodes: readonly PlanNode[]): readonly string[] {
+  const names = nodes.flatMap((node) => node["Relation Name"] ?? []);
+  return monthsOf().filter((month) => names.includes(`event_${month}`));
+}
+
+function question(filter: string): Question {
+  const parsed = parseFilter(filter);
+  if (!parsed.ok) throw new Error(JSON.stringify(parsed.faults));
+  return { filter: parsed.value, now: NOW };
+}
+
+const page =
+  (filter: string, days?: number) =>
+  (at: Database): Promise<unknown> => {
+    const after =
+      days === undefined
+        ? undefined
+        : { occurredAt: BigInt(NOW - days * DAY_MS) * 1_000n, partition: 0, offset: 0n };
+    return searchEvents(at, { ...question(filter), order: "time desc", after, limit: 51 });
+  };
+
+const FIELDS: readonly FacetField[] = ["type", "source", "subject", "severity", "tags", "ext.tenant"];
+
+// At the start of each month one event is read, to see that the newest is not there.
+const MONTHS = 10;
+
+test.each([
+  ["a frequent type", 'type = "com.acme.order.paid"'],
+  ["a frequent tag", "tags:usual"],
+  ["a frequent value of a payload", 'data.status = "open"'],
+  ["two frequent words", "parcel bicycle"],
+  ["everything", ""],
+  ["much of a partition", "partition = 3 offset >= 100"],
+  ["what an event has not", "NOT tags:rare"],
+])("a page of %s is walked to in its order, and no further", async (_, filter) => {
+  const nodes = await nodesOf(page(filter));
+  expect(await indexesOf(nodes)).toEqual(["event_page_idx"]);
+  expect(rowsRead(nodes)).toBeLessThan(1_000);
+});
+
+test.each([
+  ["a rare type", 'type = "com.acme.stock7.moved"'],
+  ["a source", 'source = "/acme/shop-7"'],
+  ["a severity", "severity >= ERROR"],
+  ["a source of a type", 'type = "com.acme.order.paid" source = "/acme/shop-6"'],
+])("on the way to a page of %s the index passes the other events", async (_, filter) => {
+  const nodes = await nodesOf(page(filter));
+  expect(await indexesOf(nodes)).toEqual(["event_page_idx"]);
+  expect(rowsRead(nodes)).toBeLessThanOrEqual(51 + MONTHS);
+});
+
+test.each([
+  ["a source that no event has", 'source = "/acme/closed"'],
+  ["a rare tag", "tags:rare"],
+  ["an extension", 'ext.tenant = "t7"'],
+  ["a value of a payload", 'data.voucher = "v7"'],
+  ["a number of a payload", "data.weight = 7"],
+  ["two words of which one is rare", "parcel zeppelin"],
+  ["a phrase", '"zeppelin quartz"'],
+  ["a needle", "needlehay"],
+  ["a needle among thousands of offsets", "partition = 5 offset < 9000 needlehay"],
+  ["a word that no event has", "nobodyeversaidthis"],
+  ["an event by its id", 'id = "id77"'],
+])("a page of %s is gathered by the index of terms", async (_, filter) => {
+  // What is later than the last block of time is walked over, and nothing is.
+  const nodes = (await nodesOf(page(filter))).filter(
+    (node) => node["Node Type"] !== "Index Scan" || rowsRead([node]) > 0,
+  );
+  expect(await indexesOf(nodes)).toEqual(["event_terms_idx"]);
+});
+
+test.each([
+  ["partition = 0 offset = 1234", 1],
+  ["offset = 1234", 1],
+  ["partition = 3 offset >= 59900", 10],
+  ["partition > 11", 0],
+  ["partition = 0 offset >= 1000 offset < 1100 severity >= WARN", 100],
+])("events by their place on the log are looked up there: %s", async (filter, offsets) => {
+  const found = [
+    page(filter),
+    (at: Database) => countEvents(at, { ...question(filter), limit: 10_001 }),
+    (at: Database) => histogramEvents(at, question(filter)),
+    (at: Database) =>
+      facetEvents(at, {
+        ...question(filter),
+        fields: FIELDS,
+        candidates: 50_000,
+        sample: 10_000,
+        values: 20,
+      }),
+  ];
+  for (const asking of found) {
+    const nodes = await nodesOf(asking);
+    expect(await indexesOf(nodes)).toEqual(["event_log_idx"]);
+    // A facet of the severity is of all.
+    expect(rowsRead(nodes)).toBeLessThanOrEqual(2 * offsets + MONTHS);
+  }
+});
+
+test("an export that goes on weeks after its first page looks up what it asks for all the same", async () => {
+  const first = { ...question('ext.tenant = "t7"'), now: NOW - 20 * DAY_MS };
+  const after = { occurredAt: BigInt(NOW - 7 * DAY_MS) * 1_000n, partition: 0, offset: 0n };
+  const nodes = await nodesOf(async (at) => {
+    let count = 0;
+    for await (const events of exportEvents(at, { ...first, order: "time", after })) count += events.length;
+    expect(count).toBeGreaterThan(30);
+  });
+  expect(await indexesOf(nodes)).toContain("event_terms_idx");
+  // Some of the tenant's events, and those of the day that has only begun.
+  expect(rowsRead(nodes)).toBeLessThan(1_000);
+});
+
+test("a page goes on where the stretch of time that is looked into first has too few", async () => {
+  // A seventh of the tenant's events.
+  const asked = question('ext.tenant = "t7" NOT data.weight < 1600');
+  const recorded = recordStatements(db);
+  const found = await searchEvents(recorded, { ...asked, order: "time desc", after: undefined, limit: 51 });
+  const copies = Array.from({ length: 17 }, (_, copy) => (copy === 0 ? "" : `-${copy}`));
+  expect(found.map(({ event }) => event.id)).toEqual(
+    copies.flatMap((copy) => [1_687, 1_807, 1_927].map((index) => `id${index}${copy}`)),
+  );
+  expect(recorded.statements).toHaveLength(1);
+});
+
+test.each([
+  ["a frequent type", 'type = "com.acme.order.paid"', ["event_page_idx"]],
+  ["a source", 'source = "/acme/shop-7"', ["event_page_idx"]],
+  ["an extension", 'ext.tenant = "t7"', ["event_terms_idx"]],
+  ["everything", "", ["event_page_idx"]],
+])("a later page of %s leaves out the months that are newer", async (_, filter, indexes) => {
+  const nodes = await nodesOf(page(filter, 65));
+  const used = await indexesOf(nodes);
+  expect(used.filter((name) => name !== "event_page_idx")).toEqual(
+    indexes.filter((name) => name !== "event_page_idx"),
+  );
+  const newer = monthsOf(64).slice(0, -1);
+  expect(looked(nodes).filter((month) => newer.includes(month))).toEqual([]);
+  expect(looked(nodes)).not.toEqual([]);
+});
+
+test.each([
+  ["a type by a glob", 'type = "com.acme.order.*"'],
+  ["a source by a glob", 'source = "/acme/shop-*"'],
+  ["a type that is rare, by a glob", 'type = "com.acme.stock7.*"'],
+  ["a number that is compared", "data.amount > 900"],
+  ["an element of any array", "data.items[*].qty > 3"],
+])("a page of %s in a stretch of time looks into its months alone", async (_, condition) => {
+  const [from, before] = [50, 45].map((days) => new Date(NOW - days * DAY_MS).toISOString());
+  const nodes = await nodesOf(page(`${condition} time >= "${from}" time < "${before}"`));
+  await indexesOf(nodes);
+  const months = [from!, before!].map((moment) => moment.slice(0, 7).replace("-", "_"));
+  // Into the newer one alone where that has enough.
+  expect(looked(nodes)).not.toEqual([]);
+  expect(looked(nodes).filter((month) => !months.includes(month))).toEqual([]);
+});
+
+test("a page of what PostgreSQL takes for rare is walked to all the same, also where the table is not in the order of time", async () => {
+  const nodes = await nodesOf(page('source = "*7*" time >= now-7d'));
+  expect(await indexesOf(nodes)).toEqual(["event_page_idx"]);
+  // One event of ten has a 7 in its source; there are 4,667 of the week.
+  expect(rowsRead(nodes)).toBeLessThan(1_000);
+});
+
+test("of what has a term, the events of a stretch of time are found by themselves", async () => {
+  // Of a whole month: one that has just begun has too few for it to matter.
+  const month = monthsOf()[1]!.replace("_", "-");
+  const days = `time >= "${month}-10T12:00:00Z" time < "${month}-16T12:00:00Z"`;
+  const nodes = await nodesOf(page(`ext.tenant = "t7" OR ext.tenant = "t8" ${days}`));
+  expect(await indexesOf(nodes)).toContain("event_terms_idx");
+  // 68 of the 1,020 that there are.
+  expect(rowsRead(nodes)).toBeLessThan(100);
+});
+
+test("facets, histogram and total of a day look into its months alone, by an index", async () => {
+  const day = question('type = "com.acme.order.paid" time >= now-1d');
+  const nodes = [
+    ...(await nodesOf((at) =>
+      facetEvents(at, { ...day, fields: FIELDS, candidates: 50_000, sample: 10_000, values: 20 }),
+    )),
+    ...(await nodesOf((at) => histogramEvents(at, day))),
+    ...(await nodesOf((at) => countEvents(at, { ...day, limit: 10_001 }))),
+  ];
+  await indexesOf(nodes);
+  const months = monthsOf(1);
+  expect(looked(nodes).filter((month) => !months.includes(month))).toEqual([]);
+});
+
+test("facets and total of everything walk no further than they count", async () => {
+  const all = question("");
+  const total = await nodesOf((at) => countEvents(at, { ...all, limit: 101 }));
+  expect(await indexesOf(total)).toEqual(["event_page_idx"]);
+  expect(rowsRead(total)).toBeLessThanOrEqual(101 + MONTHS);
+  const facets = await nodesOf((at) =>
+    facetEvents(at, { ...all, fields: FIELDS, candidates: 100, sample: 50, values: 20 }),
+  );
+  expect(await indexesOf(facets)).toEqual(["event_page_idx"]);
+  // They are counted first, and then a sample is looked at.
+  expect(rowsRead(facets)).toBeLessThanOrEqual(101 + 50 + 2 * MONTHS);
+});
+
+test("of everything, histogram and total read the sums by day alone, and facets no event but those that they count", async () => {
+  for (let partition = 0; partition < 12; partition++) {
+    await takeOver(suite.db, { group: "test", topic: "events", partition, owner: "test" });
+    await suite.db.pool.query({
+      text: "update consumer.checkpoint set next_offset = $1, high_water = $1 where partition = $2",
+      values: [TEMPLATES * COPIES, partition],
+    });
+  }
+  while ((await rollUp(suite.db))!.lag > 0);
+  await suite.db.pool.query("analyze events.rollup");
+  const nodes = await nodesOf((at) => histogramEvents(at, question("")));
+  expect(rowsRead(nodes)).toBe(0);
+  expect(nodes.map((node) => node["Index Name"])).toContain("rollup_day_pkey");
+  const hours = nodes.filter((node) => node["Relation Name"] === "rollup");
+  expect(hours.reduce((sum, node) => sum + node["Actual Rows"], 0)).toBe(0);
+  expect(rowsRead(await nodesOf((at) => countEvents(at, { ...question(""), limit: 10_001 })))).toBe(0);
+  const facets = await nodesOf((at) =>
+    facetEvents(at, { ...question(""), fields: FIELDS, candidates: 100, sample: 50, values: 20 }),
+  );
+  expect(rowsRead(facets)).toBeLessThanOrEqual(50 + MONTHS);
+});
+
+test("behind a backlog, too, no event is counted where the sums know of enough", async () => {
+  const move = (offsets: number): Promise<unknown> =>
+    suite.db.pool.query({
+      text: "update consumer.checkpoint set next_offset = next_offset + $1, high_water = high_water + $1",
+      values: [offsets],
+    });
+  await move(100_001);
+  expect(await countEvents(db, { ...question(""), limit: 101 })).toBe(101);
+  expect(rowsRead(await nodesOf((at) => countEvents(at, { ...question(""), limit: 101 })))).toBe(0);
+  await move(-100_001);
+});
+
+test("what came since the last sums is looked up by its offsets, however many events there are of that time", async () => {
+  const weeks = question("time >= now-15d time < now-1d");
+  const countBars = async (): Promise<number> =>
+    (await histogramEvents(db, weeks))!.buckets.reduce((sum, { count }) => sum + count, 0);
+  const before = await countBars();
+  const time = new Date(NOW - 5 * DAY_MS).toISOString();
+  const since = Array.from({ length: 12 }, (_, partition) =>
+    sketchEvent({ partition, offset: BigInt(TEMPLATES * COPIES), time }),
+  );
+  await transaction(suite.db, (tx) => insertEvents(tx, since));
+  await suite.db.pool.query(
+    "update consumer.checkpoint set next_offset = next_offset + 1, high_water = high_water + 1",
+  );
+  expect(await countBars()).toBe(before + since.length);
+  const nodes = await nodesOf((at) => histogramEvents(at, weeks));
+  expect(nodes.map((node) => node["Index Name"])).toContain("rollup_pkey");
+  const listed = nodes.filter((node) => node["Index Name"]?.startsWith("event_"));
+  // And those of the two hours that are asked about in part.
+  expect(listed.reduce((sum, node) => sum + node["Actual Rows"] * node["Actual Loops"], 0)).toBeLessThan(200);
+});
+
+test("what came since the last sums is not read for a total of which these know enough", async () => {
+  const read = async (text: string, limit: number): Promise<number> =>
+    rowsRead(await nodesOf((at) => countEvents(at, { ...question(text), limit })));
+  for (const text of ["", 'type = "com.acme.order.paid"']) {
+    expect(await read(text, 10_001)).toBe(0);
+    expect(await read(text, 100_000)).toBeGreaterThan(0);
+  }
+});
+
+test("an event is got by the term of its id, and with its time by the key", async () => {
+  const { rows } = await suite.db.pool.query<{ source: string; micros: string }>(
+    "select source, (extract(epoch from occurred_at) * 1000000)::int8 as micros from events.event where id = 'id7-3'",
+  );
+  const { source, micros } = rows[0]!;
+  expect(await indexesOf(await nodesOf((at) => getEvent(at, { source, id: "id7" })))).toEqual([
+    "event_terms_idx",
+  ]);
+  const keyed = await nodesOf((at) => getEvent(at, { source, id: "id7-3", time: BigInt(micros) }));
+  expect(await indexesOf(keyed)).toEqual(["event_pkey", "event_terms_idx"]);
+});

@@ -1,0 +1,98 @@
+import fc from "fast-check";
+import { expect, test } from "vitest";
+
+import { type StoredEvent } from "#core/event.ts";
+import { createEvaluator } from "#core/filter/evaluate.ts";
+import { filterOf, type Sketch, stored } from "#core/testing/event-sketch.ts";
+import { examine } from "#core/filter/examine.ts";
+import { printFilter } from "#core/filter/print.ts";
+import { searchablePayload } from "#core/search/searchable.ts";
+import { MAX_TERMS_BYTES } from "#core/search/terms.ts";
+import { shapeOf, UNKNOWN_SHAPE } from "#postgres/search/planner/shape.ts";
+import { sievesOf } from "#postgres/search/planner/prefilter.ts";
+
+import { filters, storedEvents } from "../filter/filter-cases.ts";
+import { NOW } from "../filter/filter-values.ts";
+
+const shape = ({ event }: StoredEvent): bigint => shapeOf(event, searchablePayload(event));
+
+test("a sieve lets through whatever its filter matches, and says the same of all events of a shape or a source", () => {
+  const [sample = []] = fc.sample(storedEvents(300), 1);
+  const random = sample.filter(({ event }) => (event.data?.bytes.byteLength ?? 0) < 10_000);
+  const plain = stored({});
+  // Each differs from a plain one in one thing, so that many have the same shape unless that is part of it.
+  const events = random
+    .flatMap((each) => [
+      each,
+      ...Object.entries(each.event).map(([name, value]) => ({
+        ...each,
+        event: { ...plain.event, [name]: value },
+      })),
+    ])
+    .map((each) => ({ examined: examine(each), shape: shape(each), source: each.event.source }));
+  expect(new Set(events.map((each) => each.shape)).size).toBeLessThan(events.length / 3);
+  let sieved = 0;
+  fc.assert(
+    fc.property(filters, (filter) => {
+      const matches = createEvaluator(filter);
+      for (const sieve of sievesOf(filter)) {
+        sieved += 1;
+        const passes = createEvaluator(sieve.filter);
+        const said = new Map<unknown, boolean>();
+        for (const { examined, [sieve.by]: key } of events) {
+          const is = passes(examined, NOW);
+          if (said.get(key) === !is || (!is && matches(examined, NOW))) return false;
+          said.set(key, is);
+        }
+      }
+      return true;
+    }),
+    { numRuns: 2_000 },
+  );
+  expect(sieved).toBeGreaterThan(500);
+}, 120_000);
+
+test.each<readonly [string, Sketch, Sketch]>([
+  ["values", { data: '{"a":1,"b":"x"}', id: "1" }, { data: '{"a":null,"b":{}}', id: "2", source: "/else" }],
+  ["the order of members", { data: '{"a":1,"b":2}' }, { data: '{"b":2,"a":1}' }],
+  ["the lengths of arrays", { data: '[{"a":1},{"b":1}]' }, { data: '[{"b":1,"a":1},7,{"a":1}]' }],
+  ["the keys of a map by id", { data: '{"a":{"17":1,"c-2026":2}}' }, { data: '{"a":{"ada@acme.com":1}}' }],
+])("events that differ in %s have one shape", (_, a, b) => {
+  expect(shape(stored(a))).toBe(shape(stored(b)));
+});
+
+test.each<readonly [string, Sketch, Sketch]>([
+  ["where a member stands", { data: '{"a":{"b":1}}' }, { data: '{"a":1,"b":1}' }],
+  ["where a name ends", { data: '{"a":1,"b":1}' }, { data: '{"a;1:b":1}' }],
+  ["whether an array is empty", { data: '{"a":[]}' }, { data: '{"a":[1]}' }],
+  ["whether the payload can be asked about", { data: '{"a":1}' }, { data: '{"a":1e999}' }],
+  ["which attribute has a value", { dataschema: "x" }, { datacontenttype: "x" }],
+  ["whether there is a tag", { extensions: { tags: " " } }, { extensions: { tags: "a" } }],
+])("events that differ in %s have two", (_, a, b) => {
+  expect(shape(stored(a))).not.toBe(shape(stored(b)));
+});
+
+test("a payload that is too large to have terms has no known shape either", () => {
+  const sized = (bytes: number): bigint => shape(stored({ data: `"${"x".repeat(bytes - 2)}"` }));
+  expect(sized(MAX_TERMS_BYTES)).not.toBe(UNKNOWN_SHAPE);
+  expect(sized(MAX_TERMS_BYTES + 1)).toBe(UNKNOWN_SHAPE);
+});
+
+test.each([
+  ["data.audit.level:*", { shape: "data.audit.level:*" }],
+  ["data.state = open severity >= WARN", { shape: "data.state:* severity:*" }],
+  ['data.items[2].sku = "A*"', { shape: "data.items[*].sku:*" }],
+  ['data.users."1001".name:*', { shape: "data.users:*" }],
+  ['NOT data.users."1001":*', {}],
+  ["NOT data.items[2]:*", {}],
+  ["ext.retries > 5 OR NOT subject:*", { shape: "ext.retries:* OR NOT subject:*" }],
+  ['source = "/bill*" type != paid', { source: 'source = "/bill*"', shape: "type != paid" }],
+  ['source = "/bill*" OR data.x:*', {}],
+  ["type = paid source = shop data.amount > 5 tags:eu word", {}],
+])("the sieves of %s", (text, expected) => {
+  expect(
+    Object.fromEntries(sievesOf(filterOf(text)).map(({ by, filter }) => [by, printFilter(filter)])),
+  ).toEqual(
+    Object.fromEntries(Object.entries(expected).map(([by, each]) => [by, printFilter(filterOf(each)!)])),
+  );
+});

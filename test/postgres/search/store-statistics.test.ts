@@ -1,0 +1,98 @@
+import { once } from "node:events";
+
+import { expect, test } from "vitest";
+
+import { type StoredEvent } from "#core/event.ts";
+import { attributeTerms } from "#core/search/terms.ts";
+import { estimateRows } from "#postgres/search/planner/estimates.ts";
+import { insertEvents } from "#postgres/persist/events.ts";
+import { countConnections, type Database } from "#postgres/db/pool.ts";
+import { storeStatistics } from "#postgres/search/planner/store-statistics.ts";
+import { transaction } from "#postgres/db/tx.ts";
+
+import { sketchEvent, useDatabase } from "../fixture.ts";
+import { openBench, sketches } from "../rollups/fixture.ts";
+
+const suite = useDatabase();
+
+/** Stores events so that PostgreSQL's counters have them at once. */
+function insertCounted(db: Database, events: readonly StoredEvent[]): Promise<void> {
+  return transaction(db, async (tx) => {
+    await insertEvents(tx, events);
+    await tx.query({ text: "select pg_stat_force_next_flush()" });
+  });
+}
+
+test("where a month's events end is known before PostgreSQL has analyzed it, and some wrong clocks change nothing", async () => {
+  const now = new Date();
+  const first = Date.UTC(now.getUTCFullYear(), now.getUTCMonth(), 1);
+  const next = Date.UTC(now.getUTCFullYear(), now.getUTCMonth() + 1, 1);
+  const times = Array.from({ length: 2_000 }, (_, index) =>
+    index < 1_000 ? first + index : next - 1 - index,
+  );
+  const events = times.map((time, index) =>
+    sketchEvent({ time: new Date(time).toISOString(), offset: BigInt(index) }),
+  );
+  await transaction(suite.db, (tx) => insertEvents(tx, events));
+  const { months, end } = await storeStatistics(suite.db);
+  expect(months).toMatchObject([{ from: first, before: next }]);
+  expect(months[0]!.timeline.at(-1)!.time).toBe(first + 999);
+  expect(end).toBeGreaterThan(first + 999);
+  expect(end).toBeLessThan(first + 60_000);
+});
+
+test("a month that begins is known within seconds, with terms as frequent as in the one before", async () => {
+  const { db } = await openBench();
+  const now = new Date();
+  const fill = (month: number, from: number): Promise<unknown> => {
+    const first = Date.UTC(now.getUTCFullYear(), now.getUTCMonth() + month, 1);
+    const events = sketches(from, from + 2_000, (index) => ({
+      type: `t.${index % 4}`,
+      time: new Date(first + index).toISOString(),
+    }));
+    return insertCounted(db, events);
+  };
+  const frequencies = async (): Promise<readonly number[]> =>
+    (await storeStatistics(db)).months.map((month) => month.frequencyOf(attributeTerms("type", "t.1")[0]!));
+  await fill(-1, 0);
+  await db.pool.query("analyze events.event");
+  expect(await frequencies()).toEqual([0.25]);
+  await fill(0, 2_000);
+  await expect.poll(frequencies, { timeout: 15_000 }).toEqual([0.25, 0.25]);
+});
+
+test("events of one and the same moment are known to be there", async () => {
+  const { db } = await openBench();
+  const moment = new Date().setUTCDate(15);
+  const events = sketches(0, 1_000, (index) => ({
+    time: new Date(index < 600 ? moment : moment - index * 60_000).toISOString(),
+  }));
+  await transaction(db, (tx) => insertEvents(tx, events));
+  await db.pool.query("analyze events.event");
+  const statistics = await storeStatistics(db);
+  const all = estimateRows({ from: -Infinity, before: Infinity }, statistics);
+  expect(estimateRows({ from: moment, before: moment + 1 }, statistics) / all).toBeCloseTo(0.6);
+});
+
+test("events that VACUUM has seen, and ANALYZE has not, are counted once", async () => {
+  const { db } = await openBench();
+  const time = new Date().toISOString();
+  await insertCounted(
+    db,
+    sketches(0, 2_000, () => ({ time })),
+  );
+  await db.pool.query("vacuum events.event");
+  expect((await storeStatistics(db)).months).toMatchObject([{ rows: 2_000 }]);
+});
+
+test("events that came while nobody searched are known to the first who does", async () => {
+  const { db } = await openBench();
+  expect((await storeStatistics(db)).months).toEqual([]);
+  await insertCounted(
+    db,
+    sketches(0, 2_000, () => ({ time: new Date().toISOString() })),
+  );
+  await once(db.pool, "acquire");
+  await expect.poll(() => countConnections(db).used, { timeout: 15_000 }).toBe(0);
+  expect((await storeStatistics(db)).months).toMatchObject([{ rows: 2_000 }]);
+}, 30_000);

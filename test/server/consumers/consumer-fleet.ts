@@ -1,0 +1,73 @@
+import { type AuditEntry } from "#gen/weir/admin/v1/audit_pb.ts";
+
+import { type Weir, startWeir } from "../../support/weir.ts";
+import { accepted, type Bench, eventRecord, openBench } from "../../workers/bench.ts";
+import { type Clients, createClients } from "../clients.ts";
+
+/** A consumer group with its topic, its database and whatever servers a test starts for it. */
+export interface Fleet extends AsyncDisposable {
+  readonly bench: Bench;
+  /** The resource name of the group. */
+  readonly name: string;
+  /** Starts a server; the token of its clients is for alice. */
+  startServer(options?: Parameters<typeof startWeir>[0]): Promise<Weir & { readonly clients: Clients }>;
+  /** Publishes as many events on a partition, written at these times where they are given. */
+  publish(partition: number, events: number | readonly number[]): Promise<void>;
+}
+
+/** A fleet without server and worker; its topic has three partitions, and what it stands on is as for {@link openBench}. */
+export async function openFleet(...on: Parameters<typeof openBench>): Promise<Fleet> {
+  const stack = new AsyncDisposableStack();
+  const [partitions = 3, postgres] = on;
+  const bench = stack.use(await openBench(partitions, postgres));
+  return {
+    bench,
+    name: `consumers/${bench.group}`,
+    async startServer(options = {}) {
+      const weir = stack.use(
+        await startWeir({
+          databaseUrl: bench.databaseUrl,
+          ...options,
+          env: {
+            WEIR_TOPIC_EVENTS: bench.events,
+            WEIR_TOPIC_EVENTS_PARTITIONS: String(bench.partitions),
+            WEIR_TOPIC_DEAD_LETTERS: bench.deadLetters,
+            WEIR_PERSIST_GROUP: bench.group,
+            ...options.env,
+          },
+        }),
+      );
+      return { ...weir, clients: createClients(weir.baseUrl, await weir.token()) };
+    },
+    async publish(partition, events) {
+      const times = typeof events === "number" ? Array<number>(events).fill(Date.now()) : events;
+      const records = times.map((timestamp) => ({
+        ...eventRecord(bench, accepted(), partition),
+        timestamp,
+      }));
+      await bench.publish(...records);
+    },
+    [Symbol.asyncDispose]: () => stack.disposeAsync(),
+  };
+}
+
+/** What the audit says of a group's log; rejects where an offset is not accounted for, or is so twice. */
+export async function auditClean({ accounting }: Clients): Promise<{ stored: bigint; skipped: bigint }> {
+  const total = { stored: 0n, skipped: 0n };
+  for await (const each of accounting.auditLog({})) {
+    const { partition, unaccounted, contradicted, anotherLog, highWater, logEnd } = each;
+    if (unaccounted + contradicted > 0n || anotherLog || (highWater ?? 0n) !== logEnd)
+      throw new Error(
+        `partition ${partition}: ${unaccounted} unaccounted, ${contradicted} contradicted, ${highWater} of ${logEnd}`,
+      );
+    total.stored += each.stored;
+    total.skipped += each.skipped;
+  }
+  return total;
+}
+
+/** The audit's entry of the last call. */
+export async function newestEntry({ audit }: Clients): Promise<AuditEntry> {
+  const { auditEntries } = await audit.listAuditEntries({ pageSize: 1 });
+  return auditEntries[0]!;
+}

@@ -1,0 +1,399 @@
+import { Code } from "@connectrpc/connect";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+
+import {
+  type Consumer,
+  ConsumerState,
+  DesiredState,
+  type RestartConsumerResponse,
+  RestartStep,
+} from "#gen/weir/admin/v1/consumer_pb.ts";
+
+import { type RestartTarget } from "../../../sdk/admin.ts";
+import { consume } from "../../kafka/consuming.ts";
+import { startWorkerProcess, type WorkerProcess } from "../../workers/process.ts";
+import { type Clients, createClients, refusalOf } from "../clients.ts";
+import { auditClean, type Fleet, newestEntry, openFleet } from "./consumer-fleet.ts";
+import { openTail, type OpenTail, placeOf, untilCome } from "../tail/tailing.ts";
+
+const soon = { timeout: 20_000, interval: 50 };
+const wait = { seconds: 25n, nanos: 0 };
+/** When the events of partition 0 were written: a second apart. */
+const TIMES = Array.from({ length: 10 }, (_, index) => Date.now() - 60_000 + index * 1_000);
+
+const resources = new AsyncDisposableStack();
+let fleet: Fleet;
+let clients: Clients;
+let bob: Clients;
+let workers: readonly WorkerProcess[];
+
+beforeAll(async () => {
+  fleet = resources.use(await openFleet());
+  const server = await fleet.startServer();
+  ({ clients } = server);
+  bob = createClients(server.baseUrl, await server.token({ sub: "bob" }));
+  await fleet.publish(0, TIMES);
+  await fleet.publish(1, 10);
+});
+afterAll(() => resources.disposeAsync());
+
+async function get(): Promise<Consumer> {
+  const { consumer } = await clients.consumers.getConsumer({ name: fleet.name });
+  return consumer!;
+}
+
+/** Until the store has so many rows, and nothing is left to be read. */
+async function untilStored(rows: number): Promise<void> {
+  await vi.waitFor(async () => expect((await get()).lag).toBe(0n), soon);
+  expect(await fleet.bench.rows()).toBe(rows);
+}
+
+/** Plans a restart, and does it; what was planned is what is done. */
+async function restart(target: RestartTarget): Promise<RestartConsumerResponse> {
+  const { name } = fleet;
+  const { seeks } = await clients.consumers.restartConsumer({ name, target });
+  const done = await clients.consumers.restartConsumer({ name, target, dryRun: false, wait });
+  expect(done.seeks).toEqual(seeks);
+  return done;
+}
+
+/** How many records the workers have stored or met again. */
+async function handled(): Promise<number> {
+  const each = await Promise.all(workers.map((worker) => worker.metrics("weir_persist_records_total")));
+  return each.flat().reduce((sum, records) => sum + records, 0);
+}
+
+describe("a consumer group", () => {
+  test("that is not there within the wait is so told, and the command stands for who comes then", async () => {
+    const { name } = fleet;
+    expect(await get()).toMatchObject({ desiredState: DesiredState.RUNNING, changedBy: "" });
+    await clients.consumers.stopConsumer({ name, wait });
+    // Nobody is there to start.
+    const short = { seconds: 0n, nanos: 300_000_000 };
+    expect(await refusalOf(clients.consumers.startConsumer({ name, wait: short }))).toMatchObject({
+      code: Code.DeadlineExceeded,
+      reason: "DEADLINE_EXCEEDED",
+      metadata: { desired_state: "RUNNING", observed_state: "UNKNOWN" },
+    });
+    expect(await get()).toMatchObject({
+      desiredState: DesiredState.RUNNING,
+      observedState: ConsumerState.UNSPECIFIED,
+    });
+    const start = (): Promise<WorkerProcess> =>
+      startWorkerProcess(fleet.bench, { WEIR_WORKER_ROLES: "persist" });
+    workers = await Promise.all([start(), start(), start(), start()]);
+    for (const worker of workers) resources.use(worker);
+    await untilStored(20);
+  });
+
+  test("is told of as it is: its workers, its partitions, and how far it has come", async () => {
+    const summary = async () => {
+      const { members } = await get();
+      return {
+        running: members.filter(({ state, gone }) => state === ConsumerState.RUNNING && !gone).length,
+        partitions: members.flatMap(({ partitions }) => partitions).toSorted((a, b) => a - b),
+        records: members.reduce((sum, { records }) => sum + records, 0n),
+      };
+    };
+    await expect.poll(summary, soon).toEqual({ running: 4, partitions: [0, 1, 2], records: 20n });
+    const consumer = await get();
+    expect(consumer).toMatchObject({
+      name: fleet.name,
+      desiredState: DesiredState.RUNNING,
+      generation: 1n,
+      changedBy: "alice",
+      lag: 0n,
+      oldestAge: { seconds: 0n, nanos: 0 },
+      unknown: "",
+      strangers: [],
+    });
+    expect(consumer.restart).toBeUndefined();
+    const owner = consumer.members.find(({ partitions }) => partitions.includes(1))!.worker;
+    await expect
+      .poll(async () => (await get()).partitions, soon)
+      .toMatchObject([
+        { partition: 0, committed: 10n, stored: 10n, logStart: 0n, logEnd: 10n, lag: 0n, divergence: 0n },
+        { partition: 1, committed: 10n, stored: 10n, worker: owner },
+        { partition: 2, logEnd: 0n, lag: 0n },
+      ]);
+    // Of an empty partition nothing is stored, and that is not 0.
+    const { stored, committed, divergence } = (await get()).partitions[2]!;
+    expect([stored, committed, divergence]).toEqual([undefined, undefined, undefined]);
+    const { consumers } = await clients.consumers.listConsumers({});
+    expect(consumers).toMatchObject([{ name: fleet.name, lag: 0n }]);
+  });
+
+  test("that Weir does not know is NOT_FOUND, and every fault of a request is told at once", async () => {
+    const missing = clients.consumers.getConsumer({ name: "consumers/nobody" });
+    expect(await refusalOf(missing)).toMatchObject({ code: Code.NotFound, reason: "CONSUMER_NOT_FOUND" });
+    const wrong = clients.consumers.pauseConsumer({ name: "nobody", wait: { seconds: 61n, nanos: 0 } });
+    expect((await refusalOf(wrong)).violations.map(({ field }) => field)).toEqual(["name", "wait"]);
+  });
+
+  test("is paused, resumed, stopped and started, each again without a change; what comes meanwhile waits", async () => {
+    const { name } = fleet;
+    const paused = await clients.consumers.pauseConsumer({ name, wait });
+    expect(paused).toMatchObject({
+      changed: true,
+      from: DesiredState.RUNNING,
+      consumer: {
+        desiredState: DesiredState.PAUSED,
+        observedState: ConsumerState.PAUSED,
+        changedBy: "alice",
+        members: Array(4).fill({ partitions: [] }) as object[],
+      },
+    });
+    expect(await newestEntry(clients)).toMatchObject({
+      resource: name,
+      result: "OK",
+      detail: { outcome: { from: "RUNNING", to: "PAUSED", changed: true } },
+    });
+    const again = await clients.consumers.pauseConsumer({ name });
+    expect(again).toMatchObject({ changed: false, from: DesiredState.PAUSED });
+    await fleet.publish(0, 5);
+    expect(await get()).toMatchObject({ lag: 5n, partitions: [{ lag: 5n, worker: "" }, {}, {}] });
+    expect((await get()).oldestAge).not.toEqual(expect.objectContaining({ seconds: 0n, nanos: 0 }));
+    expect(await fleet.bench.rows()).toBe(20);
+
+    expect(await bob.consumers.stopConsumer({ name, wait })).toMatchObject({
+      changed: true,
+      from: DesiredState.PAUSED,
+      consumer: { observedState: ConsumerState.STOPPED, changedBy: "bob" },
+    });
+    for (const call of [clients.consumers.pauseConsumer, clients.consumers.resumeConsumer])
+      expect(await refusalOf(call({ name }))).toMatchObject({
+        code: Code.FailedPrecondition,
+        reason: "CONSUMER_STOPPED",
+      });
+    const started = await clients.consumers.startConsumer({ name, wait });
+    expect(started).toMatchObject({ changed: true, from: DesiredState.STOPPED });
+    await untilStored(25);
+    expect(await auditClean(clients)).toEqual({ stored: 25n, skipped: 0n });
+  });
+});
+
+describe("a restart", () => {
+  let tail: OpenTail;
+  const shown: string[] = [];
+  beforeAll(async () => {
+    const start = { case: "last", value: 1_000 } as const;
+    tail = resources.use(await openTail(clients, { start, heartbeatInterval: { seconds: 1n } }));
+  });
+
+  test("is a plan unless the caller says otherwise: nothing is stopped or moved", async () => {
+    const { name } = fleet;
+    const before = await get();
+    const { seeks, consumer } = await clients.consumers.restartConsumer({
+      name,
+      target: { case: "earliest", value: {} },
+    });
+    expect(seeks).toMatchObject([
+      { partition: 0, from: 15n, to: 0n, logStart: 0n, logEnd: 15n, skipped: 0n, repeated: 15n },
+      { partition: 1, from: 10n, to: 0n, repeated: 10n },
+      { partition: 2, to: 0n, skipped: 0n, repeated: 0n },
+    ]);
+    expect(seeks[2]!.from).toBeUndefined();
+    expect(consumer).toMatchObject({ generation: 1n, desiredState: DesiredState.RUNNING });
+    expect(await newestEntry(clients)).toMatchObject({
+      dryRun: true,
+      result: "OK",
+      detail: { outcome: { repeated: "25" } },
+    });
+    expect((await get()).members[0]!.startTime).toEqual(before.members[0]!.startTime);
+    expect((await get()).restart).toBeUndefined();
+  });
+
+  test("from the log's start reads all again and stores nothing twice", async () => {
+    const before = await handled();
+    const { consumer, seeks } = await restart({ case: "earliest", value: {} });
+    expect(seeks.map(({ to }) => to)).toEqual([0n, 0n, 0n]);
+    expect(consumer).toMatchObject({
+      generation: 2n,
+      desiredState: DesiredState.RUNNING,
+      restart: { step: RestartStep.COMPLETED, error: "", generation: 2n, startedBy: "alice" },
+    });
+    await untilStored(25);
+    await expect.poll(handled, soon).toBe(before + 25);
+    expect(await auditClean(clients)).toEqual({ stored: 25n, skipped: 0n });
+  });
+
+  test("from a time, or from offsets, reads again from there alone", async () => {
+    const before = await handled();
+    const since = TIMES[7]! - 1;
+    const time = { seconds: BigInt(Math.floor(since / 1_000)), nanos: (since % 1_000) * 1_000_000 };
+    const target: RestartTarget = { case: "time", value: time };
+    const { seeks } = await restart(target);
+    // What is in partition 1 was all written later.
+    expect(seeks).toMatchObject([{ to: 7n, repeated: 8n }, { to: 0n, repeated: 10n }, { to: 0n }]);
+    await untilStored(25);
+    await expect.poll(handled, soon).toBe(before + 18);
+
+    const explicit: RestartTarget = { case: "explicit", value: { offsets: [{ partition: 1, offset: 6n }] } };
+    const named = await restart(explicit);
+    expect(named.seeks).toMatchObject([{ partition: 1, from: 10n, to: 6n, repeated: 4n }]);
+    await untilStored(25);
+    await expect.poll(handled, soon).toBe(before + 22);
+    expect(await auditClean(clients)).toEqual({ stored: 25n, skipped: 0n });
+  });
+
+  test("at the log's end passes over what was not read, which is recorded and can be read after all", async () => {
+    const { name } = fleet;
+    await clients.consumers.pauseConsumer({ name, wait });
+    await fleet.publish(0, 4);
+    const latest: RestartTarget = { case: "latest", value: {} };
+    const { seeks } = await restart(latest);
+    expect(seeks).toMatchObject([{ from: 15n, to: 19n, skipped: 4n }, { skipped: 0n }, { skipped: 0n }]);
+    await untilStored(25);
+    expect(await auditClean(clients)).toEqual({ stored: 25n, skipped: 4n });
+    shown.push(...(await tail.events(25)).map(placeOf));
+    await untilCome(tail, fleet.bench.events, [0, 19n]);
+    const target: RestartTarget = { case: "explicit", value: { offsets: [{ partition: 0, offset: 15n }] } };
+    await restart(target);
+    await untilStored(29);
+    expect(await auditClean(clients)).toEqual({ stored: 29n, skipped: 0n });
+  });
+
+  test("where the store has come to brings a group back exactly whose offsets Kafka has forgotten", async () => {
+    const { name, bench } = fleet;
+    await clients.consumers.stopConsumer({ name, wait });
+    await bench.forgetGroup();
+    await fleet.publish(1, 3);
+    const [first] = (await get()).partitions;
+    expect([first!.committed, first!.stored]).toEqual([undefined, 19n]);
+    const before = await handled();
+    const stored: RestartTarget = { case: "stored", value: {} };
+    const { seeks } = await restart(stored);
+    expect(seeks.map(({ to, skipped, repeated }) => [to, skipped, repeated])).toEqual([
+      [19n, 0n, 0n],
+      [10n, 0n, 0n],
+      [0n, 0n, 0n],
+    ]);
+    await untilStored(32);
+    await expect.poll(handled, soon).toBe(before + 3);
+    expect(await auditClean(clients)).toEqual({ stored: 32n, skipped: 0n });
+  });
+
+  test("is passed by an open tail: it has shown each event once, but for what it was passed over with", async () => {
+    shown.push(...(await tail.events(3)).map(placeOf));
+    const passed = [15, 16, 17, 18].map((offset) => `0:${offset}`);
+    const all = [19, 13].flatMap((end, partition) =>
+      Array.from({ length: end }, (_, at) => `${partition}:${at}`),
+    );
+    expect(shown.toSorted()).toEqual(all.filter((place) => !passed.includes(place)).toSorted());
+  });
+
+  test("is refused with every fault of its target, and nothing is stopped", async () => {
+    const { name } = fleet;
+    const offsets = [
+      { partition: 3, offset: 0n },
+      { partition: 0, offset: 20n },
+      { partition: 0, offset: 1n },
+    ];
+    const target: RestartTarget = { case: "explicit", value: { offsets } };
+    const refused = await refusalOf(clients.consumers.restartConsumer({ name, target, dryRun: false, wait }));
+    expect(refused).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_TARGET" });
+    expect(refused.violations.map(({ field }) => field)).toEqual([
+      "explicit.offsets[0].partition",
+      "explicit.offsets[1].offset",
+      "explicit.offsets[2].partition",
+    ]);
+    expect((await refusalOf(clients.consumers.restartConsumer({ name }))).violations).toMatchObject([
+      { field: "target" },
+    ]);
+    // The year mistyped: it would pass over all that was not read.
+    const nextYear = { seconds: BigInt(Math.floor(Date.now() / 1_000) + 31_536_000), nanos: 0 };
+    const future = clients.consumers.restartConsumer({ name, target: { case: "time", value: nextYear } });
+    expect((await refusalOf(future)).violations).toMatchObject([{ field: "time", reason: "INVALID_TARGET" }]);
+    expect((await get()).desiredState).toBe(DesiredState.RUNNING);
+  });
+
+  test("waits for a stranger in the group, who is named; a second one is refused, and a stop gives it up", async () => {
+    const { name, bench } = fleet;
+    const { generation } = await get();
+    await using stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
+    await expect.poll(async () => (await get()).strangers, soon).toEqual(["weir-test (127.0.0.1)"]);
+    const target: RestartTarget = { case: "earliest", value: {} };
+    const calls = await Promise.allSettled(
+      [clients, bob].map(({ consumers }) => consumers.restartConsumer({ name, target, dryRun: false })),
+    );
+    expect(calls.map(({ status }) => status).toSorted()).toEqual(["fulfilled", "rejected"]);
+    const refused = calls.find((call) => call.status === "rejected")!;
+    expect(await refusalOf(Promise.reject(refused.reason as Error))).toMatchObject({
+      reason: "RESTART_OPEN",
+    });
+    expect(await refusalOf(clients.consumers.startConsumer({ name }))).toMatchObject({
+      reason: "RESTART_OPEN",
+    });
+    await expect.poll(async () => (await get()).observedState, soon).toBe(ConsumerState.STOPPED);
+    expect(await get()).toMatchObject({
+      desiredState: DesiredState.RESTARTING,
+      restart: { step: RestartStep.DRAINING, error: "" },
+    });
+    const cleared = clients.consumers.clearCheckpoints({ name, dryRun: false });
+    expect(await refusalOf(cleared)).toMatchObject({ reason: "GROUP_HAS_MEMBERS" });
+    const stopped = await clients.consumers.stopConsumer({ name, wait });
+    expect(stopped).toMatchObject({ changed: true, from: DesiredState.RESTARTING });
+    expect(stopped.consumer?.restart).toMatchObject({
+      step: RestartStep.DRAINING,
+      error: expect.stringContaining("alice has stopped the group") as string,
+    });
+    await stranger.stop();
+    expect((await get()).generation).toBe(generation);
+    await clients.consumers.startConsumer({ name, wait });
+    await untilStored(32);
+  });
+});
+
+test("checkpoints are forgotten only of a group that is stopped; it goes on at Kafka's offsets, and all stays accounted for", async () => {
+  const { name, bench } = fleet;
+  const clear = (dryRun: boolean) => clients.consumers.clearCheckpoints({ name, dryRun });
+  for (const dryRun of [true, false])
+    expect(await refusalOf(clear(dryRun))).toMatchObject({ reason: "GROUP_HAS_MEMBERS" });
+  await clients.consumers.stopConsumer({ name, wait });
+  const plan = await clients.consumers.clearCheckpoints({ name });
+  expect(plan.cleared).toMatchObject([
+    { partition: 0, stored: 19n, committed: 19n },
+    { partition: 1, stored: 13n, committed: 13n },
+    { partition: 2, stored: 0n },
+  ]);
+  expect((await get()).partitions[0]!.stored).toBe(19n);
+  // Somebody else has read on by the group's name: what the store does not have would never be stored.
+  await fleet.publish(0, 1);
+  await bench.broker.admin.moveOffsets(bench.group, bench.events, new Map([[0, 20n]]));
+  for (const dryRun of [true, false])
+    expect(await refusalOf(clear(dryRun))).toMatchObject({
+      code: Code.FailedPrecondition,
+      reason: "OFFSETS_AHEAD",
+      message: expect.stringContaining("is stored up to 19, and Kafka says 20") as string,
+    });
+  expect((await get()).partitions[0]!.stored).toBe(19n);
+  await bench.broker.admin.moveOffsets(bench.group, bench.events, new Map([[0, 19n]]));
+  expect((await clear(false)).cleared).toEqual(plan.cleared);
+  const [first] = (await get()).partitions;
+  expect([first!.stored, first!.committed]).toEqual([undefined, 19n]);
+  const stored: RestartTarget = { case: "stored", value: {} };
+  expect(await refusalOf(clients.consumers.restartConsumer({ name, target: stored }))).toMatchObject({
+    code: Code.FailedPrecondition,
+    reason: "NO_CHECKPOINTS",
+  });
+  await clients.consumers.startConsumer({ name, wait });
+  await untilStored(33);
+  expect(await auditClean(clients)).toEqual({ stored: 33n, skipped: 0n });
+});
+
+test("a topic made anew is read from where a restart says; where the store has come to is no place on it", async () => {
+  const { name, bench } = fleet;
+  await clients.consumers.stopConsumer({ name, wait });
+  await bench.broker.remake(bench.events, 3);
+  await fleet.publish(0, 2);
+  await clients.consumers.startConsumer({ name });
+  await expect.poll(async () => (await get()).observedState, soon).toBe(ConsumerState.FAILED);
+  const stored: RestartTarget = { case: "stored", value: {} };
+  const refused = await refusalOf(clients.consumers.restartConsumer({ name, target: stored }));
+  expect(refused).toMatchObject({ reason: "INVALID_TARGET" });
+  expect(refused.violations[0]!.description).toContain("is not of this log: the topic was made anew");
+  const earliest: RestartTarget = { case: "earliest", value: {} };
+  await restart(earliest);
+  await untilStored(35);
+  expect(await auditClean(clients)).toEqual({ stored: 2n, skipped: 0n });
+});

@@ -1,0 +1,227 @@
+import { Code } from "@connectrpc/connect";
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { ConsumerState, DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
+
+import { createKeptLog } from "../../kafka/broker.ts";
+import { consume } from "../../kafka/consuming.ts";
+import { holdBack } from "../../postgres/hold-back.ts";
+import { createRestartRunner } from "../../../server/consumers/restart-runner.ts";
+import { openFleet, auditClean, type Fleet } from "./consumer-fleet.ts";
+import { type Clients, refusalOf } from "../clients.ts";
+import { beginRestart, lastRestart } from "#postgres/consumers/restarts.ts";
+import { type RestartStep } from "#postgres/consumers/restarts.ts";
+
+// A restart outlives the server that was asked for it: each step is ended by another one.
+
+const soon = { timeout: 40_000, interval: 50 };
+const wait = { seconds: 25n, nanos: 0 };
+
+const resources = new AsyncDisposableStack();
+let fleet: Fleet;
+let survivor: Clients;
+beforeAll(async () => {
+  fleet = resources.use(await openFleet());
+  survivor = (await fleet.startServer()).clients;
+  await fleet.publish(0, 10);
+});
+afterAll(() => resources.disposeAsync());
+
+const step = async (): Promise<RestartStep | undefined> =>
+  (await lastRestart(fleet.bench.db, fleet.bench.group))?.step;
+
+/** Restarts the group from its start by a server that is killed once the restart has come to a step. */
+async function killAt(at: RestartStep): Promise<void> {
+  const victim = await fleet.startServer();
+  await victim.clients.consumers.restartConsumer({
+    name: fleet.name,
+    target: { case: "earliest", value: {} },
+    dryRun: false,
+  });
+  await expect.poll(step, soon).toBe(at);
+  victim.server.kill();
+  await victim.server.exited;
+}
+
+async function untilRestarted(generation: bigint): Promise<void> {
+  const get = async () => (await survivor.consumers.getConsumer({ name: fleet.name })).consumer;
+  await expect.poll(get, soon).toMatchObject({ generation, lag: 0n, restart: { error: "" } });
+  await expect.poll(step, soon).toBe("COMPLETED");
+  expect(await fleet.bench.rows()).toBe(10);
+  expect(await auditClean(survivor)).toEqual({ stored: 10n, skipped: 0n });
+}
+
+test(
+  "a server is killed while the members leave, while the offsets are moved, and while the group starts",
+  { timeout: 120_000 },
+  async () => {
+    const { bench } = fleet;
+    // Nobody is there to start.
+    await killAt("STARTING");
+    await using _worker = bench.work();
+    await untilRestarted(2n);
+
+    const stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
+    await expect.poll(() => stranger.consumer.assignment.length, soon).toBeGreaterThan(0);
+    await killAt("DRAINING");
+    await stranger.stop();
+    await untilRestarted(3n);
+
+    {
+      await using _moving = await holdBack(bench.db, "consumer.checkpoint", "update of generation");
+      await killAt("MOVING");
+    }
+    await untilRestarted(4n);
+  },
+);
+
+test("with Kafka away a group is told of by what the store knows, commands are taken, and no restart stops it", async () => {
+  const { name, bench } = fleet;
+  await using _worker = bench.work();
+  const get = async () => (await survivor.consumers.getConsumer({ name })).consumer;
+  await expect.poll(get, soon).toMatchObject({ observedState: ConsumerState.RUNNING });
+  const apart = (await fleet.startServer({ brokers: "127.0.0.1:1", until: "listening" })).clients.consumers;
+  const { consumer } = await apart.getConsumer({ name });
+  expect(consumer).toMatchObject({
+    observedState: ConsumerState.RUNNING,
+    unknown: expect.stringContaining("Kafka") as string,
+    strangers: [],
+  });
+  const { stored, committed, logEnd, lag } = consumer!.partitions[0]!;
+  expect([stored, committed, logEnd, lag, consumer!.lag, consumer!.oldestAge]).toEqual([
+    10n,
+    ...Array<undefined>(5).fill(undefined),
+  ]);
+  const target = { case: "earliest", value: {} } as const;
+  expect(await refusalOf(apart.restartConsumer({ name, target, dryRun: false }))).toMatchObject({
+    code: Code.Unavailable,
+    reason: "KAFKA_UNAVAILABLE",
+  });
+  expect(await get()).toMatchObject({ desiredState: DesiredState.RUNNING });
+  expect(await apart.pauseConsumer({ name, wait })).toMatchObject({ changed: true });
+  await apart.resumeConsumer({ name });
+});
+
+test("a group that is not left is stopped, with who is in it and the step in the record, and nothing is moved", async () => {
+  const { bench } = fleet;
+  await using _worker = bench.work();
+  await using stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
+  await expect.poll(() => stranger.consumer.assignment.length, soon).toBeGreaterThan(0);
+  const before = (await survivor.consumers.getConsumer({ name: fleet.name })).consumer!;
+  const runner = createRestartRunner({
+    database: bench.db,
+    admin: bench.broker.admin,
+    owner: "impatient",
+    drainMs: [0, 1_000],
+    log: createKeptLog(),
+  });
+  const begun = await beginRestart(bench.db, {
+    group: bench.group,
+    kind: "EXPLICIT",
+    seeks: [
+      { topic: bench.events, partition: 0, from: 10n, to: 3n, logStart: 0n, logEnd: 10n, topicId: undefined },
+    ],
+    startedBy: "alice",
+    owner: runner.owner,
+    leaseMs: runner.leaseMs,
+  });
+  if ("refused" in begun) throw new Error(begun.refused);
+  runner.take(begun.begun);
+  await expect
+    .poll(() => lastRestart(bench.db, bench.group), soon)
+    .toMatchObject({
+      step: "DRAINING",
+      failure: {
+        reason: "GROUP_HAS_MEMBERS",
+        error: expect.stringContaining("weir-test (127.0.0.1)") as string,
+      },
+    });
+  const after = (await survivor.consumers.getConsumer({ name: fleet.name })).consumer!;
+  expect(after).toMatchObject({ desiredState: 3, generation: before.generation });
+  expect(after.partitions.map(({ stored }) => stored)).toEqual(before.partitions.map(({ stored }) => stored));
+});
+
+test("a restart that the store does not take is given up, with why, and the group can be told what to do again", async () => {
+  const { bench, name } = fleet;
+  const runner = createRestartRunner({
+    database: bench.db,
+    admin: bench.broker.admin,
+    owner: "refused",
+    moveMs: 500,
+    log: createKeptLog(),
+  });
+  const run = async (group: string): Promise<void> => {
+    const seek = { topic: bench.events, partition: 0, logStart: 0n, logEnd: 10n, topicId: undefined };
+    const begun = await beginRestart(bench.db, {
+      group,
+      kind: "EXPLICIT",
+      seeks: [{ ...seek, from: undefined, to: 10n }],
+      startedBy: "alice",
+      owner: runner.owner,
+      leaseMs: runner.leaseMs,
+    });
+    if ("refused" in begun) throw new Error(begun.refused);
+    runner.take(begun.begun);
+  };
+  const other = `${bench.group}.other`;
+  await run(other);
+  // Before Kafka's offsets are moved: without a checkpoint the group would go on at them.
+  await expect
+    .poll(() => lastRestart(bench.db, other), soon)
+    .toMatchObject({
+      step: "DRAINING",
+      failure: {
+        reason: "NO_CHECKPOINTS",
+        error: expect.stringContaining(`The consumer group ${bench.group} stores`) as string,
+      },
+    });
+  expect(await bench.broker.admin.committedOffsets(other, bench.events)).toEqual(new Map());
+
+  await bench.db.pool.query(`
+    create function refuse() returns trigger language plpgsql as $$ begin raise exception 'not this one'; end $$;
+    create trigger refusing before update of generation on consumer.checkpoint for each row execute function refuse()`);
+  await run(bench.group);
+  await expect
+    .poll(() => lastRestart(bench.db, bench.group), soon)
+    .toMatchObject({
+      step: "MOVING",
+      failure: { reason: "INTERNAL", error: expect.stringContaining("not this one") as string },
+    });
+  await bench.db.pool.query("drop function refuse cascade");
+  expect(await survivor.consumers.startConsumer({ name })).toMatchObject({
+    changed: true,
+    from: DesiredState.STOPPED,
+  });
+});
+
+test("who waits for a restart is told what holds it up, and that it was given up also where another has begun since", async () => {
+  const { bench, name } = fleet;
+  await using stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
+  await expect.poll(() => stranger.consumer.assignment.length, soon).toBeGreaterThan(0);
+  const restart = (millis: number) =>
+    refusalOf(
+      survivor.consumers.restartConsumer({
+        name,
+        target: { case: "earliest", value: {} },
+        dryRun: false,
+        wait: { seconds: BigInt(Math.floor(millis / 1_000)), nanos: (millis % 1_000) * 1e6 },
+      }),
+    );
+  expect(await restart(300)).toMatchObject({
+    reason: "DEADLINE_EXCEEDED",
+    message: expect.stringMatching(
+      /being restarted still \(DRAINING\).* strangers have to be stopped/,
+    ) as string,
+  });
+  await survivor.consumers.stopConsumer({ name });
+
+  const waiting = restart(25_000);
+  const isOpen = async () => (await lastRestart(bench.db, bench.group))?.endedAt === undefined;
+  await expect.poll(isOpen, soon).toBe(true);
+  // Both between two looks.
+  await bench.db.pool.query(`
+    update consumer.restart set ended_at = now(), reason = 'RESTART_ENDED', error = 'given up' where ended_at is null;
+    insert into consumer.restart (id, group_id, step, started_by, target, seeks, ended_at)
+      select 'next', group_id, 'COMPLETED', 'bob', target, seeks, now() from consumer.restart where error = 'given up'`);
+  expect(await waiting).toMatchObject({ reason: "RESTART_ENDED" });
+});

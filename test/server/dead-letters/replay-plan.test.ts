@@ -1,0 +1,34 @@
+import { expect, test } from "vitest";
+
+import { loadKafkaClient } from "#kafka/client.ts";
+
+import { readChoice } from "../../../server/dead-letters/selection.ts";
+import { planChosen } from "../../../server/dead-letters/replay-plan.ts";
+import { brokerConnection } from "../../kafka/broker.ts";
+import { useDatabase } from "../../postgres/fixture.ts";
+import { silentLogger } from "../../support/logger.ts";
+
+const suite = useDatabase();
+
+test("what was found is planned whole, however long it took to find it", async () => {
+  await suite.db.pool.query(`
+    insert into consumer.dead_letter
+      (time, record_time, "offset", partition, attempt, replays, group_id, topic, letter_topic, reason, detail)
+    select now(), now(), n, 0, 99, 99, 'persist', 'events', 'dlq', 'MALFORMED', '' from generate_series(0, 9) n`);
+  const client = await loadKafkaClient("kafkajs");
+  await using admin = client.createAdmin({ connection: brokerConnection(), log: silentLogger });
+  const plan = await planChosen(
+    {
+      database: suite.db,
+      admin,
+      owner: { group: "persist", topic: "events", partitions: 1, maxMessageBytes: 1_000_000 },
+      letters: { name: "dlq", partitions: 1 },
+      scanMs: 0,
+    },
+    readChoice({ filter: "", reason: "", pageToken: "", order: "oldest" }),
+    100,
+    new AbortController().signal,
+  );
+  expect(plan).toMatchObject({ scanned: 10, truncated: false, nextPageToken: "" });
+  expect(plan.steps.map((step) => step.plan.action)).toEqual(Array(10).fill("BUDGET_EXHAUSTED"));
+});

@@ -1,0 +1,48 @@
+import { expect, test, vi } from "vitest";
+
+import { type Follower } from "#postgres/log/progress.ts";
+
+import { createTailReader } from "../../../server/tail/reader.ts";
+import { createProxy, openDatabase, useDatabase } from "../../postgres/fixture.ts";
+import { silentLogger } from "../../support/logger.ts";
+
+const suite = useDatabase();
+
+test("that new events cannot be read for tails is logged once, however often it is tried, and that they can again", async () => {
+  await using proxy = await createProxy(suite.url);
+  await using database = openDatabase(proxy.url);
+  const connect = vi.spyOn(database.pool, "connect");
+  const lines: string[] = [];
+  const keep = (message: string): void => void lines.push(message);
+  let tell: Follower | undefined;
+  const reader = createTailReader({
+    database,
+    progress: {
+      follow(follower) {
+        tell = follower;
+        return { [Symbol.dispose]: () => {} };
+      },
+    },
+    topic: "events",
+    ringBytes: 1_000,
+    telemetry: { count: () => {} },
+    log: { ...silentLogger, warn: keep, info: keep },
+  });
+  using _following = reader.follow();
+  const passed = (offset: bigint): void =>
+    tell?.({ passed: new Map([[0, offset]]), began: new Map(), since: 0 });
+
+  passed(0n);
+  await proxy.cut();
+  for (let tried = 1; tried <= 3; tried += 1) {
+    passed(BigInt(tried));
+    await vi.waitFor(() => expect(connect.mock.settledResults[tried - 1]?.type).toBe("rejected"));
+  }
+  await proxy.restore();
+  passed(4n);
+  await expect.poll(() => reader.ring.end).toEqual(new Map([[0, 4n]]));
+  expect(lines).toEqual([
+    "New events cannot be read for tails at the moment; tried again soon",
+    "New events are read for tails again",
+  ]);
+});

@@ -1,0 +1,115 @@
+import { timestampFromMs } from "@bufbuild/protobuf/wkt";
+import { expect, test } from "vitest";
+
+import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
+import { ensureMonth } from "#postgres/schema/partitions.ts";
+import { before, retirePartitions } from "#postgres/schema/retention.ts";
+import { transaction } from "#postgres/db/tx.ts";
+
+import { groupOf, openTail, placeOf, storedPlace, storeSeen, type TailRequest, useTails } from "./tailing.ts";
+
+const suite = useTails();
+const DAY_MS = 86_400_000;
+
+const fromTime = (time: number) => ({ case: "fromTime" as const, value: timestampFromMs(time) });
+
+/** As ClearCheckpoints does, once no tail is open any more or while one is. */
+const clear = () => transaction(suite.db, (tx) => clearCheckpoints(tx, groupOf(suite.weir)));
+const untilNobodyFollows = () => expect.poll(() => suite.metric("weir_tail_streams")).toBe(0);
+
+// The first, for a server remembers for some seconds how far retention has come.
+test("a time after all that retention has removed is good, be nothing left from before it", async () => {
+  const removed = Date.now() - 200 * DAY_MS;
+  const time = new Date(removed).toISOString();
+  const own = { source: "/retired", partition: 6 };
+  await suite.store({ ...own, acceptTime: removed, time }, { ...own, acceptTime: removed, time });
+  await ensureMonth(suite.db, time.slice(0, 7));
+  const now = new Date();
+  const plan = {
+    cutoff: before(now, { months: 5, days: 0 }),
+    loggedSince: now,
+    drop: true,
+  };
+  expect((await retirePartitions(suite.db, plan)).map(({ outcome }) => outcome)).toContain("dropped");
+  await using tail = await openTail(suite.clients, {
+    filter: "source = /retired",
+    start: fromTime(Date.now() - 3_600_000),
+  });
+  const next = await suite.store(own);
+  expect((await tail.events(1)).map(placeOf)).toEqual(next.map(storedPlace));
+});
+
+test.each([
+  ["as they came", 1],
+  ["all at once, from the log", 2],
+])(
+  "a time is one place for the first stream and the next, with replays after it, of events stored %s",
+  async (how, partition) => {
+    const base = Date.now() - 3_000_000;
+    const stored = await storeSeen(
+      suite,
+      ...Array.from({ length: 200 }, (_, index) => ({
+        source: "/replayed",
+        partition,
+        // A replayed record keeps the time at which it was accepted first.
+        acceptTime: base + index * 10_000 - (index >= 100 && index < 120 ? 7 * DAY_MS : 0),
+      })),
+    );
+    if (how === "as they came")
+      await suite.db.pool.query(
+        `update events.event set stored_at = to_timestamp($1::float8 / 1000) + "offset" * interval '10 s'
+       where topic = $2 and partition = $3`,
+        [base, suite.weir.topic, partition],
+      );
+    const filter = `source = /replayed partition = ${partition}`;
+    const expected = stored.slice(50).map(storedPlace);
+    await using tail = await openTail(suite.clients, { filter, start: fromTime(base + 500_000) });
+    const start = { case: "cursor", value: tail.cursor } as const;
+    expect((await tail.events(expected.length)).map(placeOf)).toEqual(expected);
+    await using again = await openTail(suite.clients, { filter, start });
+    expect((await again.events(expected.length)).map(placeOf)).toEqual(expected);
+  },
+);
+
+test("the newest are as many as were asked for, whatever the times at which they were accepted", async () => {
+  const base = Date.now() - 60_000;
+  const at = (partition: number, seconds: number) => ({
+    source: "/disorder",
+    partition,
+    acceptTime: base + seconds * 1_000,
+  });
+  // The second was accepted long before the first, and stands after it.
+  const stored = await storeSeen(suite, at(3, 10), at(3, 1), at(7, 5), at(7, 6));
+  await using tail = await openTail(suite.clients, {
+    filter: "source = /disorder",
+    start: { case: "last", value: 2 },
+  });
+  const next = await suite.store(at(3, 60));
+  const expected = [...stored.slice(0, 2), ...next].map(storedPlace);
+  expect((await tail.events(3)).map(placeOf)).toEqual(expected);
+});
+
+test("cleared checkpoints hide nothing and repeat nothing, for a tail that begins then and one that is open", async () => {
+  const own = { source: "/cleared", partition: 4 };
+  const request: TailRequest = { filter: "source = /cleared" };
+  await suite.store(own, own, own);
+  // The topic was made anew once.
+  await suite.db.pool.query(
+    `update consumer.checkpoint set next_offset = 0, high_water = 0, generation = generation + 1, log_id = null,
+      log_since = clock_timestamp() where topic = $1 and partition = 4`,
+    [suite.weir.topic],
+  );
+  await suite.store({ ...own, offset: 0n }, own);
+  await untilNobodyFollows();
+  await clear();
+  await using first = await openTail(suite.clients, request);
+  const [resumed] = await suite.store(own);
+  expect((await first.events(1)).map(placeOf)).toEqual([storedPlace(resumed!)]);
+
+  await clear();
+  // Once this is shown, the server has seen that they are cleared.
+  const beside = await suite.store({ ...own, partition: 5 });
+  expect((await first.events(1)).map(placeOf)).toEqual(beside.map(storedPlace));
+  const next = await suite.store(own);
+  expect((await first.events(1)).map(placeOf)).toEqual(next.map(storedPlace));
+});

@@ -1,0 +1,93 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { DEAD_LETTER_REASONS } from "#core/dead-letters/dead-letter.ts";
+import { createBell } from "#runtime/bell.ts";
+import { type Observation } from "#runtime/telemetry.ts";
+
+import { type BacklogOptions, createBacklog } from "./backlog.ts";
+import { describeFailed } from "./failed-partitions.ts";
+import { createGroupMember, type GroupMemberOptions } from "../consumers/group-member.ts";
+import { type Persist, type Progress } from "./persist.ts";
+import { type Role } from "../role.ts";
+import { createWaiting } from "./waiting.ts";
+
+/** What the persist role is made of. */
+export interface PersistRoleOptions
+  extends
+    Omit<BacklogOptions, "persist" | "owner">,
+    Pick<GroupMemberOptions, "url" | "worker" | "createConsumer"> {
+  /** What the consumers hand the records of the topic to. */
+  readonly persist: Persist;
+}
+
+/** How often the log's ends are asked for; the lag is as old as that at most. */
+const LAG_INTERVAL_MS = 5_000;
+/** How often it is looked whether something waits for too long. */
+const WAITING_INTERVAL_MS = 1_000;
+
+/** The persist role: the log into PostgreSQL, while its group is to run. */
+export function createPersistRole(options: PersistRoleOptions): Role {
+  const { persist, group, topic, worker, telemetry, log } = options;
+  const waiting = createWaiting(persist, log);
+  const left = createBell();
+  const member = createGroupMember({
+    ...options,
+    onLeft: left.ring,
+    work: () => ({
+      generation: persist.generation,
+      records: persist.stored,
+      failure: describeFailures(persist),
+      fault: waiting.fault,
+    }),
+  });
+
+  async function watchBacklog(signal: AbortSignal): Promise<void> {
+    using backlog = createBacklog({ ...options, owner: worker });
+    while (!signal.aborted) {
+      waiting.look(await backlog.look());
+      await left.wait(LAG_INTERVAL_MS, signal);
+    }
+  }
+
+  async function watchWaiting(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      waiting.tell();
+      await sleep(WAITING_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+    }
+  }
+
+  function partitions(): Observation<"weir.consumer.partitions">[] {
+    const count = (state: Progress["state"]): number =>
+      persist.progress.filter((each) => each.state === state).length;
+    return (["assigned", "stopped", "failed"] as const).map((state) => [{ group, state }, count(state)]);
+  }
+
+  return {
+    name: "persist",
+    ready: Promise.resolve(),
+    dependencies: ["kafka", "postgresql"],
+    get fault() {
+      return describeFailures(persist) ?? waiting.fault ?? member.fault;
+    },
+    get note() {
+      return member.note;
+    },
+    get failed() {
+      const states = persist.progress.map(({ state }) => state);
+      return states.includes("failed") && !states.includes("stopped");
+    },
+    async run(signal) {
+      // To an alarm, a series that begins with its first count has not risen.
+      telemetry.count("weir.persist.gaps", { topic }, 0);
+      for (const reason of DEAD_LETTER_REASONS) telemetry.count("weir.dead_letters", { reason }, 0);
+      using _partitions = telemetry.observe("weir.consumer.partitions", partitions);
+      await Promise.all([member.run(signal), watchBacklog(signal), watchWaiting(signal)]);
+    },
+  };
+}
+
+/** What a person has to do for partitions that failed; undefined where none has. */
+function describeFailures({ progress }: Pick<Persist, "progress">): string | undefined {
+  const failed = progress.flatMap((each) => (each.state === "failed" ? [each.failure] : []));
+  return failed.length > 0 ? describeFailed(failed) : undefined;
+}
