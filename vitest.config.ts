@@ -1,41 +1,54 @@
 import { defineConfig } from "vitest/config";
 
-import { LongestFirst } from "./test/support/longest-first.ts";
-
 const folders = "{core,runtime,kafka,postgres,server,workers,sdk,cli,dev}";
-// kafkajs sets timers in the past, of which Node warns once each.
-const execArgv = ["--disable-warning=TimeoutNegativeWarning"];
-// What is waited for comes at once or, on a machine that does much else, late: the second that is the default is too short.
-const poll = { timeout: 10_000 };
+const UNIT = "test/**/*.unit.test.ts";
+const SLOW = "**/*.slow.test.ts";
+
+const common = {
+  // kafkajs sets timers with negative delays, and Node.js warns about each.
+  execArgv: ["--disable-warning=TimeoutNegativeWarning"],
+  // The default of one second is too short on a busy machine.
+  expect: { poll: { timeout: 10_000 } },
+};
+
+const withServices = {
+  ...common,
+  globalSetup: "./test/support/services.ts",
+  // Most suites wait more than they compute, so three at a time is fastest even on two cores.
+  maxWorkers: 3,
+  testTimeout: 30_000,
+  hookTimeout: 60_000,
+};
 
 export default defineConfig({
   test: {
     reporters: ["default", "./test/support/totals.ts"],
     coverage: { provider: "v8", include: [`${folders}/**/*.ts`], exclude: ["sdk/gen/**", "sdk/dist/**"] },
-    sequence: { sequencer: LongestFirst },
     projects: [
       {
         test: {
+          ...common,
           name: "unit",
-          include: [`${folders}/**/*.test.ts`],
-          execArgv,
-          expect: { poll },
+          include: [`${folders}/**/*.test.ts`, UNIT],
+          exclude: [SLOW, "**/node_modules/**"],
           testTimeout: 20_000,
         },
       },
       {
         test: {
+          ...withServices,
           name: "integration",
           include: ["test/**/*.test.ts"],
-          globalSetup: "./test/support/services.ts",
-          execArgv,
-          expect: { poll },
-          // Most suites wait more than they work: three at a time are done in half the time and less, also on two
-          // processors, which they share with a broker and a database.
-          maxWorkers: 3,
+          exclude: [UNIT, SLOW],
           sequence: { groupOrder: 1 },
-          testTimeout: 30_000,
-          hookTimeout: 60_000,
+        },
+      },
+      {
+        test: {
+          ...withServices,
+          name: "slow",
+          include: [`test/${SLOW}`, `${folders}/${SLOW}`],
+          sequence: { groupOrder: 2 },
         },
       },
     ],

@@ -14,10 +14,10 @@ if (suite === undefined) {
   process.exitCode = 2;
 } else {
   const root = fileURLToPath(new URL("..", import.meta.url));
-  const { status } = spawnSync(
-    process.execPath,
-    ["node_modules/vitest/vitest.mjs", "run", "--project", "integration", suite],
-    { cwd: root, stdio: "inherit", env: { WEIR_FUZZ_CASES: "1000000", ...process.env } },
-  );
+  const { status } = spawnSync(process.execPath, ["node_modules/vitest/vitest.mjs", "run", suite], {
+    cwd: root,
+    stdio: "inherit",
+    env: { WEIR_FUZZ_CASES: "1000000", ...process.env },
+  });
   process.exitCode = status ?? 1;
 }
