@@ -4,14 +4,14 @@ import { type BodyBudget } from "./http/body-budget.ts";
 import { type Listener } from "./http/listener.ts";
 import { type Rpc } from "./rpc/rpc.ts";
 import { type TailReader } from "./tail/reader.ts";
-import { type Turns } from "./semaphore.ts";
+import { type Semaphore } from "./semaphore.ts";
 
 /** What the gauges of a server look at. */
 export interface Observed {
   /** undefined until the port is open. */
   readonly connections: () => Listener["connections"] | undefined;
   readonly rpc: Rpc;
-  readonly turns: Turns;
+  readonly turns: Semaphore;
   /** The wait of receipts for the store. */
   readonly stored: { readonly waiting: number };
   readonly bodies: BodyBudget;

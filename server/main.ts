@@ -51,7 +51,7 @@ import { createServing, shuttingDown } from "./http/serving.ts";
 import { healthzRoute, metricsRoute, readyzRoute } from "./health/status-routes.ts";
 import { createTokenKeys } from "./auth/token-keys.ts";
 import { createTopicSetup } from "./topic-setup.ts";
-import { createTurns } from "./semaphore.ts";
+import { createSemaphore } from "./semaphore.ts";
 
 const NEEDS = [
   "process",
@@ -205,16 +205,16 @@ async function start(context: ProcessContext<(typeof NEEDS)[number]>): Promise<r
     maxRecordBytes: events.maxMessageBytes,
     telemetry,
   });
-  const turns = createTurns({
+  const turns = createSemaphore({
     concurrency: search.concurrency,
     queue: search.queue,
     waitMs: search.queueWaitMs,
   });
 
   // One for each connection; what finds none is refused at once.
-  const exportTurns = createTurns({ concurrency: search.exports, queue: 0, waitMs: 0 });
+  const exportTurns = createSemaphore({ concurrency: search.exports, queue: 0, waitMs: 0 });
 
-  const adminTurns = createTurns({
+  const adminTurns = createSemaphore({
     concurrency: config.admin.concurrency,
     queue: config.admin.queue,
     waitMs: config.admin.queueWaitMs,

@@ -1,5 +1,5 @@
 /** What holds a number of things back to so many at once. Times are milliseconds. */
-export interface TurnsOptions {
+export interface SemaphoreOptions {
   /** How many run at once. */
   readonly concurrency: number;
   /** How many may wait for their turn. */
@@ -9,31 +9,31 @@ export interface TurnsOptions {
 }
 
 /** What may wait: whatever is "later" goes after all that is "soon", and gives its place in a full queue to it. */
-export type Urgency = "soon" | "later";
+export type Priority = "soon" | "later";
 
 /** Gives turns in the order of asking, the urgent ones first. */
-export interface Turns {
+export interface Semaphore {
   /**
    * Waits for a turn, which lasts until it is disposed of; undefined where the queue is full or the wait was too long.
    * Rejects with the signal's reason where that is raised first.
    *
-   * @param urgency "soon" unless said otherwise.
+   * @param priority "soon" unless said otherwise.
    */
-  take(signal: AbortSignal, urgency?: Urgency): Promise<Disposable | undefined>;
+  acquire(signal: AbortSignal, priority?: Priority): Promise<Disposable | undefined>;
   /** How many wait now. */
   readonly waiting: number;
 }
 
 /** Ends a wait, with a turn or without. */
-type End = (turn?: Disposable) => void;
+type Waiter = (permit?: Disposable) => void;
 
 /** Turns, none of which is taken. */
-export function createTurns({ concurrency, queue, waitMs }: TurnsOptions): Turns {
+export function createSemaphore({ concurrency, queue, waitMs }: SemaphoreOptions): Semaphore {
   let running = 0;
-  const waiting: Readonly<Record<Urgency, Set<End>>> = { soon: new Set(), later: new Set() };
+  const waiting: Readonly<Record<Priority, Set<Waiter>>> = { soon: new Set(), later: new Set() };
   const waitingCount = (): number => waiting.soon.size + waiting.later.size;
 
-  const createTurn = (): Disposable => {
+  const createPermit = (): Disposable => {
     let held = true;
     return {
       [Symbol.dispose]() {
@@ -41,40 +41,40 @@ export function createTurns({ concurrency, queue, waitMs }: TurnsOptions): Turns
         held = false;
         const [next] = waiting.soon.size > 0 ? waiting.soon : waiting.later;
         if (next === undefined) running -= 1;
-        else next(createTurn());
+        else next(createPermit());
       },
     };
   };
 
   return {
-    async take(signal, urgency = "soon") {
+    async acquire(signal, priority = "soon") {
       signal.throwIfAborted();
       if (running < concurrency) {
         running += 1;
-        return createTurn();
+        return createPermit();
       }
       if (waitingCount() >= queue) {
-        const last = urgency === "soon" ? [...waiting.later].at(-1) : undefined;
+        const last = priority === "soon" ? [...waiting.later].at(-1) : undefined;
         if (last === undefined) return undefined;
         last();
       }
       return new Promise((resolve, reject) => {
-        const leave = (): void => {
-          waiting[urgency].delete(end);
+        const dequeue = (): void => {
+          waiting[priority].delete(waiter);
           clearTimeout(timer);
-          signal.removeEventListener("abort", giveUp);
+          signal.removeEventListener("abort", onAbort);
         };
-        const end: End = (turn) => {
-          leave();
-          resolve(turn);
+        const waiter: Waiter = (permit) => {
+          dequeue();
+          resolve(permit);
         };
-        const giveUp = (): void => {
-          leave();
+        const onAbort = (): void => {
+          dequeue();
           reject(signal.reason as Error);
         };
-        const timer = setTimeout(end, waitMs);
-        signal.addEventListener("abort", giveUp, { once: true });
-        waiting[urgency].add(end);
+        const timer = setTimeout(waiter, waitMs);
+        signal.addEventListener("abort", onAbort, { once: true });
+        waiting[priority].add(waiter);
       });
     },
     get waiting() {

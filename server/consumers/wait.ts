@@ -2,7 +2,7 @@ import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connec
 import { formatConsumerName } from "#core/consumers/name.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { createTurns } from "../semaphore.ts";
+import { createSemaphore } from "../semaphore.ts";
 import { capacityReached, type InTurn } from "../rpc/admin-limiter.ts";
 import { type GroupRecord, readGroup } from "./facts.ts";
 import { createConsumerWatch } from "./watch.ts";
@@ -46,10 +46,10 @@ const DESCRIPTION_MS = 3_500;
 /** See {@link DoAndWait}. */
 export function createDoAndWait({ database, inTurn, mostWaiting, stopping }: DoAndWaitOptions): DoAndWait {
   const watch = createConsumerWatch((group) => readGroup(database, group));
-  const waits = createTurns({ concurrency: mostWaiting, queue: 0, waitMs: 0 });
+  const waits = createSemaphore({ concurrency: mostWaiting, queue: 0, waitMs: 0 });
   return async (group, wait, { signal, timeoutMs }, work) => {
     // Who finds no place has not done anything yet.
-    using place = wait > 0 ? await waits.take(signal) : undefined;
+    using place = wait > 0 ? await waits.acquire(signal) : undefined;
     if (wait > 0 && place === undefined) throw capacityReached();
     const { done, isReached } = await inTurn(signal, work);
     if (wait === 0) return done;

@@ -15,7 +15,7 @@ import { type Passed, passedBy } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { demandNone } from "../rpc/errors.ts";
 import { endOf } from "../http/deadlines.ts";
-import { createTurns } from "../semaphore.ts";
+import { createSemaphore } from "../semaphore.ts";
 import { fromMicros, toEventMessage, toMicros, viewOf } from "../rpc/mappers.ts";
 import {
   collectFacts,
@@ -57,7 +57,7 @@ const MOST_OPEN = 10;
 
 /** SearchService/GetEventJourney: what the store knows of an event, then what only the log does. */
 export function createGetEventJourney(options: JourneyOptions) {
-  const log = { ...options, turns: createTurns(KAFKA_TURNS) };
+  const log = { ...options, turns: createSemaphore(KAFKA_TURNS) };
   return async (request: GetEventJourneyRequest, { signal }: HandlerContext): Promise<Answer> => {
     const sought = readSought(request);
     const store = await options.inReadTurn({ method: "journey", signal }, () =>

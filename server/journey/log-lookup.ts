@@ -4,7 +4,7 @@ import { REPLAY_OF } from "#core/dead-letters/replay.ts";
 import { type Admin, KafkaError, type LogRange } from "#kafka/ports.ts";
 import { decodeRecord } from "#kafka/record.ts";
 import { abortable } from "../http/deadlines.ts";
-import { type Turns } from "../semaphore.ts";
+import { type Semaphore } from "../semaphore.ts";
 
 /** What asking the log needs. */
 export interface LogOptions {
@@ -13,7 +13,7 @@ export interface LogOptions {
   readonly topic: string;
   readonly partitions: number;
   /** How many journeys ask at once. */
-  readonly turns: Turns;
+  readonly turns: Semaphore;
 }
 
 /** The log as one call asks it, for 5 s in all. */
@@ -53,7 +53,7 @@ export function lookAtLog({ admin, topic, partitions, turns }: LogOptions, signa
     limit ??= AbortSignal.timeout(MOST_MS);
     const either = AbortSignal.any([signal, limit]);
     try {
-      using turn = await turns.take(either);
+      using turn = await turns.acquire(either);
       if (turn === undefined) return "as many journeys ask Kafka as this server allows";
       return { value: await abortable(question(), either) };
     } catch (error) {

@@ -4,7 +4,7 @@ import { endOf } from "../http/deadlines.ts";
 import { toConnectError } from "./errors.ts";
 import { toReadError } from "./read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
-import { type Turns } from "../semaphore.ts";
+import { type Semaphore } from "../semaphore.ts";
 
 const RETRY_AFTER_MS = 1_000;
 
@@ -16,10 +16,10 @@ const RETRY_AFTER_MS = 1_000;
 export type InTurn = <T>(signal: AbortSignal, work: () => Promise<T>) => Promise<T>;
 
 /** The turns of all admin services, on the database whose schema is watched. */
-export function createInTurn(turns: Turns, schema: Pick<SchemaWatch, "behind">): InTurn {
+export function createInTurn(turns: Semaphore, schema: Pick<SchemaWatch, "behind">): InTurn {
   return async (signal, work) => {
     try {
-      using turn = await turns.take(signal);
+      using turn = await turns.acquire(signal);
       if (turn === undefined) throw capacityReached();
       return await work();
     } catch (error) {

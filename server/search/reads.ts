@@ -5,13 +5,13 @@ import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { endOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
-import { type Turns, type Urgency } from "../semaphore.ts";
+import { type Semaphore, type Priority } from "../semaphore.ts";
 
 /** What reads of the store need. */
 export interface ReadsOptions {
   readonly schema: Pick<SchemaWatch, "behind">;
   /** How many reads may run at once and wait: one for each connection that reads have. */
-  readonly turns: Turns;
+  readonly turns: Semaphore;
   readonly telemetry: Telemetry;
 }
 
@@ -22,7 +22,7 @@ export interface Read {
   /** Raised when nobody waits for it any more. */
   readonly signal: AbortSignal;
   /** "soon" unless said otherwise. */
-  readonly urgency?: Urgency;
+  readonly urgency?: Priority;
   /** What to do where it takes too long, a sentence. */
   readonly advice?: string;
 }
@@ -43,7 +43,7 @@ export function createInReadTurn({ turns, schema, telemetry }: ReadsOptions): In
     const measure = (outcome: "ok" | Reason): void =>
       telemetry.record("weir.search.duration", { method, outcome }, (performance.now() - startedAt) / 1000);
     try {
-      using turn = await turns.take(signal, urgency);
+      using turn = await turns.acquire(signal, urgency);
       if (turn === undefined) throw capacityReached();
       const value = await work();
       measure("ok");

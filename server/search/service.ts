@@ -21,7 +21,7 @@ import { exportCapacityReached, exportMessages } from "./export.ts";
 import { type Question, readQuestion } from "./query.ts";
 import { createInReadTurn } from "./reads.ts";
 import { readSummaries, summarize, type Wanted } from "./summaries.ts";
-import { type Turns } from "../semaphore.ts";
+import { type Semaphore } from "../semaphore.ts";
 import { fromMicros, toEventMessage, toMicros, viewOf } from "../rpc/mappers.ts";
 
 /** What SearchService needs. */
@@ -32,9 +32,9 @@ export interface SearchServiceOptions {
   readonly exportDatabase: Database;
   readonly schema: Pick<SchemaWatch, "behind">;
   /** How many reads may run at once and wait: one for each connection of `database`. */
-  readonly turns: Turns;
+  readonly turns: Semaphore;
   /** How many exports may run at once: one for each connection of `exportDatabase`. */
-  readonly exportTurns: Turns;
+  readonly exportTurns: Semaphore;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
   readonly telemetry: Telemetry;
@@ -94,7 +94,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const { value: question } = asked;
       const { signal } = context;
       try {
-        using turn = await exportTurns.take(signal);
+        using turn = await exportTurns.acquire(signal);
         if (turn === undefined) throw exportCapacityReached();
         yield* exportMessages(exportEvents(exportDatabase, question, signal), question, speaksJson(context));
       } catch (cause) {

@@ -16,7 +16,7 @@ import { tailCapacityReached } from "./errors.ts";
 import { readTailRequest } from "./request.ts";
 import { findStart } from "./start.ts";
 import { createTailStore } from "./store.ts";
-import { createTurns } from "../semaphore.ts";
+import { createSemaphore } from "../semaphore.ts";
 
 /** What TailService needs. */
 export interface TailServiceOptions {
@@ -40,7 +40,7 @@ const ADVICE = "Ask for fewer, or narrow the filter by a condition that most eve
 /** weir.v1.TailService over the one reader of the process and the store. */
 export function createTailService(options: TailServiceOptions): ServiceImpl<typeof TailService> {
   const { reader, schema, topic, streams, reads } = options;
-  const turns = createTurns({ concurrency: reads, queue: streams, waitMs: TURN_MS });
+  const turns = createSemaphore({ concurrency: reads, queue: streams, waitMs: TURN_MS });
   const cursorOf = createCursorOf(topic);
   const store = createTailStore({ ...options, turns });
   const parts = { ...options, store, cursorOf, turns };

@@ -1,7 +1,7 @@
 import { type LogOffsets, type LogPlace } from "#core/tail/cursor.ts";
 import { placesOfNewest, placesSince } from "#postgres/log/seek.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Turns } from "../semaphore.ts";
+import { type Semaphore } from "../semaphore.ts";
 import { type CursorOf } from "./cursors.ts";
 import { furthest, hasReached, presentPart } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
@@ -16,7 +16,7 @@ export interface TailStartOptions {
   readonly reader: TailReader;
   readonly store: TailStore;
   /** How many may look for their beginning and read the store at once, and how many that is. */
-  readonly turns: Turns;
+  readonly turns: Semaphore;
   readonly reads: number;
   readonly cursorOf: CursorOf;
 }
@@ -102,7 +102,7 @@ async function search(
   now: number,
   signal: AbortSignal,
 ): Promise<LogOffsets> {
-  using turn = await turns.take(signal);
+  using turn = await turns.acquire(signal);
   if (turn === undefined) throw tailCapacityReached(reads, "WEIR_TAIL_READS");
   if (start.at === "time")
     return placesSince(database, topic, { time: start.time, skew: SKEW_MS, to }, signal);

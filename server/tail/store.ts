@@ -3,7 +3,7 @@ import { type LogFloor, logFloor } from "#postgres/log/floor.ts";
 import { readLog } from "#postgres/log/reader.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type Turns } from "../semaphore.ts";
+import { type Semaphore } from "../semaphore.ts";
 import { furthest, hasReached } from "./offsets.ts";
 import { createStretch, type Stretch } from "./chunk.ts";
 
@@ -12,7 +12,7 @@ export interface TailStoreOptions {
   readonly database: Database;
   readonly topic: string;
   /** How many may read at once. */
-  readonly turns: Turns;
+  readonly turns: Semaphore;
   readonly telemetry: Pick<Telemetry, "count">;
 }
 
@@ -77,7 +77,7 @@ export function createTailStore({ database, topic, turns, telemetry }: TailStore
         kept.set(tail, { stretch: known, askedAt: performance.now() });
         return { outcome: "stretch", stretch: known };
       }
-      using turn = await turns.take(signal);
+      using turn = await turns.acquire(signal);
       if (turn === undefined) return { outcome: "busy" };
       const isKept = makeRoom();
       const read = await readLog(

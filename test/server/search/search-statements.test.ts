@@ -11,7 +11,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { createErrorFunnel } from "../../../server/rpc/error-funnel.ts";
 import { createSearchService } from "../../../server/search/service.ts";
-import { createTurns, type TurnsOptions } from "../../../server/semaphore.ts";
+import { createSemaphore, type SemaphoreOptions } from "../../../server/semaphore.ts";
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { createTestDatabase, type TestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
@@ -60,7 +60,7 @@ const noLog = {
 async function serve(
   options: {
     readonly database?: Partial<DatabaseOptions>;
-    readonly turns?: Partial<TurnsOptions>;
+    readonly turns?: Partial<SemaphoreOptions>;
     readonly facetExtensions?: readonly string[];
   } = {},
 ): Promise<Searching> {
@@ -79,8 +79,8 @@ async function serve(
             database,
             exportDatabase: database,
             schema: { behind: undefined },
-            turns: createTurns({ concurrency: 8, queue: 64, waitMs: 5_000, ...options.turns }),
-            exportTurns: createTurns({ concurrency: 1, queue: 0, waitMs: 0 }),
+            turns: createSemaphore({ concurrency: 8, queue: 64, waitMs: 5_000, ...options.turns }),
+            exportTurns: createSemaphore({ concurrency: 1, queue: 0, waitMs: 0 }),
             facetExtensions: options.facetExtensions ?? [],
             telemetry: silentTelemetry,
             funnel: createErrorFunnel(log, 1),
