@@ -274,7 +274,7 @@ export const LINES: readonly Line[] = [
 export function questionOf(text: string): Question {
   const parsed = parseFilter(text);
   if (!parsed.ok)
-    throw new Error(`${text}: ${parsed.faults.map(({ description }) => description).join(" ")}`);
+    throw new Error(`${text}: ${parsed.violations.map(({ description }) => description).join(" ")}`);
   return { filter: parsed.value, now: END };
 }
 

@@ -1,5 +1,5 @@
 import { asciiSet, consistsOf, LETTERS_AND_DIGITS } from "./encoding/ascii.ts";
-import { refuse } from "./violations.ts";
+import { reject } from "./violations.ts";
 import { percentDecode, percentEncode, UNRESERVED } from "./encoding/percent.ts";
 import { type Result } from "./reason.ts";
 
@@ -29,7 +29,7 @@ export function parseEventName(name: string): Result<EventIdentity> {
     part && consistsOf(part, ENCODED) ? percentDecode(part) : undefined,
   );
   if (more.length > 0 || decoded[0] === undefined || decoded[1] === undefined) {
-    return refuse(
+    return reject(
       "name",
       "INVALID_NAME",
       "An event's name is events/{source}:{id}, where every byte of the two parts but letters, digits, - . _ and ~ is written %XX.",

@@ -6,7 +6,7 @@ import { encodeUtf8 } from "./encoding/utf8.ts";
 function keyOf(attributes: Readonly<Record<string, string>>): string {
   const all = { specversion: "1.0", id: "1", source: "/s", type: "t", ...attributes };
   const result = buildEvent({ attributes: Object.entries(all), data: undefined });
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return partitionKey(result.value);
 }
 

@@ -72,7 +72,7 @@ export const REASONS = [
 export type Reason = (typeof REASONS)[number];
 
 /** One fault of one input. All faults of an input are reported together. */
-export interface Fault {
+export interface Violation {
   /** What is at fault: an attribute's name ("time"), "data", or "" for the input as a whole. Each edge puts its own path before it. */
   readonly field: string;
   readonly reason: Reason;
@@ -85,4 +85,4 @@ export interface Fault {
 /** A value, or every fault that was found. */
 export type Result<T> =
   | { readonly ok: true; readonly value: T }
-  | { readonly ok: false; readonly faults: readonly [Fault, ...Fault[]] };
+  | { readonly ok: false; readonly violations: readonly [Violation, ...Violation[]] };

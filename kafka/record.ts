@@ -1,6 +1,6 @@
 import { ACCEPT_TIME, acceptTimeOf } from "#core/accept-time.ts";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
-import { refuse } from "#core/violations.ts";
+import { reject } from "#core/violations.ts";
 import { decodeKafkaRecord, encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
 import { partitionFor, partitionKey } from "#core/partition-key.ts";
 import { type Result } from "#core/reason.ts";
@@ -61,7 +61,7 @@ export function decodeRecord(record: ReceivedRecord): Result<StoredEvent> {
     return { ok: true, value };
   } catch (error) {
     // A codec that throws has a fault of its own, which must not stop the partition.
-    return refuse(
+    return reject(
       "",
       "DECODER_FAULT",
       `The decoder failed: ${error instanceof Error ? error.message : String(error)}`,

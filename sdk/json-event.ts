@@ -3,7 +3,7 @@ import { TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { attributesOf } from "../core/cloudevents/attributes.ts";
 import { encodeBase64 } from "../core/encoding/base64.ts";
 import { decodeEventMessage } from "../core/cloudevents/event-message.ts";
-import { createFaults } from "../core/violations.ts";
+import { createViolationCollector } from "../core/violations.ts";
 import { decodeStructuredJson, toStructuredJson } from "../core/cloudevents/structured-json.ts";
 import { timestampFrom } from "../core/encoding/timestamp.ts";
 import { type Violation } from "./error.ts";
@@ -36,7 +36,11 @@ export function parseCloudEvent(json: string | Uint8Array): ParsedEvent {
   const decoded = decodeStructuredJson(typeof json === "string" ? new TextEncoder().encode(json) : json);
   if (!decoded.ok) {
     return {
-      violations: decoded.faults.map(({ field, description, reason }) => ({ field, description, reason })),
+      violations: decoded.violations.map(({ field, description, reason }) => ({
+        field,
+        description,
+        reason,
+      })),
     };
   }
   const { id, source, type, time, data } = decoded.value;
@@ -82,8 +86,8 @@ export function parseCloudEvent(json: string | Uint8Array): ParsedEvent {
  */
 export function formatCloudEvent(event: CloudEvent): string {
   const attributes = Object.entries(event.attributes).map(([name, { attr }]) => [name, attr] as const);
-  const decoded = decodeEventMessage({ ...event, attributes }, createFaults());
-  if (!decoded.ok) throw new TypeError(decoded.faults.map(({ description }) => description).join(" "));
+  const decoded = decodeEventMessage({ ...event, attributes }, createViolationCollector());
+  if (!decoded.ok) throw new TypeError(decoded.violations.map(({ description }) => description).join(" "));
   const { data } = decoded.value;
   const text = toStructuredJson(decoded.value);
   // Line breaks of a JSON payload, the only ones there can be, belong to its bytes.

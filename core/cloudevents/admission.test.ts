@@ -17,7 +17,7 @@ function event(attributes: Readonly<Record<string, string | undefined>> = {}, da
   };
   const given = Object.entries(all).filter((entry): entry is [string, string] => entry[1] !== undefined);
   const result = buildEvent({ attributes: given, data: data && { bytes: data, protoType: undefined } });
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
 

@@ -1,8 +1,8 @@
 import { attributesOf } from "./attributes.ts";
 import { encodedSize } from "./encoded-size.ts";
 import { type CloudEvent } from "../event.ts";
-import { createFaults, quote } from "../violations.ts";
-import { type Fault } from "../reason.ts";
+import { createViolationCollector, quote } from "../violations.ts";
+import { type Violation } from "../reason.ts";
 import { timestampFrom } from "../encoding/timestamp.ts";
 import { utf8Length } from "../encoding/utf8.ts";
 
@@ -48,12 +48,17 @@ export const DEFAULT_LIMITS: Limits = {
  *
  * @param now the server's clock, in milliseconds since 1970
  */
-export function checkAdmission(event: CloudEvent, now: number, limits: Limits): Fault[] {
-  const faults = createFaults();
+export function checkAdmission(event: CloudEvent, now: number, limits: Limits): Violation[] {
+  const violations = createViolationCollector();
   const tooLarge = (field: string, what: () => string, actual: number, limit: number, unit: string): void => {
     if (actual <= limit) return;
     const metadata = { limit: String(limit), actual: String(actual), unit };
-    faults.add(field, "TOO_LARGE", `${what()} has ${actual} ${unit}; at most ${limit} are taken.`, metadata);
+    violations.add(
+      field,
+      "TOO_LARGE",
+      `${what()} has ${actual} ${unit}; at most ${limit} are taken.`,
+      metadata,
+    );
   };
   tooLarge("", () => "The event in its protobuf encoding", encodedSize(event), limits.eventBytes, "bytes");
   tooLarge("", () => "The event", event.extensions.size, limits.extensions, "extension attributes");
@@ -74,13 +79,13 @@ export function checkAdmission(event: CloudEvent, now: number, limits: Limits): 
       "bytes",
     );
   }
-  const window = timeFault(event, now, limits);
-  if (window !== undefined) faults.add(window.field, window.reason, window.description, window.metadata);
-  const result = faults.result(() => undefined);
-  return result.ok ? [] : [...result.faults];
+  const window = timeViolation(event, now, limits);
+  if (window !== undefined) violations.add(window.field, window.reason, window.description, window.metadata);
+  const result = violations.result(() => undefined);
+  return result.ok ? [] : [...result.violations];
 }
 
-function timeFault({ time }: CloudEvent, now: number, limits: Limits): Fault | undefined {
+function timeViolation({ time }: CloudEvent, now: number, limits: Limits): Violation | undefined {
   if (time === undefined) {
     const description = "time is required here: Weir orders and keeps events by it and never makes one up.";
     return { field: "time", reason: "INVALID_ATTRIBUTES", description };

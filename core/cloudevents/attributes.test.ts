@@ -1,19 +1,19 @@
 import { describe, expect, test } from "vitest";
 import { attributesOf, buildEvent, decodedFrom } from "./attributes.ts";
 import { type CloudEvent } from "../event.ts";
-import { createFaults } from "../violations.ts";
-import { type Fault } from "../reason.ts";
+import { createViolationCollector } from "../violations.ts";
+import { type Violation } from "../reason.ts";
 
 const REQUIRED = { specversion: "1.0", id: "1", source: "/s", type: "t" };
 
-function faults(attributes: Readonly<Record<string, string>>): readonly Fault[] {
+function faults(attributes: Readonly<Record<string, string>>): readonly Violation[] {
   const result = buildEvent({ attributes: Object.entries({ ...REQUIRED, ...attributes }), data: undefined });
-  return result.ok ? [] : result.faults;
+  return result.ok ? [] : result.violations;
 }
 
 function event(attributes: Readonly<Record<string, string>> = {}): CloudEvent {
   const result = buildEvent({ attributes: Object.entries({ ...REQUIRED, ...attributes }), data: undefined });
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
 
@@ -39,7 +39,7 @@ describe("CloudEvents, naming conventions", () => {
       attributes: [...Object.entries(REQUIRED), ["id", "1"], ["ext", "a"], ["ext", "a"], ["ext", "a"]],
       data: undefined,
     });
-    expect(result.ok ? [] : result.faults.map(({ field }) => field)).toEqual(["id", "ext", "ext"]);
+    expect(result.ok ? [] : result.violations.map(({ field }) => field)).toEqual(["id", "ext", "ext"]);
   });
 
   test("a flood of made-up names hides no fault of CloudEvents' own attributes", () => {
@@ -48,7 +48,7 @@ describe("CloudEvents, naming conventions", () => {
       attributes: [...flood, ...Object.entries({ ...REQUIRED, id: "", type: "\u0001" })],
       data: undefined,
     });
-    expect(result.ok ? [] : result.faults.slice(0, 3).map(({ field }) => field)).toEqual([
+    expect(result.ok ? [] : result.violations.slice(0, 3).map(({ field }) => field)).toEqual([
       "id",
       "type",
       "X0",
@@ -165,13 +165,13 @@ test("an attribute that is set to nothing is absent, but may not be named again"
     ["subject", null],
     ["Ext", null],
   ];
-  const decoded = decodedFrom({ attributes, data: undefined }, createFaults());
+  const decoded = decodedFrom({ attributes, data: undefined }, createViolationCollector());
   expect(decoded).toMatchObject({ ok: true, value: { subject: undefined, extensions: new Map() } });
   const again = decodedFrom(
     { attributes: [...attributes, ["subject", "s"], ["Ext", "x"]], data: undefined },
-    createFaults(),
+    createViolationCollector(),
   );
-  expect(again.ok ? [] : again.faults.map(({ field }) => field)).toEqual(["subject", "Ext", "Ext"]);
+  expect(again.ok ? [] : again.violations.map(({ field }) => field)).toEqual(["subject", "Ext", "Ext"]);
 });
 
 test("attributesOf gives back what the event was built from", () => {
@@ -188,7 +188,7 @@ test("attributesOf gives back what the event was built from", () => {
 });
 
 test("a decoder's own faults come with the others, and what was read in spite of them is a draft", () => {
-  const faults = createFaults();
+  const faults = createViolationCollector();
   faults.add("id", "INVALID_ATTRIBUTES", "It could not be read.");
   const attributes = Object.entries({
     ...REQUIRED,

@@ -1,5 +1,5 @@
 import { type CloudEvent, type EventData, type Timestamp } from "../event.ts";
-import { createFaults, type Faults, quote, refuse } from "../violations.ts";
+import { createViolationCollector, type ViolationCollector, quote, reject } from "../violations.ts";
 import { isMediaType } from "./media-type.ts";
 import { type Result } from "../reason.ts";
 import { readTimestamp } from "../encoding/timestamp.ts";
@@ -28,7 +28,7 @@ export const MAX_ATTRIBUTES = 1_000;
 /** The refusal of an event with more. */
 export function tooManyAttributes(): Result<never> {
   const description = `The event has more than ${MAX_ATTRIBUTES} attributes.`;
-  return refuse("", "TOO_LARGE", description, { limit: String(MAX_ATTRIBUTES), unit: "attributes" });
+  return reject("", "TOO_LARGE", description, { limit: String(MAX_ATTRIBUTES), unit: "attributes" });
 }
 
 /** `EventParts` as a decoder read them. */
@@ -51,15 +51,15 @@ export type Decoded = Result<CloudEvent> & { readonly draft?: CloudEvent };
  * place. Limits and the time window are not checked here: see admission.ts.
  */
 export function buildEvent(parts: EventParts): Result<CloudEvent> {
-  const faults = createFaults();
-  const event = eventFrom(parts, faults);
-  return faults.result(() => event);
+  const violations = createViolationCollector();
+  const event = eventFrom(parts, violations);
+  return violations.result(() => event);
 }
 
 /** `buildEvent` for a decoder that may have found faults of its own: tells the others with them. */
-export function decodedFrom(parts: PartsRead, faults: Faults): Decoded {
-  const event = eventFrom(parts, faults);
-  const result = faults.result(() => event);
+export function decodedFrom(parts: PartsRead, violations: ViolationCollector): Decoded {
+  const event = eventFrom(parts, violations);
+  const result = violations.result(() => event);
   return result.ok ? result : { ...result, draft: event };
 }
 
@@ -143,7 +143,10 @@ function placeOf(name: string): number {
 }
 
 // This runs for every event, whichever way it comes: one walk, the core attributes by their place.
-function eventFrom({ attributes, data, arePrintable = false }: PartsRead, faults: Faults): CloudEvent {
+function eventFrom(
+  { attributes, data, arePrintable = false }: PartsRead,
+  violations: ViolationCollector,
+): CloudEvent {
   const values: (string | null | undefined)[] = [null, null, null, null, null, null, null, null];
   const extensions: AttributeRead[] = [];
   let named = 0;
@@ -157,24 +160,24 @@ function eventFrom({ attributes, data, arePrintable = false }: PartsRead, faults
       inOrder &&= name > last;
       last = name;
     } else if ((named & (1 << place)) !== 0) {
-      addRepeated(name, faults);
+      addRepeated(name, violations);
     } else {
       named |= 1 << place;
       values[place] = value;
     }
   }
   // A flood of faults is cut, so those of the attributes that matter most come first.
-  CORE.forEach((rule, place) => checkCore(rule, values[place], arePrintable, faults));
+  CORE.forEach((rule, place) => checkCore(rule, values[place], arePrintable, violations));
   const [, id, source, type, subject, time, datacontenttype, dataschema] = values;
   return {
     id: id ?? "",
     source: source ?? "",
     type: type ?? "",
     subject: subject ?? undefined,
-    time: time ? timeFrom(time, faults) : undefined,
+    time: time ? timeFrom(time, violations) : undefined,
     datacontenttype: datacontenttype ?? undefined,
     dataschema: dataschema ?? undefined,
-    extensions: extensionsFrom(extensions, { inOrder, arePrintable }, faults),
+    extensions: extensionsFrom(extensions, { inOrder, arePrintable }, violations),
     data,
   };
 }
@@ -183,53 +186,53 @@ function checkCore(
   { name, isRequired, fault }: Rule,
   value: string | null | undefined,
   isPrintable: boolean,
-  faults: Faults,
+  violations: ViolationCollector,
 ): void {
   if (value === undefined) return;
   let problem: string | undefined;
   if (value === null) problem = isRequired ? "is required and missing" : undefined;
   else if (value === "") problem = `may not be empty${isRequired ? "" : "; leave it out instead"}`;
-  else problem = (isPrintable ? undefined : textFault(value)) ?? fault?.(value);
-  if (problem !== undefined) faults.add(name, "INVALID_ATTRIBUTES", `${name} ${problem}.`);
+  else problem = (isPrintable ? undefined : textProblem(value)) ?? fault?.(value);
+  if (problem !== undefined) violations.add(name, "INVALID_ATTRIBUTES", `${name} ${problem}.`);
 }
 
-function timeFrom(text: string, faults: Faults): Timestamp | undefined {
+function timeFrom(text: string, violations: ViolationCollector): Timestamp | undefined {
   const time = readTimestamp(text);
   if (typeof time !== "string") return time;
-  if (textFault(text) === undefined) faults.add("time", "INVALID_ATTRIBUTES", `time ${time}.`);
+  if (textProblem(text) === undefined) violations.add("time", "INVALID_ATTRIBUTES", `time ${time}.`);
   return undefined;
 }
 
-function checkExtension(name: string, value: string | undefined, faults: Faults): void {
-  let fault = nameFault(name);
+function checkExtension(name: string, value: string | undefined, violations: ViolationCollector): void {
+  let fault = nameProblem(name);
   if (fault === undefined && value !== undefined) {
-    const problem = textFault(value);
+    const problem = textProblem(value);
     if (problem !== undefined) fault = `${labelOf(name)} ${problem}`;
   }
-  if (fault !== undefined) faults.add(name, "INVALID_ATTRIBUTES", `${fault}.`);
+  if (fault !== undefined) violations.add(name, "INVALID_ATTRIBUTES", `${fault}.`);
 }
 
 function extensionsFrom(
   read: AttributeRead[],
   { inOrder, arePrintable }: { readonly inOrder: boolean; readonly arePrintable: boolean },
-  faults: Faults,
+  violations: ViolationCollector,
 ): ReadonlyMap<string, string> {
   for (const [name, value] of read) {
-    if (value !== null) checkExtension(name, arePrintable ? undefined : value, faults);
+    if (value !== null) checkExtension(name, arePrintable ? undefined : value, violations);
   }
   if (!inOrder) read.sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
   const extensions = new Map<string, string>();
   let last: string | undefined;
   for (const [name, value] of read) {
-    if (name === last) addRepeated(name, faults);
+    if (name === last) addRepeated(name, violations);
     else if (typeof value === "string") extensions.set(name, value);
     last = name;
   }
   return extensions;
 }
 
-function addRepeated(name: string, faults: Faults): void {
-  faults.add(name, "INVALID_ATTRIBUTES", `${labelOf(name)} is given more than once; give it once.`);
+function addRepeated(name: string, violations: ViolationCollector): void {
+  violations.add(name, "INVALID_ATTRIBUTES", `${labelOf(name)} is given more than once; give it once.`);
 }
 
 // The name of an extension is the sender's text, of any length.
@@ -237,7 +240,7 @@ function labelOf(name: string): string {
   return isCoreAttribute(name) ? name : `the attribute ${quote(name)}`;
 }
 
-function nameFault(name: string): string | undefined {
+function nameProblem(name: string): string | undefined {
   if (name === "") return "an attribute's name may not be empty";
   if (name === "data") return 'an attribute may not have the name "data"';
   for (let at = 0; at < name.length; at += 1) {
@@ -252,7 +255,7 @@ function nameFault(name: string): string | undefined {
 // The characters that CloudEvents forbids in a string (type system, "String"): controls, lone surrogates, noncharacters.
 const FORBIDDEN = /[\p{Cc}\p{Cs}\p{Noncharacter_Code_Point}]/u;
 
-function textFault(value: string): string | undefined {
+function textProblem(value: string): string | undefined {
   if (!FORBIDDEN.test(value)) return undefined;
   return "may not have control characters, lone surrogates or Unicode noncharacters";
 }

@@ -14,7 +14,7 @@ function decode(text: string, maxEvents = 10): Result<readonly Decoded[]> {
 }
 
 function refusal(result: Result<unknown>): unknown {
-  return result.ok ? undefined : result.faults;
+  return result.ok ? undefined : result.violations;
 }
 
 describe("JSON format § 4, batch", () => {
@@ -38,7 +38,9 @@ describe("JSON format § 4, batch", () => {
       ...Array<boolean>(5).fill(false),
       true,
     ]);
-    const reasons = result.ok ? result.value.map((event) => (event.ok ? "" : event.faults[0].reason)) : [];
+    const reasons = result.ok
+      ? result.value.map((event) => (event.ok ? "" : event.violations[0].reason))
+      : [];
     expect(reasons.slice(1, 6)).toEqual(["INVALID_ATTRIBUTES", ...Array<string>(4).fill("MALFORMED")]);
   });
 

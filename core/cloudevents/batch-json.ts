@@ -1,6 +1,6 @@
 import { type Decoded, MAX_ATTRIBUTES } from "./attributes.ts";
 import { type CloudEvent } from "../event.ts";
-import { refuse, tooManyEvents } from "../violations.ts";
+import { reject, tooManyEvents } from "../violations.ts";
 import { readJsonObjects } from "../encoding/json.ts";
 import { type Result } from "../reason.ts";
 import { decodeMembers, jsonDocument, toStructuredJson } from "./structured-json.ts";
@@ -18,14 +18,14 @@ export const BATCH_JSON = "application/cloudevents-batch+json";
 export function decodeBatchJson(bytes: Uint8Array, maxEvents: number): Result<readonly Decoded[]> {
   const document = jsonDocument(bytes);
   if (document === undefined) {
-    return refuse("", "MALFORMED", "The batch is not UTF-8, which JSON must be (RFC 8259 § 8.1).");
+    return reject("", "MALFORMED", "The batch is not UTF-8, which JSON must be (RFC 8259 § 8.1).");
   }
   const array = readJsonObjects(document.text, maxEvents, MAX_ATTRIBUTES);
-  if (!array.ok) return refuse("", "MALFORMED", `The batch ${array.description}.`);
+  if (!array.ok) return reject("", "MALFORMED", `The batch ${array.description}.`);
   if (array.count > maxEvents) return tooManyEvents(array.count, maxEvents);
   const events = array.value.map((members): Decoded =>
     members === undefined
-      ? refuse("", "MALFORMED", "The event is not a JSON object.")
+      ? reject("", "MALFORMED", "The event is not a JSON object.")
       : decodeMembers(members, document),
   );
   return { ok: true, value: events };

@@ -22,7 +22,7 @@ const UNKNOWN = new Uint8Array([0x10, 1, 0x1b, 0x1c, 0x7a, 1, 0xff]);
 const NO_MESSAGE = new Uint8Array([0x0a, 1, 0xff]);
 
 function refusal(result: Result<readonly Decoded[]>): unknown {
-  return result.ok ? undefined : result.faults;
+  return result.ok ? undefined : result.violations;
 }
 
 describe("protobuf format § 5, batch", () => {
@@ -44,7 +44,7 @@ describe("protobuf format § 5, batch", () => {
       encodeBatchProtobuf([EVENT]),
     ]);
     const result = decodeBatchProtobuf(bytes, 4);
-    const outcomes = result.ok ? result.value.map((event) => event.ok || event.faults[0].reason) : [];
+    const outcomes = result.ok ? result.value.map((event) => event.ok || event.violations[0].reason) : [];
     expect(outcomes).toEqual([true, "INVALID_ATTRIBUTES", "MALFORMED", true]);
   });
 

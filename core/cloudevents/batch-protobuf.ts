@@ -1,7 +1,7 @@
 import { type Decoded } from "./attributes.ts";
 import { encodedSize, lengthDelimited } from "./encoded-size.ts";
 import { type CloudEvent } from "../event.ts";
-import { refuse, tooManyEvents } from "../violations.ts";
+import { reject, tooManyEvents } from "../violations.ts";
 import { fieldNumber, lengthTag, readFields } from "../encoding/protobuf-reader.ts";
 import { createProtobufWriter } from "../encoding/protobuf-writer.ts";
 import { type Result } from "../reason.ts";
@@ -29,7 +29,7 @@ export function decodeBatchProtobuf(bytes: Uint8Array, maxEvents: number): Resul
     return true;
   });
   if (!isBatch) {
-    return refuse("", "MALFORMED", "The batch is no io.cloudevents.v1.CloudEventBatch in protobuf.");
+    return reject("", "MALFORMED", "The batch is no io.cloudevents.v1.CloudEventBatch in protobuf.");
   }
   if (count > maxEvents) return tooManyEvents(count, maxEvents);
   return {

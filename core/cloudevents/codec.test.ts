@@ -94,7 +94,7 @@ function eventWith(data: fc.Arbitrary<EventData | undefined>): fc.Arbitrary<Clou
   return fc.tuple(attributes, extensions, data).map(([core, more, payloadOrNone]) => {
     const given = [...Object.entries(core), ...Object.entries(more)];
     const result = buildEvent({ attributes: given, data: payloadOrNone });
-    if (!result.ok) throw new Error(JSON.stringify({ given, faults: result.faults }));
+    if (!result.ok) throw new Error(JSON.stringify({ given, faults: result.violations }));
     return result.value;
   });
 }
@@ -106,7 +106,7 @@ const payloads = fc.option(
 const events = fc.array(eventWith(payloads), { minLength: 1, maxLength: 4 });
 
 function value<T>(result: Result<T>): T {
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
 

@@ -1,7 +1,7 @@
 import { type AttributeRead, type Decoded, decodedFrom } from "./attributes.ts";
 import { encodeBase64 } from "../encoding/base64.ts";
 import { type EventData } from "../event.ts";
-import { type Faults } from "../violations.ts";
+import { type ViolationCollector } from "../violations.ts";
 import { isTimestampInRange, timestampFrom } from "../encoding/timestamp.ts";
 import { isTypeUrl, isUri, isUriReference } from "../encoding/uri.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
@@ -43,7 +43,7 @@ export interface EventMessage {
  * type becomes its canonical string. The fields of the faults are names of attributes, "data", and `attributes.NAME` where
  * the map has what has a field of its own.
  */
-export function decodeEventMessage(message: EventMessage, faults: Faults): Decoded {
+export function decodeEventMessage(message: EventMessage, violations: ViolationCollector): Decoded {
   const attributes: AttributeRead[] = [
     ["id", message.id],
     ["source", message.source],
@@ -53,14 +53,18 @@ export function decodeEventMessage(message: EventMessage, faults: Faults): Decod
   for (const [name, value] of message.attributes) {
     if (name === "id" || name === "source" || name === "specversion" || name === "type" || name === "data") {
       const description = `${name} has a field of its own: it may not be in attributes.`;
-      faults.add(`attributes.${name}`, "INVALID_ATTRIBUTES", description);
-    } else attributes.push([name, value && canonicalText(name, value, faults)]);
+      violations.add(`attributes.${name}`, "INVALID_ATTRIBUTES", description);
+    } else attributes.push([name, value && canonicalText(name, value, violations)]);
   }
-  return decodedFrom({ attributes, data: message.data && dataOf(message.data, faults) }, faults);
+  return decodedFrom({ attributes, data: message.data && dataOf(message.data, violations) }, violations);
 }
 
 /** The CloudEvents string of a value (CloudEvents 1.0, type system); undefined where it has none, which is noted. */
-function canonicalText(name: string, value: AttributeValue, faults: Faults): string | undefined {
+function canonicalText(
+  name: string,
+  value: AttributeValue,
+  violations: ViolationCollector,
+): string | undefined {
   switch (value.case) {
     case "ceBoolean":
     case "ceInteger":
@@ -71,26 +75,26 @@ function canonicalText(name: string, value: AttributeValue, faults: Faults): str
       return encodeBase64(value.value);
     case "ceUri":
       if (isUri(value.value)) return value.value;
-      return fail(name, "The value is sent as ce_uri and is no URI with a scheme.", faults);
+      return fail(name, "The value is sent as ce_uri and is no URI with a scheme.", violations);
     case "ceUriRef":
       if (isUriReference(value.value)) return value.value;
-      return fail(name, "The value is sent as ce_uri_ref and is no URI-reference.", faults);
+      return fail(name, "The value is sent as ce_uri_ref and is no URI-reference.", violations);
     case "ceTimestamp": {
       const [seconds, nanos] = [Number(value.value.seconds), value.value.nanos];
       if (isTimestampInRange(seconds, nanos)) return timestampFrom(seconds, nanos).text;
       const range = "the years 0001 to 9999, or its nanos outside 0 to 999,999,999";
-      return fail(name, `The timestamp is outside ${range}.`, faults);
+      return fail(name, `The timestamp is outside ${range}.`, violations);
     }
     case undefined:
-      return fail(name, "The attribute has no value: set one of ce_boolean to ce_timestamp.", faults);
+      return fail(name, "The attribute has no value: set one of ce_boolean to ce_timestamp.", violations);
   }
 }
 
-function fail(name: string, description: string, faults: Faults): undefined {
-  faults.add(name, "INVALID_ATTRIBUTES", description);
+function fail(name: string, description: string, violations: ViolationCollector): undefined {
+  violations.add(name, "INVALID_ATTRIBUTES", description);
 }
 
-function dataOf(data: MessageData, faults: Faults): EventData | undefined {
+function dataOf(data: MessageData, violations: ViolationCollector): EventData | undefined {
   switch (data.case) {
     case "binaryData":
       return { bytes: data.value, protoType: undefined };
@@ -100,7 +104,11 @@ function dataOf(data: MessageData, faults: Faults): EventData | undefined {
       const { typeUrl, value } = data.value;
       if (!isTypeUrl(typeUrl)) {
         const example = 'such as "type.googleapis.com/acme.Order"';
-        faults.add("data", "INVALID_DATA", `The type_url of proto_data must name its message, ${example}.`);
+        violations.add(
+          "data",
+          "INVALID_DATA",
+          `The type_url of proto_data must name its message, ${example}.`,
+        );
       }
       return { bytes: value, protoType: typeUrl };
     }

@@ -6,7 +6,7 @@ import { BATCH_PROTOBUF, decodeBatchProtobuf, encodeBatchProtobuf } from "./batc
 import { decodeDeadLetter } from "../dead-letters/dead-letter.ts";
 import { type CloudEvent } from "../event.ts";
 import { parseEventName } from "../event-name.ts";
-import { MAX_FAULTS } from "../violations.ts";
+import { MAX_VIOLATIONS } from "../violations.ts";
 import { decodeHttp } from "./http.ts";
 import { decodeHttpBinary } from "./http-binary.ts";
 import { decodeKafkaRecord, type KafkaHeader } from "./kafka-binary.ts";
@@ -47,7 +47,7 @@ const ENCODED = [
 /** What is unsound about a decoder's answer: an event that its own rules would refuse, a fault that says nothing. */
 function flawsOf(result: Result<CloudEvent>): unknown[] {
   if (!result.ok) {
-    return result.faults.filter(
+    return result.violations.filter(
       ({ field, reason, description }) =>
         !REASONS.includes(reason) ||
         !/^\S.*\.$/su.test(description) ||
@@ -55,7 +55,7 @@ function flawsOf(result: Result<CloudEvent>): unknown[] {
     );
   }
   const again = buildEvent({ attributes: attributesOf(result.value), data: result.value.data });
-  return again.ok ? [] : [...again.faults];
+  return again.ok ? [] : [...again.violations];
 }
 
 function flawsOfAll(result: Result<readonly Result<CloudEvent>[]>): unknown[] {
@@ -321,6 +321,6 @@ describe("a flood of attributes", () => {
   test("that are all at fault is answered with the first of them and their number", () => {
     const headers = names(MAX_ATTRIBUTES * 2).map((name) => [`ce-${name}`, "%"] as const);
     const read = decodeHttpBinary(headers, new Uint8Array());
-    expect(read.ok ? [] : read.faults).toHaveLength(MAX_FAULTS + 1);
+    expect(read.ok ? [] : read.violations).toHaveLength(MAX_VIOLATIONS + 1);
   });
 });

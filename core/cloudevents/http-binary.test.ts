@@ -13,13 +13,13 @@ const NOTHING = new Uint8Array();
 
 function decode(headers: HttpHeaders, body: Uint8Array = NOTHING): CloudEvent {
   const result = decodeHttpBinary([...REQUIRED, ...headers], body);
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
 
 function faults(headers: HttpHeaders): string[] {
   const result = decodeHttpBinary(headers, NOTHING);
-  return result.ok ? [] : result.faults.map(({ field, reason }) => `${field} ${reason}`);
+  return result.ok ? [] : result.violations.map(({ field, reason }) => `${field} ${reason}`);
 }
 
 function extension(value: string): string | undefined {

@@ -2,7 +2,7 @@ import { asciiSet, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
 import { attributesOf, type Decoded, decodedFrom } from "./attributes.ts";
 import { type ContentMode, contentModeOf, isCloudEventsMediaType } from "./content-mode.ts";
 import { type CloudEvent } from "../event.ts";
-import { createFaults, type Faults, quote } from "../violations.ts";
+import { createViolationCollector, type ViolationCollector, quote } from "../violations.ts";
 import { isJsonMediaType, quotedStringEnd } from "./media-type.ts";
 import { percentDecode, percentEncode } from "../encoding/percent.ts";
 import { encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
@@ -35,7 +35,7 @@ export function httpContentMode(headers: HttpHeaders): ContentMode {
  * something other than JSON: of such a type, nothing is a payload too.
  */
 export function decodeHttpBinary(headers: HttpHeaders, body: Uint8Array): Decoded {
-  const faults = createFaults();
+  const violations = createViolationCollector();
   const attributes: [string, string | undefined][] = [];
   let contentType: string | undefined;
   for (const [header, value] of headers) {
@@ -46,15 +46,15 @@ export function decodeHttpBinary(headers: HttpHeaders, body: Uint8Array): Decode
       attributes.push(["datacontenttype", type]);
     } else if (lower === "ce-datacontenttype") {
       const message = "ce-datacontenttype may not be given; the header Content-Type is the datacontenttype.";
-      faults.add("datacontenttype", "INVALID_ATTRIBUTES", message);
+      violations.add("datacontenttype", "INVALID_ATTRIBUTES", message);
     } else if (lower.startsWith(PREFIX)) {
       const name = lower.slice(PREFIX.length);
-      attributes.push([name, headerValue(name, value, faults)]);
+      attributes.push([name, headerValue(name, value, violations)]);
     }
   }
   const isNothing = body.length === 0 && (contentType === undefined || isJsonMediaType(contentType));
   const data = isNothing ? undefined : { bytes: body, protoType: undefined };
-  return decodedFrom({ attributes, data }, faults);
+  return decodedFrom({ attributes, data }, violations);
 }
 
 /**
@@ -75,23 +75,31 @@ export function encodeHttpBinary(event: CloudEvent): {
   return { headers, body: event.data?.bytes ?? new Uint8Array() };
 }
 
-function headerValue(name: string, header: string, faults: Faults): string | undefined {
+function headerValue(name: string, header: string, violations: ViolationCollector): string | undefined {
   const value = trimSpace(header);
   if (/[^ -~]/.test(value)) {
-    return fail(name, "has characters outside printable ASCII; percent-encode their UTF-8 bytes", faults);
+    return fail(name, "has characters outside printable ASCII; percent-encode their UTF-8 bytes", violations);
   }
   const text = unquote(value);
   if (text === undefined) {
-    return fail(name, 'begins with a double quote and is no quoted string; write the quote as "%22"', faults);
+    return fail(
+      name,
+      'begins with a double quote and is no quoted string; write the quote as "%22"',
+      violations,
+    );
   }
   const decoded = percentDecode(text);
   if (decoded !== undefined) return decoded;
-  return fail(name, 'is not percent-encoded UTF-8; write the percent sign itself as "%25"', faults);
+  return fail(name, 'is not percent-encoded UTF-8; write the percent sign itself as "%25"', violations);
 }
 
-function fail(name: string, what: string, faults: Faults): undefined {
+function fail(name: string, what: string, violations: ViolationCollector): undefined {
   const header = quote(PREFIX + name);
-  faults.add(name, "INVALID_ATTRIBUTES", `The value of header ${header} ${what} (HTTP binding § 3.1.3.2).`);
+  violations.add(
+    name,
+    "INVALID_ATTRIBUTES",
+    `The value of header ${header} ${what} (HTTP binding § 3.1.3.2).`,
+  );
 }
 
 /** Older senders quote values instead of encoding spaces (HTTP binding § 3.1.3.2); undefined if the quoting is broken. */

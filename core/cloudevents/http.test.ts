@@ -33,12 +33,12 @@ function decode(contentType: string | readonly string[], body: Uint8Array): Retu
 }
 
 function valueOf(result: ReturnType<typeof decodeHttp>): HttpEvents {
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
 
 function reasonOf(result: ReturnType<typeof decodeHttp>): string {
-  return result.ok ? "" : result.faults.map(({ field, reason }) => field + reason).join();
+  return result.ok ? "" : result.violations.map(({ field, reason }) => field + reason).join();
 }
 
 describe("HTTP binding § 3, the content mode is told by the content type", () => {

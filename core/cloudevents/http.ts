@@ -1,7 +1,7 @@
 import { type Decoded } from "./attributes.ts";
 import { decodeBatchJson } from "./batch-json.ts";
 import { decodeBatchProtobuf } from "./batch-protobuf.ts";
-import { quote, refuse } from "../violations.ts";
+import { quote, reject } from "../violations.ts";
 import { decodeHttpBinary, type HttpHeaders, httpContentMode } from "./http-binary.ts";
 import { type Result } from "../reason.ts";
 import { decodeStructuredJson } from "./structured-json.ts";
@@ -31,15 +31,15 @@ export function decodeHttp(
 ): Result<HttpEvents> {
   const contentMode = httpContentMode(headers);
   const { mode } = contentMode;
-  if (mode === "unknown") return refuse("", "UNKNOWN_MODE", `The message is no CloudEvent. ${TAKEN}`);
+  if (mode === "unknown") return reject("", "UNKNOWN_MODE", `The message is no CloudEvent. ${TAKEN}`);
   if (mode === "binary") return { ok: true, value: { mode, event: decodeHttpBinary(headers, body) } };
   const { format } = contentMode;
   if (format !== "json" && format !== "protobuf") {
     const problem = `Events in the format ${quote(format)} are not taken.`;
-    return refuse("", "UNSUPPORTED_MEDIA_TYPE", `${problem} ${TAKEN}`);
+    return reject("", "UNSUPPORTED_MEDIA_TYPE", `${problem} ${TAKEN}`);
   }
   if (isContentTypeRepeated(headers)) {
-    return refuse("", "MALFORMED", "The header Content-Type is given more than once; give it once.");
+    return reject("", "MALFORMED", "The header Content-Type is given more than once; give it once.");
   }
   if (mode === "structured") {
     const event = format === "json" ? decodeStructuredJson(body) : decodeStructuredProtobuf(body);

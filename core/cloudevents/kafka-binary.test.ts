@@ -21,7 +21,7 @@ const PROTOBUF = header("content-type", "application/cloudevents+protobuf");
 const EVENT = encodeUtf8('{"specversion":"1.0","id":"2","source":"/s","type":"t","data":{"n":1.0}}');
 
 function valueOf(result: Result<CloudEvent>): CloudEvent {
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
 
@@ -31,7 +31,7 @@ function decode(headers: readonly KafkaHeader[], value: Uint8Array | null = null
 
 function faults(headers: readonly KafkaHeader[], value: Uint8Array | null = null): string[] {
   const result = decodeKafkaRecord({ headers, value });
-  return result.ok ? [] : result.faults.map(({ field, reason }) => `${field} ${reason}`);
+  return result.ok ? [] : result.violations.map(({ field, reason }) => `${field} ${reason}`);
 }
 
 describe("Kafka binding § 3, content modes", () => {

@@ -1,7 +1,7 @@
 import { type AttributeRead, attributesOf, decodedFrom } from "./attributes.ts";
 import { contentModeOf, isCloudEventsMediaType } from "./content-mode.ts";
 import { type CloudEvent, type EventData } from "../event.ts";
-import { createFaults, type Faults, quote, refuse } from "../violations.ts";
+import { createViolationCollector, type ViolationCollector, quote, reject } from "../violations.ts";
 import { type Result } from "../reason.ts";
 import { decodeStructuredJson, encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
 import { decodeStructuredProtobuf, STRUCTURED_PROTOBUF } from "./structured-protobuf.ts";
@@ -70,7 +70,7 @@ export function encodeKafkaBinary(event: CloudEvent): EncodedKafkaMessage {
 }
 
 function decodeBinary({ headers, value }: KafkaMessage, contentType: string | undefined): Result<CloudEvent> {
-  const faults = createFaults();
+  const violations = createViolationCollector();
   const names: string[] = [];
   const values: Uint8Array[] = [];
   for (const [header, bytes] of headers) {
@@ -79,7 +79,7 @@ function decodeBinary({ headers, value }: KafkaMessage, contentType: string | un
       if (contentType !== undefined && bytes !== null && decodeUtf8(bytes) === contentType) continue;
       const message =
         "ce_datacontenttype may only repeat the header content-type, which is the datacontenttype.";
-      faults.add("datacontenttype", "INVALID_ATTRIBUTES", message);
+      violations.add("datacontenttype", "INVALID_ATTRIBUTES", message);
     } else if (header === CONTENT_TYPE || header.startsWith(PREFIX)) {
       names.push(header === CONTENT_TYPE ? "datacontenttype" : header.slice(PREFIX.length));
       values.push(bytes ?? NO_TEXT);
@@ -88,47 +88,47 @@ function decodeBinary({ headers, value }: KafkaMessage, contentType: string | un
   const { texts, arePrintable } = decodeUtf8All(values);
   const attributes = names.map((name, at): AttributeRead => {
     const text = texts[at];
-    if (text === undefined) addNoText(name, faults);
+    if (text === undefined) addNoText(name, violations);
     return [name, text];
   });
   const data = value === null ? undefined : { bytes: value, protoType: undefined };
-  return decodedFrom({ attributes, data: typedData(headers, data, faults), arePrintable }, faults);
+  return decodedFrom({ attributes, data: typedData(headers, data, violations), arePrintable }, violations);
 }
 
 /** Stands for a header's null, since it is refused alike. */
 const NO_TEXT = new Uint8Array([0xff]);
 
-function addNoText(name: string, faults: Faults): void {
+function addNoText(name: string, violations: ViolationCollector): void {
   const header = quote(name === "datacontenttype" ? CONTENT_TYPE : PREFIX + name);
   const description = `The value of header ${header} must be UTF-8 text (Kafka binding § 3.2.3).`;
-  faults.add(name, "INVALID_ATTRIBUTES", description);
+  violations.add(name, "INVALID_ATTRIBUTES", description);
 }
 
 function decodeStructured({ headers, value }: KafkaMessage, format: string): Result<CloudEvent> {
   if (format !== "json" && format !== "protobuf") return unknownMode(headers);
   if (headers.filter(([name]) => name === CONTENT_TYPE).length > 1) {
-    return refuse("", "MALFORMED", "The header content-type is given more than once; give it once.");
+    return reject("", "MALFORMED", "The header content-type is given more than once; give it once.");
   }
-  if (value === null) return refuse("", "MALFORMED", "A record in structured mode must have a value.");
+  if (value === null) return reject("", "MALFORMED", "A record in structured mode must have a value.");
   if (format === "protobuf") return decodeStructuredProtobuf(value);
   const result = decodeStructuredJson(value);
   if (!result.ok) return result;
-  const faults = createFaults();
-  const data = typedData(headers, result.value.data, faults);
-  return faults.result(() => ({ ...result.value, data }));
+  const violations = createViolationCollector();
+  const data = typedData(headers, result.value.data, violations);
+  return violations.result(() => ({ ...result.value, data }));
 }
 
 function typedData(
   headers: readonly KafkaHeader[],
   data: EventData | undefined,
-  faults: Faults,
+  violations: ViolationCollector,
 ): EventData | undefined {
   const [type, ...more] = headers.filter(([name]) => name === DATA_TYPE);
   if (type === undefined) return data;
   const protoType = type[1] === null ? undefined : decodeUtf8(type[1]);
   if (data !== undefined && protoType !== undefined && isTypeUrl(protoType) && more.length === 0)
     return { bytes: data.bytes, protoType };
-  faults.add(
+  violations.add(
     "data",
     "INVALID_DATA",
     `Header ${DATA_TYPE} must come once, with a type URL, on a record with data.`,
@@ -138,7 +138,7 @@ function typedData(
 
 function unknownMode(headers: readonly KafkaHeader[]): Result<never> {
   const names = headers.slice(0, 20).map(([name]) => quote(name));
-  return refuse(
+  return reject(
     "",
     "UNKNOWN_MODE",
     `The record is no CloudEvent that can be read: it has neither a content-type of ${STRUCTURED_JSON} or ${STRUCTURED_PROTOBUF} nor a header ce_specversion. Its headers: ${names.join(", ") || "none"}.`,

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "vitest";
 import { decodeBatchJson } from "./batch-json.ts";
 import { type CloudEvent } from "../event.ts";
-import { MAX_FAULTS } from "../violations.ts";
+import { MAX_VIOLATIONS } from "../violations.ts";
 import { encodeHttpBinary } from "./http-binary.ts";
-import { type Fault } from "../reason.ts";
+import { type Violation } from "../reason.ts";
 import { decodeStructuredJson, encodeStructuredJson } from "./structured-json.ts";
 import { concatBytes, decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
 
@@ -17,13 +17,13 @@ function json(members: Readonly<Record<string, string | undefined>> = {}): Uint8
 
 function decode(input: Uint8Array): CloudEvent {
   const result = decodeStructuredJson(input);
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
 
-function faults(input: Uint8Array): readonly Fault[] {
+function faults(input: Uint8Array): readonly Violation[] {
   const result = decodeStructuredJson(input);
-  return result.ok ? [] : result.faults;
+  return result.ok ? [] : result.violations;
 }
 
 function fieldsAndReasons(input: Uint8Array): string[] {
@@ -236,7 +236,7 @@ describe("JSON format § 3, envelope", () => {
   test("a flood of faults is cut and counted", () => {
     const members = Array.from({ length: 500 }, (_, at) => [`X${at}`, "1"] as const);
     const found = faults(json(Object.fromEntries(members)));
-    expect(found).toHaveLength(MAX_FAULTS + 1);
+    expect(found).toHaveLength(MAX_VIOLATIONS + 1);
     expect(found.at(-1)).toEqual({
       field: "",
       reason: "INVALID_ATTRIBUTES",

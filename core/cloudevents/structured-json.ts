@@ -8,7 +8,7 @@ import {
 } from "./attributes.ts";
 import { decodeBase64, encodeBase64 } from "../encoding/base64.ts";
 import { type CloudEvent, type EventData } from "../event.ts";
-import { createFaults, type Faults, refuse } from "../violations.ts";
+import { createViolationCollector, type ViolationCollector, reject } from "../violations.ts";
 import { isJsonValue, type JsonMember, readJsonObject, readJsonString } from "../encoding/json.ts";
 import { isJsonMediaType, isUtf8MediaType } from "./media-type.ts";
 import { decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
@@ -46,10 +46,10 @@ export function jsonDocument(bytes: Uint8Array): JsonDocument | undefined {
 export function decodeStructuredJson(bytes: Uint8Array): Decoded {
   const document = jsonDocument(bytes);
   if (document === undefined) {
-    return refuse("", "MALFORMED", "The event is not UTF-8, which JSON must be (RFC 8259 § 8.1).");
+    return reject("", "MALFORMED", "The event is not UTF-8, which JSON must be (RFC 8259 § 8.1).");
   }
   const object = readJsonObject(document.text, MAX_ATTRIBUTES);
-  if (!object.ok) return refuse("", "MALFORMED", `The event ${object.description}.`);
+  if (!object.ok) return reject("", "MALFORMED", `The event ${object.description}.`);
   return decodeMembers(object.value, document);
 }
 
@@ -57,7 +57,7 @@ export function decodeStructuredJson(bytes: Uint8Array): Decoded {
 export function decodeMembers(members: readonly JsonMember[], document: JsonDocument): Decoded {
   if (members.length > MAX_ATTRIBUTES) return tooManyAttributes();
   const { text, isPrintable } = document;
-  const faults = createFaults();
+  const violations = createViolationCollector();
   const attributes: AttributeRead[] = [];
   let data: JsonMember | undefined;
   let base64: JsonMember | undefined;
@@ -67,20 +67,20 @@ export function decodeMembers(members: readonly JsonMember[], document: JsonDocu
   for (const member of members) {
     const { name } = member;
     if (name === "data") {
-      if (data !== undefined) addRepeated(name, faults);
+      if (data !== undefined) addRepeated(name, violations);
       data ??= member;
     } else if (name === "data_base64") {
-      if (base64 !== undefined) addRepeated(name, faults);
+      if (base64 !== undefined) addRepeated(name, violations);
       base64 ??= member;
     } else if (name === "datacontenttype" && !isTyped) {
       isTyped = true;
-      contentType = attributeValue(member, text, faults);
-    } else attributes.push([name, attributeValue(member, text, faults)]);
+      contentType = attributeValue(member, text, violations);
+    } else attributes.push([name, attributeValue(member, text, violations)]);
   }
   if (data !== undefined && contentType === null) contentType = "application/json";
   attributes.push(["datacontenttype", contentType]);
-  const payload = payloadOf({ data, base64, contentType }, document, faults);
-  return decodedFrom({ attributes, data: payload, arePrintable: isPrintable }, faults);
+  const payload = payloadOf({ data, base64, contentType }, document, violations);
+  return decodedFrom({ attributes, data: payload, arePrintable: isPrintable }, violations);
 }
 
 /**
@@ -125,12 +125,16 @@ function dataMember({ datacontenttype: type }: CloudEvent, bytes: Uint8Array): s
   return `,"data_base64":"${encodeBase64(bytes)}"`;
 }
 
-function addRepeated(name: string, faults: Faults): void {
-  faults.add(name, "INVALID_DATA", `${name} is given more than once; give it once.`);
+function addRepeated(name: string, violations: ViolationCollector): void {
+  violations.add(name, "INVALID_DATA", `${name} is given more than once; give it once.`);
 }
 
 /** The attribute's canonical string; null where it is absent; undefined where it has none, which is noted. */
-function attributeValue(member: JsonMember, text: string, faults: Faults): string | null | undefined {
+function attributeValue(
+  member: JsonMember,
+  text: string,
+  violations: ViolationCollector,
+): string | null | undefined {
   const { name, kind, start, end } = member;
   if (kind === "string") return readJsonString(text, start, end);
   if (kind === "null") return null;
@@ -142,7 +146,7 @@ function attributeValue(member: JsonMember, text: string, faults: Faults): strin
     if (value === (value | 0)) return String(value | 0);
   }
   const allowed = isCore ? "a JSON string" : "a JSON string, a boolean or a whole number of 32 bits";
-  faults.add(name, "INVALID_ATTRIBUTES", `The value must be ${allowed}, or null to leave it out.`);
+  violations.add(name, "INVALID_ATTRIBUTES", `The value must be ${allowed}, or null to leave it out.`);
   return undefined;
 }
 
@@ -152,14 +156,19 @@ interface Payload {
   readonly contentType: string | null | undefined;
 }
 
-function payloadOf(payload: Payload, { text, bytes }: JsonDocument, faults: Faults): EventData | undefined {
+function payloadOf(
+  payload: Payload,
+  { text, bytes }: JsonDocument,
+  violations: ViolationCollector,
+): EventData | undefined {
   const { data, base64, contentType } = payload;
   if (base64 !== undefined && base64.kind !== "null") {
-    if (data !== undefined) faults.add("data", "INVALID_DATA", "Give either data or data_base64, not both.");
+    if (data !== undefined)
+      violations.add("data", "INVALID_DATA", "Give either data or data_base64, not both.");
     const decoded =
       base64.kind === "string" ? decodeBase64(readJsonString(text, base64.start, base64.end)) : undefined;
     if (decoded !== undefined) return { bytes: decoded, protoType: undefined };
-    faults.add(
+    violations.add(
       "data_base64",
       "INVALID_DATA",
       "data_base64 must be a string in base64 with padding (RFC 4648 § 4).",
@@ -177,7 +186,7 @@ function payloadOf(payload: Payload, { text, bytes }: JsonDocument, faults: Faul
   }
   const content = kind === "string" ? readJsonString(text, start, end) : undefined;
   if (content?.isWellFormed()) return { bytes: encodeUtf8(content), protoType: undefined };
-  faults.add(
+  violations.add(
     "data",
     "INVALID_DATA",
     content === undefined

@@ -21,12 +21,12 @@ const MALFORMED = " MALFORMED";
 
 function decode(...bytes: Bytes): CloudEvent {
   const result = decodeStructuredProtobuf(new Uint8Array([...REQUIRED, ...bytes]));
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
 function faults(...bytes: Bytes): string[] {
   const result = decodeStructuredProtobuf(new Uint8Array(bytes));
-  return result.ok ? [] : result.faults.map((fault) => `${fault.field} ${fault.reason}`);
+  return result.ok ? [] : result.violations.map((fault) => `${fault.field} ${fault.reason}`);
 }
 function extension(...value: Bytes): string | undefined {
   return decode(...entry("ext", ...value)).extensions.get("ext");

@@ -2,7 +2,7 @@ import { type Decoded, MAX_ATTRIBUTES, tooManyAttributes } from "./attributes.ts
 import { anySize, encodedSize, lengthDelimited, textField, timestampSize } from "./encoded-size.ts";
 import { type CloudEvent, type EventData, type Timestamp } from "../event.ts";
 import { type AttributeValue, decodeEventMessage, type MessageData } from "./event-message.ts";
-import { createFaults, refuse } from "../violations.ts";
+import { createViolationCollector, reject } from "../violations.ts";
 import {
   boolAt,
   fieldNumber,
@@ -88,10 +88,10 @@ export function decodeStructuredProtobuf(bytes: Uint8Array): Decoded {
   if (!isMessage) {
     const description =
       "The event is no io.cloudevents.v1.CloudEvent in protobuf, or a string of it is not UTF-8.";
-    return refuse("", "MALFORMED", description);
+    return reject("", "MALFORMED", description);
   }
   const [, id, source, specVersion, type] = texts;
-  return decodeEventMessage({ id, source, specVersion, type, attributes, data }, createFaults());
+  return decodeEventMessage({ id, source, specVersion, type, attributes, data }, createViolationCollector());
 }
 
 // Each of these reads the message that lies from `start` to `end`, into what came of it before; undefined, or false, where

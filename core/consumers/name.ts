@@ -1,5 +1,5 @@
 import { asciiSet, consistsOf, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
-import { refuse } from "../violations.ts";
+import { reject } from "../violations.ts";
 import { percentDecode, percentEncode, UNRESERVED } from "../encoding/percent.ts";
 import { type Result } from "../reason.ts";
 
@@ -17,7 +17,7 @@ export function parseConsumerName(name: string): Result<string> {
   const group = consistsOf(part, ENCODED) ? percentDecode(part) : undefined;
   // PostgreSQL has no text with a NUL, and no group has one either.
   if (group === undefined || group === "" || group.includes("\0"))
-    return refuse(
+    return reject(
       "name",
       "INVALID_NAME",
       "A consumer group's name is consumers/{group}, as ListConsumers gives it.",

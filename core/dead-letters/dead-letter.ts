@@ -1,6 +1,6 @@
 import { decodeBase64, encodeBase64 } from "../encoding/base64.ts";
 import { type CloudEvent, type LogPosition, type Timestamp } from "../event.ts";
-import { createFaults, quote, refuse } from "../violations.ts";
+import { createViolationCollector, quote, reject } from "../violations.ts";
 import { type JsonValue, readJsonObject, readJsonString } from "../encoding/json.ts";
 import { type KafkaHeader } from "../cloudevents/kafka-binary.ts";
 import { percentEncode, UNRESERVED } from "../encoding/percent.ts";
@@ -119,18 +119,18 @@ export function decodeDeadLetter(value: Uint8Array): Result<DeadLetter> {
   if (!decoded.ok) return decoded;
   const event = decoded.value;
   if (event.type !== DEAD_LETTER_TYPE) {
-    return refuse(
+    return reject(
       "type",
       "INVALID_ATTRIBUTES",
       `type must be "${DEAD_LETTER_TYPE}"; it is ${quote(event.type)}.`,
     );
   }
   const { time } = event;
-  if (time === undefined) return refuse("time", "INVALID_ATTRIBUTES", "time is required and missing.");
+  if (time === undefined) return reject("time", "INVALID_ATTRIBUTES", "time is required and missing.");
   const text = (event.data && decodeUtf8(event.data.bytes)) ?? "";
   const object = readJsonObject(text);
-  if (!object.ok) return refuse("data", "INVALID_DATA", `data ${object.description}.`);
-  const faults = createFaults();
+  if (!object.ok) return reject("data", "INVALID_DATA", `data ${object.description}.`);
+  const faults = createViolationCollector();
   const members = new Map(object.value.map((member) => [member.name, member]));
   const read = <T>(
     name: string,

@@ -1,6 +1,6 @@
 import { asciiSet, consistsOf, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
 import { type LogPosition } from "../event.ts";
-import { refuse } from "../violations.ts";
+import { reject } from "../violations.ts";
 import { percentDecode, percentEncode, UNRESERVED } from "../encoding/percent.ts";
 import { type Result } from "../reason.ts";
 
@@ -43,7 +43,7 @@ export function parseDeadLetterName(name: string): Result<DeadLetterIdentity> {
     offset === undefined ||
     offset > MAX_OFFSET
   ) {
-    return refuse(
+    return reject(
       "name",
       "INVALID_NAME",
       "A dead letter's name is deadLetters/{group}:{topic}:{partition}:{offset}, as ListDeadLetters gives it.",

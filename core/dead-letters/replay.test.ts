@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 
 import { type DeadLetter } from "./dead-letter.ts";
-import { refuse } from "../violations.ts";
+import { reject } from "../violations.ts";
 import { partitionFor } from "../partition-key.ts";
 import {
   inReplayOrder,
@@ -82,7 +82,7 @@ describe("a plan", () => {
       1,
     ],
     ["of one byte more", zeros(1_001 - RECORD_OVERHEAD), withValue(1_001 - RECORD_OVERHEAD), "TOO_LARGE"],
-    ["of a letter that is none", {}, refuse("", "MALFORMED", "It is no JSON."), "UNDECODABLE"],
+    ["of a letter that is none", {}, reject("", "MALFORMED", "It is no JSON."), "UNDECODABLE"],
     ["of a record of the dead-letter topic itself", { group: "", topic: "dlq" }, READ, "UNDECODABLE"],
     ["of another topic's, by the index", { topic: "other" }, READ, "FOREIGN_TOPIC"],
     ["of another group's, by the index", { group: "other" }, READ, "FOREIGN_TOPIC"],

@@ -103,7 +103,7 @@ export function planReplay(
     return { action: "UNDECODABLE", why: "The dead-letter topic has the letter no longer." };
   }
   if (!letter.ok) {
-    return { action: "UNDECODABLE", why: `The letter cannot be read: ${letter.faults[0].description}` };
+    return { action: "UNDECODABLE", why: `The letter cannot be read: ${letter.violations[0].description}` };
   }
   const { group, position } = letter.value;
   if (group !== owner.group || position.topic !== owner.topic) return foreign(group, position.topic, owner);

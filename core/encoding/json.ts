@@ -99,12 +99,12 @@ function readDocument<T>(
     return { ok: false, description: `is not a JSON ${open === OPEN_OBJECT ? "object" : "array"}` };
   }
   const containerEnd = readContainer(start);
-  if (containerEnd < 0) return syntaxFault(text, ~containerEnd);
+  if (containerEnd < 0) return syntaxError(text, ~containerEnd);
   const end = skipSpace(text, containerEnd);
-  return end === text.length ? { ok: true, value } : syntaxFault(text, end);
+  return end === text.length ? { ok: true, value } : syntaxError(text, end);
 }
 
-function syntaxFault(text: string, at: number): { ok: false; description: string } {
+function syntaxError(text: string, at: number): { ok: false; description: string } {
   const where = at >= text.length ? "it ends too early" : `unexpected character at offset ${at}`;
   return { ok: false, description: `is not JSON: ${where}` };
 }

@@ -13,7 +13,7 @@ describe("a filter where not all fields are there", () => {
   test("is told each of the others by its name and its place, and that there is no full text", () => {
     const text = 'type = "a" subject = "b" OR data.x > 5 ext.tenant:* -tags:eu word "a phrase" tipe = "c"';
     const parsed = parseFilter(text, ONLY);
-    const faults = parsed.ok ? [] : parsed.faults;
+    const faults = parsed.ok ? [] : parsed.violations;
     expect(
       faults.map(({ reason, metadata }) => [reason, text.slice(Number(metadata?.["position"]))[0]]),
     ).toEqual([

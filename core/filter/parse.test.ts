@@ -7,12 +7,12 @@ import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, parseFilter } from "./pars
 /** The faults of a text as position and description. */
 function faultsOf(text: string): string[] {
   const parsed = parseFilter(text);
-  return parsed.ok ? [] : parsed.faults.map(({ description }) => description.replace(/^At /, ""));
+  return parsed.ok ? [] : parsed.violations.map(({ description }) => description.replace(/^At /, ""));
 }
 
 const treeOf = (text: string): unknown => {
   const parsed = parseFilter(text);
-  return parsed.ok ? parsed.value : parsed.faults;
+  return parsed.ok ? parsed.value : parsed.violations;
 };
 
 describe("a sound text", () => {
@@ -179,7 +179,7 @@ describe("what is wrong is told with its place", () => {
   test("the time may lack what can be guessed", () => {
     const guess = (text: string): unknown => {
       const parsed = parseFilter(text);
-      return parsed.ok ? undefined : parsed.faults[0].metadata?.["suggestion"];
+      return parsed.ok ? undefined : parsed.violations[0].metadata?.["suggestion"];
     };
     expect(guess("time > 2026-11-01")).toBe('"2026-11-01T00:00:00Z"');
     expect(guess("time > '2026-11-01 09:30'")).toBe('"2026-11-01T09:30:00Z"');
@@ -190,7 +190,7 @@ describe("what is wrong is told with its place", () => {
   test("a number may be written otherwise than in JSON, and is not ordered as text then", () => {
     const suggestions = ["+5", ".5", "-.5", "5.", "5.e3", "007", "-00.5", "1_000", "1_0.5"].map((text) => {
       const parsed = parseFilter(`data.x < ${text}`);
-      return parsed.ok ? undefined : parsed.faults[0].metadata?.["suggestion"];
+      return parsed.ok ? undefined : parsed.violations[0].metadata?.["suggestion"];
     });
     expect(suggestions).toEqual(["5", "0.5", "-0.5", "5", "5e3", "7", "-0.5", "1000", "10.5"]);
   });
@@ -234,7 +234,7 @@ describe("what is wrong is told with its place", () => {
 describe("the bounds", () => {
   const limitOf = (text: string): string[] => {
     const parsed = parseFilter(text);
-    const all = parsed.ok ? [] : parsed.faults;
+    const all = parsed.ok ? [] : parsed.violations;
     return all.map(
       ({ metadata }) => `${metadata?.["actual"]} of ${metadata?.["limit"]} ${metadata?.["unit"]}`,
     );
@@ -313,7 +313,7 @@ describe("hostile texts", () => {
         const parsed = parseFilter(source);
         const places = parsed.ok
           ? []
-          : parsed.faults.map(({ metadata }) => Number(metadata?.["position"] ?? 0));
+          : parsed.violations.map(({ metadata }) => Number(metadata?.["position"] ?? 0));
         expect(places.filter((place) => !(place >= 0 && place <= source.length))).toEqual([]);
       }),
       { numRuns: 20_000 },

@@ -128,7 +128,7 @@ test("what is printed is read as the same tree, whatever the tree", () => {
       const parsed = parseFilter(printed);
       // Generated trees may be larger than a filter may be, and nothing else may be wrong with them.
       const isTooLarge =
-        !parsed.ok && parsed.faults.every(({ metadata }) => metadata?.["limit"] !== undefined);
+        !parsed.ok && parsed.violations.every(({ metadata }) => metadata?.["limit"] !== undefined);
       if (isTooLarge) return;
       read += 1;
       expect(parsed).toEqual({ ok: true, value: filter });
@@ -198,5 +198,5 @@ test.each([
   ["offset >= 1e3 ext.n = -0.0 ext.n = '5'", 'offset >= 1000 AND ext.n = 0 AND ext.n = "5"'],
 ])("%s is printed as %s", (source, canonical) => {
   const parsed = parseFilter(source);
-  expect(parsed.ok ? printFilter(parsed.value) : parsed.faults).toBe(canonical);
+  expect(parsed.ok ? printFilter(parsed.value) : parsed.violations).toBe(canonical);
 });

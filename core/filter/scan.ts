@@ -1,4 +1,4 @@
-import { createFaults, quote } from "../violations.ts";
+import { createViolationCollector, quote } from "../violations.ts";
 import { type Result } from "../reason.ts";
 
 /** A filter's text that is being read, and what was found wrong with it. Positions are offsets in UTF-16 units from 0. */
@@ -25,7 +25,7 @@ export interface Hints {
 
 /** Begins to read a text. */
 export function createScan(text: string, only?: readonly string[]): Scan {
-  const faults = createFaults();
+  const faults = createViolationCollector();
   return {
     text,
     only,

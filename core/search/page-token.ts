@@ -1,7 +1,7 @@
 import { decodeBase64, encodeBase64 } from "../encoding/base64.ts";
-import { refuse } from "../violations.ts";
+import { reject } from "../violations.ts";
 import { murmur2 } from "../partition-key.ts";
-import { type Fault, type Result } from "../reason.ts";
+import { type Violation, type Result } from "../reason.ts";
 import { concatBytes, decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
 
 /** A place in an order by time; equal times are ordered by topic, where there are several, partition and offset. */
@@ -80,10 +80,10 @@ export function decodePageToken(token: string, question: PageQuestion): Result<C
  * Every fault of a token that can be told where its question cannot be read: refused as by {@link decodePageToken} where it
  * would be with any question.
  */
-export function faultsOfPageToken(token: string): readonly Fault[] {
+export function faultsOfPageToken(token: string): readonly Violation[] {
   if (bytesOf(token) !== undefined) return [];
   const refused = refusal("The page token is none that this service gives.");
-  return refused.ok ? [] : refused.faults;
+  return refused.ok ? [] : refused.violations;
 }
 
 function bytesOf(token: string): Uint8Array | undefined {
@@ -108,7 +108,7 @@ function askedAtOf({ buffer, byteOffset, length }: Uint8Array): number {
 }
 
 function refusal(what: string): Result<never> {
-  return refuse(
+  return reject(
     "page_token",
     "INVALID_PAGE_TOKEN",
     `${what} Give next_page_token of the page before with the same arguments, or none to begin again.`,

@@ -7,7 +7,7 @@ import { type CloudEvent } from "../event.ts";
 function event(extensions: Readonly<Record<string, string>>): CloudEvent {
   const all = { specversion: "1.0", id: "1", source: "/s", type: "t", ...extensions };
   const result = buildEvent({ attributes: Object.entries(all), data: undefined });
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
 

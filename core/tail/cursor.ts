@@ -1,5 +1,5 @@
 import { decodeBase64, encodeBase64 } from "../encoding/base64.ts";
-import { refuse } from "../violations.ts";
+import { reject } from "../violations.ts";
 import { murmur2 } from "../partition-key.ts";
 import { type Result } from "../reason.ts";
 import { concatBytes, encodeUtf8 } from "../encoding/utf8.ts";
@@ -113,7 +113,7 @@ function takeInteger(reader: { readonly bytes: Uint8Array; at: number }): bigint
 }
 
 function refusal(what: string): Result<never> {
-  return refuse(
+  return reject(
     "cursor",
     "INVALID_CURSOR",
     `${what} Give the cursor of the last message that you got, or begin anew without one.`,

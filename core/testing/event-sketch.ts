@@ -48,7 +48,7 @@ export function stored({ data, time, extensions = {}, protoType, ...attributes }
 /** The filter of a text that is known to be sound. */
 export function filterOf(text: string): Filter | undefined {
   const parsed = parseFilter(text);
-  if (!parsed.ok) throw new Error(`${text}: ${parsed.faults[0].description}`);
+  if (!parsed.ok) throw new Error(`${text}: ${parsed.violations[0].description}`);
   return parsed.value;
 }
 

@@ -27,7 +27,7 @@ export function createAuditService({
     async listAuditEntries({ pageSize, pageToken }, { signal }) {
       const size = readPageSize(pageSize);
       const after = pageToken === "" ? undefined : decodePageToken(pageToken, QUESTION);
-      const faults = [...size.faults, ...(after?.ok === false ? after.faults : [])];
+      const faults = [...size.faults, ...(after?.ok === false ? after.violations : [])];
       if (faults.length > 0 || after?.ok === false) throw toConnectError(failureOf(faults as never));
       const found = await inTurn(signal, () =>
         // One more than asked for says whether there is a page after this one.

@@ -2,7 +2,7 @@ import { Code, type ConnectError } from "@connectrpc/connect";
 import { formatConsumerName, parseConsumerName } from "#core/consumers/name.ts";
 import { type DesiredState, type GroupRefusal } from "#core/consumers/state.ts";
 import { quote } from "#core/violations.ts";
-import { type Fault, type Reason } from "#core/reason.ts";
+import { type Violation, type Reason } from "#core/reason.ts";
 import { type GroupControl } from "#postgres/consumers/control.ts";
 import { demandNone, toConnectError } from "../rpc/errors.ts";
 
@@ -20,7 +20,7 @@ export function readControlRequest({ name, wait }: ControlRequest): {
   readonly wait: number;
 } {
   const group = parseConsumerName(name);
-  const faults: Fault[] = group.ok ? [] : [...group.faults];
+  const faults: Violation[] = group.ok ? [] : [...group.violations];
   const { seconds, nanos } = wait ?? { seconds: 0n, nanos: 0 };
   const millis = Number(seconds) * 1_000 + nanos / 1e6;
   const refuse = (description: string): number =>

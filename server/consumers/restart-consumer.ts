@@ -1,6 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import {
   type ConsumerSchema,
   type RestartConsumerRequest,
@@ -97,7 +97,7 @@ async function resolve(
   const ground = { topic, log, committed, checkpoints };
   const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), ground);
   if (!planned.ok) {
-    demandNone(planned.faults);
+    demandNone(planned.violations);
     throw new Error("A plan that is refused has faults.");
   }
   return { kind: typeof at === "object" ? at.kind : at, seeks: planned.value };
@@ -113,7 +113,7 @@ type Asked =
 
 function readTarget(target: RestartConsumerRequest["target"]): Asked {
   const refuse = (field: string, description: string): never => {
-    const fault: Fault = { field, reason: "INVALID_TARGET", description };
+    const fault: Violation = { field, reason: "INVALID_TARGET", description };
     demandNone([fault]);
     throw new Error("A fault is refused.");
   };

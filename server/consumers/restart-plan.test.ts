@@ -29,7 +29,7 @@ function ground(
 }
 
 const faultsOf = (plan: ReturnType<typeof planRestart>) =>
-  plan.ok ? [] : plan.faults.map(({ field, reason }) => [field, reason]);
+  plan.ok ? [] : plan.violations.map(({ field, reason }) => [field, reason]);
 
 describe("the plan of a restart", () => {
   test("goes where the store has come to, also below Kafka's offsets; where nothing is stored, to the log's start", () => {

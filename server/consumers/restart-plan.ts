@@ -1,4 +1,4 @@
-import { type Fault, type Result } from "#core/reason.ts";
+import { type Violation, type Result } from "#core/reason.ts";
 import { type LogRange } from "#kafka/ports.ts";
 import { type Checkpoint } from "#postgres/consumers/checkpoints.ts";
 import { isAnotherLog } from "#postgres/persist/claims.ts";
@@ -33,14 +33,14 @@ export function planRestart(target: Target, ground: Ground): Result<readonly See
   const [seeks, faults] =
     target.kind === "EXPLICIT" ? seekExplicit(target.offsets, ground) : seekAll(target, ground);
   const [first, ...others] = faults;
-  return first === undefined ? { ok: true, value: seeks } : { ok: false, faults: [first, ...others] };
+  return first === undefined ? { ok: true, value: seeks } : { ok: false, violations: [first, ...others] };
 }
 
-type Found = readonly [readonly Seek[], readonly Fault[]];
+type Found = readonly [readonly Seek[], readonly Violation[]];
 
 function seekAll(target: Exclude<Target, { kind: "EXPLICIT" }>, ground: Ground): Found {
   const seeks: Seek[] = [];
-  const faults: Fault[] = [];
+  const faults: Violation[] = [];
   for (const partition of [...ground.log.keys()].toSorted((a, b) => a - b)) {
     const range = ground.log.get(partition)!;
     const seek = (to: bigint): number => seeks.push(seekTo(ground, partition, to));
@@ -63,7 +63,7 @@ function seekAll(target: Exclude<Target, { kind: "EXPLICIT" }>, ground: Ground):
 }
 
 function seekExplicit(offsets: readonly ExplicitOffset[], ground: Ground): Found {
-  const faults: Fault[] = [];
+  const faults: Violation[] = [];
   const fault = (field: string, description: string): number =>
     faults.push({ field, reason: "INVALID_TARGET", description });
   if (offsets.length === 0) fault("explicit.offsets", "Name an offset at least.");

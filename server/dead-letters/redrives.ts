@@ -3,7 +3,7 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, type PageQuestion } from "#core/search/page-token.ts";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import { planByIndex, type ReplayOwner } from "#core/dead-letters/replay.ts";
 import {
   type DeadLetterAdminService,
@@ -101,7 +101,7 @@ export function createRedrives(options: RedriveOptions): Methods {
     listRedrives({ pageSize, pageToken }, { signal }) {
       const size = readPageSize(pageSize);
       const after = pageToken === "" ? undefined : decodePageToken(pageToken, QUESTION);
-      refuseFaults([...size.faults, ...(after?.ok === false ? after.faults : [])]);
+      refuseFaults([...size.faults, ...(after?.ok === false ? after.violations : [])]);
       const place = after?.ok ? { time: after.value.time, id: after.value.topic ?? "" } : undefined;
       return inTurn(signal, async () => {
         const { group } = owner;
@@ -127,7 +127,7 @@ function readStart({ filter, reason, maxPerSecond }: StartRedriveRequest): {
   readonly maxPerSecond: number;
 } {
   const choice = readChoice({ filter, reason, pageToken: "", order: "oldest" });
-  const faults: Fault[] = [...choice.faults];
+  const faults: Violation[] = [...choice.faults];
   if (maxPerSecond < 0 || maxPerSecond > MOST_RATE) {
     const description = `${maxPerSecond} records a second are not possible: give 1 to ${MOST_RATE}, or 0 for ${DEFAULT_RATE}.`;
     faults.push({ field: "max_per_second", reason: "INVALID_REQUEST", description });

@@ -1,7 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type HandlerContext } from "@connectrpc/connect";
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import {
   type ReplayDeadLettersRequest,
   type ReplayDeadLettersResponseSchema,
@@ -68,7 +68,7 @@ function readRequest({ names, filter, reason, limit, pageToken }: ReplayDeadLett
 } {
   const choice = readChoice({ filter, reason, pageToken, order: "oldest" });
   const named = readNames(names.slice(0, MAX_REPLAYS));
-  const faults: Fault[] = [...choice.faults, ...named.faults];
+  const faults: Violation[] = [...choice.faults, ...named.faults];
   if (names.length > 0 && (filter !== "" || reason !== "" || limit !== 0 || pageToken !== "")) {
     const description = "Give either names, or what chooses letters: filter, reason, limit, page_token.";
     faults.push({ field: "names", reason: "INVALID_REQUEST", description });
@@ -88,7 +88,7 @@ function readRequest({ names, filter, reason, limit, pageToken }: ReplayDeadLett
 
 /** @throws ConnectError where a letter that was named cannot be replayed. */
 function refuseUnsatisfiable(steps: readonly Step[]): void {
-  const faults = steps.flatMap(({ name, plan }): Fault[] =>
+  const faults = steps.flatMap(({ name, plan }): Violation[] =>
     plan.action === "REPLAY"
       ? []
       : [{ field: name, reason: "REPLAY_SET_UNSATISFIABLE", description: `${plan.action}: ${plan.why}` }],

@@ -59,7 +59,7 @@ export function createDeadLetterAdmin(
 
     async getDeadLetter({ name }, { signal }) {
       const identity = parseDeadLetterName(name);
-      if (!identity.ok) throw toConnectError(failureOf(identity.faults));
+      if (!identity.ok) throw toConnectError(failureOf(identity.violations));
       return inTurn(signal, async () => {
         const [letter] = await findLetters(database, [identity.value]);
         if (letter === undefined) throw notFound(name);
@@ -132,7 +132,7 @@ async function recordOf(
   if (letter.group === "") return (await admin.readAt(letter, letter.offset)) ?? gone;
   const read = await readLetter(admin, topic, { ...letter, writtenAt: Number(letter.time / 1_000n) });
   if (read === undefined) return gone;
-  if (!read.ok) return `it cannot be read: ${read.faults[0].description}`;
+  if (!read.ok) return `it cannot be read: ${read.violations[0].description}`;
   return holdsRecord(read.value, letter)
     ? read.value
     : `what ${topic.name} has under its name is another record`;

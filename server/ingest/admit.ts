@@ -6,7 +6,7 @@ import { encodedSize } from "#core/cloudevents/encoded-size.ts";
 import { type CloudEvent } from "#core/event.ts";
 import { encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
 import { partitionKey } from "#core/partition-key.ts";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import { type OutgoingRecord, type Producer, type PublishRefusal, type PublishResult } from "#kafka/ports.ts";
 import { encodeRecord } from "#kafka/record.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -48,7 +48,7 @@ export type Admitted =
 /** The one way in for events, whichever edge they came to (design § 5). */
 export interface Admission {
   /** Every fault for which the event would be refused now; empty where it would be published. */
-  check(decoded: Decoded): readonly Fault[];
+  check(decoded: Decoded): readonly Violation[];
   /**
    * Checks the event, publishes it and waits for the broker's acknowledgement. The signal ends the wait: what was sent
    * by then may be on the log (PUBLISH_OUTCOME_UNKNOWN), what was not never will be (PRODUCER_UNAVAILABLE).
@@ -87,18 +87,18 @@ const RETRY_AFTER_MS = 1_000;
 export function createAdmission(options: AdmissionOptions): Admission {
   const { producer, limits, topic, partitions, telemetry, now = Date.now } = options;
 
-  const check = (decoded: Decoded): readonly Fault[] => {
+  const check = (decoded: Decoded): readonly Violation[] => {
     if (decoded.ok) {
       const faults = checkAdmission(decoded.value, now(), limits);
       return faults.length > 0 ? faults : recordFaults(decoded.value, options.maxRecordBytes);
     }
-    if (decoded.draft === undefined) return decoded.faults;
+    if (decoded.draft === undefined) return decoded.violations;
     // A required attribute that could not be read is missing from the draft too: that is told once.
-    const told = new Set(decoded.faults.map(({ field, reason }) => `${field} ${reason}`));
+    const told = new Set(decoded.violations.map(({ field, reason }) => `${field} ${reason}`));
     const further = checkAdmission(decoded.draft, now(), limits).filter(
       ({ field, reason }) => !told.has(`${field} ${reason}`),
     );
-    return [...decoded.faults, ...further];
+    return [...decoded.violations, ...further];
   };
 
   const prepare = (submission: Submission): Prepared | Extract<Admitted, { ok: false }> => {
@@ -197,7 +197,7 @@ const RECORD_OVERHEAD = 4_096;
  * Whether the record of an event within the limits is larger than the topic takes. In binary mode it never is; an event
  * whose data are said to be an event travels as JSON, where they grow.
  */
-function recordFaults(event: CloudEvent, maxRecordBytes: number): Fault[] {
+function recordFaults(event: CloudEvent, maxRecordBytes: number): Violation[] {
   if (event.datacontenttype === undefined || !isCloudEventsMediaType(event.datacontenttype)) return [];
   const actual = (encodeKafkaBinary(event).value?.byteLength ?? 0) + RECORD_OVERHEAD;
   if (actual <= maxRecordBytes) return [];

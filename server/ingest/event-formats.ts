@@ -50,7 +50,7 @@ export function decodeBatch(call: HttpCall, maxEvents: number): readonly Arrival
 
 function decodeRequest(call: HttpCall, maxEvents: number): HttpEvents {
   const decoded = decodeHttp(call.headers, call.body, { maxEvents });
-  if (!decoded.ok) throw toConnectError(failureOf(decoded.faults));
+  if (!decoded.ok) throw toConnectError(failureOf(decoded.violations));
   return decoded.value;
 }
 

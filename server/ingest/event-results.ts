@@ -1,4 +1,4 @@
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import { type BatchCreateEventsResponse, type EventResult } from "#gen/weir/v1/ingest_pb.ts";
 import { type Admitted } from "./admit.ts";
 import { toStatus } from "../rpc/errors.ts";
@@ -38,7 +38,7 @@ export function batchSizeFaults(
   size: { readonly events?: number; readonly bytes?: number },
   limits: BatchLimits,
   field: string,
-): Fault[] {
+): Violation[] {
   if (size.events === 0) {
     const description = "A batch has at least one event, and this one has none.";
     return [{ field, reason: "INVALID_REQUEST", description }];
@@ -49,7 +49,7 @@ export function batchSizeFaults(
   ].filter((each) => each !== undefined);
 }
 
-function tooLarge(actual = 0, limit: number, unit: "events" | "bytes", field: string): Fault | undefined {
+function tooLarge(actual = 0, limit: number, unit: "events" | "bytes", field: string): Violation | undefined {
   if (actual <= limit) return undefined;
   return {
     field,

@@ -1,7 +1,7 @@
 import { create, type DescMethod } from "@bufbuild/protobuf";
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { type Decoded } from "#core/cloudevents/attributes.ts";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import { Stage, StageSchema } from "#gen/weir/v1/event_pb.ts";
 import {
   type BatchCreateEventsResponse,
@@ -142,7 +142,7 @@ function senderOf({ values, requestHeader }: HandlerContext): Omit<Submission, "
 
 /** The answer to a validation that found these faults. */
 export function toValidation(
-  faults: readonly Fault[],
+  faults: readonly Violation[],
   path: (field: string) => string,
 ): ValidateEventResponse {
   return create(ValidateEventResponseSchema, {
@@ -151,7 +151,7 @@ export function toValidation(
   });
 }
 
-function stageFaults(stage: Stage): Fault[] {
+function stageFaults(stage: Stage): Violation[] {
   if (stage === Stage.UNSPECIFIED || stage === Stage.ACCEPTED || stage === Stage.STORED) return [];
   const name = StageSchema.value[stage]?.name ?? String(stage);
   const description = `${name} is not served: leave it out, or ask for STAGE_ACCEPTED or STAGE_STORED. Nothing was published.`;

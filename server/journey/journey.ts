@@ -2,7 +2,7 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
 import { formatEventName, parseEventName } from "#core/event-name.ts";
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import {
   type GetEventJourneyRequest,
@@ -80,7 +80,7 @@ export function createGetEventJourney(options: JourneyOptions) {
 /** @throws ConnectError with every fault of the request. */
 function readSought({ name, time, position }: GetEventJourneyRequest): Sought {
   const identity = parseEventName(name);
-  const faults: Fault[] = identity.ok ? [] : [...identity.faults];
+  const faults: Violation[] = identity.ok ? [] : [...identity.violations];
   const invalid = (field: string, description: string): void =>
     void faults.push({ field, reason: "INVALID_REQUEST", description });
   if (identity.ok && (identity.value.source.includes("\0") || identity.value.id.includes("\0")))
@@ -258,7 +258,7 @@ function unknownAt(
   if (record === undefined) return [`When the record at ${place} was accepted: the log has it no longer.`];
   if (!record.event.ok)
     return [
-      `Whether the record at ${place} is this event: it cannot be read. ${record.event.faults[0].description}`,
+      `Whether the record at ${place} is this event: it cannot be read. ${record.event.violations[0].description}`,
     ];
   if (record.isReplay && !replays.has(placeKey(position)))
     return [`Who replayed the record at ${place}: that was not noted.`];

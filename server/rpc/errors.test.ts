@@ -3,7 +3,7 @@ import { base64Decode } from "@bufbuild/protobuf/wire";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { errorFromJsonBytes } from "@connectrpc/connect/protocol-connect";
 import { describe, expect, it } from "vitest";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { type Logger, type LogFields } from "#runtime/log.ts";
 import { createErrorFunnel } from "./error-funnel.ts";
@@ -16,7 +16,7 @@ import {
   toConnectError,
 } from "./errors.ts";
 
-const fault = (reason: Fault["reason"], field: string): Fault => ({
+const fault = (reason: Violation["reason"], field: string): Violation => ({
   field,
   reason,
   description: `${field} is wrong.`,
@@ -37,7 +37,7 @@ describe("failureOf", () => {
     ]);
   });
 
-  it.each<[Fault["reason"][], Fault["reason"], keyof typeof Code]>([
+  it.each<[Violation["reason"][], Violation["reason"], keyof typeof Code]>([
     [["TIME_OUT_OF_WINDOW"], "TIME_OUT_OF_WINDOW", "OutOfRange"],
     [["TIME_OUT_OF_WINDOW", "TOO_LARGE"], "TOO_LARGE", "InvalidArgument"],
     [["TOO_LARGE", "MALFORMED"], "MALFORMED", "InvalidArgument"],
@@ -54,7 +54,7 @@ describe("failureOf", () => {
 
   it("is bounded, and says how many faults there were", () => {
     const faults = Array.from({ length: 100 }, (_, i) => fault("INVALID_ATTRIBUTES", `a${i}`));
-    const failure = failureOf(faults as [Fault, ...Fault[]]);
+    const failure = failureOf(faults as [Violation, ...Violation[]]);
     expect(failure.message).toMatch(/a2 is wrong\.; and 97 more$/);
     const error = toConnectError(failure);
     expect(error.findDetails(BadRequestSchema)[0]?.fieldViolations).toHaveLength(MAX_LISTED_FAULTS);

@@ -8,7 +8,7 @@ import {
 import { anyPack } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { codeToHttpStatus, errorToJsonBytes } from "@connectrpc/connect/protocol-connect";
-import { type Fault, type Reason, REASONS } from "#core/reason.ts";
+import { type Violation, type Reason, REASONS } from "#core/reason.ts";
 import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { type Status, StatusSchema } from "#gen/google/rpc/status_pb.ts";
 import { type HttpAnswer } from "../http/http-answer.ts";
@@ -49,7 +49,7 @@ export interface Failure {
   /** A sentence for the reader: what was wrong, where, what to do. Never holds a payload or a token. */
   readonly message: string;
   /** What is wrong with the request, each with the whole path of its field. Becomes google.rpc.BadRequest. */
-  readonly faults?: readonly Fault[];
+  readonly faults?: readonly Violation[];
   /** What varies, for programs: ErrorInfo.metadata. */
   readonly metadata?: Readonly<Record<string, string>>;
   /** Where a repeat can help: the least wait in milliseconds. Becomes google.rpc.RetryInfo and Retry-After. */
@@ -70,7 +70,7 @@ const CODES: Partial<Record<Reason, Code>> = {
  * @param path gives the whole path of a fault's field at this edge, such as "event.attributes.time" for "time".
  */
 export function failureOf(
-  faults: readonly [Fault, ...Fault[]],
+  faults: readonly [Violation, ...Violation[]],
   path: (field: string) => string = (field) => field,
 ): Failure {
   const placed = faults.map((fault) => ({ ...fault, field: path(fault.field) }));
@@ -92,7 +92,7 @@ export function failureOf(
 }
 
 /** @throws ConnectError with every fault of the request, each with its whole path, where there is one. */
-export function demandNone([fault, ...further]: readonly Fault[]): void {
+export function demandNone([fault, ...further]: readonly Violation[]): void {
   if (fault !== undefined) throw toConnectError(failureOf([fault, ...further]));
 }
 
@@ -188,7 +188,7 @@ function detailsOf({
 }
 
 /** The first faults, as many as an error has room for; at least one. */
-function listedFaults(faults: readonly Fault[]): readonly Fault[] {
+function listedFaults(faults: readonly Violation[]): readonly Violation[] {
   let bytes = 0;
   const end = faults.findIndex(({ field, description, reason }, index) => {
     bytes += Buffer.byteLength(field) + Buffer.byteLength(description) + reason.length;

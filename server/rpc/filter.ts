@@ -1,7 +1,7 @@
 import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { type Filter } from "#core/filter/tree.ts";
-import { type Fault, type Result } from "#core/reason.ts";
+import { type Violation, type Result } from "#core/reason.ts";
 
 /** A filter of a request. */
 export interface AskedFilter {
@@ -20,12 +20,12 @@ export interface AskedFilter {
 export function readFilter(text: string, only?: readonly string[]): Result<AskedFilter> {
   const parsed = parseFilter(text, only);
   if (parsed.ok) return { ok: true, value: { filter: parsed.value, canonical: printFilter(parsed.value) } };
-  const [first, ...more] = parsed.faults;
-  return { ok: false, faults: [withExpected(first), ...more.map(withExpected)] };
+  const [first, ...more] = parsed.violations;
+  return { ok: false, violations: [withExpected(first), ...more.map(withExpected)] };
 }
 
 /** A field violation has no metadata, but for the first one's in ErrorInfo. */
-function withExpected(fault: Fault): Fault {
+function withExpected(fault: Violation): Violation {
   const expected = fault.metadata?.["expected"];
   return expected === undefined || fault.description.includes(expected)
     ? fault

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { encodedSize } from "#core/cloudevents/encoded-size.ts";
 import { type CloudEvent } from "#core/event.ts";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { Severity } from "#gen/weir/v1/event_pb.ts";
@@ -28,13 +28,13 @@ function decode(init: Init): ReturnType<typeof fromCloudEventMessage> {
 
 function eventOf(init: Init): CloudEvent {
   const result = decode(init);
-  if (!result.ok) throw new Error(JSON.stringify(result.faults));
+  if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
 
-function faultsOf(init: Init): readonly Fault[] {
+function faultsOf(init: Init): readonly Violation[] {
   const result = decode(init);
-  return result.ok ? [] : result.faults;
+  return result.ok ? [] : result.violations;
 }
 
 function extension(attr: Attributes[string]["attr"]): Init {
@@ -166,7 +166,7 @@ describe("what is refused, with its place", () => {
     ]);
     const message = fromBinary(CloudEventSchema, bytes);
     const result = fromCloudEventMessage(message);
-    expect(result.ok ? [] : result.faults.map(({ field }) => field)).toContain("__proto__");
+    expect(result.ok ? [] : result.violations.map(({ field }) => field)).toContain("__proto__");
     expect(
       eventOf({
         attributes: Object.fromEntries([["constructor", { attr: { case: "ceString", value: "x" } }]]),

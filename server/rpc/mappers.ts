@@ -4,7 +4,7 @@ import { type Decoded } from "#core/cloudevents/attributes.ts";
 import { type CloudEvent, type EventData, type LogPosition, type StoredEvent } from "#core/event.ts";
 import { decodeEventMessage } from "#core/cloudevents/event-message.ts";
 import { formatEventName } from "#core/event-name.ts";
-import { createFaults, refuse } from "#core/violations.ts";
+import { createViolationCollector, reject } from "#core/violations.ts";
 import { lengthTag, readFields } from "#core/encoding/protobuf-reader.ts";
 import { severityOf } from "#core/search/severity.ts";
 import { decodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
@@ -36,10 +36,10 @@ const IN_MAP = "attributes.";
  * "data", or "" where there is no message; `requestPath` places them.
  */
 export function fromCloudEventMessage(message: CloudEventMessage | undefined): Decoded {
-  if (message === undefined) return refuse("", "INVALID_REQUEST", "The event is required and missing.");
+  if (message === undefined) return reject("", "INVALID_REQUEST", "The event is required and missing.");
   const { id, source, specVersion, type, data } = message;
   const attributes = Object.entries(message.attributes).map(([name, { attr }]) => [name, attr] as const);
-  return decodeEventMessage({ id, source, specVersion, type, attributes, data }, createFaults());
+  return decodeEventMessage({ id, source, specVersion, type, attributes, data }, createViolationCollector());
 }
 
 /** The field `event` of a CreateEventRequest, and `events` of a BatchCreateEventsRequest. */

@@ -17,6 +17,6 @@ test.each([
   ["time >= now-1h word", ["bound the time more closely, or add a further condition"]],
 ])("a search for %j that takes too long is told what it lacks", (text, lacks) => {
   const parsed = parseFilter(text);
-  if (!parsed.ok) throw new Error(parsed.faults[0].description);
+  if (!parsed.ok) throw new Error(parsed.violations[0].description);
   expect(adviceFor({ filter: parsed.value, now: 0 })).toBe(`Narrow the filter: ${lacks.join("; ")}.`);
 });

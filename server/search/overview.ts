@@ -1,6 +1,6 @@
 import { type ServiceImpl } from "@connectrpc/connect";
 import { type Filter } from "#core/filter/tree.ts";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
 import { type GetOverviewRequest, type OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { readOverview, type TopValues } from "#postgres/rollups/overview.ts";
@@ -79,7 +79,7 @@ interface HourRange {
 
 /** @throws ConnectError with every fault of the request. */
 function readRange({ startTime, endTime }: GetOverviewRequest, now: number): HourRange {
-  const faults: Fault[] = [];
+  const faults: Violation[] = [];
   const microsOf = (field: string, time: typeof startTime): bigint | undefined => {
     const micros = time && toMicros(time);
     if (time !== undefined && micros === undefined) {

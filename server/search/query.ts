@@ -1,7 +1,7 @@
 import { type Filter } from "#core/filter/tree.ts";
 import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, faultsOfPageToken } from "#core/search/page-token.ts";
-import { type Fault, type Result } from "#core/reason.ts";
+import { type Violation, type Result } from "#core/reason.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { occurredAt } from "#postgres/persist/events.ts";
 import { type Cursor, type EventOrder } from "#postgres/search/search.ts";
@@ -37,9 +37,9 @@ const ORDERS: readonly EventOrder[] = ["time desc", "time"];
 
 /** The question, or every fault of it. Where one part has a fault, the others are looked at as far as they can be alone. */
 export function readQuestion(fields: QuestionFields): Result<Question> {
-  const faults: Fault[] = [];
+  const faults: Violation[] = [];
   const asked = readFilter(fields.filter);
-  if (!asked.ok) faults.push(...asked.faults);
+  if (!asked.ok) faults.push(...asked.violations);
   const wanted = fields.orderBy.trim().replace(/\s+/g, " ") || DEFAULT_ORDER;
   const order = ORDERS.find((each) => each === wanted);
   if (order === undefined) {
@@ -49,7 +49,7 @@ export function readQuestion(fields: QuestionFields): Result<Question> {
   const { pageToken } = fields;
   if (!asked.ok || order === undefined) {
     if (pageToken !== "") faults.push(...faultsOfPageToken(pageToken));
-    return { ok: false, faults: faults as [Fault, ...Fault[]] };
+    return { ok: false, violations: faults as [Violation, ...Violation[]] };
   }
   const pages = { filter: asked.value.canonical, order };
   const cursor = pageToken === "" ? undefined : decodePageToken(pageToken, pages);

@@ -1,7 +1,7 @@
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { parseEventName } from "#core/event-name.ts";
 import { quote } from "#core/violations.ts";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import {
   type GetEventRequest,
   type SearchEventsRequest,
@@ -90,7 +90,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
 
     async *exportEvents(request, context) {
       const asked = readQuestion(request);
-      if (!asked.ok) throw refusal(asked.faults);
+      if (!asked.ok) throw refusal(asked.violations);
       const { value: question } = asked;
       const { signal } = context;
       try {
@@ -129,12 +129,12 @@ function readSearch(request: SearchEventsRequest): Search {
   const { pageSize, pageToken } = request;
   const question = readQuestion(request);
   const { wanted, faults } = readSummaries(request.summaries, pageToken === "");
-  const sizeFaults: Fault[] = [];
+  const sizeFaults: Violation[] = [];
   if (pageSize < 0) {
     const description = `A page cannot have ${pageSize} events: give 1 to ${MAX_PAGE_SIZE}, or 0 for ${DEFAULT_PAGE_SIZE}.`;
     sizeFaults.push({ field: "page_size", reason: "INVALID_PAGE_SIZE", description });
   }
-  const all = [...(question.ok ? [] : question.faults), ...sizeFaults, ...faults];
+  const all = [...(question.ok ? [] : question.violations), ...sizeFaults, ...faults];
   if (!question.ok || all.length > 0) throw refusal(all);
   const size = Math.min(pageSize === 0 ? DEFAULT_PAGE_SIZE : pageSize, MAX_PAGE_SIZE);
   return { question: question.value, size, wanted };
@@ -143,7 +143,7 @@ function readSearch(request: SearchEventsRequest): Search {
 /** @throws ConnectError with every fault of the request. */
 function readKey({ name, time }: GetEventRequest): EventKey {
   const identity = parseEventName(name);
-  const faults: Fault[] = identity.ok ? [] : [...identity.faults];
+  const faults: Violation[] = identity.ok ? [] : [...identity.violations];
   const micros = time && toMicros(time);
   if (time !== undefined && micros === undefined) {
     const description = "The time must lie in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
@@ -154,8 +154,8 @@ function readKey({ name, time }: GetEventRequest): EventKey {
 }
 
 /** @param faults at least one */
-function refusal(faults: readonly Fault[]): ConnectError {
-  return toConnectError(failureOf(faults as [Fault, ...Fault[]]));
+function refusal(faults: readonly Violation[]): ConnectError {
+  return toConnectError(failureOf(faults as [Violation, ...Violation[]]));
 }
 
 /** PostgreSQL has no text with a NUL, and no event has one either. */

@@ -1,6 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type ConnectError } from "@connectrpc/connect";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import {
   type MissingSummarySchema,
   type SearchEventsResponseSchema,
@@ -38,8 +38,8 @@ const TOTAL_LIMIT = 10_001;
 export function readSummaries(
   asked: readonly Summary[],
   isFirstPage: boolean,
-): { readonly wanted: readonly Wanted[]; readonly faults: readonly Fault[] } {
-  const faults = asked.flatMap((each, index): Fault[] => {
+): { readonly wanted: readonly Wanted[]; readonly faults: readonly Violation[] } {
+  const faults = asked.flatMap((each, index): Violation[] => {
     if (KNOWN.includes(each)) return [];
     const description = `There is no summary ${each}: give SUMMARY_FACETS, SUMMARY_HISTOGRAM, SUMMARY_TOTAL or SUMMARY_NONE.`;
     return [{ field: `summaries[${index}]`, reason: "INVALID_REQUEST", description }];

@@ -1,6 +1,6 @@
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { type Filter } from "#core/filter/tree.ts";
-import { type Fault, type Result } from "#core/reason.ts";
+import { type Violation, type Result } from "#core/reason.ts";
 import { decodeTailCursor, type LogPlace } from "#core/tail/cursor.ts";
 import { OnLag, OnLagSchema, type TailEventsRequest } from "#gen/weir/v1/tail_pb.ts";
 import { readFilter } from "../rpc/filter.ts";
@@ -39,12 +39,12 @@ export function readTailRequest(
   request: TailEventsRequest,
   { topic, now }: { readonly topic: string; readonly now: number },
 ): Result<TailQuestion> {
-  const faults: Fault[] = [];
+  const faults: Violation[] = [];
   const invalid = (field: string, description: string): void => {
     faults.push({ field, reason: "INVALID_REQUEST", description });
   };
   const asked = readFilter(request.filter);
-  if (!asked.ok) faults.push(...asked.faults);
+  if (!asked.ok) faults.push(...asked.violations);
   const start = readStart(request.start, topic, now, faults);
   const { onLag } = request;
   if (OnLagSchema.value[onLag] === undefined)
@@ -57,7 +57,7 @@ export function readTailRequest(
   if (!(heartbeatMs >= HEARTBEAT_MS.least && heartbeatMs <= HEARTBEAT_MS.most))
     invalid("heartbeat_interval", "The interval must be 1 to 60 s.");
   const [first, ...more] = faults;
-  if (first !== undefined || !asked.ok) return { ok: false, faults: [first!, ...more] };
+  if (first !== undefined || !asked.ok) return { ok: false, violations: [first!, ...more] };
   const { filter, canonical } = asked.value;
   return {
     ok: true,
@@ -76,7 +76,7 @@ function readStart(
   start: TailEventsRequest["start"],
   topic: string,
   now: number,
-  faults: Fault[],
+  faults: Violation[],
 ): TailStart {
   const invalid = (field: string, description: string): void => {
     faults.push({ field, reason: "INVALID_REQUEST", description });
@@ -85,7 +85,7 @@ function readStart(
     case "cursor": {
       const place = decodeTailCursor(start.value, topic);
       if (place.ok) return { at: "cursor", place: place.value };
-      faults.push(...place.faults);
+      faults.push(...place.violations);
       break;
     }
     case "fromTime": {

@@ -1,5 +1,5 @@
 import { type ConnectError, type ServiceImpl } from "@connectrpc/connect";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import { type TailService } from "#gen/weir/v1/tail_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -47,7 +47,7 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
   return {
     async *tailEvents(request, context) {
       const asked = readTailRequest(request, { topic, now: Date.now() });
-      if (!asked.ok) throw refusal(asked.faults);
+      if (!asked.ok) throw refusal(asked.violations);
       const { signal, responseHeader } = context;
       if (reader.tails >= streams) throw tailCapacityReached(streams, "WEIR_TAIL_STREAMS");
       using following = reader.follow();
@@ -70,6 +70,6 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
 }
 
 /** @param faults at least one */
-function refusal(faults: readonly [Fault, ...Fault[]]): ConnectError {
+function refusal(faults: readonly [Violation, ...Violation[]]): ConnectError {
   return toConnectError(failureOf(faults));
 }

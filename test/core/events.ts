@@ -49,6 +49,6 @@ export const events: fc.Arbitrary<CloudEvent> = fc
   .tuple(attributes, extensions, data)
   .map(([core, more, payload]) => {
     const result = buildEvent({ attributes: Object.entries({ ...core, ...more }), data: payload });
-    if (!result.ok) throw new Error(JSON.stringify(result.faults));
+    if (!result.ok) throw new Error(JSON.stringify(result.violations));
     return result.value;
   });

@@ -51,7 +51,7 @@ function faultOf(text: string, parsed: Result<Filter | undefined>): string | und
   if (parsed.ok && parsed.value !== undefined) return faultOfFilter(parsed.value);
   // No filter means every event: that may come of nothing but white space.
   if (parsed.ok) return text.trim() === "" ? undefined : "it became no filter";
-  for (const { field, reason, description, metadata } of parsed.faults) {
+  for (const { field, reason, description, metadata } of parsed.violations) {
     if (reason !== "INVALID_FILTER" || description === "")
       return `a fault without its reason: ${description}`;
     const position = Number(metadata?.["position"]);

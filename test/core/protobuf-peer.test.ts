@@ -35,10 +35,10 @@ function peerRead(bytes: Uint8Array): Decoded | undefined {
 /** A JavaScript object puts names that are numbers first, so the order of faults is not compared. */
 function inOrder(decoded: Decoded): Decoded {
   if (decoded.ok) return decoded;
-  const [first, ...rest] = decoded.faults.toSorted((a, b) =>
+  const [first, ...rest] = decoded.violations.toSorted((a, b) =>
     JSON.stringify(a) < JSON.stringify(b) ? -1 : 1,
   );
-  return { ...decoded, faults: [first!, ...rest] };
+  return { ...decoded, violations: [first!, ...rest] };
 }
 
 const text = fc.string({ unit: "binary", maxLength: 40 });
@@ -215,7 +215,7 @@ describe("both read alike", () => {
       fc.property(broken(fc.oneof(messages, events.map(encodeStructuredProtobuf))), (bytes) => {
         const read = coreRead(bytes);
         // Core refuses more as no message: a known field of another wire type, a varint of more than 64 bits.
-        if (!read.ok && read.faults[0].reason === "MALFORMED") return;
+        if (!read.ok && read.violations[0].reason === "MALFORMED") return;
         taken += 1;
         expect(peerRead(bytes)).toEqual(read);
       }),

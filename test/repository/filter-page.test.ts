@@ -17,9 +17,9 @@ const events: readonly ExaminedEvent[] = readEvents(/```json\n([^]*?)```/.exec(p
 
 function readEvents(json: string): ExaminedEvent[] {
   const batch = decodeBatchJson(Buffer.from(json), 100);
-  if (!batch.ok) throw new Error(batch.faults[0].description);
+  if (!batch.ok) throw new Error(batch.violations[0].description);
   return batch.value.map((decoded, index) => {
-    if (!decoded.ok) throw new Error(decoded.faults[0].description);
+    if (!decoded.ok) throw new Error(decoded.violations[0].description);
     const event = decoded.value;
     return examine({
       event,
@@ -74,7 +74,7 @@ describe("docs/filter.md", () => {
 
   it.each(refusals)("%s is refused", (text, because) => {
     const parsed = parseFilter(text);
-    expect(parsed.ok ? [] : parsed.faults.map(({ description }) => description)).toEqual(
+    expect(parsed.ok ? [] : parsed.violations.map(({ description }) => description)).toEqual(
       because.split("<br>"),
     );
   });
@@ -83,7 +83,7 @@ describe("docs/filter.md", () => {
     const first = /^ {4}(type = .*)$/m.exec(page)?.[1] ?? "";
     const parsed = parseFilter(first);
     expect(/is `(type = [^`]*)`\.\n$/.exec(page)?.[1]).toBe(
-      parsed.ok ? printFilter(parsed.value) : parsed.faults,
+      parsed.ok ? printFilter(parsed.value) : parsed.violations,
     );
   });
 

@@ -178,7 +178,7 @@ function readOwn({ key, value }: ReceivedRecord, owner: ReconcileOptions["owner"
   if (value === null) return "It has no value.";
   const decoded = decodeDeadLetter(value);
   if (!decoded.ok)
-    return `It is no dead letter: ${decoded.faults.map(({ description }) => description).join(" ")}`;
+    return `It is no dead letter: ${decoded.violations.map(({ description }) => description).join(" ")}`;
   const { group, position, attempt } = decoded.value;
   const id = Buffer.from(encodeUtf8(deadLetterId(group, position)));
   if (key === null || !id.equals(key)) return "Its key is not that of the letter that it holds.";

@@ -89,7 +89,7 @@ export async function* chunksOf(
   }
 
   const filter = parseFilter(redrive.filter);
-  if (!filter.ok) throw new Error(`The redrive's filter cannot be read: ${filter.faults[0].description}`);
+  if (!filter.ok) throw new Error(`The redrive's filter cannot be read: ${filter.violations[0].description}`);
   const select = (after: LetterCursor | undefined): Promise<SelectedLetters> =>
     selectLetters(db, {
       group: owner.group,

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { DEAD_LETTER_REASONS, type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { type Fault } from "#core/reason.ts";
+import { type Violation } from "#core/reason.ts";
 import { type LetterReceipt, type SetAside } from "#kafka/dead-letters.ts";
 import { type ReceivedRecord, type TopicPartition } from "#kafka/ports.ts";
 import { decodeRecord, principalOf } from "#kafka/record.ts";
@@ -248,7 +248,7 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
         const decoded = decodeRecord(record);
         if (decoded.ok) items.push({ record, event: decoded.value });
         else {
-          const { faults } = decoded;
+          const { violations: faults } = decoded;
           unreadable.push({ record, event: undefined, reason: reasonOf(faults), detail: detailOf(faults) });
         }
       }
@@ -311,11 +311,11 @@ function ageOf(events: readonly StoredEvent[]): number {
 }
 
 /** The reason of the first fault that can be one of a dead letter; a decoder that gives another is itself at fault. */
-function reasonOf(faults: readonly Fault[]): DeadLetterReason {
+function reasonOf(faults: readonly Violation[]): DeadLetterReason {
   const reasons = faults.map(({ reason }) => DEAD_LETTER_REASONS.find((known) => known === reason));
   return reasons.find((reason) => reason !== undefined) ?? "DECODER_FAULT";
 }
 
-function detailOf(faults: readonly Fault[]): string {
+function detailOf(faults: readonly Violation[]): string {
   return faults.map(({ description }) => description).join(" ");
 }

@@ -66,7 +66,7 @@ const NAMED = { group: "named", letterTopic: "none" };
 
 function filterOf(text: string): Filter | undefined {
   const parsed = parseFilter(text, LETTER_FIELDS);
-  if (!parsed.ok) throw new Error(parsed.faults[0].description);
+  if (!parsed.ok) throw new Error(parsed.violations[0].description);
   return parsed.value;
 }
 

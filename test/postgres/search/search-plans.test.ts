@@ -129,7 +129,7 @@ function looked(nodes: readonly PlanNode[]): readonly string[] {
 
 function question(filter: string): Question {
   const parsed = parseFilter(filter);
-  if (!parsed.ok) throw new Error(JSON.stringify(parsed.faults));
+  if (!parsed.ok) throw new Error(JSON.stringify(parsed.violations));
   return { filter: parsed.value, now: NOW };
 }
 
