@@ -19,7 +19,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 import { createWeirAdminClient } from "../sdk/admin.ts";
 import { type Child, startChild } from "../dev/child.ts";
 import { freePort } from "../dev/ports.ts";
-import { makeDeadLetters } from "../test/support/dead-letters.ts";
+import { createDeadLetters } from "../test/support/dead-letters.ts";
 import { createServiceFolder, startLocalPostgres } from "../test/support/local-services.ts";
 import { silentLogger } from "../test/support/logger.ts";
 import { deleteTopics } from "../test/support/topic.ts";
@@ -200,7 +200,7 @@ async function makeLetters({ db, brokers, group, topics }: Bed, count: number): 
     encodeRecord(eventOf(index), events.name, events.partitions),
   );
   const place = { db, producer, group, events: topics.events, deadLetters: letters.name };
-  await makeDeadLetters({ ...place, deadLettersPartitions: letters.partitions }, records);
+  await createDeadLetters({ ...place, deadLettersPartitions: letters.partitions }, records);
 }
 
 function eventOf(index: number): AcceptedEvent {

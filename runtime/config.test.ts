@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { ConfigError, type ConfigFault, type Environment, loadConfig, unknownVariables } from "./config.ts";
+import { ConfigError, type ConfigProblem, type Environment, loadConfig, unknownVariables } from "./config.ts";
 import { SETTINGS } from "./settings.ts";
 
 type GroupName = keyof typeof SETTINGS;
@@ -17,11 +17,11 @@ const LEAST: Environment = {
 };
 const PEM = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA\n-----END PUBLIC KEY-----";
 
-function faultsOf(groups: readonly GroupName[], env: Environment): readonly ConfigFault[] {
+function faultsOf(groups: readonly GroupName[], env: Environment): readonly ConfigProblem[] {
   try {
     loadConfig(groups, env);
   } catch (error) {
-    if (error instanceof ConfigError) return error.faults;
+    if (error instanceof ConfigError) return error.problems;
     throw error;
   }
   return [];

@@ -12,7 +12,7 @@ export type Config = {
 };
 
 /** What is wrong with one variable. Never holds the value of a secret. */
-export interface ConfigFault {
+export interface ConfigProblem {
   readonly name: string;
   readonly problem: string;
 }
@@ -20,12 +20,12 @@ export interface ConfigFault {
 /** The environment cannot be used; the message has a line for every variable at fault. */
 export class ConfigError extends Error {
   override readonly name = "ConfigError";
-  readonly faults: readonly ConfigFault[];
+  readonly problems: readonly ConfigProblem[];
 
-  constructor(faults: readonly ConfigFault[]) {
-    const lines = faults.map((fault) => `  ${fault.name} ${fault.problem}`);
+  constructor(problems: readonly ConfigProblem[]) {
+    const lines = problems.map((entry) => `  ${entry.name} ${entry.problem}`);
     super(`The configuration cannot be used (\`npm run config\` lists all settings):\n${lines.join("\n")}`);
-    this.faults = faults;
+    this.problems = problems;
   }
 }
 
@@ -38,13 +38,13 @@ export function loadConfig<G extends keyof Config>(
   groups: readonly G[],
   env: Environment = process.env,
 ): Pick<Config, G> {
-  const faults: ConfigFault[] = [];
-  const report: Report = (name, problem) => faults.push({ name, problem });
+  const problems: ConfigProblem[] = [];
+  const report: Report = (name, problem) => problems.push({ name, problem });
   // Once each, that no fault is told twice.
   const entries = [...new Set(groups)].map(
     (group) => [group, readGroup(env, SETTINGS[group], report)] as const,
   );
-  if (faults.length > 0) throw new ConfigError(faults);
+  if (problems.length > 0) throw new ConfigError(problems);
   return Object.fromEntries(entries) as Pick<Config, G>;
 }
 
@@ -56,20 +56,20 @@ export function settingText(setting: Setting, env: Environment = process.env): s
 
 function readGroup(env: Environment, group: AnyGroup, report: Report): unknown {
   const values: Record<string, unknown> = {};
-  const unread = new Set<string>();
+  const unreadable = new Set<string>();
   for (const [key, setting] of Object.entries(group.settings)) {
     const text = settingText(setting, env) ?? setting.default;
     if (text === undefined) {
       values[key] = undefined;
       if (setting.required !== true) continue;
       report(setting.name, `is not set. ${setting.meaning}`);
-      unread.add(key);
+      unreadable.add(key);
       continue;
     }
     const read = setting.form.safeParse(text);
     if (read.success) values[key] = read.data;
     else {
-      unread.add(key);
+      unreadable.add(key);
       for (const { path, message } of read.error.issues) {
         const [index] = path;
         report(setting.name, typeof index === "number" ? `(item ${index + 1}) ${message}` : message);
@@ -78,9 +78,9 @@ function readGroup(env: Environment, group: AnyGroup, report: Report): unknown {
   }
   // Every fault that can be found is told now, so that putting one right does not bring the next to light.
   for (const rule of group.rules ?? []) {
-    if (!rule.of.some((key) => unread.has(key))) rule.judge(values as never, report);
+    if (!rule.of.some((key) => unreadable.has(key))) rule.judge(values as never, report);
   }
-  return unread.size === 0 ? group.join(values as never, report) : undefined;
+  return unreadable.size === 0 ? group.join(values as never, report) : undefined;
 }
 
 /** One line for each WEIR_ variable that no setting reads, with the name that may have been meant. */

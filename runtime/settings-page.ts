@@ -37,14 +37,14 @@ function shown(value: string): string {
 }
 
 /** What is wrong with the settings of this environment, a fault a line, and a headline before them; none: nothing. */
-export function settingsFaults(): readonly string[] {
+export function settingsProblems(): readonly string[] {
   try {
     loadConfig(Object.keys(SETTINGS) as (keyof typeof SETTINGS)[]);
     return [];
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    const faults = error.faults.map((fault) => `  ${fault.name} ${fault.problem}`);
-    return ["In this environment a process that reads them would not start:", ...faults];
+    const problems = error.problems.map((entry) => `  ${entry.name} ${entry.problem}`);
+    return ["In this environment a process that reads them would not start:", ...problems];
   }
 }
 

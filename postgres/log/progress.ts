@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { createBell } from "#runtime/bell.ts";
+import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 import { createListening } from "../db/listener.ts";
@@ -46,12 +46,12 @@ const LINGER_MS = 60_000;
 export function createProgress(options: ProgressOptions): Progress {
   const { database, group, topic, pollMs, log } = options;
   const followers = new Set<Follower>();
-  const bell = createBell();
+  const bell = createWakeup();
   const listening = createListening({
     url: options.url,
     channel: PROGRESS_CHANNEL,
     applicationName: "weir server progress",
-    heard: bell.ring,
+    heard: bell.notify,
     log,
   });
   let isAway = false;
@@ -76,7 +76,7 @@ export function createProgress(options: ProgressOptions): Progress {
       // A function may follow more than once.
       const own: Follower = (found) => follower(found);
       followers.add(own);
-      bell.ring();
+      bell.notify();
       return {
         [Symbol.dispose]: () => void followers.delete(own),
       };

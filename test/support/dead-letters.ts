@@ -8,7 +8,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 /** Where letters are to be made. */
-export interface LetterPlace {
+export interface DeadLetterTarget {
   readonly db: Database;
   /** Of the dead-letter topic. */
   readonly producer: Pick<Producer, "publish">;
@@ -19,23 +19,23 @@ export interface LetterPlace {
   readonly deadLettersPartitions: number;
 }
 
-const PART = 1_000;
+const CHUNK_SIZE = 1_000;
 
 /**
  * Makes dead letters of records, as a worker does that cannot store them: each durable in the dead-letter topic, then in
  * the index. The records are said to stand at offsets from `firstOffset` on, of partition 0, and were set aside a
  * millisecond one after the other, up to now.
  */
-export async function makeDeadLetters(
-  { db, producer, group, events, deadLetters, deadLettersPartitions }: LetterPlace,
+export async function createDeadLetters(
+  { db, producer, group, events, deadLetters, deadLettersPartitions }: DeadLetterTarget,
   records: readonly OutgoingRecord[],
   firstOffset = 0n,
 ): Promise<void> {
-  const began = Date.now() - records.length;
-  for (let at = 0; at < records.length; at += PART) {
-    const part = records.slice(at, at + PART).map(async (record, index): Promise<SetAsideRecord> => {
+  const startTime = Date.now() - records.length;
+  for (let at = 0; at < records.length; at += CHUNK_SIZE) {
+    const chunk = records.slice(at, at + CHUNK_SIZE).map(async (record, index): Promise<SetAsideRecord> => {
       const position = { topic: events, partition: 0, offset: firstOffset + BigInt(at + index) };
-      const time = began + at + index;
+      const time = startTime + at + index;
       const known = { reason: "UNPERSISTABLE", detail: "made by a test", attempt: 0 } as const;
       const letter = encodeDeadLetter({
         ...known,
@@ -65,7 +65,7 @@ export async function makeDeadLetters(
         letter: result.position,
       };
     });
-    const setAside = await Promise.all(part);
-    await transaction(db, (tx) => insertDeadLetters(tx, group, setAside));
+    const deadLettered = await Promise.all(chunk);
+    await transaction(db, (tx) => insertDeadLetters(tx, group, deadLettered));
   }
 }

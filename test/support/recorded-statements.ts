@@ -9,7 +9,7 @@ export interface RecordedDatabase extends Database {
 }
 
 /** Whether a statement is one of `storeStatistics`, for which no search but the first waits. */
-export function isOfStatistics({ name }: pg.QueryConfig): boolean {
+export function isStatisticsQuery({ name }: pg.QueryConfig): boolean {
   return name?.startsWith("statistics.") === true;
 }
 
@@ -24,7 +24,7 @@ export function recordStatements(db: Database): RecordedDatabase {
         if (typeof value !== "function") return value;
         return (...args: unknown[]): unknown => {
           const statement = args[0] as pg.QueryConfig;
-          if (name === "query" && !isOfStatistics(statement)) statements.push(statement);
+          if (name === "query" && !isStatisticsQuery(statement)) statements.push(statement);
           return Reflect.apply(value, target, args);
         };
       },

@@ -7,7 +7,7 @@ import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createReconcile, type Reconcile } from "../../workers/dead-letters/reconcile.ts";
-import { makeDeadLetters } from "../support/dead-letters.ts";
+import { createDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
 import { accepted, type Bench, eventRecord, openBench } from "./bench.ts";
 
@@ -66,7 +66,7 @@ async function letters(bench: Bench, count: number): Promise<void> {
       accepted({ id: `${index}`, data: { bytes: text(`data ${index}`), protoType: undefined } }),
     ),
   );
-  await makeDeadLetters({ ...bench, producer, deadLettersPartitions: 1 }, records);
+  await createDeadLetters({ ...bench, producer, deadLettersPartitions: 1 }, records);
 }
 
 async function index(bench: Bench): Promise<readonly Readonly<Record<string, unknown>>[]> {

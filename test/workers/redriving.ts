@@ -12,7 +12,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createRedriveRole, type RedriveRoleOptions } from "../../workers/dead-letters/redrive-role.ts";
 import { createKeptLog } from "../kafka/broker.ts";
-import { makeDeadLetters } from "../support/dead-letters.ts";
+import { createDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
 import { readTopic } from "../support/topic.ts";
 import { accepted, type Bench, eventRecord } from "./bench.ts";
@@ -39,7 +39,7 @@ export async function letters(
   const records = Array.from({ length: count }, (_, index) =>
     change(eventRecord(bench, accepted({ id: `${index}`, source: `/key/${index % 4}` })), index),
   );
-  await makeDeadLetters({ ...bench, producer, deadLettersPartitions: 1 }, records);
+  await createDeadLetters({ ...bench, producer, deadLettersPartitions: 1 }, records);
 }
 
 /** A redrive of all letters, as fast as it goes. */

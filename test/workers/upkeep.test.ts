@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { ensureMonth } from "#postgres/schema/partitions.ts";
 
-import { makeDeadLetters } from "../support/dead-letters.ts";
+import { createDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
 import { eventRecords, openBench } from "./bench.ts";
 import { startWorkerProcess } from "./process.ts";
@@ -14,7 +14,7 @@ test("a worker process keeps to WEIR_RETENTION, and gives the index back what it
   const { connection, log, telemetry } = bench.broker;
   const topics = [{ name: bench.deadLetters, maxMessageBytes: 1_048_576 }];
   await using producer = kafkaClient.createProducer({ connection, topics, log, telemetry });
-  await makeDeadLetters({ ...bench, producer, deadLettersPartitions: 1 }, eventRecords(bench, 5));
+  await createDeadLetters({ ...bench, producer, deadLettersPartitions: 1 }, eventRecords(bench, 5));
   await bench.db.pool.query("delete from consumer.dead_letter");
   await ensureMonth(bench.db, "2020-01");
   await ensureMonth(bench.db, "2020-02");

@@ -1,7 +1,7 @@
 import { CONTROL_CHANNEL, type GroupControl, readControl } from "#postgres/consumers/control.ts";
 import { createListening } from "#postgres/db/listener.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { createBell } from "#runtime/bell.ts";
+import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
 
 /** Knows what a consumer group is to do. */
@@ -28,12 +28,12 @@ const POLL_MS = 1_000;
 
 /** One connection that listens, and one statement a second. */
 export function createControlWatch({ db, url, group, log }: ControlWatchOptions): ControlWatch {
-  const bell = createBell();
+  const bell = createWakeup();
   const listening = createListening({
     url,
     channel: CONTROL_CHANNEL,
     applicationName: "weir workers control",
-    heard: bell.ring,
+    heard: bell.notify,
     log,
   });
   let control: GroupControl | undefined;

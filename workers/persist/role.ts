@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { DEAD_LETTER_REASONS } from "#core/dead-letters/dead-letter.ts";
-import { createBell } from "#runtime/bell.ts";
+import { createWakeup } from "#runtime/wakeup.ts";
 import { type Observation } from "#runtime/telemetry.ts";
 
 import { type BacklogOptions, createBacklog } from "./backlog.ts";
@@ -29,10 +29,10 @@ const WAITING_INTERVAL_MS = 1_000;
 export function createPersistRole(options: PersistRoleOptions): Role {
   const { persist, group, topic, worker, telemetry, log } = options;
   const waiting = createWaiting(persist, log);
-  const left = createBell();
+  const left = createWakeup();
   const member = createGroupMember({
     ...options,
-    onLeft: left.ring,
+    onLeft: left.notify,
     work: () => ({
       generation: persist.generation,
       records: persist.stored,

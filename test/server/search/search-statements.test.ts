@@ -15,7 +15,7 @@ import { createSemaphore, type SemaphoreOptions } from "../../../server/semaphor
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { createTestDatabase, type TestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { isOfStatistics } from "../../support/recorded-statements.ts";
+import { isStatisticsQuery } from "../../support/recorded-statements.ts";
 import { createToken, startRpcServer } from "../../support/rpc-server.ts";
 import { refusalOf } from "../clients.ts";
 
@@ -120,7 +120,7 @@ function watch(database: Database): { statements: string[]; atOnce: number } {
     const query = client.query.bind(client) as (...args: unknown[]) => unknown;
     client.query = ((...args: unknown[]) => {
       const [statement] = args;
-      if (isOfStatistics(statement as pg.QueryConfig)) return query(...args);
+      if (isStatisticsQuery(statement as pg.QueryConfig)) return query(...args);
       watched.statements.push(typeof statement === "string" ? statement : (statement as pg.QueryConfig).text);
       running += 1;
       watched.atOnce = Math.max(watched.atOnce, running);
