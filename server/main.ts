@@ -16,7 +16,7 @@ import { topicTable } from "#kafka/topics.ts";
 import { traceProducer } from "#kafka/traced.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { createProgress } from "#postgres/log/progress.ts";
-import { SEARCH_SETTINGS } from "#postgres/search/search.ts";
+import { SEARCH_SETTINGS } from "#postgres/search/index.ts";
 import { type ProcessContext, runProcess } from "#runtime/process.ts";
 import { type Service } from "#runtime/service.ts";
 import { createAccountingService } from "./accounting/service.ts";

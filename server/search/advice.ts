@@ -1,6 +1,6 @@
 import { type Filter } from "#core/filter/tree.ts";
 import { timeBounds } from "#core/filter/time-bounds.ts";
-import { termNeeds } from "#postgres/search/planner/term-needs.ts";
+import { termNeeds } from "#postgres/search/index.ts";
 
 /** What to do where a read with this filter took too long, a sentence: what to narrow it by, of what it does not have yet. */
 export function adviceFor({

@@ -4,7 +4,7 @@ import { decodePageToken, encodePageToken, faultsOfPageToken } from "#core/searc
 import { type Violation, type Result } from "#core/reason.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { occurredAt } from "#postgres/persist/events.ts";
-import { type Cursor, type EventOrder } from "#postgres/search/search.ts";
+import { type Cursor, type EventOrder } from "#postgres/search/index.ts";
 import { readFilter } from "../rpc/filter.ts";
 
 /** Which events a request asks for, in what order and from where on. */

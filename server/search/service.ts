@@ -8,7 +8,7 @@ import {
   type SearchService,
 } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type EventKey, exportEvents, getEvent, searchEvents } from "#postgres/search/search.ts";
+import { type EventKey, exportEvents, getEvent, searchEvents } from "#postgres/search/index.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type ErrorFunnel } from "../rpc/error-funnel.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";

@@ -6,9 +6,8 @@ import {
   type SearchEventsResponseSchema,
   Summary,
 } from "#gen/weir/v1/search_pb.ts";
-import { type FacetField, facetEvents } from "#postgres/search/facets.ts";
+import { countEvents, facetEvents, type FacetField, histogramEvents } from "#postgres/search/index.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { countEvents, histogramEvents } from "#postgres/search/summaries.ts";
 import { type ErrorFunnel } from "../rpc/error-funnel.ts";
 import { reasonOf } from "../rpc/errors.ts";
 import { adviceFor } from "./advice.ts";

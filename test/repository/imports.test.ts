@@ -233,6 +233,7 @@ describe("of the world around", () => {
     "sdk/buffers.ts": "export const x: unknown = Buffer;\n",
     "kafka/reads-environment.ts": "export const x: unknown = process.env;\n",
     "runtime/config.ts": "export const x: unknown = process.env;\n",
+    "server/imports-planner.ts": 'export * from "#postgres/search/planner/plan.ts";\n',
     "server/prints.ts": 'console.log("x");\nexport {};\n',
   };
   let faults: readonly string[];
@@ -250,6 +251,7 @@ describe("of the world around", () => {
     ["core/filter/imports-node.ts", "no-restricted-imports"],
     ["sdk/buffers.ts", "TS2591"],
     ["kafka/reads-environment.ts", "no-process-env"],
+    ["server/imports-planner.ts", "no-restricted-imports"],
     ["server/prints.ts", "no-console"],
   ])("%s is refused with %s", (file, rule) => {
     expect(faults).toContain(`${file} ${rule}`);
