@@ -42,6 +42,6 @@ test.each([
 ])("%j is no event's name", (name) => {
   expect(parseEventName(name)).toMatchObject({
     ok: false,
-    faults: [{ field: "name", reason: "INVALID_NAME" }],
+    violations: [{ field: "name", reason: "INVALID_NAME" }],
   });
 });

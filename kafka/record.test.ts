@@ -121,7 +121,7 @@ describe("the record of an event", () => {
   });
 
   test("is refused where it is no event, and where the decoder itself fails", () => {
-    expect(decodeRecord(received({}))).toMatchObject({ ok: false, faults: [{ reason: "UNKNOWN_MODE" }] });
+    expect(decodeRecord(received({}))).toMatchObject({ ok: false, violations: [{ reason: "UNKNOWN_MODE" }] });
     const hostile = received({});
     Object.defineProperty(hostile, "headers", {
       get() {
@@ -130,7 +130,7 @@ describe("the record of an event", () => {
     });
     expect(decodeRecord(hostile)).toMatchObject({
       ok: false,
-      faults: [{ reason: "DECODER_FAULT", description: "The decoder failed: a fault of our own" }],
+      violations: [{ reason: "DECODER_FAULT", description: "The decoder failed: a fault of our own" }],
     });
   });
 });

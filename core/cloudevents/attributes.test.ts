@@ -99,7 +99,7 @@ describe("CloudEvents, required attributes", () => {
     const others = Object.entries(REQUIRED).filter(([other]) => other !== name);
     expect(buildEvent({ attributes: others, data: undefined })).toEqual({
       ok: false,
-      faults: [
+      violations: [
         { field: name, reason: "INVALID_ATTRIBUTES", description: `${name} is required and missing.` },
       ],
     });
@@ -198,7 +198,7 @@ test("a decoder's own faults come with the others, and what was read in spite of
   });
   expect(decodedFrom({ attributes, data: undefined }, faults)).toMatchObject({
     ok: false,
-    faults: [{ field: "id", description: "It could not be read." }, { field: "source" }],
+    violations: [{ field: "id", description: "It could not be read." }, { field: "source" }],
     draft: { id: "", source: "a b", type: "t", time: { text: "2026-11-01T10:00:00Z" } },
   });
 });

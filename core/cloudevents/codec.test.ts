@@ -94,7 +94,7 @@ function eventWith(data: fc.Arbitrary<EventData | undefined>): fc.Arbitrary<Clou
   return fc.tuple(attributes, extensions, data).map(([core, more, payloadOrNone]) => {
     const given = [...Object.entries(core), ...Object.entries(more)];
     const result = buildEvent({ attributes: given, data: payloadOrNone });
-    if (!result.ok) throw new Error(JSON.stringify({ given, faults: result.violations }));
+    if (!result.ok) throw new Error(JSON.stringify({ given, violations: result.violations }));
     return result.value;
   });
 }

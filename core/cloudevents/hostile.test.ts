@@ -296,13 +296,13 @@ describe("a flood of attributes", () => {
   test("is read up to a bound, and refused beyond it", () => {
     const read = decodeStructuredJson(inJson(most));
     expect(read.ok && read.value.extensions.size).toBe(most);
-    expect(decodeStructuredJson(inJson(most + 1))).toMatchObject({ ok: false, faults: [TOO_MANY] });
+    expect(decodeStructuredJson(inJson(most + 1))).toMatchObject({ ok: false, violations: [TOO_MANY] });
     const entries = (count: number) => concatBytes([required, ...names(count).map(entry)]);
     const message = decodeStructuredProtobuf(entries(MAX_ATTRIBUTES));
     expect(message.ok && message.value.extensions.size).toBe(MAX_ATTRIBUTES);
     expect(decodeStructuredProtobuf(entries(MAX_ATTRIBUTES + 1))).toMatchObject({
       ok: false,
-      faults: [TOO_MANY],
+      violations: [TOO_MANY],
     });
   });
 

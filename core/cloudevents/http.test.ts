@@ -97,7 +97,7 @@ describe("HTTP binding § 3, the content mode is told by the content type", () =
     }
     expect(valueOf(decode(["text/plain", STRUCTURED_JSON], body))).toMatchObject({
       mode: "binary",
-      event: { ok: false, faults: [{ field: "datacontenttype", reason: "INVALID_ATTRIBUTES" }] },
+      event: { ok: false, violations: [{ field: "datacontenttype", reason: "INVALID_ATTRIBUTES" }] },
     });
   });
 });
@@ -105,7 +105,7 @@ describe("HTTP binding § 3, the content mode is told by the content type", () =
 test("§ 3.2.3: the attributes of a structured event are in its payload, and headers do not stand in for them", () => {
   const body = encodeUtf8('{"specversion":"1.0","source":"/s","type":"t"}');
   expect(valueOf(decode(STRUCTURED_JSON, body))).toMatchObject({
-    event: { ok: false, faults: [{ field: "id", reason: "INVALID_ATTRIBUTES" }] },
+    event: { ok: false, violations: [{ field: "id", reason: "INVALID_ATTRIBUTES" }] },
   });
 });
 
@@ -113,7 +113,7 @@ test("§ 3.3.2: a batch may be empty, and each of its events has the specversion
   expect(valueOf(decode(BATCH_JSON, encodeUtf8("[]")))).toMatchObject({ events: [] });
   const body = encodeUtf8('[{"specversion":"0.3","id":"1","source":"/s","type":"t"}]');
   expect(valueOf(decode(BATCH_JSON, body))).toMatchObject({
-    events: [{ ok: false, faults: [{ field: "specversion", reason: "INVALID_ATTRIBUTES" }] }],
+    events: [{ ok: false, violations: [{ field: "specversion", reason: "INVALID_ATTRIBUTES" }] }],
   });
 });
 

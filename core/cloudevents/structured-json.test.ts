@@ -91,7 +91,7 @@ describe("JSON format § 2.2, type system mapping", () => {
         const input = json({ [name]: raw });
         expect(fieldsAndReasons(input)).toEqual([`${name} INVALID_ATTRIBUTES`]);
         const batch = decodeBatchJson(concatBytes([encodeUtf8("["), input, encodeUtf8("]")]), 1);
-        expect(batch.ok && batch.value).toMatchObject([{ ok: false, faults: [{ field: name }] }]);
+        expect(batch.ok && batch.value).toMatchObject([{ ok: false, violations: [{ field: name }] }]);
       }
     },
   );

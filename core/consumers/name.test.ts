@@ -18,7 +18,7 @@ describe("the name of a consumer group", () => {
   ])("%j is none", (name) => {
     expect(parseConsumerName(name)).toMatchObject({
       ok: false,
-      faults: [{ field: "name", reason: "INVALID_NAME" }],
+      violations: [{ field: "name", reason: "INVALID_NAME" }],
     });
   });
 });

@@ -88,7 +88,7 @@ describe("a dead letter (design § 9)", () => {
     ['["x",null]', '"x"', "data.headers"],
     ['"value":"ew=="', '"value":5', "data.value"],
   ])("with %s as %s is refused with the field", (from, to, field) => {
-    expect(decodeDeadLetter(changed(from, to))).toMatchObject({ ok: false, faults: [{ field }] });
+    expect(decodeDeadLetter(changed(from, to))).toMatchObject({ ok: false, violations: [{ field }] });
   });
 
   test("without an object as data is refused", () => {
@@ -98,7 +98,7 @@ describe("a dead letter (design § 9)", () => {
       );
       expect(decodeDeadLetter(input)).toMatchObject({
         ok: false,
-        faults: [{ field: "data", reason: "INVALID_DATA" }],
+        violations: [{ field: "data", reason: "INVALID_DATA" }],
       });
     }
   });

@@ -38,6 +38,6 @@ test.each([
 ])("refuses %j", (name) => {
   expect(parseDeadLetterName(name)).toMatchObject({
     ok: false,
-    faults: [{ field: "name", reason: "INVALID_NAME" }],
+    violations: [{ field: "name", reason: "INVALID_NAME" }],
   });
 });

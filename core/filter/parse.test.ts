@@ -199,7 +199,7 @@ describe("what is wrong is told with its place", () => {
     const parsed = parseFilter("card typ = x");
     expect(parsed).toMatchObject({
       ok: false,
-      faults: [
+      violations: [
         {
           field: "filter",
           reason: "INVALID_FILTER",

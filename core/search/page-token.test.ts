@@ -22,7 +22,7 @@ const questions = fc.record({
 });
 const CURSOR: Cursor = { time: 1_762_000_000_123_456n, partition: 3, offset: 42n };
 const QUESTION = { filter: "", order: "time desc" };
-const REFUSED = { ok: false, faults: [{ field: "page_token", reason: "INVALID_PAGE_TOKEN" }] };
+const REFUSED = { ok: false, violations: [{ field: "page_token", reason: "INVALID_PAGE_TOKEN" }] };
 
 describe("a page token", () => {
   test("gives its cursor back, and is safe in a URL", () => {
@@ -80,7 +80,7 @@ describe("a page token", () => {
     "is refused where it is none",
     (token) => {
       expect(decodePageToken(token, QUESTION)).toMatchObject(REFUSED);
-      expect(faultsOfPageToken(token)).toMatchObject(REFUSED.faults);
+      expect(faultsOfPageToken(token)).toMatchObject(REFUSED.violations);
     },
   );
 

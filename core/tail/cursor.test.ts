@@ -14,7 +14,7 @@ const offsets = fc
   .map((entries) => new Map(entries));
 const logPlaces = fc.record({ offsets, since: fc.maxSafeNat() });
 const topics = fc.string({ unit: "grapheme", maxLength: 249 });
-const REFUSED = { ok: false, faults: [{ field: "cursor", reason: "INVALID_CURSOR" }] };
+const REFUSED = { ok: false, violations: [{ field: "cursor", reason: "INVALID_CURSOR" }] };
 const PLACE = {
   since: 1_790_000_000_000,
   offsets: new Map([

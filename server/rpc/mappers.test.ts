@@ -145,7 +145,7 @@ describe("what is refused, with its place", () => {
   test("no message", () => {
     expect(fromCloudEventMessage(undefined)).toMatchObject({
       ok: false,
-      faults: [{ field: "", reason: "INVALID_REQUEST" }],
+      violations: [{ field: "", reason: "INVALID_REQUEST" }],
     });
     expect(requestPath("")).toBe("event");
   });
