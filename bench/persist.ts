@@ -2,7 +2,8 @@ import { parseArgs } from "node:util";
 
 import { type StoredEvent } from "#core/event.ts";
 import { termsOf } from "#core/search/terms.ts";
-import { type Claim, persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { persistBatch } from "#postgres/persist/commit.ts";
 import { COPY_EVENTS, encodeRows } from "#postgres/persist/event-columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { mergeTerms } from "#postgres/search/term-index.ts";

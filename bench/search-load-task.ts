@@ -1,5 +1,6 @@
 import { type StoredEvent } from "#core/event.ts";
-import { type Claim, persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { persistBatch } from "#postgres/persist/commit.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 

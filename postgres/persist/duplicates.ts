@@ -40,6 +40,7 @@ export async function findRepeats(
   events: readonly StoredEvent[],
   logSince: string,
 ): Promise<readonly Repeat[]> {
+  if (events.length === 0) return [];
   const { rows } = await tx.query<{ place: string; topic: string; partition: number; offset: string }>({
     name: "repeats.places",
     text: PLACES,

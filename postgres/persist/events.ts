@@ -28,19 +28,16 @@ export function encodeEvents(events: readonly StoredEvent[]): EncodedEvents {
 }
 
 /**
- * Inserts what is not there yet by (source, id, occurred_at), in the order given. Where all of it is new, which is nearly
- * always, it is copied: one statement for each part. Only where a key repeats is that undone and all of it inserted again in a
- * way that absorbs repeats, with the statements that look at those. docs/decisions/persist-speed.md has what either costs.
- * `logSince`: as of a claim; usually one log is all there ever was.
+ * Inserts the events whose key (source, id, occurred_at) is not stored yet, and returns them in the order given. Nearly always all
+ * are new and COPY succeeds. If a key exists, the COPY is rolled back and the slower INSERT ... ON CONFLICT runs instead; see
+ * docs/decisions/persist-speed.md.
  */
-export async function insertEvents(
+export async function insertNewEvents(
   tx: Tx,
   events: readonly StoredEvent[],
-  encoded: EncodedEvents = encodeEvents(events),
-  logSince = "-infinity",
-): Promise<Inserted> {
-  if (events.length === 0 || (await copyEvents(tx, events, encoded)))
-    return { written: events, repeated: [] };
+  encoded: EncodedEvents,
+): Promise<readonly StoredEvent[]> {
+  if (events.length === 0 || (await copyEvents(tx, events, encoded))) return events;
   const inserted = new Set<string>();
   for (const part of partsOf(events)) {
     const { rows } = await tx.query<{ topic: string; partition: number; offset: string }>({
@@ -50,18 +47,29 @@ export async function insertEvents(
     });
     for (const row of rows) inserted.add(`${row.offset} ${row.partition} ${row.topic}`);
   }
-  const written: StoredEvent[] = [];
-  const others: StoredEvent[] = [];
-  for (const each of events) {
-    const { offset, partition, topic } = each.position;
-    // Deleted as it is met, so that what is offered twice is written once.
-    (inserted.delete(`${offset} ${partition} ${topic}`) ? written : others).push(each);
-  }
-  return { written, repeated: await findRepeats(tx, others, logSince) };
+  // Deleting each match keeps a record that is listed twice from being returned twice.
+  return events.filter(({ position: { offset, partition, topic } }) =>
+    inserted.delete(`${offset} ${partition} ${topic}`),
+  );
+}
+
+/** The events that {@link insertNewEvents} left out of its result, in the order given. */
+export function notInserted(
+  events: readonly StoredEvent[],
+  inserted: readonly StoredEvent[],
+): readonly StoredEvent[] {
+  const remaining = new Set(inserted);
+  return events.filter((event) => !remaining.delete(event));
+}
+
+/** Inserts events without touching a checkpoint, and reports which of them were already stored. */
+export async function insertEvents(tx: Tx, events: readonly StoredEvent[]): Promise<Inserted> {
+  const written = await insertNewEvents(tx, events, encodeEvents(events));
+  return { written, repeated: await findRepeats(tx, notInserted(events, written), "-infinity") };
 }
 
 /** Inserts events of which none is there; false where a key repeats, among them or with a row: then nothing was written. */
-export async function copyEvents(
+async function copyEvents(
   tx: Tx,
   events: readonly StoredEvent[],
   { first }: EncodedEvents,

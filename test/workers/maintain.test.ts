@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
 
-import { persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/persist/claims.ts";
+import { persistBatch } from "#postgres/persist/commit.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createMaintain } from "../../workers/maintain/role.ts";

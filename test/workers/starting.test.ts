@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
 
 import { type OutgoingRecord } from "#kafka/ports.ts";
-import { persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/persist/claims.ts";
+import { persistBatch } from "#postgres/persist/commit.ts";
 import { accountFor, passedBy } from "#postgres/accounting/log-audit.ts";
 
 import { type Bench, eventRecords, openBench, type Worker } from "./bench.ts";

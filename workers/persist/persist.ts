@@ -1,6 +1,7 @@
 import { type SetAside } from "#kafka/dead-letters.ts";
 import { type ConsumerHandler, type LogRange, type TopicPartition } from "#kafka/ports.ts";
-import { type Claim, passOver, REFUSED_LOG, setLog, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, REFUSED_LOG, setLog, takeOver } from "#postgres/persist/claims.ts";
+import { passOver } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createProgressHints } from "#postgres/log/progress-hints.ts";
 import { type Logger } from "#runtime/log.ts";

@@ -7,16 +7,8 @@ import {
   listCheckpoints,
   moveCheckpoints,
 } from "#postgres/consumers/checkpoints.ts";
-import {
-  type Batch,
-  type Claim,
-  OtherGroupError,
-  passOver,
-  persistBatch,
-  REFUSED_LOG,
-  setLog,
-  takeOver,
-} from "#postgres/persist/claims.ts";
+import { type Claim, OtherGroupError, REFUSED_LOG, setLog, takeOver } from "#postgres/persist/claims.ts";
+import { type Batch, passOver, persistBatch } from "#postgres/persist/commit.ts";
 import { accountFor, type Accounts, passedBy } from "#postgres/accounting/log-audit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { transaction } from "#postgres/db/tx.ts";

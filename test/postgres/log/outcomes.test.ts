@@ -1,7 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
-import { persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { takeOver } from "#postgres/persist/claims.ts";
+import { persistBatch } from "#postgres/persist/commit.ts";
 import { fatesOf } from "#postgres/log/outcomes.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";

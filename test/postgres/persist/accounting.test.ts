@@ -2,7 +2,8 @@ import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
 import { insertDeadLetters, type SetAsideRecord } from "#postgres/persist/accounting.ts";
-import { type Claim, passOver, persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { passOver, persistBatch } from "#postgres/persist/commit.ts";
 import { accountFor } from "#postgres/accounting/log-audit.ts";
 import { transaction } from "#postgres/db/tx.ts";
 

@@ -2,7 +2,8 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
-import { type Batch, type Claim, type PersistResult, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";

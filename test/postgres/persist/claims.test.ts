@@ -2,14 +2,8 @@ import { randomUUID } from "node:crypto";
 import pg from "pg";
 import { expect, test, vi } from "vitest";
 
-import {
-  type Claim,
-  OtherGroupError,
-  persistBatch,
-  type PersistResult,
-  type StoredCounts,
-  takeOver,
-} from "#postgres/persist/claims.ts";
+import { type Claim, OtherGroupError, takeOver } from "#postgres/persist/claims.ts";
+import { persistBatch, type PersistResult, type StoredCounts } from "#postgres/persist/commit.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { CommitUnknownError, transaction } from "#postgres/db/tx.ts";

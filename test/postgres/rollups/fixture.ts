@@ -2,7 +2,8 @@ import { afterEach, expect } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
-import { type Claim, persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { persistBatch } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { rollUp } from "#postgres/rollups/roll-up.ts";
 import { transaction } from "#postgres/db/tx.ts";

@@ -1,7 +1,8 @@
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { filterOf } from "#core/testing/event-sketch.ts";
-import { type Claim, persistBatch, takeOver } from "#postgres/persist/claims.ts";
+import { type Claim, takeOver } from "#postgres/persist/claims.ts";
+import { persistBatch } from "#postgres/persist/commit.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
 import { ensureMonth } from "#postgres/schema/partitions.ts";

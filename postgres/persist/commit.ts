@@ -1,0 +1,182 @@
+import { type StoredEvent } from "#core/event.ts";
+
+import { cutSkips, insertSkips, type Skip, skipRest } from "../consumers/skips.ts";
+import { encodeArray } from "../db/binary-format.ts";
+import { type Database } from "../db/pool.ts";
+import { transaction, type TransactionPlace, type Tx } from "../db/tx.ts";
+import { insertDeadLetters, insertDuplicates, type SetAsideRecord } from "./accounting.ts";
+import { type Claim } from "./claims.ts";
+import { findRepeats } from "./duplicates.ts";
+import { encodeEvents, insertNewEvents, notInserted } from "./events.ts";
+
+/** A processed offset range of one partition. Every offset in it is an event, a dead letter or a skip. */
+export interface Batch {
+  /** The events to store. */
+  readonly events: readonly StoredEvent[];
+  /** Records that are already durable in the dead-letter topic. */
+  readonly deadLetters: readonly SetAsideRecord[];
+  /** Offsets for which the log has no record. */
+  readonly skips: readonly Skip<"NO_RECORD">[];
+  /** The end of the range (exclusive). */
+  readonly nextOffset: bigint;
+}
+
+/** A batch and the claim on its partition. */
+export interface ClaimedBatch {
+  readonly claim: Claim;
+  readonly batch: Batch;
+}
+
+/** The outcome of committing a batch. */
+export type PersistResult =
+  | ({ readonly outcome: "stored" } & StoredCounts)
+  /**
+   * Another member took the partition over, or the checkpoint is behind the claim because the database was restored or failed
+   * over to a lagging replica. Nothing was written, and nothing can be written under this claim again.
+   */
+  | { readonly outcome: "fenced" };
+
+/** The events of a committed batch, counted by outcome. */
+export interface StoredCounts {
+  readonly written: number;
+  /** Another record with the same key, attributes and payload was already stored. */
+  readonly duplicates: number;
+  /** Another record with the same key but different content was already stored. */
+  readonly conflicts: number;
+  /** The same record was already stored: the batch, or part of it, was delivered again. */
+  readonly redelivered: number;
+}
+
+// One statement checks the epoch and moves the offset, and the row stays locked until the transaction ends, so a takeover
+// waits for the batch in flight and starts after it. A retried batch changes only the record count. A checkpoint that is
+// behind the claim has lost committed batches, and advancing it would skip them.
+const ADVANCE = `
+update consumer.checkpoint as held
+set next_offset = greatest(held.next_offset, batch.next_offset), high_water = greatest(held.high_water, batch.next_offset),
+  records = held.records + batch.records, updated_at = now()
+from unnest($3::int4[], $4::int8[], $5::int8[], $6::int8[], $7::int8[], $8::int8[])
+  as batch (partition, epoch, generation, next_offset, records, least)
+where held.group_id = $1 and held.topic = $2 and held.partition = batch.partition and held.epoch = batch.epoch
+  and held.generation = batch.generation and (batch.least is null or held.next_offset >= batch.least)`;
+
+/**
+ * Stores batches and advances their checkpoints in one transaction, and returns one result per batch. The batches must be from
+ * different partitions of one topic and group. It is safe to retry a batch, whole or in parts, after any error, including a
+ * lost COMMIT.
+ *
+ * @throws the PostgreSQL or connection error (see `classify`). With several batches it also throws if any claim is fenced;
+ * commit them one by one to find out which.
+ */
+export async function commitBatches(
+  db: TransactionPlace,
+  batches: readonly ClaimedBatch[],
+  { lockTimeoutMs }: { readonly lockTimeoutMs?: number } = {},
+): Promise<readonly PersistResult[]> {
+  const events = batches.flatMap(({ batch }) => batch.events);
+  const encoded = encodeEvents(events);
+  return transaction(db, async (tx) => {
+    if (lockTimeoutMs !== undefined) await tx.query({ text: `set local lock_timeout = ${lockTimeoutMs}` });
+    if (!(await advanceCheckpoints(tx, batches))) {
+      if (batches.length === 1) return [{ outcome: "fenced" }];
+      // Throwing rolls back the checkpoints that did advance.
+      throw new Error("The batches cannot share a transaction because a claim is fenced.");
+    }
+    for (const { claim, batch } of batches) {
+      if (isReread(claim, batch))
+        await cutSkips(tx, claim, { from: firstOffset(batch), to: batch.nextOffset });
+    }
+    // Exactly the rows that this transaction adds to events.event, without duplicates and redeliveries.
+    const inserted = await insertNewEvents(tx, events, encoded);
+    const results: PersistResult[] = [];
+    for (const each of batches) {
+      const existing = inserted.length === events.length ? [] : notInserted(each.batch.events, inserted);
+      results.push({ outcome: "stored", ...(await accountForRest(tx, each, existing)) });
+    }
+    return results;
+  });
+}
+
+/** {@link commitBatches} for a single batch. */
+export async function persistBatch(db: Database, claim: Claim, batch: Batch): Promise<PersistResult> {
+  const [result] = await commitBatches(db, [{ claim, batch }]);
+  return result!;
+}
+
+/**
+ * Advances the checkpoint over an offset range that will not be read, and records a skip for the offsets in it that are not
+ * accounted for yet, in one transaction. Returns the number of skipped offsets, or undefined if the claim is fenced.
+ */
+export async function passOver(
+  db: Database,
+  claim: Claim,
+  { from, to, kind }: Skip,
+): Promise<bigint | undefined> {
+  return transaction(db, async (tx) => {
+    const batch = { events: [], deadLetters: [], skips: [], nextOffset: to };
+    const isOwner = await advanceCheckpoints(tx, [{ claim, batch }]);
+    return isOwner ? skipRest(tx, { ...claim, from, to }, kind) : undefined;
+  });
+}
+
+/** Whether some offsets of the batch may be accounted for already, for example after the group was rewound. */
+export function isReread({ highWater = 0n, skippedTo = 0n }: Claim, batch: Batch): boolean {
+  const from = firstOffset(batch);
+  return from < highWater || from < skippedTo;
+}
+
+function firstOffset({ events, deadLetters, skips, nextOffset }: Batch): bigint {
+  const offsets = [
+    events[0]?.position.offset,
+    skips[0]?.from,
+    ...deadLetters.map(({ position }) => position.offset),
+  ];
+  return offsets.reduce<bigint>(
+    (first, offset) => (offset !== undefined && offset < first ? offset : first),
+    nextOffset,
+  );
+}
+
+/** Records the offsets of a batch that did not become new rows. `existing` are its events whose key was already stored. */
+async function accountForRest(
+  tx: Tx,
+  { claim, batch }: ClaimedBatch,
+  existing: readonly StoredEvent[],
+): Promise<StoredCounts> {
+  const repeated = await findRepeats(tx, existing, claim.logSince);
+  await insertDuplicates(tx, repeated, claim.logSince);
+  await insertDeadLetters(tx, claim.group, batch.deadLetters, claim.logSince);
+  await insertSkips(tx, claim, batch.skips);
+  const duplicates = repeated.filter(({ isSamePosition }) => !isSamePosition);
+  const conflicts = duplicates.filter(({ differs }) => differs).length;
+  return {
+    written: batch.events.length - existing.length,
+    duplicates: duplicates.length - conflicts,
+    conflicts,
+    redelivered: repeated.length - duplicates.length,
+  };
+}
+
+/** Returns false if any claim is fenced. The other checkpoints have then advanced and must be rolled back. */
+async function advanceCheckpoints(tx: Tx, batches: readonly ClaimedBatch[]): Promise<boolean> {
+  const { group, topic } = batches[0]!.claim;
+  const list = (valueOf: (each: ClaimedBatch) => bigint | undefined): Buffer =>
+    encodeArray("int8", batches.map(valueOf));
+  const { rowCount } = await tx.query({
+    name: "claims.advance",
+    text: ADVANCE,
+    values: [
+      group,
+      topic,
+      encodeArray(
+        "int4",
+        batches.map(({ claim }) => claim.partition),
+      ),
+      list(({ claim }) => claim.epoch),
+      list(({ claim }) => claim.generation),
+      list(({ batch }) => batch.nextOffset),
+      list(({ batch }) => BigInt(batch.events.length + batch.deadLetters.length)),
+      list(({ claim }) => claim.nextOffset),
+    ],
+  });
+  return rowCount === batches.length;
+}
