@@ -1,0 +1,73 @@
+import { randomUUID } from "node:crypto";
+import { hostname } from "node:os";
+
+import { type KafkaClient, loadKafkaClient } from "#kafka/client.ts";
+import { type Admin, type Producer } from "#kafka/ports.ts";
+import { topicTable } from "#kafka/topics.ts";
+import { countConnections, createDatabase, type Database } from "#postgres/db/pool.ts";
+import { type ProcessContext } from "#runtime/process.ts";
+
+/** The groups of settings that a worker reads. */
+export const SETTINGS = [
+  "process",
+  "database",
+  "facets",
+  "kafka",
+  "topics",
+  "producer",
+  "workers",
+  "maintenance",
+] as const;
+
+/** The configuration, logger and telemetry of a worker process. */
+export type WorkerProcess = ProcessContext<(typeof SETTINGS)[number]>;
+
+/** What the roles of one worker process share. */
+export interface WorkerContext extends WorkerProcess {
+  /** Identifies this process as the owner of partitions and leases. */
+  readonly workerId: string;
+  readonly db: Database;
+  readonly kafka: KafkaClient;
+  readonly admin: Admin;
+  /** The shared producer, created on first use. */
+  readonly producer: () => Producer;
+}
+
+/** Creates the shared clients, which are closed when the process stops. Kafka and PostgreSQL need not be available yet. */
+export async function createWorkerContext(context: WorkerProcess): Promise<WorkerContext> {
+  const { config, log, telemetry, tracer, resources } = context;
+  const db = resources.use(
+    createDatabase({
+      ...config.database,
+      applicationName: "weir workers",
+      logger: log.scope("postgres"),
+      tracer,
+    }),
+  );
+  const kafka = await loadKafkaClient(config.kafka.client);
+  const admin = resources.use(kafka.createAdmin({ connection: config.kafka, log }));
+  resources.use(
+    telemetry.observe("weir.database.connections", () => {
+      const { idle, used, waiting } = countConnections(db);
+      return [
+        [{ pool: "write", state: "idle" }, idle],
+        [{ pool: "write", state: "used" }, used],
+        [{ pool: "write", state: "waiting" }, waiting],
+      ];
+    }),
+  );
+
+  let sharedProducer: Producer | undefined;
+  const producer = (): Producer =>
+    (sharedProducer ??= resources.use(
+      kafka.createProducer({
+        ...config.producer,
+        connection: config.kafka,
+        topics: topicTable(config.topics),
+        log,
+        telemetry,
+      }),
+    ));
+  const workerId = `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`;
+  return { ...context, workerId, db, kafka, admin, producer };
+}

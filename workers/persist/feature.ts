@@ -1,0 +1,49 @@
+import { createDeadLetters } from "#kafka/dead-letters.ts";
+import { type Consumer } from "#kafka/ports.ts";
+import { topicTable } from "#kafka/topics.ts";
+import { traceHandler, traceProducer } from "#kafka/traced.ts";
+
+import { type WorkerContext } from "../context.ts";
+import { type Role } from "../role.ts";
+import { createPersist } from "./persist.ts";
+import { createPersistRole } from "./role.ts";
+
+/** The persist role: consumes the events topic and stores it in PostgreSQL. */
+export function persistFeature(context: WorkerContext): Role {
+  const { config, telemetry, tracer, workerId, db, kafka, admin, producer } = context;
+  const [events, deadLetters] = topicTable(config.topics);
+  const group = config.workers.persistGroup;
+  const log = context.log.scope("persist");
+  const persist = createPersist({
+    db,
+    setAside: createDeadLetters({ producer: traceProducer(producer(), tracer), topic: deadLetters, group }),
+    group,
+    owner: workerId,
+    telemetry,
+    log,
+  });
+  const createConsumer = (): Consumer =>
+    kafka.createConsumer({
+      connection: config.kafka,
+      group,
+      topic: events,
+      handler: traceHandler(persist, group, tracer),
+      batchRecords: config.workers.persistBatchRecords,
+      batchWaitMs: config.workers.persistBatchWaitMs,
+      drainMs: config.process.drainTimeoutMs,
+      stuckMs: config.workers.consumerStuckMs,
+      log: context.log,
+    });
+  return createPersistRole({
+    db,
+    url: config.database.url,
+    worker: workerId,
+    createConsumer,
+    persist,
+    group,
+    topic: events.name,
+    admin,
+    telemetry,
+    log,
+  });
+}
