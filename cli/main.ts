@@ -1,15 +1,15 @@
 import { inspect } from "node:util";
 
-import { audit, AUDIT_HELP } from "./audit.ts";
-import { consumers, CONSUMERS_HELP } from "./consumers.ts";
-import { EXPORT_HELP, exportEvents } from "./export.ts";
-import { generate, GENERATE_HELP } from "./generate.ts";
-import { openOutput } from "./output.ts";
-import { failed, search, SEARCH_HELP } from "./search.ts";
-import { send, SEND_HELP } from "./send.ts";
-import { tail, TAIL_HELP } from "./tail.ts";
-import { UsageError } from "./usage-error.ts";
-import { where, WHERE_HELP } from "./where.ts";
+import { audit, AUDIT_HELP } from "./accounting/audit.ts";
+import { consumers, CONSUMERS_HELP } from "./consumers/consumers.ts";
+import { EXPORT_HELP, exportEvents } from "./search/export.ts";
+import { generate, GENERATE_HELP } from "./ingest/generate.ts";
+import { openOutput } from "./output/output.ts";
+import { failed, search, SEARCH_HELP } from "./search/search.ts";
+import { send, SEND_HELP } from "./ingest/send.ts";
+import { tail, TAIL_HELP } from "./tail/tail.ts";
+import { UsageError } from "./command/usage-error.ts";
+import { where, WHERE_HELP } from "./journey/where.ts";
 
 interface Command {
   readonly run: (args: readonly string[]) => Promise<number>;

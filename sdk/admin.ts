@@ -5,7 +5,7 @@ import { AuditService } from "./gen/weir/admin/v1/audit_pb.ts";
 import { ConsumerAdminService, type RestartConsumerRequestSchema } from "./gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "./gen/weir/admin/v1/dead_letter_pb.ts";
 import { OverviewService } from "./gen/weir/v1/overview_pb.ts";
-import { createTransport, type WeirClientOptions } from "./transport.ts";
+import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
 export { AccountingService, AuditService, ConsumerAdminService, DeadLetterAdminService, OverviewService };
 export { type AuditEntry } from "./gen/weir/admin/v1/audit_pb.ts";
@@ -25,7 +25,7 @@ export {
   ReplayAction,
   ReplayOutcome,
 } from "./gen/weir/admin/v1/dead_letter_pb.ts";
-export { type WeirClientOptions } from "./transport.ts";
+export { type WeirClientOptions } from "./rpc/transport.ts";
 
 /** Where RestartConsumer has a group go on. */
 export type RestartTarget = NonNullable<MessageInitShape<typeof RestartConsumerRequestSchema>["target"]>;

@@ -2,10 +2,10 @@ import { type CallOptions, type Client, createClient } from "@connectrpc/connect
 import { IngestService } from "./gen/weir/v1/ingest_pb.ts";
 import { type Event } from "./gen/weir/v1/event_pb.ts";
 import { SearchService, Summary } from "./gen/weir/v1/search_pb.ts";
-import { createPublisher, type Publisher, type PublisherOptions } from "./publisher.ts";
-import { createTransport, type WeirClientOptions } from "./transport.ts";
+import { createPublisher, type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
+import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
-export { type WeirClientOptions } from "./transport.ts";
+export { type WeirClientOptions } from "./rpc/transport.ts";
 
 /** Which events, and in what order, as the request of searchEvents has them. */
 export interface EventQuery {

@@ -14,7 +14,7 @@ import {
   type Transport,
 } from "@connectrpc/connect";
 import { createMethodUrl, runStreamingCall, runUnaryCall } from "@connectrpc/connect/protocol";
-import { errorOfResponse, readEndOfStream, splitTrailer } from "./connect-answer.ts";
+import { errorOfResponse, readEndOfStream, splitTrailer } from "./rpc/http-error.ts";
 import { COMPRESSED, encodeEnvelope, END_OF_STREAM, readEnvelopes } from "./envelope.ts";
 import { MAX_TIMER_MS } from "./timers.ts";
 

@@ -1,13 +1,19 @@
 export { formatEventName } from "../core/event-name.ts";
 export { type Reason } from "../core/reason.ts";
 export { createWeirClient, type EventQuery, type WeirClient, type WeirClientOptions } from "./client.ts";
-export { attributeOf, cloudEvent, type CloudEventInit, dataOf, type ExtensionValue } from "./cloud-event.ts";
-export { type Violation, type WeirError, weirErrorOf } from "./error.ts";
-export { formatCloudEvent, type ParsedEvent, parseCloudEvent } from "./json-event.ts";
+export {
+  attributeOf,
+  cloudEvent,
+  type CloudEventInit,
+  dataOf,
+  type ExtensionValue,
+} from "./cloudevents/cloud-event.ts";
+export { type Violation, type WeirError, weirErrorOf } from "./rpc/error.ts";
+export { formatCloudEvent, type ParsedEvent, parseCloudEvent } from "./cloudevents/json-event.ts";
 export { type CloudEvent } from "./gen/io/cloudevents/v1/cloudevents_pb.ts";
 export { type Event, type LogPosition, type Receipt, Severity, Stage } from "./gen/weir/v1/event_pb.ts";
-export { PublishError, type PublishReason } from "./publish-error.ts";
-export { type Publisher, type PublisherOptions } from "./publisher.ts";
+export { PublishError, type PublishReason } from "./ingest/publish-error.ts";
+export { type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
 export { IngestService } from "./gen/weir/v1/ingest_pb.ts";
 export {
   type Facet,

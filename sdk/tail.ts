@@ -1,13 +1,13 @@
 import { type Client, createClient } from "@connectrpc/connect";
 import { TailService } from "./gen/weir/v1/tail_pb.ts";
-import { createTail, type Tail, type TailOptions } from "./follow.ts";
-import { createTransport, type WeirClientOptions } from "./transport.ts";
+import { createTail, type Tail, type TailOptions } from "./tail/follow.ts";
+import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
 export { type Event } from "./gen/weir/v1/event_pb.ts";
 export { type TailGap } from "./gen/weir/v1/tail_pb.ts";
-export { type Tail, type TailOptions } from "./follow.ts";
-export { TailError } from "./tail-error.ts";
-export { type WeirClientOptions } from "./transport.ts";
+export { type Tail, type TailOptions } from "./tail/follow.ts";
+export { TailError } from "./tail/tail-error.ts";
+export { type WeirClientOptions } from "./rpc/transport.ts";
 
 /** Follows events, apart from the other clients so that a page loads only what it uses. */
 export interface WeirTailClient {
@@ -36,5 +36,5 @@ export interface WeirTailClient {
  */
 export function createWeirTailClient(options: WeirClientOptions): WeirTailClient {
   const service: Client<typeof TailService> = createClient(TailService, createTransport(options));
-  return { tail: (asked) => createTail(service, asked, typeof options.token === "function") };
+  return { tail: (tailOptions) => createTail(service, tailOptions, typeof options.token === "function") };
 }

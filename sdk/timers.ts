@@ -6,7 +6,7 @@ export type Timer = ReturnType<typeof setTimeout>;
 
 /** Timers that can be stopped together, so that none outlives what it is for. */
 export interface Timers {
-  set(ms: number, ring: () => void): Timer;
+  set(ms: number, callback: () => void): Timer;
   clear(timer: Timer | undefined): void;
   clearAll(): void;
 }
@@ -19,11 +19,11 @@ export function createTimers(): Timers {
     running.delete(timer!);
   };
   return {
-    set(ms, ring) {
+    set(ms, callback) {
       const timer = setTimeout(
         () => {
           running.delete(timer);
-          ring();
+          callback();
         },
         Math.min(ms, MAX_TIMER_MS),
       );

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 
 import { DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
 
-import { consumers } from "../../cli/consumers.ts";
+import { consumers } from "../../cli/consumers/consumers.ts";
 import { createClients } from "../server/clients.ts";
 import { publish } from "../server/dead-letters/poison.ts";
 import { startWeir, type Weir } from "../support/weir.ts";

@@ -7,7 +7,7 @@ import { GetEventJourneyResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { insertEvents } from "#postgres/persist/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { describeJourney, journeyAsJson } from "../../cli/where.ts";
+import { describeJourney, journeyAsJson } from "../../cli/journey/where.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { type Run, startCommand } from "./command.ts";

@@ -17,7 +17,7 @@ import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
 
-import { type WeirError, weirErrorOf } from "../../sdk/error.ts";
+import { type WeirError, weirErrorOf } from "../../sdk/rpc/error.ts";
 import { DETAIL_TYPES } from "../../server/rpc/errors.ts";
 
 /** Every way to call an RPC method. */

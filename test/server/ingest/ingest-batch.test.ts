@@ -4,7 +4,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Receipt, Stage } from "#gen/weir/v1/event_pb.ts";
 import { type BatchCreateEventsResponse, type EventResult } from "#gen/weir/v1/ingest_pb.ts";
 
-import { type WeirError } from "../../../sdk/error.ts";
+import { type WeirError } from "../../../sdk/rpc/error.ts";
 import { readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { createClients, PROTOCOLS, refusalOf, statusRefusalOf } from "../clients.ts";

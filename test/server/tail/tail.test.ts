@@ -7,7 +7,7 @@ import { OnLag } from "#gen/weir/v1/tail_pb.ts";
 import { insertEvents } from "#postgres/persist/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { dataOf } from "../../../sdk/cloud-event.ts";
+import { dataOf } from "../../../sdk/cloudevents/cloud-event.ts";
 import { sketchEvent } from "../../postgres/fixture.ts";
 import { PROTOCOLS, refusalOf } from "../clients.ts";
 import { groupOf, openTail, placeOf, storedPlace, storeSeen, type TailRequest, useTails } from "./tailing.ts";

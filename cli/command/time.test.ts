@@ -1,0 +1,24 @@
+import { expect, test } from "vitest";
+import { formatTimestamp, parseTimestamp, parseTime } from "./time.ts";
+
+test("reads times with an offset alone", () => {
+  expect(parseTime("2026-11-01T09:30:00Z")).toBe(Date.UTC(2026, 10, 1, 9, 30));
+  expect(parseTime("2026-11-01T09:30Z")).toBe(Date.UTC(2026, 10, 1, 9, 30));
+  expect(parseTime("2026-11-01T10:30:00.5+01:00")).toBe(Date.UTC(2026, 10, 1, 9, 30, 0, 500));
+  expect(parseTimestamp("1969-12-31T23:59:59.1234567891Z")).toEqual({ seconds: -1n, nanos: 123_456_789 });
+  for (const text of ["10", "noon", "2026-11-01", "2026-11-01T09:30:00", "2026-13-01T09:30:00Z", ""])
+    expect(parseTime(text)).toBeUndefined();
+  expect(parseTime("2028-02-29t23:30:00.5-05:00")).toBe(Date.UTC(2028, 2, 1, 4, 30, 0, 500));
+});
+
+test.for(["2026-06-31T09:30:00Z", "2026-02-29T23:30-05:00", "2026-11-01T24:00:00Z"])(
+  "takes %s for no other day",
+  (text) => {
+    expect(() => parseTime(text)).toThrow(`${text}: there is no such day`);
+  },
+);
+
+test("writes moments as they are read", () => {
+  const times = ["2026-11-01T09:30:00.000Z", "1969-12-31T23:59:59.123456Z", "2026-11-01T09:30:00.100000001Z"];
+  for (const text of times) expect(formatTimestamp(parseTimestamp(text)!)).toBe(text);
+});

@@ -1,0 +1,41 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setImmediate as turn } from "node:timers/promises";
+import { expect, onTestFinished, test } from "vitest";
+import { cloudEvent, type ParsedEvent, type Receipt } from "../../sdk/index.ts";
+import { openLedger } from "./ledger.ts";
+import { createOutageNotice } from "./outage.ts";
+import { sendRecord } from "./send.ts";
+import { stopOnSignals } from "../command/stop.ts";
+
+const event: ParsedEvent = { event: cloudEvent({ id: "1", source: "/", type: "t", time: new Date() }) };
+const nonsense: ParsedEvent = {
+  violations: [{ field: "", description: "It is no JSON.", reason: "MALFORMED" }],
+};
+
+test.for([
+  ["20,000 records that are none", 20_000, 8, nonsense],
+  ["64 MiB of events", 4, 16 * 1024 * 1024, event],
+] as const)("holds %s, and no more, until the first has its outcome", async ([, count, size, parsed]) => {
+  const folder = mkdtempSync(join(tmpdir(), "weir-send-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const files = { state: undefined, refused: join(folder, "refused"), isRefusedAskedFor: true, url: "" };
+  using ledger = openLedger(files);
+  using stop = stopOnSignals();
+  const answer = Promise.withResolvers<Receipt>();
+  const publisher = { ready: () => Promise.resolve(), publish: () => answer.promise };
+  const to = { ledger, publisher, stop, outage: createOutageNotice(process.stderr, "") };
+  const raw = Buffer.alloc(size, "x");
+  const send = (what: ParsedEvent): Promise<void> =>
+    sendRecord({ raw, line: 1, position: 0, parse: () => what }, to);
+
+  await send(event);
+  for (let sent = 1; sent < count; sent++) await send(parsed);
+  let isTaken = false;
+  const next = send(parsed).then(() => (isTaken = true));
+  await turn();
+  expect(isTaken).toBe(false);
+  answer.resolve({} as Receipt);
+  await next;
+});

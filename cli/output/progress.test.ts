@@ -1,0 +1,39 @@
+import { PassThrough } from "node:stream";
+import { expect, test } from "vitest";
+import { formatBar, formatCount, formatRate, showProgress } from "./progress.ts";
+
+/** A stream that is a terminal of a width, or none. */
+function stream(columns: number | undefined): NodeJS.WriteStream {
+  return Object.assign(new PassThrough({ encoding: "utf8" }), {
+    isTTY: columns !== undefined,
+    columns,
+  }) as unknown as NodeJS.WriteStream;
+}
+
+const written = (terminal: NodeJS.WriteStream): unknown => (terminal as unknown as PassThrough).read();
+
+test("writes one line over and over on a terminal, no longer than it is wide, and takes it away at the end", () => {
+  const terminal = stream(11);
+  {
+    using _ = showProgress(terminal, () => "0123456789012345");
+    expect(written(terminal)).toBe("\r\u001b[K0123456789");
+  }
+  expect(written(terminal)).toBe("\r\u001b[K");
+});
+
+test("writes nothing where there is no terminal", () => {
+  const file = stream(undefined);
+  showProgress(file, () => "line")[Symbol.dispose]();
+  expect(written(file)).toBeNull();
+});
+
+test("says how far it is, how many, how fast", () => {
+  expect(formatBar(1, 4)).toBe("[######------------------]  25 %");
+  expect(formatBar(0, 0)).toBe("[########################] 100 %");
+  expect(formatBar(5, 4)).toBe("[########################] 100 %");
+  expect([formatCount(1_234_567), formatRate(3_000, 1_500), formatRate(1, 0)]).toEqual([
+    "1,234,567",
+    "2,000/s",
+    "1,000/s",
+  ]);
+});
