@@ -186,7 +186,7 @@ async function consume(
         seen += batch.length;
         if (seen >= records) done.resolve();
       },
-      passed: async () => {},
+      skipped: async () => {},
       revoked() {},
     },
   });
@@ -225,7 +225,7 @@ async function measureIdle(bench: Bench, name: KafkaClientName): Promise<void> {
         return range.end;
       },
       records: async () => {},
-      passed: async () => {},
+      skipped: async () => {},
       revoked() {},
     },
   });

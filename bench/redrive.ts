@@ -10,7 +10,7 @@ import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { loadKafkaClient } from "#kafka/client.ts";
 import { type Producer } from "#kafka/ports.ts";
 import { encodeRecord } from "#kafka/record.ts";
-import { ensureTopics, type TopicSettings, topicTable } from "#kafka/topics.ts";
+import { ensureTopics, type TopicSettings, topicTable } from "#kafka/admin/topics.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { getRedrive, type Redrive, startRedrive } from "#postgres/dead-letters/redrives.ts";

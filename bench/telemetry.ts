@@ -4,7 +4,7 @@ import { Worker } from "node:worker_threads";
 import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { type Producer, type PublishResult } from "#kafka/ports.ts";
-import { traceProducer } from "#kafka/traced.ts";
+import { traceProducer } from "#kafka/tracing.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 import { createTracer } from "#runtime/tracing.ts";
 
@@ -135,9 +135,9 @@ function createInstantLog(): Producer {
   return {
     publish,
     offer: publish,
-    room: async () => {},
+    waitForCapacity: async () => {},
     ready: Promise.resolve(),
-    fault: undefined,
+    unhealthyReason: undefined,
     queued: { records: 0, bytes: 0 },
     close: async () => {},
     async [Symbol.asyncDispose]() {},

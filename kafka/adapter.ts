@@ -1,9 +1,9 @@
 import { type Logger } from "#runtime/log.ts";
 
 import { type ConnectionOptions } from "./connection.ts";
-import { type Fetched } from "./partition-reader.ts";
+import { type Fetched } from "./consumer/partition-reader.ts";
 import { type Admin, type OutgoingRecord, type TopicPartition } from "./ports.ts";
-import { type Topic } from "./topics.ts";
+import { type Topic } from "./admin/topics.ts";
 
 /** What a client library has to bring; everything else is the same whichever it is. */
 export interface Adapter {
@@ -36,21 +36,21 @@ export interface ProduceSession {
    * Publishes records with acks=all, in their order, and answers what the broker said of each partition. Rejects where it
    * has not answered for every one; with a TopicMissing where the topic or a partition is not there.
    */
-  send(records: readonly OutgoingRecord[]): Promise<ProduceAnswer>;
+  send(records: readonly OutgoingRecord[]): Promise<ProduceResponse>;
   /** Closes every socket, and lets none be opened: from now on nothing is sent, whatever is still under way. */
   destroy(): void;
 }
 
 /** What the brokers said of a batch. */
-export interface ProduceAnswer {
+export interface ProduceResponse {
   /** A partition can be missing. */
-  readonly partitions: readonly PartitionAnswer[];
+  readonly partitions: readonly PartitionResponse[];
   /** It was sent more than once: what is said is about the last time only. */
-  readonly isRepeat: boolean;
+  readonly wasRetried: boolean;
 }
 
 /** What a broker said of one partition's records. */
-export interface PartitionAnswer {
+export interface PartitionResponse {
   readonly partition: number;
   /** As in Kafka's protocol; 0: they were appended. */
   readonly errorCode: number;
@@ -59,7 +59,7 @@ export interface PartitionAnswer {
 }
 
 /** The topic does not exist, or has fewer partitions than we count on. */
-export class TopicMissing extends Error {
+export class TopicMissingError extends Error {
   override readonly name = "TopicMissing";
   /** The partition that is not there; undefined: none is. */
   readonly partition: number | undefined;
@@ -105,7 +105,7 @@ export interface Member extends AsyncDisposable {
 }
 
 /** Where the copies of a topic are, by the ids of brokers. */
-export interface TopicCopies {
+export interface TopicReplicas {
   readonly name: string;
   readonly partitions: readonly {
     /** Below 0 where there is none. */
@@ -135,7 +135,7 @@ export interface AdminSession extends Omit<
    */
   readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<Fetched | undefined>;
   /** The copies of topics; rejects with a TopicMissing where one of these does not exist. */
-  copies(topics: readonly string[]): Promise<readonly TopicCopies[]>;
+  describeReplicas(topics: readonly string[]): Promise<readonly TopicReplicas[]>;
   /** Whether the connection failed, before or after the request: no broker has said anything. */
   isConnectionError(error: unknown): boolean;
   destroy(): void;

@@ -1,8 +1,8 @@
 import { type Adapter, type AdminSessionOptions } from "./adapter.ts";
-import { createAdmin } from "./admin.ts";
-import { createConsumer, type ConsumerOptions } from "./consumer.ts";
+import { createAdmin } from "./admin/admin.ts";
+import { createConsumer, type ConsumerOptions } from "./consumer/consumer.ts";
 import { type Admin, type Consumer, type Producer } from "./ports.ts";
-import { createProducer, type ProducerOptions } from "./producer.ts";
+import { createProducer, type ProducerOptions } from "./producer/producer.ts";
 
 /** Every client library that Weir can speak to Kafka with, by its name in WEIR_KAFKA_CLIENT. Only the chosen one is loaded. */
 const ADAPTERS: Readonly<Record<KafkaClientName, () => Promise<Adapter>>> = {

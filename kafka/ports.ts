@@ -30,7 +30,7 @@ export interface ReceivedRecord extends RecordContent, LogPosition {
 /** What became of a record that was to be published. */
 export type PublishResult =
   | { readonly outcome: "acknowledged"; readonly position: LogPosition }
-  | PublishRefusal
+  | PublishRejection
   /** It was sent and no acknowledgement was seen: it may be on the log. A repeat is absorbed by deduplication. */
   | { readonly outcome: "unknown"; readonly detail: string };
 
@@ -38,7 +38,7 @@ export type PublishResult =
  * Certain: nothing was published. `QUEUE_FULL` and `BROKER_AWAY` pass by themselves, `CLOSED` and `CANCELLED` are this
  * process's own doing, the others (`REJECTED`: the broker does not take the record, or not from us) need a change.
  */
-export interface PublishRefusal {
+export interface PublishRejection {
   readonly outcome: "refused";
   readonly cause:
     | "QUEUE_FULL"
@@ -49,7 +49,7 @@ export interface PublishRefusal {
     | "CLOSED"
     | "CANCELLED";
   /** It is for this record's own sake, whatever becomes of others: of `TOO_LARGE` always, of `REJECTED` sometimes. */
-  readonly isOfRecord: boolean;
+  readonly isRecordSpecific: boolean;
   readonly detail: string;
 }
 
@@ -65,16 +65,16 @@ export interface Producer extends AsyncDisposable {
    * promise, and the record is not counted. So whoever has several records of one key can hold those back that follow
    * one without a place, or wait for `room`.
    */
-  offer(record: OutgoingRecord, signal?: AbortSignal): Promise<PublishResult> | PublishRefusal;
+  offer(record: OutgoingRecord, signal?: AbortSignal): Promise<PublishResult> | PublishRejection;
   /** Resolves when a record next leaves the queue: what was refused for QUEUE_FULL may be offered again. Never rejects. */
-  room(): Promise<void>;
+  waitForCapacity(): Promise<void>;
   /** Settles at the first connection with a producer id, however long that takes; never rejects. */
   readonly ready: Promise<void>;
   /**
    * Why the producer cannot publish at the moment, or the broker takes nothing of what it sends (since its last rejection
    * of a record for what is not the record's own fault, for 30 s at most); undefined while it can.
    */
-  readonly fault: string | undefined;
+  readonly unhealthyReason: string | undefined;
   /** Records and bytes waiting or in flight. */
   readonly queued: { readonly records: number; readonly bytes: number };
   /** Stops taking records, waits for those in flight until the deadline (milliseconds), then settles the rest. */
@@ -106,7 +106,7 @@ export interface ConsumerHandler {
    * Up to this offset the log holds nothing more to hand over: control records, aborted transactions, what compaction took.
    * As `records` in everything else: when it resolves, that is accounted for, and the adapter commits the offset.
    */
-  passed(partition: TopicPartition, nextOffset: bigint): Promise<void>;
+  skipped(partition: TopicPartition, nextOffset: bigint): Promise<void>;
   /** The partition is no longer this member's; no call for it is under way. `assigned` follows where it comes back. */
   revoked(partition: TopicPartition): void;
 }
@@ -136,7 +136,7 @@ export interface Consumer {
    */
   run(signal: AbortSignal): Promise<void>;
   /** Why records are not consumed at the moment; undefined while they are. */
-  readonly fault: string | undefined;
+  readonly unhealthyReason: string | undefined;
   /** Whether it is in the group, with partitions or without. */
   readonly isJoined: boolean;
   /** What this member owns now. */

@@ -122,13 +122,13 @@ describe("the record of an event", () => {
 
   test("is refused where it is no event, and where the decoder itself fails", () => {
     expect(decodeRecord(received({}))).toMatchObject({ ok: false, violations: [{ reason: "UNKNOWN_MODE" }] });
-    const hostile = received({});
-    Object.defineProperty(hostile, "headers", {
+    const throwing = received({});
+    Object.defineProperty(throwing, "headers", {
       get() {
         throw new Error("a fault of our own");
       },
     });
-    expect(decodeRecord(hostile)).toMatchObject({
+    expect(decodeRecord(throwing)).toMatchObject({
       ok: false,
       violations: [{ reason: "DECODER_FAULT", description: "The decoder failed: a fault of our own" }],
     });

@@ -10,21 +10,21 @@ export async function within<T>(
   signal?: AbortSignal,
 ): Promise<T> {
   const late = Promise.withResolvers<never>();
-  const giveUp = (): void => late.reject(new KafkaError(`${what} was given up`));
+  const onAbort = (): void => late.reject(new KafkaError(`${what} was given up`));
   const timer = setTimeout(() => late.reject(new KafkaError(`${what}: no answer within ${ms} ms`)), ms);
-  if (signal?.aborted) giveUp();
-  signal?.addEventListener("abort", giveUp);
+  if (signal?.aborted) onAbort();
+  signal?.addEventListener("abort", onAbort);
   try {
     return await Promise.race([work, late.promise]);
   } finally {
     clearTimeout(timer);
-    signal?.removeEventListener("abort", giveUp);
+    signal?.removeEventListener("abort", onAbort);
   }
 }
 
 /** How long to wait after the given number of failures in a row: doubling from `first` to `most`, up to a fifth of it by chance. */
-export function backoff(failures: number, first: number, most: number): number {
-  const full = Math.min(first * 2 ** Math.max(0, failures - 1), most);
+export function backoff(failures: number, initialMs: number, maxMs: number): number {
+  const full = Math.min(initialMs * 2 ** Math.max(0, failures - 1), maxMs);
   return Math.round(full * (0.8 + Math.random() * 0.2));
 }
 

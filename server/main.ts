@@ -12,8 +12,8 @@ import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
 import { loadKafkaClient } from "#kafka/client.ts";
-import { topicTable } from "#kafka/topics.ts";
-import { traceProducer } from "#kafka/traced.ts";
+import { topicTable } from "#kafka/admin/topics.ts";
+import { traceProducer } from "#kafka/tracing.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { createProgress } from "#postgres/log/progress.ts";
 import { SEARCH_SETTINGS } from "#postgres/search/index.ts";
@@ -175,7 +175,7 @@ async function start(context: ProcessContext<(typeof NEEDS)[number]>): Promise<r
       // Before the topics were looked at, what keeps them from that says more.
       kafka: async () =>
         (topics.looked ? topics.fault : undefined) ??
-        producer.fault ??
+        producer.unhealthyReason ??
         (await admin.probe([events.name])) ??
         topics.fault,
       postgresql: () => schema.probe(),

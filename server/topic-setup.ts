@@ -3,10 +3,10 @@ import { type Admin, KafkaError } from "#kafka/ports.ts";
 import {
   ensureTopics,
   findTopics,
-  missingCopies,
+  describeUnderReplication,
   TopicMismatchError,
   type TopicSettings,
-} from "#kafka/topics.ts";
+} from "#kafka/admin/topics.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 
@@ -60,7 +60,9 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
     const topics = await findTopics(admin, settings);
     // Brokers that are away for a while are no reason to want fewer.
     wanted = Math.max(wanted, ...topics.map(({ wantedReplication }) => wantedReplication));
-    const missing = missingCopies(topics.map((topic) => ({ ...topic, wantedReplication: wanted })));
+    const missing = describeUnderReplication(
+      topics.map((topic) => ({ ...topic, wantedReplication: wanted })),
+    );
     if (missing !== undefined && missing !== note) log.warn("Topics lack copies", { reason: missing });
     const single = topics.filter(({ replication }) => replication === 1).map(({ name }) => name);
     note =

@@ -3,7 +3,7 @@ import { hostname } from "node:os";
 
 import { type KafkaClient, loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
-import { topicTable } from "#kafka/topics.ts";
+import { topicTable } from "#kafka/admin/topics.ts";
 import { countConnections, createDatabase, type Database } from "#postgres/db/pool.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 

@@ -1,4 +1,4 @@
-import { topicTable } from "#kafka/topics.ts";
+import { topicTable } from "#kafka/admin/topics.ts";
 import { probe } from "#postgres/db/pool.ts";
 import { runProcess } from "#runtime/process.ts";
 import { type Service } from "#runtime/service.ts";

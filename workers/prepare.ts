@@ -1,7 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Admin } from "#kafka/ports.ts";
-import { ensureTopics, missingCopies, TopicMismatchError, type TopicSettings } from "#kafka/topics.ts";
+import {
+  ensureTopics,
+  describeUnderReplication,
+  TopicMismatchError,
+  type TopicSettings,
+} from "#kafka/admin/topics.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -52,7 +57,7 @@ export async function prepare({
             log.warn("Settings of a topic were put right", { topic: name, settings: drifted });
           if (replication === 1) log.warn("A topic has one copy: a lost disk is a lost log", { topic: name });
         }
-        const missing = missingCopies(found);
+        const missing = describeUnderReplication(found);
         if (missing !== undefined) log.warn("Topics lack copies", { reason: missing });
       },
     ),

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import type { Admin } from "kafkajs";
 
-import { type AdminSession, type AdminSessionOptions, MEMBERSHIP, TopicMissing } from "../adapter.ts";
+import { type AdminSession, type AdminSessionOptions, MEMBERSHIP, TopicMissingError } from "../adapter.ts";
 import { type TopicDescription } from "../ports.ts";
 import { createClient } from "./client.ts";
 import { isConnectionError, protocolError } from "./errors.ts";
@@ -38,8 +38,8 @@ export function openAdminSession({ connection, log }: AdminSessionOptions): Admi
     groupMembers: async (group) => groupMembers(await cluster(), group),
     commitOffsets: async (group, topic, offsets) => commitOffsets(await cluster(), group, topic, offsets),
     async committedOffsets(groupId, topic) {
-      const [answer] = await (await connected()).fetchOffsets({ groupId, topics: [topic] });
-      const committed = (answer?.partitions ?? []).map(
+      const [response] = await (await connected()).fetchOffsets({ groupId, topics: [topic] });
+      const committed = (response?.partitions ?? []).map(
         ({ partition, offset }) => [partition, BigInt(offset)] as const,
       );
       return new Map(committed.filter(([, offset]) => offset >= 0n));
@@ -58,15 +58,16 @@ export function openAdminSession({ connection, log }: AdminSessionOptions): Admi
         // It gives up where a broker has not heard of the topic yet.
         waitForLeaders: false,
       });
-      while (!client.isDestroyed && !(await isLed(admin, topic))) await sleep(LEADER_CHECK_MS);
+      while (!client.isDestroyed && !(await hasLeaders(admin, topic))) await sleep(LEADER_CHECK_MS);
     },
     changeTopic: async (name, config) => change(await connected(), name, config),
-    async copies(names) {
+    async describeReplicas(names) {
       try {
         const { topics } = await (await connected()).fetchTopicMetadata({ topics: [...names] });
         return topics;
       } catch (error) {
-        if (protocolError(error) === "UNKNOWN_TOPIC_OR_PARTITION") throw new TopicMissing(names.join(", "));
+        if (protocolError(error) === "UNKNOWN_TOPIC_OR_PARTITION")
+          throw new TopicMissingError(names.join(", "));
         throw error;
       }
     },
@@ -76,7 +77,7 @@ export function openAdminSession({ connection, log }: AdminSessionOptions): Admi
 }
 
 /** Whether the brokers know a topic that was made, with a leader for each partition. */
-async function isLed(admin: Admin, topic: string): Promise<boolean> {
+async function hasLeaders(admin: Admin, topic: string): Promise<boolean> {
   try {
     const { topics } = await admin.fetchTopicMetadata({ topics: [topic] });
     return topics.every(({ partitions }) => partitions.every(({ leader }) => leader >= 0));
@@ -120,12 +121,14 @@ async function describe(
 async function change(admin: Admin, name: string, config: Readonly<Record<string, string>>): Promise<void> {
   const resource = { type: kafkajs.ConfigResourceTypes.TOPIC, name };
   const { resources } = await admin.describeConfigs({ includeSynonyms: false, resources: [resource] });
-  const own = (resources[0]?.configEntries ?? [])
+  const overrides = (resources[0]?.configEntries ?? [])
     .filter(({ configSource, isSensitive }) => configSource === TOPIC_CONFIG && !isSensitive)
     .map(({ configName, configValue }) => [configName, configValue] as const);
-  const configEntries = Object.entries({ ...Object.fromEntries(own), ...config }).map(([entry, value]) => ({
-    name: entry,
-    value,
-  }));
+  const configEntries = Object.entries({ ...Object.fromEntries(overrides), ...config }).map(
+    ([entry, value]) => ({
+      name: entry,
+      value,
+    }),
+  );
   await admin.alterConfigs({ validateOnly: false, resources: [{ ...resource, configEntries }] });
 }

@@ -6,7 +6,7 @@ import type { ISocketFactory, Kafka, LogEntry, SASLOptions } from "kafkajs";
 import { type Logger } from "#runtime/log.ts";
 
 import { type ConnectionOptions } from "../connection.ts";
-import { countProduceRequests } from "../produce-requests.ts";
+import { countProduceRequests } from "../producer/request-counter.ts";
 import { kafkajs } from "./library.ts";
 
 /** A kafkajs client with sockets of its own, which can be taken from it. */

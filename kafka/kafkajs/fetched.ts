@@ -1,6 +1,6 @@
 import type { Batch, KafkaMessage } from "kafkajs";
 
-import { type Fetched } from "../partition-reader.ts";
+import { type Fetched } from "../consumer/partition-reader.ts";
 import { type ReceivedRecord, type RecordHeader } from "../ports.ts";
 
 /** What a fetch brought of a partition, without control records and aborted transactions. */

@@ -44,7 +44,7 @@ export function openMember(options: MemberOptions): Member {
     });
   }
 
-  async function handOver(payload: EachBatchPayload): Promise<void> {
+  async function deliver(payload: EachBatchPayload): Promise<void> {
     const { batch } = payload;
     commitOffsets = (offsets) => payload.commitOffsetsIfNecessary(offsets);
     if (onFetched(batch.partition, toFetched(batch))) payload.resolveOffset(batch.lastOffset());
@@ -61,12 +61,12 @@ export function openMember(options: MemberOptions): Member {
     const subscription = { topics: [topic.name], fromBeginning: true };
     await within(limit, `Subscribing to ${topic.name}`, consumer.subscribe(subscription), signal);
     joining = consumer
-      .run({ autoCommit: false, eachBatchAutoResolve: false, eachBatch: handOver })
+      .run({ autoCommit: false, eachBatchAutoResolve: false, eachBatch: deliver })
       .catch(fail);
-    const { promise: raised, resolve } = Promise.withResolvers<void>();
+    const { promise: aborted, resolve } = Promise.withResolvers<void>();
     if (signal.aborted) return;
     signal.addEventListener("abort", () => resolve(), { once: true });
-    await Promise.race([failed.promise, raised]);
+    await Promise.race([failed.promise, aborted]);
   }
 
   /** Who leaves while it joins is not known by an id yet, and the brokers would wait for it until its session is over. */

@@ -2,7 +2,7 @@ import { type GroupMember } from "../ports.ts";
 import { protocolError } from "./errors.ts";
 import { compactString, createFlexibleReader } from "./flexible.ts";
 import { type Broker, type Cluster, framed } from "./library.ts";
-import { type Passing, retried } from "./retried.ts";
+import { type RetryPolicy, withRetries } from "./retry.ts";
 
 /** Kafka's ConsumerGroupDescribe, for groups of the newer protocol (KIP-848), of which kafkajs knows nothing. */
 const CONSUMER_GROUP_DESCRIBE = { apiKey: 69, apiName: "ConsumerGroupDescribe", apiVersion: 0 } as const;
@@ -11,19 +11,19 @@ const UUID_BYTES = 16;
 /** Who commits as nobody's member says so. */
 const NO_GENERATION = -1;
 /** What passes once the coordinator is known again, and has read its log (Kafka protocol guide, Error codes). */
-const PASSING: Passing = {
+const RETRY_POLICY: RetryPolicy = {
   errors: new Set(["GROUP_LOAD_IN_PROGRESS", "GROUP_COORDINATOR_NOT_AVAILABLE", "NOT_COORDINATOR_FOR_GROUP"]),
-  firstMs: 100,
-  mostMs: 1_000,
+  initialMs: 100,
+  maxMs: 1_000,
 };
 
 /** As `groupMembers` of an admin. */
 export function groupMembers(cluster: Cluster, group: string): Promise<readonly GroupMember[]> {
-  return coordinated(cluster, group, async (coordinator) => {
+  return withCoordinator(cluster, group, async (coordinator) => {
     const { groups } = await coordinator.describeGroups({ groupIds: [group] });
     const members = groups.flatMap((described) => described.members);
     // A group of the newer protocol is told of as one without members.
-    if (members.length === 0) return newerMembers(coordinator, group);
+    if (members.length === 0) return consumerProtocolMembers(coordinator, group);
     return members.map(({ memberId: id, clientId, clientHost: host }) => ({ id, clientId, host }));
   });
 }
@@ -37,7 +37,7 @@ export async function commitOffsets(
 ): Promise<boolean> {
   const partitions = Array.from(offsets, ([partition, offset]) => ({ partition, offset: String(offset) }));
   try {
-    await coordinated(cluster, groupId, (coordinator) =>
+    await withCoordinator(cluster, groupId, (coordinator) =>
       coordinator.offsetCommit({
         groupId,
         groupGenerationId: NO_GENERATION,
@@ -52,15 +52,17 @@ export async function commitOffsets(
   }
 }
 
-function coordinated<T>(
+function withCoordinator<T>(
   cluster: Cluster,
   groupId: string,
-  question: (coordinator: Broker) => Promise<T>,
+  request: (coordinator: Broker) => Promise<T>,
 ): Promise<T> {
-  return retried(cluster, PASSING, async () => question(await cluster.findGroupCoordinator({ groupId })));
+  return withRetries(cluster, RETRY_POLICY, async () =>
+    request(await cluster.findGroupCoordinator({ groupId })),
+  );
 }
 
-async function newerMembers(broker: Broker, group: string): Promise<readonly GroupMember[]> {
+async function consumerProtocolMembers(broker: Broker, group: string): Promise<readonly GroupMember[]> {
   if (broker.versions?.[CONSUMER_GROUP_DESCRIBE.apiKey] === undefined) return [];
   return broker.connectionPool.send({
     request: { ...CONSUMER_GROUP_DESCRIBE, encode: () => Promise.resolve(framed(encodeRequest(group))) },

@@ -4,7 +4,7 @@ import { zstdCompress, zstdDecompress } from "node:zlib";
 
 import type { Batch, Kafka } from "kafkajs";
 
-import { createAbortedFilter } from "../aborted.ts";
+import { createAbortedFilter } from "../consumer/aborted-transactions.ts";
 import { type OutgoingHeader } from "../ports.ts";
 
 const VERSION = "2.2.4";
@@ -35,11 +35,11 @@ function loadPatched(): typeof import("kafkajs") {
     queue.prototype.scheduleCheckPendingRequests = scheduleCheckPendingRequests;
     replace("protocol/recordBatch/record/v0/index.js", encodeRecord);
     replace("protocol/recordBatch/record/v0/decoder.js", decodeRecord);
-    takeBatchesOfAnyLength();
-    replace("consumer/filterAbortedMessages.js", leaveOutAborted);
+    decodeBatchesOfAnyLength();
+    replace("consumer/filterAbortedMessages.js", filterAborted);
     keepProduceErrors();
     keepOffsetOutOfRange();
-    handOverFilteredBatches();
+    deliverFilteredBatches();
     queue[PATCHED] = true;
   }
   const library = require("kafkajs") as typeof import("kafkajs");
@@ -71,7 +71,7 @@ export interface Cluster {
 
 /** A connection to one broker. */
 export interface Broker {
-  fetch(request: unknown): Promise<FetchAnswer>;
+  fetch(request: unknown): Promise<FetchResponse>;
   listOffsets(request: unknown): Promise<ListedOffsets>;
   describeGroups(request: { readonly groupIds: readonly string[] }): Promise<DescribedGroups>;
   offsetCommit(request: unknown): Promise<unknown>;
@@ -108,7 +108,7 @@ export interface ProtocolRequest<T> {
   readonly response: {
     /** Of what comes after the correlation id. */
     decode(payload: Buffer): Promise<T>;
-    parse(answer: T): Promise<T>;
+    parse(response: T): Promise<T>;
   };
 }
 
@@ -124,7 +124,7 @@ export function framed(bytes: Buffer): Frame {
   return new EncoderClass(bytes.length).writeBuffer(bytes);
 }
 
-interface FetchAnswer {
+interface FetchResponse {
   readonly responses: readonly { readonly partitions: readonly unknown[] }[];
 }
 
@@ -265,12 +265,12 @@ interface DecodedBatch extends BatchContext {
  * The original passes the records of a batch as the arguments of a call, which throws from some 126,000 on: the partition
  * would stand still for good. Here it gets each batch's as one, and they are taken apart at the end.
  */
-function takeBatchesOfAnyLength(): void {
+function decodeBatchesOfAnyLength(): void {
   const batch = "protocol/recordBatch/v0/decoder.js";
   const decodeBatch = load<(decoder: unknown) => Promise<DecodedBatch>>(batch);
   replace(batch, async (decoder: unknown) => {
     const decoded = await decodeBatch(decoder);
-    return { records: [decoded.records.length > 0 ? decoded.records : [endOf(decoded)]] };
+    return { records: [decoded.records.length > 0 ? decoded.records : [placeholderFor(decoded)]] };
   });
   const fetched = "protocol/requests/fetch/v4/decodeMessages.js";
   const decodeFetched = load<(decoder: unknown) => Promise<readonly unknown[]>>(fetched);
@@ -278,7 +278,7 @@ function takeBatchesOfAnyLength(): void {
 }
 
 /** Stands for a batch that compaction has emptied, which the original leaves out: who reads on would not get past it. */
-function endOf(batch: DecodedBatch): DecodedRecord {
+function placeholderFor(batch: DecodedBatch): DecodedRecord {
   const offset = String(BigInt(batch.firstOffset) + BigInt(batch.lastOffsetDelta));
   return { offset, key: null, isControlRecord: true, batchContext: batch };
 }
@@ -299,7 +299,7 @@ interface FetchedRecords {
  * The original expects the aborted transactions in the order of their beginning, and one at a time: of those that overlap
  * it hands records over. It also takes a record with the key of a marker for one.
  */
-function leaveOutAborted({ messages, abortedTransactions }: FetchedRecords): readonly DecodedRecord[] {
+function filterAborted({ messages, abortedTransactions }: FetchedRecords): readonly DecodedRecord[] {
   if (abortedTransactions.length === 0) return messages;
   const isAborted = createAbortedFilter(
     abortedTransactions.map(({ producerId, firstOffset }) => ({
@@ -309,8 +309,8 @@ function leaveOutAborted({ messages, abortedTransactions }: FetchedRecords): rea
   );
   return messages.filter(({ offset, key, isControlRecord, batchContext }) => {
     const marker = isControlRecord ? key : undefined;
-    const place = { producerId: BigInt(batchContext.producerId), offset: BigInt(offset), marker };
-    return !(isAborted(place) && batchContext.inTransaction);
+    const entry = { producerId: BigInt(batchContext.producerId), offset: BigInt(offset), marker };
+    return !(isAborted(entry) && batchContext.inTransaction);
   });
 }
 
@@ -353,7 +353,7 @@ interface FetchedBatch {
  * The original passes over a batch of which nothing is left (control records, aborted transactions) without telling,
  * so that its reading position moves by itself. Here `eachBatch` gets such a batch, with no messages.
  */
-function handOverFilteredBatches(): void {
+function deliverFilteredBatches(): void {
   const { prototype } = load<{ prototype: FetchedBatch }>("consumer/batch.js");
   prototype.isEmpty = function () {
     return this.rawMessages.length === 0;

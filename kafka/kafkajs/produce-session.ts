@@ -4,7 +4,7 @@ import {
   type Compression,
   type ProduceSession,
   type ProduceSessionOptions,
-  TopicMissing,
+  TopicMissingError,
 } from "../adapter.ts";
 import { rootCause } from "../errors.ts";
 import { type OutgoingRecord } from "../ports.ts";
@@ -13,11 +13,11 @@ import { protocolError } from "./errors.ts";
 import { kafkajs } from "./library.ts";
 
 /** What kafkajs does with the batch under way. */
-interface Sending {
+interface SendState {
   /** A message of the batch, which kafkajs looks at once each time that it begins to send the batch. */
-  witness: Message | undefined;
+  firstMessage: Message | undefined;
   /** How often it has begun. */
-  rounds: number;
+  attempts: number;
 }
 
 /** A produce session by a kafkajs producer. */
@@ -25,7 +25,7 @@ export function openProduceSession(options: ProduceSessionOptions): ProduceSessi
   const { connection, topic, compression, log } = options;
   // It is the lane that tries again, since it knows what may be sent twice and says what is wrong.
   const client = createClient(connection, 1, log);
-  const sending: Sending = { witness: undefined, rounds: 0 };
+  const sending: SendState = { firstMessage: undefined, attempts: 0 };
   const producer = createProducer(client, sending);
   return {
     // It includes InitProducerId: without it kafkajs would send, and not idempotently.
@@ -35,27 +35,27 @@ export function openProduceSession(options: ProduceSessionOptions): ProduceSessi
     },
     async send(records) {
       const messages = records.map(toMessage);
-      sending.witness = messages[0];
-      sending.rounds = 0;
+      sending.firstMessage = messages[0];
+      sending.attempts = 0;
       try {
-        const answers = await producer.sendBatch({
+        const responses = await producer.sendBatch({
           acks: -1,
           timeout: connection.requestTimeoutMs,
           compression: COMPRESSION[compression],
           topicMessages: [{ topic, messages }],
         });
         return {
-          partitions: answers.map(({ partition, errorCode, baseOffset }) => ({
+          partitions: responses.map(({ partition, errorCode, baseOffset }) => ({
             partition,
             errorCode,
             baseOffset: BigInt(baseOffset ?? -1),
           })),
-          isRepeat: sending.rounds > 1,
+          wasRetried: sending.attempts > 1,
         };
       } catch (error) {
         const cause = rootCause(error);
-        if (cause instanceof TopicMissing) throw cause;
-        if (protocolError(error) === "UNKNOWN_TOPIC_OR_PARTITION") throw new TopicMissing(topic);
+        if (cause instanceof TopicMissingError) throw cause;
+        if (protocolError(error) === "UNKNOWN_TOPIC_OR_PARTITION") throw new TopicMissingError(topic);
         throw error;
       }
     },
@@ -69,7 +69,7 @@ const COMPRESSION: Readonly<Record<Compression, number>> = {
   zstd: kafkajs.CompressionTypes.ZSTD,
 };
 
-function createProducer({ kafka }: Client, sending: Sending): Producer {
+function createProducer({ kafka }: Client, sending: SendState): Producer {
   return kafka.producer({
     idempotent: true,
     allowAutoTopicCreation: false,
@@ -79,9 +79,9 @@ function createProducer({ kafka }: Client, sending: Sending): Producer {
       ({ topic, message, partitionMetadata }) => {
         const partition = message.partition!;
         if (!partitionMetadata.some(({ partitionId }) => partitionId === partition)) {
-          throw new TopicMissing(topic, partition);
+          throw new TopicMissingError(topic, partition);
         }
-        if (message === sending.witness) sending.rounds += 1;
+        if (message === sending.firstMessage) sending.attempts += 1;
         return partition;
       },
   });

@@ -1,13 +1,13 @@
 import type { Kafka } from "kafkajs";
 
-import { TopicMissing } from "../adapter.ts";
-import { type Fetched } from "../partition-reader.ts";
+import { TopicMissingError } from "../adapter.ts";
+import { type Fetched } from "../consumer/partition-reader.ts";
 import { type LogRange, type TopicPartition } from "../ports.ts";
 import { protocolError } from "./errors.ts";
 import { toFetched } from "./fetched.ts";
 import { type Broker, type Cluster, createCluster, toBatch } from "./library.ts";
-import { type Passing, retried } from "./retried.ts";
-import { askTopicId } from "./topic-id.ts";
+import { type RetryPolicy, withRetries } from "./retry.ts";
+import { fetchTopicId } from "./topic-id.ts";
 
 /** Reads partitions from any offset, for nobody's group. */
 export interface Reader {
@@ -26,7 +26,7 @@ const READ_COMMITTED = 1;
 const LATEST = -1;
 const EARLIEST = -2;
 /** Errors that pass once the partition's leader is known again (Kafka protocol guide, Error codes). */
-const PASSING: Passing = {
+const RETRY_POLICY: RetryPolicy = {
   errors: new Set([
     "UNKNOWN_TOPIC_OR_PARTITION",
     "LEADER_NOT_AVAILABLE",
@@ -37,8 +37,8 @@ const PASSING: Passing = {
     "UNKNOWN_LEADER_EPOCH",
     "OFFSET_NOT_AVAILABLE",
   ]),
-  firstMs: 20,
-  mostMs: 200,
+  initialMs: 20,
+  maxMs: 200,
 };
 
 /** Connects what kafkajs' consumers read with, at the first call. */
@@ -60,7 +60,7 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
     const cluster = await connected();
     await cluster.addTargetTopic(topic);
     const [nodeId] = Object.keys(cluster.findLeaderForPartitions(topic, [partition]));
-    if (nodeId === undefined) throw new TopicMissing(topic, partition);
+    if (nodeId === undefined) throw new TopicMissingError(topic, partition);
     return cluster.findBroker({ nodeId });
   }
 
@@ -83,28 +83,28 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
   }
 
   /** Asks again where the leaders have moved. */
-  const again = async <T>(question: () => Promise<T>): Promise<T> =>
-    retried(await connected(), PASSING, question);
+  const retrying = async <T>(request: () => Promise<T>): Promise<T> =>
+    withRetries(await connected(), RETRY_POLICY, request);
 
   /** The first offset from a time on in each partition, -1 where there is none. */
   function listOffsets(
     topic: string,
     timestamp: number,
     isolationLevel: number = READ_UNCOMMITTED,
-    among?: readonly number[],
+    only?: readonly number[],
   ): Promise<ReadonlyMap<number, bigint>> {
-    return again(async () => {
+    return retrying(async () => {
       const cluster = await connected();
       await cluster.addTargetTopic(topic);
       const partitions =
-        among ?? cluster.findTopicPartitionMetadata(topic).map(({ partitionId }) => partitionId);
+        only ?? cluster.findTopicPartitionMetadata(topic).map(({ partitionId }) => partitionId);
       const leaders = Object.entries(cluster.findLeaderForPartitions(topic, partitions));
-      const answers = leaders.map(async ([nodeId, led]) => {
+      const pending = leaders.map(async ([nodeId, led]) => {
         const broker = await cluster.findBroker({ nodeId });
-        const asked = led.map((partition) => ({ partition, timestamp }));
-        return broker.listOffsets({ isolationLevel, topics: [{ topic, partitions: asked }] });
+        const requested = led.map((partition) => ({ partition, timestamp }));
+        return broker.listOffsets({ isolationLevel, topics: [{ topic, partitions: requested }] });
       });
-      const found = (await Promise.all(answers)).flatMap(({ responses }) => responses);
+      const found = (await Promise.all(pending)).flatMap(({ responses }) => responses);
       return new Map(
         found.flatMap((each) =>
           each.partitions.map(({ partition, offset }) => [partition, BigInt(offset)] as const),
@@ -115,7 +115,7 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
 
   return {
     async logRanges(topic) {
-      const topicId = await askTopicId(await leaderOf({ topic, partition: 0 }), topic);
+      const topicId = await fetchTopicId(await leaderOf({ topic, partition: 0 }), topic);
       // One after another, so that none lies before the former.
       const starts = await listOffsets(topic, EARLIEST);
       const stables = await listOffsets(topic, LATEST, READ_COMMITTED);
@@ -132,7 +132,7 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
       return offset === undefined || offset < 0n ? undefined : offset;
     },
     readFrom: (partition, offset, maxBytes) =>
-      again(() => fetch(partition, offset, maxBytes)).catch((error: unknown) => {
+      retrying(() => fetch(partition, offset, maxBytes)).catch((error: unknown) => {
         if (protocolError(error) === "OFFSET_OUT_OF_RANGE") return undefined;
         throw error;
       }),

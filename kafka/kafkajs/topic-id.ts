@@ -1,4 +1,4 @@
-import { TopicMissing } from "../adapter.ts";
+import { TopicMissingError } from "../adapter.ts";
 import { compactString, createFlexibleReader } from "./flexible.ts";
 import { type Broker, framed } from "./library.ts";
 
@@ -13,16 +13,16 @@ const NO_ID = Buffer.alloc(ID_BYTES);
  *
  * @throws TopicMissing where it does not exist.
  */
-export async function askTopicId(broker: Broker, topic: string): Promise<string | undefined> {
+export async function fetchTopicId(broker: Broker, topic: string): Promise<string | undefined> {
   if ((broker.versions?.[METADATA.apiKey]?.maxVersion ?? 0) < METADATA.apiVersion) return undefined;
   const { errorCode, id } = await broker.connectionPool.send({
     request: { ...METADATA, encode: () => Promise.resolve(framed(encodeRequest(topic))) },
     response: {
       decode: (payload) => Promise.resolve(decodeResponse(payload)),
-      parse: (answer) => Promise.resolve(answer),
+      parse: (response) => Promise.resolve(response),
     },
   });
-  if (errorCode === UNKNOWN_TOPIC_OR_PARTITION) throw new TopicMissing(topic);
+  if (errorCode === UNKNOWN_TOPIC_OR_PARTITION) throw new TopicMissingError(topic);
   // Any other is of the topic's partitions; its id is there all the same.
   if (id.equals(NO_ID)) return undefined;
   return id.toString("hex").replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, "$1-$2-$3-$4-$5");

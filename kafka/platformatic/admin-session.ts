@@ -10,11 +10,11 @@ import {
   UnsupportedApiError,
 } from "@platformatic/kafka";
 
-import { type AdminSession, type AdminSessionOptions, TopicMissing } from "../adapter.ts";
+import { type AdminSession, type AdminSessionOptions, TopicMissingError } from "../adapter.ts";
 import { type GroupMember, KafkaError, type TopicDescription } from "../ports.ts";
 import { clientOptions, ownSockets } from "./client.ts";
 import { isConnectionError, isProtocolError, unknownTopic } from "./errors.ts";
-import { ASK_OTHERS, describeTopic, getApi, topicIdOf } from "./library.ts";
+import { METADATA_RETRIES, describeTopic, getApi, topicIdOf } from "./library.ts";
 import { createReader } from "./read.ts";
 
 /** What ListOffsets takes for a time (Kafka protocol guide): the end of the log, and its start. */
@@ -40,13 +40,13 @@ export function openAdminSession({ connection }: AdminSessionOptions): AdminSess
     async logRanges(topic) {
       const { topic: described } = await describeTopic(admin, topic, true);
       // A request tells of one time for each partition, by one level of isolation.
-      const asked = [
+      const queries = [
         [START, READ_UNCOMMITTED],
         [END, READ_UNCOMMITTED],
         [END, READ_COMMITTED],
       ] as const;
       const [starts, ends, stable] = await Promise.all(
-        asked.map(async ([timestamp, isolationLevel]) => {
+        queries.map(async ([timestamp, isolationLevel]) => {
           const partitions = described.partitions.map((_, partitionIndex) => ({ partitionIndex, timestamp }));
           const [listed] = await admin.listOffsets({ topics: [{ name: topic, partitions }], isolationLevel });
           return new Map(listed?.partitions.map(({ partitionIndex, offset }) => [partitionIndex, offset]));
@@ -74,8 +74,8 @@ export function openAdminSession({ connection }: AdminSessionOptions): AdminSess
       return offset === NONE ? undefined : offset;
     },
     async committedOffsets(group, topic) {
-      const [answer] = await admin.listConsumerGroupOffsets({ groups: [group] });
-      const committed = answer?.topics.find(({ name }) => name === topic)?.partitions ?? [];
+      const [response] = await admin.listConsumerGroupOffsets({ groups: [group] });
+      const committed = response?.topics.find(({ name }) => name === topic)?.partitions ?? [];
       return new Map(
         committed
           .filter(({ committedOffset }) => committedOffset >= 0n)
@@ -105,23 +105,23 @@ export function openAdminSession({ connection }: AdminSessionOptions): AdminSess
       } catch (error) {
         if (!isProtocolError(error, "TOPIC_ALREADY_EXISTS")) throw error;
       }
-      await untilLed(admin, topic);
+      await waitForLeaders(admin, topic);
     },
     async changeTopic(resourceName, config) {
       const configs = Object.entries(config).map(([name, value]) => ({ name, value, configOperation: SET }));
       await admin.incrementalAlterConfigs({ resources: [{ resourceType: TOPIC, resourceName, configs }] });
     },
-    async copies(topics) {
+    async describeReplicas(topics) {
       try {
         const { topics: described } = await admin.metadata({
           topics: [...topics],
           forceUpdate: true,
-          retries: ASK_OTHERS,
+          retries: METADATA_RETRIES,
         });
         return Array.from(described, ([name, { partitions }]) => ({ name, partitions }));
       } catch (error) {
         const unknown = unknownTopic(error);
-        if (unknown !== undefined) throw new TopicMissing(unknown);
+        if (unknown !== undefined) throw new TopicMissingError(unknown);
         throw error;
       }
     },
@@ -135,13 +135,13 @@ export function openAdminSession({ connection }: AdminSessionOptions): AdminSess
 }
 
 /** Waits until the brokers know a topic that was made, with a leader for each partition; its caller ends it. */
-async function untilLed(admin: Admin, topic: string): Promise<void> {
+async function waitForLeaders(admin: Admin, topic: string): Promise<void> {
   while (!admin.closed) {
     try {
       const described = await describeTopic(admin, topic, true);
       if (described.topic.partitions.every(({ leader }) => leader >= 0)) return;
     } catch (error) {
-      if (!(error instanceof TopicMissing)) throw error;
+      if (!(error instanceof TopicMissingError)) throw error;
     }
     await sleep(LEADER_CHECK_MS);
   }
@@ -159,8 +159,15 @@ async function groupMembers(admin: Admin, group: string): Promise<readonly Group
   const [coordinator] = await admin.findCoordinator({ keyType: GROUP, keys: [group] });
   if (coordinator === undefined) throw new KafkaError(`group ${group} has no coordinator`);
   try {
-    const describeNewer = await getApi<typeof consumerGroupDescribeV0.api>(admin, "ConsumerGroupDescribe");
-    const { groups } = await describeNewer.async(await admin.connections.get(coordinator), [group], false);
+    const consumerGroupDescribe = await getApi<typeof consumerGroupDescribeV0.api>(
+      admin,
+      "ConsumerGroupDescribe",
+    );
+    const { groups } = await consumerGroupDescribe.async(
+      await admin.connections.get(coordinator),
+      [group],
+      false,
+    );
     return groups.flatMap(({ members }) =>
       members.map(({ memberId: id, clientId, clientHost: host }) => ({ id, clientId, host })),
     );

@@ -10,7 +10,7 @@ import {
 } from "@platformatic/kafka";
 
 import { type ConnectionOptions } from "../connection.ts";
-import { countProduceRequests } from "../produce-requests.ts";
+import { countProduceRequests } from "../producer/request-counter.ts";
 import { isProtocolError } from "./errors.ts";
 
 /** The sockets of a client, which can be taken from it. */

@@ -11,7 +11,7 @@ export type FetchApi = typeof fetchV17.api;
 export type FetchResponse = fetchV17.FetchResponse;
 
 /** Errors of a partition that pass once its leader is known again (Kafka protocol guide, Error codes). */
-export const PASSING: ReadonlySet<number> = new Set([
+export const TRANSIENT_ERRORS: ReadonlySet<number> = new Set([
   3, // UNKNOWN_TOPIC_OR_PARTITION
   5, // LEADER_NOT_AVAILABLE
   6, // NOT_LEADER_OR_FOLLOWER

@@ -1,7 +1,7 @@
 import { type fetchV17, type KafkaRecord, type RecordsBatch } from "@platformatic/kafka";
 
-import { createAbortedFilter } from "../aborted.ts";
-import { type Fetched } from "../partition-reader.ts";
+import { createAbortedFilter } from "../consumer/aborted-transactions.ts";
+import { type Fetched } from "../consumer/partition-reader.ts";
 import { type ReceivedRecord, type RecordHeader, type TopicPartition } from "../ports.ts";
 
 type Partition = fetchV17.FetchResponsePartition;
@@ -27,8 +27,12 @@ export function toFetched(
   for (const batch of batches) {
     const isControl = (batch.attributes & CONTROL) !== 0;
     const marker = isControl ? batch.records[0]?.key : undefined;
-    const isOfAborted = isAborted({ producerId: batch.producerId, offset: lastOffset(batch), marker });
-    if (!isControl && !(batch.attributes & TRANSACTIONAL && isOfAborted)) {
+    const inAbortedTransaction = isAborted({
+      producerId: batch.producerId,
+      offset: lastOffset(batch),
+      marker,
+    });
+    if (!isControl && !(batch.attributes & TRANSACTIONAL && inAbortedTransaction)) {
       // A batch may begin before the offset that was asked for.
       for (const record of batch.records) {
         if (batch.firstOffset + BigInt(record.offsetDelta) >= from) records.push(toRecord(of, batch, record));

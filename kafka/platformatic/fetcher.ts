@@ -1,10 +1,16 @@
 import { type Base } from "@platformatic/kafka";
 
-import { MEMBERSHIP, type MemberOptions, TopicMissing } from "../adapter.ts";
+import { MEMBERSHIP, type MemberOptions, TopicMissingError } from "../adapter.ts";
 import { KafkaError } from "../ports.ts";
 import { backoff, pause } from "../waiting.ts";
 import { clientOptions, openPool } from "./client.ts";
-import { type FetchApi, fetchFrom, type FetchResponse, OFFSET_OUT_OF_RANGE, PASSING } from "./fetch.ts";
+import {
+  type FetchApi,
+  fetchFrom,
+  type FetchResponse,
+  OFFSET_OUT_OF_RANGE,
+  TRANSIENT_ERRORS,
+} from "./fetch.ts";
 import { toFetched } from "./fetched.ts";
 import { type Described, describeTopic, getApi, topicIdOf } from "./library.ts";
 
@@ -26,7 +32,7 @@ export interface Fetcher {
   destroy(): void;
 }
 
-interface Place {
+interface FetchState {
   offset: bigint;
   isPaused: boolean;
 }
@@ -40,7 +46,7 @@ export function createFetcher(options: FetcherOptions): Fetcher {
   const requestTimeoutMs = connection.requestTimeoutMs + MEMBERSHIP.maxWaitMs;
   const pool = openPool(clientOptions({ ...connection, requestTimeoutMs }, 0));
   const ended = new AbortController();
-  let places = new Map<number, Place>();
+  let states = new Map<number, FetchState>();
   /** The brokers that a request is under way to; undefined: it is being found out which ones lead. */
   const busy = new Set<number | undefined>();
   let isStale = false;
@@ -49,7 +55,7 @@ export function createFetcher(options: FetcherOptions): Fetcher {
   let topicId: string | undefined;
 
   function wanted(): number[] {
-    return [...places].filter(([, place]) => !place.isPaused).map(([partition]) => partition);
+    return [...states].filter(([, state]) => !state.isPaused).map(([partition]) => partition);
   }
 
   /** Sees to it that every leader of a wanted partition is being asked. */
@@ -69,7 +75,7 @@ export function createFetcher(options: FetcherOptions): Fetcher {
         (partition) => described.topic.partitions[partition]?.leader ?? -1,
       );
       for (const [leader, partitions] of leaders) {
-        if (!busy.has(leader)) void ask(fetchApi, described, leader, partitions);
+        if (!busy.has(leader)) void fetchFromLeader(fetchApi, described, leader, partitions);
       }
       busy.delete(undefined);
     } catch (error) {
@@ -79,7 +85,7 @@ export function createFetcher(options: FetcherOptions): Fetcher {
     }
   }
 
-  async function ask(
+  async function fetchFromLeader(
     fetchApi: FetchApi,
     described: Described,
     leader: number,
@@ -89,15 +95,15 @@ export function createFetcher(options: FetcherOptions): Fetcher {
     try {
       const broker = described.cluster.brokers.get(leader);
       if (broker === undefined) throw new Error(`a partition of ${topic.name} has no leader`);
-      const asked = new Map(partitions.map((partition) => [partition, places.get(partition)!.offset]));
-      const answer = await fetchFrom(fetchApi, await pool.get(broker), described.topic, {
+      const requested = new Map(partitions.map((partition) => [partition, states.get(partition)!.offset]));
+      const response = await fetchFrom(fetchApi, await pool.get(broker), described.topic, {
         topic: topic.name,
-        offsets: asked,
+        offsets: requested,
         maxWaitMs: MEMBERSHIP.maxWaitMs,
         maxBytes: MEMBERSHIP.fetchBytes,
         partitionMaxBytes: topic.maxMessageBytes,
       });
-      if (!ended.signal.aborted) await handOver(answer, asked);
+      if (!ended.signal.aborted) await deliver(response, requested);
     } catch (error) {
       await retryLater(error);
     } finally {
@@ -106,24 +112,25 @@ export function createFetcher(options: FetcherOptions): Fetcher {
     }
   }
 
-  async function handOver(answer: FetchResponse, asked: ReadonlyMap<number, bigint>): Promise<void> {
-    if (answer.errorCode !== 0)
-      throw new KafkaError(`fetching failed with Kafka's error code ${answer.errorCode}`);
-    let passing: number | undefined;
-    for (const { partitions } of answer.responses) {
+  async function deliver(response: FetchResponse, requested: ReadonlyMap<number, bigint>): Promise<void> {
+    if (response.errorCode !== 0)
+      throw new KafkaError(`fetching failed with Kafka's error code ${response.errorCode}`);
+    let transientCode: number | undefined;
+    for (const { partitions } of response.responses) {
       for (const found of partitions) {
         const { partitionIndex: partition, errorCode } = found;
-        const from = asked.get(partition);
-        const place = places.get(partition);
+        const from = requested.get(partition);
+        const state = states.get(partition);
         // Moved, or not ours any more, while it was being fetched.
-        if (from === undefined || place === undefined || place.offset !== from) continue;
-        if (PASSING.has(errorCode)) passing = errorCode;
+        if (from === undefined || state === undefined || state.offset !== from) continue;
+        if (TRANSIENT_ERRORS.has(errorCode)) transientCode = errorCode;
         else if (errorCode !== 0) return onFailed(fetchError(partition, from, errorCode));
         const fetched = toFetched({ topic: topic.name, partition }, from, found);
-        if (fetched !== undefined && onFetched(partition, fetched)) place.offset = fetched.next;
+        if (fetched !== undefined && onFetched(partition, fetched)) state.offset = fetched.next;
       }
     }
-    if (passing !== undefined) throw new Error(`a partition is not fetched: Kafka's error code ${passing}`);
+    if (transientCode !== undefined)
+      throw new Error(`a partition is not fetched: Kafka's error code ${transientCode}`);
     failures = 0;
   }
 
@@ -139,25 +146,25 @@ export function createFetcher(options: FetcherOptions): Fetcher {
     if (ended.signal.aborted) return;
     isStale = true;
     failures += 1;
-    if (failures > MEMBERSHIP.retries || error instanceof TopicMissing) onFailed(error);
+    if (failures > MEMBERSHIP.retries || error instanceof TopicMissingError) onFailed(error);
     else await pause(backoff(failures, 100, 1_000), ended.signal);
   }
 
   return {
     assign(partitions) {
-      places = new Map(partitions.map((partition) => [partition, { offset: 0n, isPaused: true }]));
+      states = new Map(partitions.map((partition) => [partition, { offset: 0n, isPaused: true }]));
     },
     seek(partition, offset) {
-      const place = places.get(partition);
-      if (place !== undefined) place.offset = offset;
+      const state = states.get(partition);
+      if (state !== undefined) state.offset = offset;
     },
     pause(partition) {
-      const place = places.get(partition);
-      if (place !== undefined) place.isPaused = true;
+      const state = states.get(partition);
+      if (state !== undefined) state.isPaused = true;
     },
     resume(partition) {
-      const place = places.get(partition);
-      if (place !== undefined) place.isPaused = false;
+      const state = states.get(partition);
+      if (state !== undefined) state.isPaused = false;
       void pump();
     },
     destroy() {

@@ -1,6 +1,12 @@
 import { Consumer, type offsetCommitV9 } from "@platformatic/kafka";
 
-import { inconsistentGroup, type Member, MEMBERSHIP, type MemberOptions, TopicMissing } from "../adapter.ts";
+import {
+  inconsistentGroup,
+  type Member,
+  MEMBERSHIP,
+  type MemberOptions,
+  TopicMissingError,
+} from "../adapter.ts";
 import { KafkaError } from "../ports.ts";
 import { within } from "../waiting.ts";
 import { clientOptions, ownSockets } from "./client.ts";
@@ -35,11 +41,11 @@ export function openMember(options: MemberOptions): Member {
   let joining: Promise<unknown> = Promise.resolve();
 
   function fail(error: unknown): void {
-    failed.reject(toFault(error));
+    failed.reject(translateError(error));
   }
 
-  function toFault(error: unknown): unknown {
-    if (unknownTopic(error) !== undefined) return new TopicMissing(topic.name);
+  function translateError(error: unknown): unknown {
+    if (unknownTopic(error) !== undefined) return new TopicMissingError(topic.name);
     if (!isProtocolError(error, "INCONSISTENT_GROUP_PROTOCOL")) return error;
     return new KafkaError(inconsistentGroup(group));
   }
@@ -95,12 +101,12 @@ export function openMember(options: MemberOptions): Member {
       failed.promise.catch(() => {});
       watch();
       consumer.topics.track(topic.name);
-      const raised = new Promise<void>((resolve) => {
+      const aborted = new Promise<void>((resolve) => {
         if (signal.aborted) resolve();
         signal.addEventListener("abort", () => resolve(), { once: true });
       });
       joining = consumer.joinGroup().catch(fail);
-      await Promise.race([failed.promise, raised]);
+      await Promise.race([failed.promise, aborted]);
     },
     seek: (partition, offset) => fetcher.seek(partition, offset),
     pause: (partition) => fetcher.pause(partition),

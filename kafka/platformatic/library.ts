@@ -7,7 +7,7 @@ import {
   kGetApi,
 } from "@platformatic/kafka";
 
-import { TopicMissing } from "../adapter.ts";
+import { TopicMissingError } from "../adapter.ts";
 import { unknownTopic } from "./errors.ts";
 
 const VERSION = "2.12.1";
@@ -30,7 +30,7 @@ export function getApi<A extends API<never, unknown>>(client: Base, name: string
 }
 
 /** How often to ask again what the cluster looks like: from a broker that is ill the library turns to another only so. */
-export const ASK_OTHERS = 2;
+export const METADATA_RETRIES = 2;
 
 /** What stands for the id of a topic that brokers before Kafka 2.8 have none for. */
 const NO_ID = "00000000-0000-0000-0000-000000000000";
@@ -51,13 +51,17 @@ export interface Described {
  *
  * @throws TopicMissing where they say that it does not exist.
  */
-export async function describeTopic(client: Base, name: string, isNow: boolean): Promise<Described> {
+export async function describeTopic(client: Base, name: string, forceRefresh: boolean): Promise<Described> {
   try {
-    const cluster = await client.metadata({ topics: [name], forceUpdate: isNow, retries: ASK_OTHERS });
+    const cluster = await client.metadata({
+      topics: [name],
+      forceUpdate: forceRefresh,
+      retries: METADATA_RETRIES,
+    });
     const topic = cluster.topics.get(name);
     if (topic !== undefined) return { cluster, topic };
   } catch (error) {
     if (unknownTopic(error) === undefined) throw error;
   }
-  throw new TopicMissing(name);
+  throw new TopicMissingError(name);
 }

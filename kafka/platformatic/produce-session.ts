@@ -13,15 +13,15 @@ import {
 } from "@platformatic/kafka";
 
 import {
-  type PartitionAnswer,
+  type PartitionResponse,
   type ProduceSession,
   type ProduceSessionOptions,
-  TopicMissing,
+  TopicMissingError,
 } from "../adapter.ts";
 import { type OutgoingRecord } from "../ports.ts";
 import { clientOptions, ownSockets, shuffled } from "./client.ts";
 import { isProtocolError } from "./errors.ts";
-import { ASK_OTHERS, type Described, describeTopic, getApi } from "./library.ts";
+import { METADATA_RETRIES, type Described, describeTopic, getApi } from "./library.ts";
 import { encodeRecordBatch } from "./record-batch.ts";
 
 /** The versions of the Produce API whose requests are alike, as calls with a request that is written. */
@@ -50,18 +50,18 @@ export function openProduceSession({
   topic,
   compression,
 }: ProduceSessionOptions): ProduceSession {
-  const client = new Base(clientOptions(connection, ASK_OTHERS));
+  const client = new Base(clientOptions(connection, METADATA_RETRIES));
   const sockets = ownSockets(client);
   /** The sequence number of the next record, by partition. */
   const sequences = new Map<number, number>();
   let produce: (typeof PRODUCE)[number];
   let id: { readonly producerId: bigint; readonly producerEpoch: number } | undefined;
   /** The partitions of the batch under way that have been appended. */
-  const appended = new Map<number, PartitionAnswer>();
+  const appended = new Map<number, PartitionResponse>();
   let isStale = false;
 
   async function connect(): Promise<void> {
-    const { brokers } = await client.metadata({ topics: [], forceUpdate: true, retries: ASK_OTHERS });
+    const { brokers } = await client.metadata({ topics: [], forceUpdate: true, retries: METADATA_RETRIES });
     produce = await chooseProduce();
     const initProducerId = await getApi<typeof initProducerIdV5.api>(client, "InitProducerId");
     const broker = await client.connections.getFirstAvailable(shuffled(brokers.values()));
@@ -99,7 +99,7 @@ export function openProduceSession({
     let described = await describeTopic(client, topic, isStale);
     if (!isStale && missing(described) !== undefined) described = await describeTopic(client, topic, true);
     const partition = missing(described);
-    if (partition !== undefined) throw new TopicMissing(topic, partition);
+    if (partition !== undefined) throw new TopicMissingError(topic, partition);
     isStale = false;
     return described;
   }
@@ -108,7 +108,7 @@ export function openProduceSession({
   async function request(
     broker: Broker | undefined,
     batches: readonly (readonly [partition: number, records: readonly OutgoingRecord[]])[],
-  ): Promise<readonly PartitionAnswer[]> {
+  ): Promise<readonly PartitionResponse[]> {
     if (broker === undefined) throw new Error(`a partition of ${topic} has no leader`);
     const encoded = await Promise.all(
       batches.map(async ([partition, records]): Promise<EncodedBatch> => {
@@ -117,7 +117,7 @@ export function openProduceSession({
       }),
     );
     const to = await client.connections.get(broker);
-    const answer = await produce
+    const response = await produce
       .async(to, produceRequest(topic, connection.requestTimeoutMs, encoded))
       .catch((error: unknown) => {
         // An error of one partition: the others' answers are there, too.
@@ -125,7 +125,7 @@ export function openProduceSession({
           return (error as ResponseError & { response: produceV11.ProduceResponse }).response;
         throw error;
       });
-    return answer.responses.flatMap(({ partitionResponses }) =>
+    return response.responses.flatMap(({ partitionResponses }) =>
       partitionResponses.map(({ index, errorCode, baseOffset }) => ({
         partition: index,
         errorCode,
@@ -145,21 +145,22 @@ export function openProduceSession({
       const { cluster, topic: described } = await describe(partitions);
       const byLeader = Map.groupBy(partitions, (partition) => described.partitions[partition]!.leader);
       const outcomes = await Promise.allSettled(
-        Array.from(byLeader, ([leader, mine]) =>
+        Array.from(byLeader, ([leader, led]) =>
           request(
             cluster.brokers.get(leader),
-            mine.map((partition) => [partition, batch.get(partition)!]),
+            led.map((partition) => [partition, batch.get(partition)!]),
           ),
         ),
       );
-      const answers = outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? outcome.value : []));
-      for (const answer of answers) if (answer.errorCode === 0) appended.set(answer.partition, answer);
+      const responses = outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? outcome.value : []));
+      for (const response of responses)
+        if (response.errorCode === 0) appended.set(response.partition, response);
       isStale = appended.size < batch.size;
       const failed = outcomes.find(({ status }) => status === "rejected");
       if (failed !== undefined) throw (failed as PromiseRejectedResult).reason;
 
-      const refused = answers.filter(({ errorCode }) => errorCode !== 0);
-      const result = { partitions: [...appended.values(), ...refused], isRepeat: false };
+      const rejected = responses.filter(({ errorCode }) => errorCode !== 0);
+      const result = { partitions: [...appended.values(), ...rejected], isRepeat: false };
       for (const partition of appended.keys()) {
         const next = (sequences.get(partition) ?? 0) + batch.get(partition)!.length;
         sequences.set(partition, next % SEQUENCES);

@@ -2,10 +2,10 @@ import { type Base } from "@platformatic/kafka";
 
 import { MEMBERSHIP } from "../adapter.ts";
 import { type ConnectionOptions } from "../connection.ts";
-import { type Fetched } from "../partition-reader.ts";
+import { type Fetched } from "../consumer/partition-reader.ts";
 import { KafkaError, type TopicPartition } from "../ports.ts";
 import { clientOptions, openPool } from "./client.ts";
-import { type FetchApi, fetchFrom, OFFSET_OUT_OF_RANGE, PASSING } from "./fetch.ts";
+import { type FetchApi, fetchFrom, OFFSET_OUT_OF_RANGE, TRANSIENT_ERRORS } from "./fetch.ts";
 import { toFetched } from "./fetched.ts";
 import { describeTopic, getApi } from "./library.ts";
 
@@ -21,12 +21,12 @@ export function createReader(client: Base, connection: ConnectionOptions): Reade
   const pool = openPool(clientOptions(connection, 0));
   return {
     async readFrom(of, offset, maxBytes) {
-      for (let tries = 1; ; tries += 1) {
+      for (let attempt = 1; ; attempt += 1) {
         // A leader that has moved is known after the first try.
-        const { cluster, topic } = await describeTopic(client, of.topic, tries > 1);
+        const { cluster, topic } = await describeTopic(client, of.topic, attempt > 1);
         const broker = cluster.brokers.get(topic.partitions[of.partition]?.leader ?? -1);
         if (broker === undefined) throw new KafkaError(`partition ${of.partition} has no leader`);
-        const answer = await fetchFrom(
+        const response = await fetchFrom(
           await getApi<FetchApi>(client, "Fetch"),
           await pool.get(broker),
           topic,
@@ -38,11 +38,11 @@ export function createReader(client: Base, connection: ConnectionOptions): Reade
             partitionMaxBytes: maxBytes,
           },
         );
-        const found = answer.responses[0]?.partitions[0];
-        const errorCode = found?.errorCode ?? answer.errorCode;
+        const found = response.responses[0]?.partitions[0];
+        const errorCode = found?.errorCode ?? response.errorCode;
         if (errorCode === OFFSET_OUT_OF_RANGE) return undefined;
         if (errorCode === 0 && found !== undefined) return toFetched(of, offset, found);
-        if (!PASSING.has(errorCode) || tries > MEMBERSHIP.retries)
+        if (!TRANSIENT_ERRORS.has(errorCode) || attempt > MEMBERSHIP.retries)
           throw new KafkaError(`it cannot be fetched (Kafka's error code ${errorCode})`);
       }
     },

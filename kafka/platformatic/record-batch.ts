@@ -40,10 +40,10 @@ export async function encodeRecordBatch(
   const batch = Buffer.allocUnsafe(BATCH_OVERHEAD + content.length);
   // The broker gives it its offset.
   batch.writeBigInt64BE(0n, 0);
-  batch.writeInt32BE(batch.length - CRC_FROM_LENGTH, 8);
+  batch.writeInt32BE(batch.length - LENGTH_PREFIX_BYTES, 8);
   batch.writeInt32BE(0, 12);
   batch.writeInt8(MAGIC, 16);
-  batch.writeInt16BE(bits, CHECKED);
+  batch.writeInt16BE(bits, CRC_START);
   batch.writeInt32BE(records.length - 1, 23);
   batch.writeBigInt64BE(BigInt(firstTime), 27);
   batch.writeBigInt64BE(BigInt(lastTime), 35);
@@ -52,15 +52,15 @@ export async function encodeRecordBatch(
   batch.writeInt32BE(sequence, 53);
   batch.writeInt32BE(records.length, 57);
   content.copy(batch, BATCH_OVERHEAD);
-  batch.writeUInt32BE(crc32c(batch.subarray(CHECKED)), 17);
+  batch.writeUInt32BE(crc32c(batch.subarray(CRC_START)), 17);
   return batch;
 }
 
 const MAGIC = 2;
 /** The batch's own length does not count the offset and itself. */
-const CRC_FROM_LENGTH = 12;
+const LENGTH_PREFIX_BYTES = 12;
 /** Where the part begins that the checksum is of. */
-const CHECKED = 21;
+const CRC_START = 21;
 
 /** Sizes first, so that all is written once, into one piece of memory. */
 function encodeRecords(records: readonly OutgoingRecord[], firstTime: number): Buffer {

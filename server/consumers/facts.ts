@@ -1,4 +1,4 @@
-import { firstTimestamp } from "#kafka/first-record.ts";
+import { firstTimestamp } from "#kafka/admin/first-timestamp.ts";
 import { type Admin, type GroupMember as JoinedMember, KafkaError, type LogRange } from "#kafka/ports.ts";
 import { type Checkpoint, listCheckpoints, nextOf } from "#postgres/consumers/checkpoints.ts";
 import {

@@ -11,7 +11,7 @@ import {
   RedriveState,
   type StartRedriveRequest,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { type Topic } from "#kafka/topics.ts";
+import { type Topic } from "#kafka/admin/topics.ts";
 import { selectLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {

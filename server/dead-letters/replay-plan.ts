@@ -8,9 +8,9 @@ import {
   type ReplayOwner,
   type ReplayPlan,
 } from "#core/dead-letters/replay.ts";
-import { type LogStarts, readLetter } from "#kafka/letter-reader.ts";
+import { type LogStarts, readDeadLetter } from "#kafka/dead-letters/reader.ts";
 import { type Admin } from "#kafka/ports.ts";
-import { type Topic } from "#kafka/topics.ts";
+import { type Topic } from "#kafka/admin/topics.ts";
 import {
   findLetters,
   type IndexedLetter,
@@ -145,5 +145,5 @@ export function readWhole(
   letter: IndexedLetter,
   starts?: LogStarts,
 ): Promise<Result<DeadLetter> | undefined> {
-  return readLetter(admin, letters, { ...letter, writtenAt: Number(letter.time / 1_000n) }, starts);
+  return readDeadLetter(admin, letters, { ...letter, writtenAt: Number(letter.time / 1_000n) }, starts);
 }

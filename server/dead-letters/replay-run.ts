@@ -6,7 +6,7 @@ import { type LogPosition } from "#core/event.ts";
 import { type Reason, type Result } from "#core/reason.ts";
 import { planReplay } from "#core/dead-letters/replay.ts";
 import { ReplayAction, ReplayOutcome, type ReplayStepSchema } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { replayRecord } from "#kafka/letter-reader.ts";
+import { replayRecord } from "#kafka/dead-letters/reader.ts";
 import { KafkaError, type Producer } from "#kafka/ports.ts";
 import {
   type IndexedLetter,
@@ -175,7 +175,7 @@ async function publish(
       return { message: { outcome: ReplayOutcome.PUBLISHED, position }, position };
     }
     case "refused":
-      return result.isOfRecord
+      return result.isRecordSpecific
         ? { message: { outcome: ReplayOutcome.REFUSED, why: `Kafka refused the record: ${result.detail}` } }
         : unavailable(`Nothing was published: ${result.detail}`);
     case "unknown": {

@@ -3,7 +3,7 @@ import { parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { quote } from "#core/violations.ts";
 import { holdsRecord } from "#core/dead-letters/replay.ts";
 import { type DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { readLetter } from "#kafka/letter-reader.ts";
+import { readDeadLetter } from "#kafka/dead-letters/reader.ts";
 import { type Admin, KafkaError } from "#kafka/ports.ts";
 import {
   countLetters,
@@ -130,7 +130,7 @@ async function recordOf(
 ): Promise<RecordParts | string> {
   const gone = `the topic ${topic.name} has it no longer`;
   if (letter.group === "") return (await admin.readAt(letter, letter.offset)) ?? gone;
-  const read = await readLetter(admin, topic, { ...letter, writtenAt: Number(letter.time / 1_000n) });
+  const read = await readDeadLetter(admin, topic, { ...letter, writtenAt: Number(letter.time / 1_000n) });
   if (read === undefined) return gone;
   if (!read.ok) return `it cannot be read: ${read.violations[0].description}`;
   return holdsRecord(read.value, letter)

@@ -7,7 +7,12 @@ import { type CloudEvent } from "#core/event.ts";
 import { encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
 import { partitionKey } from "#core/partition-key.ts";
 import { type Violation } from "#core/reason.ts";
-import { type OutgoingRecord, type Producer, type PublishRefusal, type PublishResult } from "#kafka/ports.ts";
+import {
+  type OutgoingRecord,
+  type Producer,
+  type PublishRejection,
+  type PublishResult,
+} from "#kafka/ports.ts";
 import { encodeRecord } from "#kafka/record.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Failure, failureOf } from "../rpc/errors.ts";
@@ -131,7 +136,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
   const conclude = async (
     { path }: Submission,
     { event, key, acceptTime }: Prepared,
-    published: Promise<PublishResult> | PublishRefusal,
+    published: Promise<PublishResult> | PublishRejection,
   ): Promise<Admitted> => {
     const result = await published;
     if (result.outcome !== "acknowledged") return { ok: false, failure: failureOfPublish(result, path) };
@@ -158,7 +163,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
       return measured(submission, conclude(submission, prepared, published));
     },
     async admitAll(submissions, signal) {
-      const heldBack = new Map<string, PublishRefusal>();
+      const heldBack = new Map<string, PublishRejection>();
       const admitted = await Promise.all(
         submissions.map((submission) => {
           const prepared = prepare(submission);
@@ -184,7 +189,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
         if (published instanceof Promise || published.cause !== "QUEUE_FULL") {
           return { admitted: measured(submission, conclude(submission, prepared, published)) };
         }
-        await producer.room();
+        await producer.waitForCapacity();
       }
     },
   };
@@ -207,7 +212,7 @@ function recordFaults(event: CloudEvent, maxRecordBytes: number): Violation[] {
 }
 
 /** Whether the refusal is for what the record itself is, which says nothing of those after it. */
-function isOfRecord({ cause }: PublishRefusal): boolean {
+function isOfRecord({ cause }: PublishRejection): boolean {
   return cause === "TOO_LARGE" || cause === "REJECTED";
 }
 

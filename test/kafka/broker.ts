@@ -14,14 +14,14 @@ import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 export const CLIENTS: readonly KafkaClientName[] = ["kafkajs", "platformatic"];
 
 /** A log that is kept, so that a test can look at it, and not shown. */
-export interface KeptLog extends Logger {
+export interface RecordingLogger extends Logger {
   readonly lines: readonly (readonly [level: string, message: string, fields: unknown])[];
 }
 
 /** A log that keeps its lines. */
-export function createKeptLog(): KeptLog {
+export function createRecordingLogger(): RecordingLogger {
   const lines: [string, string, unknown][] = [];
-  const log: KeptLog = {
+  const log: RecordingLogger = {
     lines,
     debug: (message, fields) => lines.push(["debug", message, fields]),
     info: (message, fields) => lines.push(["info", message, fields]),
@@ -50,12 +50,12 @@ export interface Broker extends AsyncDisposable {
   /** The client under test. */
   readonly client: KafkaClient;
   readonly admin: Admin;
-  readonly log: KeptLog;
+  readonly log: RecordingLogger;
   readonly telemetry: Telemetry;
   /** A new topic, and its name. */
   topic(partitions: number, config?: Readonly<Record<string, string>>, name?: string): Promise<string>;
   /** Deletes a topic and makes it anew by the same name: another log. */
-  remake(topic: string, partitions: number): Promise<void>;
+  recreateTopic(topic: string, partitions: number): Promise<void>;
   /** Deletes topics that the code under test has made, at the end. */
   owning(...topics: readonly string[]): AsyncDisposable;
   /** A name that no other test has. */
@@ -84,13 +84,13 @@ export async function openBroker(
   clientName: KafkaClientName = "kafkajs",
 ): Promise<Broker> {
   const client = await loadKafkaClient(clientName);
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const admin = client.createAdmin({ connection, log });
   const kafka = new kafkajs.Kafka({ brokers: [...connection.brokers], logLevel: kafkajs.logLevel.NOTHING });
   const kafkaAdmin = kafka.admin();
   await kafkaAdmin.connect();
-  const made = new Set<string>();
+  const created = new Set<string>();
   const name = (what: string): string => `test.${what}.${randomUUID().slice(0, 8)}`;
   /** A broker agrees to the end of a transaction before readers see it; the next producer of that name is let in when they do. */
   const untilEnded = async (settings: ProducerConfig): Promise<void> => {
@@ -107,12 +107,12 @@ export async function openBroker(
     name,
     async topic(partitions, config = {}, topic = name("topic")) {
       await admin.createTopic({ name: topic, partitions, replication: 1, config });
-      made.add(topic);
+      created.add(topic);
       // Brokers tell of a leader some moments before it takes records: this asks until it does.
       await admin.logRanges(topic);
       return topic;
     },
-    async remake(topic, partitions) {
+    async recreateTopic(topic, partitions) {
       await kafkaAdmin.deleteTopics({ topics: [topic] });
       await using fresh = client.createAdmin({ connection, log });
       await fresh.createTopic({ name: topic, partitions, replication: 1, config: {} });
@@ -126,7 +126,7 @@ export async function openBroker(
       await producer.connect();
       for (const [end, text] of texts) {
         const transaction = await producer.transaction();
-        await taken(transaction.send({ topic, messages: [message(text)] }));
+        await expectAccepted(transaction.send({ topic, messages: [message(text)] }));
         await transaction[end]();
       }
       await producer.disconnect();
@@ -138,7 +138,9 @@ export async function openBroker(
       await producer.connect();
       const transaction = await producer.transaction();
       // With a key: a topic that is compacted takes none without.
-      await taken(transaction.send({ topic, messages: [{ ...message(text), key: Buffer.from(text) }] }));
+      await expectAccepted(
+        transaction.send({ topic, messages: [{ ...message(text), key: Buffer.from(text) }] }),
+      );
       const ending = (end: "commit" | "abort") => async (): Promise<void> => {
         await transaction[end]();
         await producer.disconnect();
@@ -150,7 +152,7 @@ export async function openBroker(
       const producer = kafka.producer();
       await producer.connect();
       const compression = kafkajs.CompressionTypes.GZIP;
-      await taken(producer.send({ topic, compression, messages: texts.map(message) }));
+      await expectAccepted(producer.send({ topic, compression, messages: texts.map(message) }));
       await producer.disconnect();
     },
     async members(group) {
@@ -162,7 +164,7 @@ export async function openBroker(
       await kafkaAdmin.deleteTopicRecords({ topic, partitions: [{ partition, offset: String(before) }] });
     },
     async [Symbol.asyncDispose]() {
-      if (made.size > 0) await kafkaAdmin.deleteTopics({ topics: [...made] });
+      if (created.size > 0) await kafkaAdmin.deleteTopics({ topics: [...created] });
       await kafkaAdmin.disconnect();
       await admin[Symbol.asyncDispose]();
       await telemetry[Symbol.asyncDispose]();
@@ -172,7 +174,7 @@ export async function openBroker(
 
 /** kafkajs as Weir uses it takes headers as a list. */
 /** kafkajs as Weir uses it leaves it to the caller to look at what became of each partition. */
-async function taken(sending: Promise<readonly RecordMetadata[]>): Promise<void> {
+async function expectAccepted(sending: Promise<readonly RecordMetadata[]>): Promise<void> {
   for (const { topicName, errorCode } of await sending)
     if (errorCode !== 0) throw new Error(`Kafka did not take a record for ${topicName}: error ${errorCode}`);
 }

@@ -23,7 +23,7 @@ export interface Cluster extends AsyncDisposable {
   /** Resolves when a partition's log has come to an offset; asks its leader alone. */
   untilEnd(topic: string, partition: number, offset: bigint): Promise<void>;
   /** Resolves when every partition of the topic has a leader and all its copies are in step. */
-  untilInStep(topic: string): Promise<void>;
+  untilInSync(topic: string): Promise<void>;
   /** Resolves when every broker knows the topic, with these settings: each hears of a change by itself, after it was acknowledged. */
   untilKnown(topic: string, config: Readonly<Record<string, string>>): Promise<void>;
 }
@@ -66,21 +66,21 @@ export function openCluster(nodes: readonly OwnBroker[]): Cluster {
       const assignments = replicas.map((brokers, partition) => ({ partition, brokers: [...brokers] }));
       await admin.createTopics({ topics: [topic], assignments });
       await this.untilKnown(topic, {});
-      await this.untilInStep(topic);
+      await this.untilInSync(topic);
     },
     async leader(topic, partition) {
       const { leader } = (await partitions(topic))[partition]!;
       return nodes[leader - 1]!;
     },
     async untilEnd(topic, partition, offset) {
-      const asked = [{ name: topic, partitions: [{ partitionIndex: partition, timestamp: -1n }] }];
+      const request = [{ name: topic, partitions: [{ partitionIndex: partition, timestamp: -1n }] }];
       for (;;) {
-        const [listed] = await admin.listOffsets({ topics: asked });
+        const [listed] = await admin.listOffsets({ topics: request });
         if (listed!.partitions[0]!.offset >= offset) return;
         await sleep(POLL_MS);
       }
     },
-    async untilInStep(topic) {
+    async untilInSync(topic) {
       for (;;) {
         const all = await partitions(topic).catch(() => []);
         if (all.length > 0 && all.every(({ leader, isr }) => leader > 0 && isr.length === nodes.length))
@@ -110,11 +110,11 @@ interface Load {
 function createLoad(publisher: Publisher, partitions: number, atOnce = 8): Load {
   let isStopped = false;
   let acknowledged = 0;
-  async function client(partition: number, lane: number): Promise<void> {
+  async function client(partition: number, worker: number): Promise<void> {
     for (let index = 0; !isStopped; index += 1) {
-      const before = publisher.tried.length;
-      await publisher.publish([[partition, `${partition}.${lane}.${index}`]]);
-      if (publisher.tried[before]?.outcome === "acknowledged") acknowledged += 1;
+      const before = publisher.attempts.length;
+      await publisher.publish([[partition, `${partition}.${worker}.${index}`]]);
+      if (publisher.attempts[before]?.outcome === "acknowledged") acknowledged += 1;
       // A refusal comes at once.
       else await sleep(POLL_MS);
     }
@@ -160,7 +160,7 @@ export async function killLeaders({
       await sleep(POLL_MS);
     }
     await victim.start();
-    for (const { topic } of targets) await cluster.untilInStep(topic);
+    for (const { topic } of targets) await cluster.untilInSync(topic);
   }
   await Promise.all(loads.map((load) => load.stop()));
 }

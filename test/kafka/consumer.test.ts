@@ -80,7 +80,7 @@ describe.each(CLIENTS)("%s", (name) => {
         Array.from({ length: 1_000 }, (_, index) => BigInt(index)),
       );
       expect(Math.max(...consuming.batches.map(({ length }) => length))).toBe(200);
-      expect(consuming.consumer.fault).toBeUndefined();
+      expect(consuming.consumer.unhealthyReason).toBeUndefined();
       expect(consuming.consumer.assignment).toHaveLength(3);
 
       await publish(topic, 3, 3_000, 3);
@@ -167,7 +167,9 @@ describe.each(CLIENTS)("%s", (name) => {
         },
       });
       await expect.poll(() => consuming.values(1).length, seconds).toBe(10);
-      await expect.poll(() => consuming.consumer.fault, seconds).toMatch(/partition 0: the database is away/);
+      await expect
+        .poll(() => consuming.consumer.unhealthyReason, seconds)
+        .toMatch(/partition 0: the database is away/);
       await publish(topic, 2, 20, 20);
       await expect.poll(() => consuming.values(1).length, seconds).toBe(20);
       await expect.poll(() => offered.length, seconds).toBe(2);
@@ -179,13 +181,13 @@ describe.each(CLIENTS)("%s", (name) => {
       for (const again of offered.slice(1, 3)) expect(again.startsWith(offered[0]!)).toBe(true);
       expect(consuming.assigned.filter(([partition]) => partition === 0).length).toBeGreaterThanOrEqual(3);
       expect(consuming.assigned.filter(([partition]) => partition === 1)).toHaveLength(1);
-      expect(consuming.consumer.fault).toBeUndefined();
+      expect(consuming.consumer.unhealthyReason).toBeUndefined();
     });
 
     test("leaves a partition unread while it cannot be taken over or is told to start outside the log", async () => {
       const topic = await broker.topic(2);
       await publish(topic, 2, 0, 10);
-      const answers: (() => bigint)[] = [
+      const attempts: (() => bigint)[] = [
         () => {
           throw new Error("no claim");
         },
@@ -193,14 +195,16 @@ describe.each(CLIENTS)("%s", (name) => {
         () => 2n,
       ];
       await using consuming = consume(broker, topic, {
-        assigned: async ({ partition }, log) => (partition === 0 ? answers.shift()!() : log.start),
+        assigned: async ({ partition }, log) => (partition === 0 ? attempts.shift()!() : log.start),
       });
-      await expect.poll(() => consuming.consumer.fault, seconds).toMatch(/partition 0: no claim/);
+      await expect.poll(() => consuming.consumer.unhealthyReason, seconds).toMatch(/partition 0: no claim/);
       await expect.poll(() => consuming.values(1).length, seconds).toBe(5);
-      await expect.poll(() => consuming.consumer.fault, seconds).toMatch(/offset 99 .* the log holds 0 to 5/);
+      await expect
+        .poll(() => consuming.consumer.unhealthyReason, seconds)
+        .toMatch(/offset 99 .* the log holds 0 to 5/);
       expect(consuming.values(0)).toEqual([]);
       await expect.poll(() => consuming.values(0), seconds).toEqual(["4", "6", "8"]);
-      expect(consuming.consumer.fault).toBeUndefined();
+      expect(consuming.consumer.unhealthyReason).toBeUndefined();
     });
 
     test("finishes and commits what is in flight when it stops, and takes nothing more", async () => {
@@ -337,11 +341,11 @@ describe.each(CLIENTS)("%s", (name) => {
     test("waits for a topic that does not exist yet and says so", async () => {
       const topic = broker.name("late");
       await using consuming = consume(broker, topic);
-      await expect.poll(() => consuming.consumer.fault, seconds).toMatch(/not host/);
+      await expect.poll(() => consuming.consumer.unhealthyReason, seconds).toMatch(/not host/);
       await broker.topic(1, {}, topic);
       await publish(topic, 1, 0, 1);
       await expect.poll(() => consuming.values(), seconds).toEqual(["0"]);
-      expect(consuming.consumer.fault).toBeUndefined();
+      expect(consuming.consumer.unhealthyReason).toBeUndefined();
     });
 
     test("shares partitions with members that come and go, and nothing is lost, doubled or moved", async () => {

@@ -1,5 +1,5 @@
 import { type KafkaClient } from "#kafka/client.ts";
-import { type ConsumerOptions } from "#kafka/consumer.ts";
+import { type ConsumerOptions } from "#kafka/consumer/consumer.ts";
 import {
   type Consumer,
   type ConsumerHandler,
@@ -68,8 +68,8 @@ export function consume(
           await handler.records?.(partition, records, signal);
           batches.push(records);
         }),
-      passed: (partition, nextOffset) =>
-        alone(partition, async () => handler.passed?.(partition, nextOffset)),
+      skipped: (partition, nextOffset) =>
+        alone(partition, async () => handler.skipped?.(partition, nextOffset)),
       revoked(partition) {
         if (busy.has(partition.partition)) overlaps.push(`revoked ${partition.partition}`);
         revoked.push(partition.partition);

@@ -125,7 +125,7 @@ async function readBatches(
     lastFetchedEpoch: -1,
     partitionMaxBytes: 1e7,
   };
-  const answer = await fetchV17.api.async(
+  const response = await fetchV17.api.async(
     connection,
     100,
     1,
@@ -138,7 +138,7 @@ async function readBatches(
     "",
   );
   await client.close();
-  return answer.responses.flatMap((each) => each.partitions.flatMap(({ records }) => records ?? []));
+  return response.responses.flatMap((each) => each.partitions.flatMap(({ records }) => records ?? []));
 }
 
 /** Writes a text as somebody else's producer may. */
@@ -168,7 +168,7 @@ describe.each(["snappy", "lz4"] as const)("a batch compressed by %s", (codec) =>
     await writeForeign(topic, codec);
     await using consuming = consume(broker, topic);
     await expect
-      .poll(() => consuming.consumer.fault, seconds)
+      .poll(() => consuming.consumer.unhealthyReason, seconds)
       .toMatch(new RegExp(`${codec} compression`, "i"));
     const plainTopic = await broker.topic(1, { "compression.type": "uncompressed" });
     await writeForeign(plainTopic, codec);
@@ -188,8 +188,8 @@ test.each(CLIENTS)("%s reads a record batch of more records than a call takes ar
   session.destroy();
   expect(partitions).toMatchObject([{ errorCode: 0 }]);
   await using consuming = consume(broker, topic);
-  const handed = (): number => consuming.batches.reduce((sum, { length }) => sum + length, 0);
-  await expect.poll(handed, seconds).toBe(count);
+  const delivered = (): number => consuming.batches.reduce((sum, { length }) => sum + length, 0);
+  await expect.poll(delivered, seconds).toBe(count);
 });
 
 test("a record batch that compaction has emptied is passed over by each client", async () => {
@@ -232,7 +232,10 @@ describe("a group whose members run different clients", () => {
       for (const partition of [0, 1, 2, 3]) await producer.publish(textRecord(topic, partition, "shared"));
       await expect.poll(() => first.values().length, seconds).toBe(2);
       await expect.poll(() => second.values().length, seconds).toBe(2);
-      expect([first.consumer.fault, second.consumer.fault]).toEqual([undefined, undefined]);
+      expect([first.consumer.unhealthyReason, second.consumer.unhealthyReason]).toEqual([
+        undefined,
+        undefined,
+      ]);
     }
     await expect.poll(() => first.consumer.assignment.length, seconds).toBe(4);
     expect(await brokers[joins].admin.committedOffsets(group, topic)).toEqual(
@@ -253,11 +256,11 @@ describe("a group whose members run different clients", () => {
     await foreign.joinGroup();
     await using consuming = consume(broker, topic, {}, { group: groupId });
     await expect
-      .poll(() => consuming.consumer.fault, seconds)
+      .poll(() => consuming.consumer.unhealthyReason, seconds)
       .toMatch(/members that do not share partitions out by RoundRobinAssigner.*WEIR_PERSIST_GROUP/);
     await foreign.close();
     await expect.poll(() => consuming.consumer.assignment.length, seconds).toBe(1);
-    await expect.poll(() => consuming.consumer.fault, seconds).toBeUndefined();
+    await expect.poll(() => consuming.consumer.unhealthyReason, seconds).toBeUndefined();
   });
 });
 

@@ -12,7 +12,7 @@ export interface NaiveRequest {
 }
 
 /** What it answers. */
-export interface NaiveAnswer {
+export interface NaiveResponse {
   readonly id: number;
   readonly isAcknowledged: boolean;
 }
@@ -29,8 +29,8 @@ await producer.connect();
 
 function publish({ id, records }: NaiveRequest): void {
   producer.sendBatch({ acks: -1, topicMessages: [{ topic, messages: [...records] }] }).then(
-    () => parentPort?.postMessage({ id, isAcknowledged: true } satisfies NaiveAnswer),
-    () => parentPort?.postMessage({ id, isAcknowledged: false } satisfies NaiveAnswer),
+    () => parentPort?.postMessage({ id, isAcknowledged: true } satisfies NaiveResponse),
+    () => parentPort?.postMessage({ id, isAcknowledged: false } satisfies NaiveResponse),
   );
 }
 

@@ -87,14 +87,14 @@ async function prepareNode(
   const folder = mkdtempSync(join(tmpdir(), "weir-broker-"));
   const proxy = await startProxy(port);
   const config = join(folder, "server.properties");
-  const place = {
+  const layout = {
     host: "127.0.0.1",
     port,
     advertised: proxy.address,
     controllerPort,
     logDirs: join(folder, "log"),
   };
-  const plain = brokerProperties(place);
+  const plain = brokerProperties(layout);
   const all = { ...plain, ...properties?.(plain) };
   writeFileSync(
     config,

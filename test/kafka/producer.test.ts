@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { type ProducerOptions } from "#kafka/producer.ts";
+import { type ProducerOptions } from "#kafka/producer/producer.ts";
 import { type Producer, type PublishResult } from "#kafka/ports.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker, readAll, textRecord } from "./broker.ts";
@@ -84,7 +84,7 @@ describe.each(CLIENTS)("%s", (name) => {
         connection: brokerConnection("127.0.0.1:1"),
         publishTimeoutMs: 3_000,
       });
-      expect(producer.fault).toMatch("127.0.0.1:1");
+      expect(producer.unhealthyReason).toMatch("127.0.0.1:1");
       const waited = await producer.publish(textRecord("anything", 0, "first"));
       expect(waited).toMatchObject({ outcome: "refused", cause: "BROKER_AWAY" });
       const began = performance.now();
@@ -105,7 +105,7 @@ describe.each(CLIENTS)("%s", (name) => {
 
       await broker.topic(1, {}, topic);
       // It looks again after a back-off of up to a second.
-      await expect.poll(() => producer.fault, { timeout: 10_000 }).toBeUndefined();
+      await expect.poll(() => producer.unhealthyReason, { timeout: 10_000 }).toBeUndefined();
       expect(offsetOf(await producer.publish(textRecord(topic, 0, "late")))).toBe(0n);
       expect(await readAll(broker, topic)).toEqual(new Map([[0, ["late"]]]));
     });
@@ -182,12 +182,14 @@ describe.each(CLIENTS)("%s", (name) => {
         broker.log.lines.filter(
           ([each, , fields]) => each === level && (fields as { topic?: string })?.topic === topic,
         );
-      expect(producer.fault).toMatch("is not connected yet");
+      expect(producer.unhealthyReason).toMatch("is not connected yet");
       for (const _ of [1, 2]) {
         const rejected = await publish();
         expect(rejected).toMatchObject({ outcome: "refused", cause: "REJECTED" });
         expect(rejected).toHaveProperty("detail", expect.stringMatching(/INVALID_TIMESTAMP: its clock/));
-        expect(producer.fault).toMatch(/INVALID_TIMESTAMP: its clock and that of this server \(.+Z\)/);
+        expect(producer.unhealthyReason).toMatch(
+          /INVALID_TIMESTAMP: its clock and that of this server \(.+Z\)/,
+        );
       }
       expect(linesOf("warn")).toEqual([
         ["warn", "Kafka rejects every record", { topic, reason: expect.stringMatching("clock") as string }],
@@ -197,7 +199,7 @@ describe.each(CLIENTS)("%s", (name) => {
       await expect.poll(publish).toMatchObject({ outcome: "acknowledged" });
       const old = { ...textRecord(topic, 0, "old"), timestamp: Date.now() - 2 * 3_600_000 };
       expect(await producer.publish(old)).toMatchObject({ outcome: "refused", cause: "REJECTED" });
-      expect(producer.fault).toBeUndefined();
+      expect(producer.unhealthyReason).toBeUndefined();
       expect(linesOf("info")).toContainEqual(["info", "Kafka takes records again", { topic }]);
       expect(linesOf("warn")).toHaveLength(1);
     });

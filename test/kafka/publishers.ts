@@ -6,10 +6,10 @@ import { type PublishResult } from "#kafka/ports.ts";
 
 import { type Broker, readAll, textRecord } from "./broker.ts";
 // Not with `type` inside the braces, which would run the thread here.
-import type { NaiveAnswer, NaiveRequest } from "./naive-kafkajs.ts";
+import type { NaiveResponse, NaiveRequest } from "./naive-kafkajs.ts";
 
 /** A record of an experiment, and what its publisher was told. */
-export interface Tried {
+export interface Attempt {
   readonly partition: number;
   readonly value: string;
   outcome: PublishResult["outcome"] | undefined;
@@ -18,7 +18,7 @@ export interface Tried {
 /** One who publishes: Weir's producer by either client, or kafkajs as anybody would use it. */
 export interface Publisher extends AsyncDisposable {
   /** Everything that was published so far, in order. */
-  readonly tried: readonly Tried[];
+  readonly attempts: readonly Attempt[];
   /** Publishes records in one go; settles when the outcome of each is known. */
   publish(records: readonly (readonly [partition: number, value: string])[]): Promise<void>;
 }
@@ -35,14 +35,14 @@ async function openOurs({ client, connection, log, telemetry }: Broker, topic: s
   const topics = [{ name: topic, maxMessageBytes: 1_048_576 }];
   const producer = client.createProducer({ connection, topics, log, telemetry, publishTimeoutMs: 30_000 });
   await producer.ready;
-  const tried: Tried[] = [];
+  const attempts: Attempt[] = [];
   return {
-    tried,
+    attempts,
     async publish(records) {
       await Promise.all(
         records.map(async ([partition, value]) => {
-          const each: Tried = { partition, value, outcome: undefined };
-          tried.push(each);
+          const each: Attempt = { partition, value, outcome: undefined };
+          attempts.push(each);
           each.outcome = (await producer.publish(textRecord(topic, partition, value))).outcome;
         }),
       );
@@ -57,18 +57,18 @@ async function openNaive({ connection: { brokers } }: Broker, topic: string): Pr
   });
   await once(worker, "message");
   const waiting = new Map<number, (isAcknowledged: boolean) => void>();
-  worker.on("message", ({ id, isAcknowledged }: NaiveAnswer) => waiting.get(id)?.(isAcknowledged));
-  const tried: Tried[] = [];
+  worker.on("message", ({ id, isAcknowledged }: NaiveResponse) => waiting.get(id)?.(isAcknowledged));
+  const attempts: Attempt[] = [];
   let requests = 0;
   return {
-    tried,
+    attempts,
     async publish(pairs) {
-      const records = pairs.map(([partition, value]): Tried => ({ partition, value, outcome: undefined }));
-      tried.push(...records);
+      const records = pairs.map(([partition, value]): Attempt => ({ partition, value, outcome: undefined }));
+      attempts.push(...records);
       const id = (requests += 1);
-      const answer = new Promise<boolean>((resolve) => waiting.set(id, resolve));
+      const response = new Promise<boolean>((resolve) => waiting.set(id, resolve));
       worker.postMessage({ id, records } satisfies NaiveRequest);
-      const outcome = (await answer) ? "acknowledged" : "unknown";
+      const outcome = (await response) ? "acknowledged" : "unknown";
       for (const record of records) record.outcome = outcome;
     },
     async [Symbol.asyncDispose]() {
@@ -89,17 +89,19 @@ export interface Verdict {
 }
 
 /** Judges a publisher by the log. A record that stands there twice is judged by the first time: consumers drop the other. */
-export async function judge(broker: Broker, topic: string, { tried }: Publisher): Promise<Verdict> {
+export async function judge(broker: Broker, topic: string, { attempts }: Publisher): Promise<Verdict> {
   const log = await readAll(broker, topic);
-  const at = ({ partition, value }: Tried): number => log.get(partition)?.indexOf(value) ?? -1;
-  const acknowledged = tried.filter(({ outcome }) => outcome === "acknowledged");
+  const at = ({ partition, value }: Attempt): number => log.get(partition)?.indexOf(value) ?? -1;
+  const acknowledged = attempts.filter(({ outcome }) => outcome === "acknowledged");
   const overtaken = [...log.keys()].flatMap((partition) => {
-    const places = tried.filter((each) => each.partition === partition && at(each) >= 0);
-    return places.filter((each, index) => index > 0 && at(each) < at(places[index - 1]!));
+    const written = attempts.filter((each) => each.partition === partition && at(each) >= 0);
+    return written.filter((each, index) => index > 0 && at(each) < at(written[index - 1]!));
   });
   return {
     lost: acknowledged.filter((each) => at(each) < 0).map(({ value }) => value),
-    published: tried.filter((each) => each.outcome === "refused" && at(each) >= 0).map(({ value }) => value),
+    published: attempts
+      .filter((each) => each.outcome === "refused" && at(each) >= 0)
+      .map(({ value }) => value),
     overtaken: overtaken.map(({ value }) => value),
     acknowledged: acknowledged.length,
   };

@@ -37,7 +37,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
       await using another = await openBroker(undefined, other);
       expect(await idOf(topic, another)).toBe(id);
     }
-    await broker.remake(topic, 2);
+    await broker.recreateTopic(topic, 2);
     expect(await idOf(topic)).toMatch(UUID);
     expect(await idOf(topic)).not.toBe(id);
   });
@@ -57,7 +57,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
     await using consuming = consume(broker, topic, {}, { stuckMs: 2_000 });
     await expect.poll(() => consuming.values(), soon).toHaveLength(5);
     const first = consuming.assigned[0]![1].topicId;
-    await broker.remake(topic, 1);
+    await broker.recreateTopic(topic, 1);
     await publish(topic, 20);
     await expect.poll(() => consuming.assigned.at(-1)?.[1].topicId, soon).not.toBe(first);
     expect(first).toMatch(UUID);

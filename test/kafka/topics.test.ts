@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { ensureTopics, type TopicSettings } from "#kafka/topics.ts";
+import { ensureTopics, type TopicSettings } from "#kafka/admin/topics.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
 
@@ -28,8 +28,8 @@ describe.each(CLIENTS)("%s", (name) => {
     test("are made as the table says, and a second time nothing changes", async () => {
       const wanted = settings();
       await using _topics = broker.owning(wanted.events, wanted.deadLetters);
-      const made = await ensureTopics(broker.admin, wanted);
-      expect(made).toMatchObject([
+      const created = await ensureTopics(broker.admin, wanted);
+      expect(created).toMatchObject([
         { name: wanted.events, partitions: 4, replication: 1, created: true, drifted: [] },
         { name: wanted.deadLetters, partitions: 2, replication: 1, created: true, drifted: [] },
       ]);
@@ -50,15 +50,15 @@ describe.each(CLIENTS)("%s", (name) => {
       });
 
       expect(await ensureTopics(broker.admin, wanted)).toEqual(
-        made.map((topic) => ({ ...topic, created: false })),
+        created.map((topic) => ({ ...topic, created: false })),
       );
     });
 
     test("may be made by several processes at once", async () => {
       const wanted = settings();
       await using _topics = broker.owning(wanted.events, wanted.deadLetters);
-      const answers = await Promise.all([1, 2, 3].map(() => ensureTopics(broker.admin, wanted)));
-      for (const answer of answers) expect(answer.map(({ partitions }) => partitions)).toEqual([4, 2]);
+      const results = await Promise.all([1, 2, 3].map(() => ensureTopics(broker.admin, wanted)));
+      for (const result of results) expect(result.map(({ partitions }) => partitions)).toEqual([4, 2]);
     });
 
     test("have their drifted settings put right, and keep those of the operator", async () => {
@@ -100,11 +100,11 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(await broker.admin.probe([topic])).toBeUndefined();
       expect(await broker.admin.probe([topic, broker.name("missing")])).toMatch(/not host/);
       expect(await broker.admin.probe([topic])).toBeUndefined();
-      await using away = broker.client.createAdmin({
+      await using unreachable = broker.client.createAdmin({
         connection: brokerConnection("127.0.0.1:1"),
         log: broker.log,
       });
-      expect(await away.probe([topic])).toMatch(/127\.0\.0\.1:1/);
+      expect(await unreachable.probe([topic])).toMatch(/127\.0\.0\.1:1/);
     });
   });
 });

@@ -31,8 +31,8 @@ async function torture(name: KafkaClientName, rounds: number): Promise<boolean> 
   const began = performance.now();
   await killLeaders({ cluster, targets: [{ publisher, topic }], partitions: 3, rounds });
   const { lost, published, overtaken, acknowledged } = await judge(broker, topic, publisher);
-  const unknown = publisher.tried.filter(({ outcome }) => outcome === "unknown").length;
-  const refused = publisher.tried.filter(({ outcome }) => outcome === "refused").length;
+  const unknown = publisher.attempts.filter(({ outcome }) => outcome === "unknown").length;
+  const refused = publisher.attempts.filter(({ outcome }) => outcome === "refused").length;
   say(
     `${name}: ${rounds} leaders killed in ${((performance.now() - began) / 1_000).toFixed(0)} s; ` +
       `${acknowledged} acknowledged, ${refused} refused, ${unknown} unknown; ` +

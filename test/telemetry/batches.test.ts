@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
 
 import { type ConsumerHandler, type ReceivedRecord } from "#kafka/ports.ts";
-import { traceHandler } from "#kafka/traced.ts";
+import { traceHandler } from "#kafka/tracing.ts";
 import { createTracer, type Tracer } from "#runtime/tracing.ts";
 
 import { silentLogger } from "../support/logger.ts";
@@ -44,7 +44,7 @@ async function spansOf(
     log: silentLogger,
   });
   const handler = traceHandler(
-    { assigned: async () => 0n, records, passed: async () => {}, revoked() {} },
+    { assigned: async () => 0n, records, skipped: async () => {}, revoked() {} },
     "group",
     tracer,
   );

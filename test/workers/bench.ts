@@ -2,18 +2,18 @@ import { randomUUID } from "node:crypto";
 
 import { type AcceptedEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
-import { createDeadLetters } from "#kafka/dead-letters.ts";
+import { createDeadLetterWriter } from "#kafka/dead-letters/writer.ts";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
 import { type OutgoingRecord } from "#kafka/ports.ts";
 import { encodeRecord } from "#kafka/record.ts";
-import { topicTable } from "#kafka/topics.ts";
+import { topicTable } from "#kafka/admin/topics.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createPersistRole } from "../../workers/persist/role.ts";
 import { createPersist, type Persist, type PersistOptions } from "../../workers/persist/persist.ts";
 import { type Role } from "../../workers/role.ts";
-import { type Broker, createKeptLog, type KeptLog, openBroker } from "../kafka/broker.ts";
+import { type Broker, createRecordingLogger, type RecordingLogger, openBroker } from "../kafka/broker.ts";
 import { openDatabase } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
@@ -59,7 +59,7 @@ export interface WorkOptions {
 export interface Worker extends AsyncDisposable {
   readonly role: Role;
   readonly persist: Persist;
-  readonly log: KeptLog;
+  readonly log: RecordingLogger;
   /** The value of a metric by its Prometheus name with labels, such as `weir_dead_letters_total{reason="MALFORMED"}`; 0 where it has none. */
   metric(name: string): Promise<number>;
   stop(): Promise<void>;
@@ -159,7 +159,7 @@ function startWorker(
     wrap = (persist) => persist,
   } = options;
   const { connection, admin } = broker;
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const db = openDatabase(databaseUrl, {
     connectTimeoutMs: 1_000,
@@ -175,7 +175,7 @@ function startWorker(
   });
   const parts: PersistOptions = {
     db,
-    setAside: createDeadLetters({ producer, topic: letters, group }),
+    setAside: createDeadLetterWriter({ producer, topic: letters, group }),
     group,
     owner: `test/${randomUUID()}`,
     telemetry,

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { type OutgoingRecord } from "#kafka/ports.ts";
 
-import { type KeptLog } from "../kafka/broker.ts";
+import { type RecordingLogger } from "../kafka/broker.ts";
 import { readTopic } from "../support/topic.ts";
 import { accepted, type Bench, eventRecord, eventRecords, openBench, type Worker } from "./bench.ts";
 
@@ -115,7 +115,7 @@ test.each(OTHER)(
     await bench.publish(...neighbours, ...eventRecords(bench, 3, 1));
     await using worker = bench.work();
     await expect.poll(() => bench.committed(1), soon).toBe(3n);
-    const tried = (): KeptLog["lines"] =>
+    const tried = (): RecordingLogger["lines"] =>
       worker.log.lines.filter(([, message]) => message.includes("is tried again"));
     await expect.poll(() => tried().length, soon).toBeGreaterThanOrEqual(3);
     expect(worker.persist.progress).toContainEqual(

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 
 import { expect, test } from "vitest";
 
-import { type SetAside } from "#kafka/dead-letters.ts";
+import { type DeadLetterWriter } from "#kafka/dead-letters/writer.ts";
 import { type ReceivedRecord } from "#kafka/ports.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 
@@ -16,7 +16,7 @@ const soon = { timeout: 20_000, interval: 50 };
 const noLetters = (): Promise<never> => Promise.reject(new Error("nothing of this test is a dead letter"));
 
 /** A worker without a consumer: what it is told is the test's to say. */
-function idleWorker({ db, group, broker }: Bench, setAside: SetAside = noLetters): Persist {
+function idleWorker({ db, group, broker }: Bench, setAside: DeadLetterWriter = noLetters): Persist {
   return createPersist({
     db,
     setAside,
@@ -65,7 +65,7 @@ test("each owner of a partition writes its own letter of a record, once, and the
   const range = { start: 0n, end: 1n, stable: 1n, committed: undefined, topicId: undefined };
   const signal = new AbortController().signal;
   let letters = 0n;
-  const setAside: SetAside = () => {
+  const setAside: DeadLetterWriter = () => {
     const position = { topic: bench.deadLetters, partition: 0, offset: letters++ };
     return Promise.resolve({ position, time: Date.now(), attempt: 0 });
   };

@@ -8,7 +8,7 @@ import { wordTerms } from "#core/search/terms.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createIndexTerms } from "../../workers/search/index-role.ts";
-import { createKeptLog } from "../kafka/broker.ts";
+import { createRecordingLogger } from "../kafka/broker.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 
@@ -84,7 +84,7 @@ test("the role merges round after round, tells how much it found, and why it can
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   await leavePending(db);
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const role = createIndexTerms({ db, telemetry, log, intervalMs: 200 });
   const stopping = new AbortController();

@@ -6,7 +6,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createMaintain } from "../../workers/maintain/role.ts";
 import { createProxy, openDatabase, sketchEvent } from "../postgres/fixture.ts";
-import { createKeptLog, type KeptLog } from "../kafka/broker.ts";
+import { createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { type Role } from "../../workers/role.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -15,12 +15,12 @@ const soon = { timeout: 15_000, interval: 25 };
 
 interface Running extends AsyncDisposable {
   readonly role: Role;
-  readonly log: KeptLog;
+  readonly log: RecordingLogger;
   metric(name: string): Promise<number | undefined>;
 }
 
 function maintain(db: Database, now: () => Date): Running {
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const role = createMaintain({ db, telemetry, log, now, intervalMs: 50, rollUpMs: 50 });
   const stopping = new AbortController();

@@ -2,11 +2,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { afterAll, beforeAll, expect, test } from "vitest";
 
-import { type TopicSettings } from "#kafka/topics.ts";
+import { type TopicSettings } from "#kafka/admin/topics.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
 
 import { prepare } from "../../workers/prepare.ts";
-import { type Broker, brokerConnection, createKeptLog, openBroker } from "../kafka/broker.ts";
+import { type Broker, brokerConnection, createRecordingLogger, openBroker } from "../kafka/broker.ts";
 import { createProxy, openDatabase } from "../postgres/fixture.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
@@ -34,7 +34,7 @@ test("prepares a new database and new topics, and finds nothing to do the next t
   const topics = topicSettings();
   await using _topics = broker.owning(topics.events, topics.deadLetters);
   const options = { databaseUrl: database.url, admin: broker.admin, topics, waitMs: 10_000 };
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   expect(await prepare({ ...options, log })).toEqual([]);
   const said = log.lines.map(([, message]) => message);
   expect(said).toEqual(
@@ -45,7 +45,7 @@ test("prepares a new database and new topics, and finds nothing to do the next t
   expect(await pendingMigrations(db)).toEqual([]);
   expect((await broker.admin.describeTopics([topics.events, topics.deadLetters])).size).toBe(2);
 
-  const again = createKeptLog();
+  const again = createRecordingLogger();
   expect(await prepare({ ...options, log: again })).toEqual([]);
   expect(again.lines.map(([, message]) => message)).not.toContain("Topic made");
   expect(again.lines).toContainEqual(["info", "Database is up to date", { applied: 0 }]);
@@ -57,7 +57,7 @@ test("waits for services that are still starting", async () => {
   const topics = topicSettings();
   await using _topics = broker.owning(topics.events, topics.deadLetters);
   await proxy.cut();
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   const preparing = prepare({ databaseUrl: proxy.url, admin: broker.admin, topics, waitMs: 20_000, log });
   await expect.poll(() => log.lines.map(([, message]) => message)).toContain("Waiting for PostgreSQL");
   await proxy.restore();
@@ -66,14 +66,14 @@ test("waits for services that are still starting", async () => {
 
 test("gives up after its time, with a line for each service that is not there", async () => {
   const connection = { ...brokerConnection("127.0.0.1:1"), connectTimeoutMs: 200, requestTimeoutMs: 500 };
-  await using admin = kafkaClient.createAdmin({ connection, log: createKeptLog() });
+  await using admin = kafkaClient.createAdmin({ connection, log: createRecordingLogger() });
   const databaseUrl = "postgres://weir:weir@127.0.0.1:1/weir";
   const faults = await prepare({
     databaseUrl,
     admin,
     topics: topicSettings(),
     waitMs: 600,
-    log: createKeptLog(),
+    log: createRecordingLogger(),
   });
   expect(faults).toEqual([
     expect.stringMatching(/^PostgreSQL was not there within 0\.6 s: .*ECONNREFUSED/),
@@ -93,7 +93,7 @@ test("does not wait for what only a person can cure, and names both at once", as
     admin: broker.admin,
     topics,
     waitMs: 600_000,
-    log: createKeptLog(),
+    log: createRecordingLogger(),
   });
   const faults = await Promise.race([preparing, sleep(20_000, ["it waits"], { ref: false })]);
   expect(faults).toEqual([

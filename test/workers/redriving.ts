@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
-import { topicTable } from "#kafka/topics.ts";
+import { topicTable } from "#kafka/admin/topics.ts";
 import {
   getRedrive,
   type Redrive,
@@ -11,7 +11,7 @@ import {
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createRedriveRole, type RedriveRoleOptions } from "../../workers/dead-letters/redrive-role.ts";
-import { createKeptLog } from "../kafka/broker.ts";
+import { createRecordingLogger } from "../kafka/broker.ts";
 import { createDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
 import { readTopic } from "../support/topic.ts";
@@ -77,7 +77,7 @@ export interface Running extends AsyncDisposable {
 /** A redrive role of its own. */
 export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Running {
   const { connection, admin } = bench.broker;
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const [{ maxMessageBytes }] = topicTable({
     replication: 1,

@@ -12,7 +12,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createMaintain, type Retention } from "../../workers/maintain/role.ts";
-import { createKeptLog, type KeptLog } from "../kafka/broker.ts";
+import { createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 
@@ -21,13 +21,13 @@ const NOW = new Date("2021-06-15T12:00:00Z");
 const KEEP: Retention = { age: { months: 5, days: 0 }, drop: false, logMs: 7 * 24 * 3_600_000 };
 
 interface Running extends AsyncDisposable {
-  readonly log: KeptLog;
+  readonly log: RecordingLogger;
   readonly fault: string | undefined;
   metric(name: string): Promise<number>;
 }
 
 function maintain(db: Database, retention?: Retention, now: () => Date = () => NOW): Running {
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const role = createMaintain({ db, telemetry, log, retention, now, intervalMs: 25 });
   const stopping = new AbortController();

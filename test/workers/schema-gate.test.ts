@@ -1,7 +1,7 @@
 import { expect, test, vi } from "vitest";
 
 import { createSchemaGate } from "../../workers/schema-gate.ts";
-import { createKeptLog } from "../kafka/broker.ts";
+import { createRecordingLogger } from "../kafka/broker.ts";
 import { createProxy, openDatabase } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 
@@ -13,7 +13,7 @@ test("waits for a database that is away, says so once for each reason, and goes 
   await proxy.cut();
   await using db = openDatabase(proxy.url);
   const asking = vi.spyOn(db.probes, "query");
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   const gate = createSchemaGate(db, log);
   const stop = new AbortController();
   const running = gate.run(stop.signal);
@@ -37,7 +37,7 @@ test("a schema that is newer than the code is no fault, and is told of, at the s
   const apply = (name: string): Promise<unknown> =>
     db.pool.query("insert into migration.applied (name, sha256) values ($1, '')", [name]);
   await apply("9998_later.sql");
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   const gate = createSchemaGate(db, log, 50);
   const stop = new AbortController();
   const running = gate.run(stop.signal);

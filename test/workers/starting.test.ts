@@ -160,7 +160,7 @@ test("a topic made anew fails its partition, however long its log is, and after 
   expect(await audited(bench)).toEqual({ stored: 4n, duplicates: 1n, deadLetters: 1n, unaccounted: [] });
 
   // At the offset of a row there is a letter now, of a letter a row, of a repeat a row; and an event that is there already.
-  await bench.broker.remake(bench.events, 1);
+  await bench.broker.recreateTopic(bench.events, 1);
   const same = repeated[1]!;
   const fresh = eventRecords(bench, 6);
   await bench.publish(undecodable, same, ...fresh);
@@ -209,7 +209,7 @@ test("a checkpoint of before takes the log that it meets for its own, once", asy
     await using _worker = bench.work();
     await expect.poll(() => bench.committed(0), soon).toBe(5n);
   }
-  await bench.broker.remake(bench.events, 1);
+  await bench.broker.recreateTopic(bench.events, 1);
   await bench.publish(...eventRecords(bench, 9));
   await using worker = bench.work();
   await expect.poll(() => worker.persist.progress, soon).toMatchObject([{ state: "failed" }]);

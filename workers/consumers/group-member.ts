@@ -138,7 +138,8 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
       state,
       revision: watch.control?.revision ?? 0n,
       partitions: consumer?.assignment.map(({ partition }) => partition) ?? [],
-      error: watch.control?.desired === "RUNNING" ? (failure ?? fault ?? consumer?.fault ?? "") : "",
+      error:
+        watch.control?.desired === "RUNNING" ? (failure ?? fault ?? consumer?.unhealthyReason ?? "") : "",
       startedAt,
     };
   }
@@ -168,7 +169,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
     get fault() {
       if (watch.control === undefined) return `it is not known yet whether group ${group} is to run`;
       if (watch.control.desired !== "RUNNING") return undefined;
-      return consumer === undefined ? "the group is about to be joined" : consumer.fault;
+      return consumer === undefined ? "the group is about to be joined" : consumer.unhealthyReason;
     },
     get note() {
       return watch.control && describeControl(group, watch.control);

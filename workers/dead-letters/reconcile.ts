@@ -8,7 +8,7 @@ import { holdsRecord, type ReplayOwner } from "#core/dead-letters/replay.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { type Admin, type ReceivedRecord } from "#kafka/ports.ts";
 import { decodeRecord, principalOf } from "#kafka/record.ts";
-import { type Topic } from "#kafka/topics.ts";
+import { type Topic } from "#kafka/admin/topics.ts";
 import { type SetAsideRecord } from "#postgres/persist/accounting.ts";
 import { findLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";

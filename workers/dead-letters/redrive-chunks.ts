@@ -8,10 +8,10 @@ import {
   planByIndex,
   planReplay,
 } from "#core/dead-letters/replay.ts";
-import { createLetterFeed } from "#kafka/letter-feed.ts";
-import { replayRecord } from "#kafka/letter-reader.ts";
+import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
+import { replayRecord } from "#kafka/dead-letters/reader.ts";
 import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";
-import { type Topic } from "#kafka/topics.ts";
+import { type Topic } from "#kafka/admin/topics.ts";
 import {
   type IndexedLetter,
   type LetterCursor,
@@ -70,7 +70,7 @@ export async function* chunksOf(
   { db, admin, letters, owner, retentionMs }: ChunkOptions,
   redrive: Redrive,
 ): AsyncGenerator<Chunk> {
-  const feed = createLetterFeed(admin, letters);
+  const feed = createDeadLetterBulkReader(admin, letters);
   const most = Math.min(CHUNK_LETTERS, redrive.maxPerSecond);
 
   async function plan(letter: IndexedLetter): Promise<{ step: ChunkStep; bytes: number }> {

@@ -218,7 +218,7 @@ async function publishAll(
 type ReplayStep = Extract<ChunkStep, { readonly action: "REPLAY" }>;
 
 function isOfRecord(result: PublishResult): boolean {
-  return result.outcome === "refused" && result.isOfRecord;
+  return result.outcome === "refused" && result.isRecordSpecific;
 }
 
 function outcomeOf({ action, letter }: ChunkStep, refused: Published["refused"]): RedriveOutcome {

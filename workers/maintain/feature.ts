@@ -1,4 +1,4 @@
-import { topicTable } from "#kafka/topics.ts";
+import { topicTable } from "#kafka/admin/topics.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { createReconcile } from "../dead-letters/reconcile.ts";

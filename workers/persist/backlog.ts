@@ -1,4 +1,4 @@
-import { firstTimestamp } from "#kafka/first-record.ts";
+import { firstTimestamp } from "#kafka/admin/first-timestamp.ts";
 import { type Admin, type LogRange } from "#kafka/ports.ts";
 import { listCheckpoints, nextOf } from "#postgres/consumers/checkpoints.ts";
 import { listMembers } from "#postgres/consumers/control.ts";

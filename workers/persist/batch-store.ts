@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { DEAD_LETTER_REASONS, type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
-import { type LetterReceipt, type SetAside } from "#kafka/dead-letters.ts";
+import { type DeadLetterReceipt, type DeadLetterWriter } from "#kafka/dead-letters/writer.ts";
 import { type ReceivedRecord, type TopicPartition } from "#kafka/ports.ts";
 import { decodeRecord, principalOf } from "#kafka/record.ts";
 import { type SetAsideRecord } from "#postgres/persist/accounting.ts";
@@ -23,7 +23,7 @@ import { FencedError } from "./fenced.ts";
 /** What storing batches needs. */
 export interface BatchStoreOptions {
   readonly db: Database;
-  readonly setAside: SetAside;
+  readonly setAside: DeadLetterWriter;
   /** Told of every checkpoint that has moved. */
   readonly hints: ProgressHints;
   readonly telemetry: Telemetry;
@@ -56,7 +56,7 @@ interface Refused {
 interface PendingLetters {
   /** Under which they were last asked for. */
   readonly claim: Claim;
-  readonly letters: Map<bigint, LetterReceipt & Pick<Refused, "reason">>;
+  readonly letters: Map<bigint, DeadLetterReceipt & Pick<Refused, "reason">>;
 }
 
 /** How many dead letters of a partition are on their way at once: the producer's queue is for all partitions. */

@@ -1,7 +1,7 @@
-import { createDeadLetters } from "#kafka/dead-letters.ts";
+import { createDeadLetterWriter } from "#kafka/dead-letters/writer.ts";
 import { type Consumer } from "#kafka/ports.ts";
-import { topicTable } from "#kafka/topics.ts";
-import { traceHandler, traceProducer } from "#kafka/traced.ts";
+import { topicTable } from "#kafka/admin/topics.ts";
+import { traceHandler, traceProducer } from "#kafka/tracing.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { type Role } from "../role.ts";
@@ -16,7 +16,11 @@ export function persistFeature(context: WorkerContext): Role {
   const log = context.log.scope("persist");
   const persist = createPersist({
     db,
-    setAside: createDeadLetters({ producer: traceProducer(producer(), tracer), topic: deadLetters, group }),
+    setAside: createDeadLetterWriter({
+      producer: traceProducer(producer(), tracer),
+      topic: deadLetters,
+      group,
+    }),
     group,
     owner: workerId,
     telemetry,

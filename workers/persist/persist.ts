@@ -1,4 +1,4 @@
-import { type SetAside } from "#kafka/dead-letters.ts";
+import { type DeadLetterWriter } from "#kafka/dead-letters/writer.ts";
 import { type ConsumerHandler, type LogRange, type TopicPartition } from "#kafka/ports.ts";
 import { type Claim, REFUSED_LOG, setLog, takeOver } from "#postgres/persist/claims.ts";
 import { passOver } from "#postgres/persist/commit.ts";
@@ -15,7 +15,7 @@ import { createFindStart } from "./starting-offset.ts";
 /** What storing the events topic needs. */
 export interface PersistOptions {
   readonly db: Database;
-  readonly setAside: SetAside;
+  readonly setAside: DeadLetterWriter;
   /** The consumer group. */
   readonly group: string;
   /** Who takes partitions over, for people to read: a host and a process. */
@@ -223,7 +223,7 @@ export function createPersist(options: PersistOptions): Persist {
       stored += BigInt(records.length);
     },
 
-    passed: (where, nextOffset) =>
+    skipped: (where, nextOffset) =>
       advance(where, async (claim, from) => {
         await store.passEmpty(claim, { from, to: nextOffset });
         return nextOffset;

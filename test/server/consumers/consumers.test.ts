@@ -384,7 +384,7 @@ test("checkpoints are forgotten only of a group that is stopped; it goes on at K
 test("a topic made anew is read from where a restart says; where the store has come to is no place on it", async () => {
   const { name, bench } = fleet;
   await clients.consumers.stopConsumer({ name, wait });
-  await bench.broker.remake(bench.events, 3);
+  await bench.broker.recreateTopic(bench.events, 3);
   await fleet.publish(0, 2);
   await clients.consumers.startConsumer({ name });
   await expect.poll(async () => (await get()).observedState, soon).toBe(ConsumerState.FAILED);

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { ConsumerState, DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
 
-import { createKeptLog } from "../../kafka/broker.ts";
+import { createRecordingLogger } from "../../kafka/broker.ts";
 import { consume } from "../../kafka/consuming.ts";
 import { holdBack } from "../../postgres/hold-back.ts";
 import { createRestartRunner } from "../../../server/consumers/restart-runner.ts";
@@ -113,7 +113,7 @@ test("a group that is not left is stopped, with who is in it and the step in the
     admin: bench.broker.admin,
     owner: "impatient",
     drainMs: [0, 1_000],
-    log: createKeptLog(),
+    log: createRecordingLogger(),
   });
   const begun = await beginRestart(bench.db, {
     group: bench.group,
@@ -148,7 +148,7 @@ test("a restart that the store does not take is given up, with why, and the grou
     admin: bench.broker.admin,
     owner: "refused",
     moveMs: 500,
-    log: createKeptLog(),
+    log: createRecordingLogger(),
   });
   const run = async (group: string): Promise<void> => {
     const seek = { topic: bench.events, partition: 0, logStart: 0n, logEnd: 10n, topicId: undefined };

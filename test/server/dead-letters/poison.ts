@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, vi } from "vitest";
 import { type OutgoingRecord } from "#kafka/ports.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { brokerConnection, createKeptLog } from "../../kafka/broker.ts";
+import { brokerConnection, createRecordingLogger } from "../../kafka/broker.ts";
 import { type OwnBroker, startOwnBroker } from "../../kafka/own-broker.ts";
 import { kafkaClient } from "../../support/kafka-client.ts";
 import { readTopic } from "../../support/topic.ts";
@@ -18,7 +18,7 @@ export async function publish(
   records: readonly Partial<OutgoingRecord>[],
   topic: string = weir.topic,
 ): Promise<readonly bigint[]> {
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   await using telemetry = createTelemetry(log);
   await using producer = kafkaClient.createProducer({
     connection: brokerConnection(weir.brokers),

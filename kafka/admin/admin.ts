@@ -1,13 +1,13 @@
-import { type Adapter, type AdminSession, type AdminSessionOptions, TopicMissing } from "./adapter.ts";
-import { errorText } from "./errors.ts";
-import { type Fetched } from "./partition-reader.ts";
-import { type Admin, KafkaError, type ReceivedRecord, type TopicPartition } from "./ports.ts";
-import { within } from "./waiting.ts";
+import { type Adapter, type AdminSession, type AdminSessionOptions, TopicMissingError } from "../adapter.ts";
+import { errorText } from "../errors.ts";
+import { type Fetched } from "../consumer/partition-reader.ts";
+import { type Admin, KafkaError, type ReceivedRecord, type TopicPartition } from "../ports.ts";
+import { within } from "../waiting.ts";
 
 interface OpenSession {
   readonly session: AdminSession;
   /** How many are under way. */
-  questions: number;
+  inFlight: number;
 }
 
 const PROBE_MS = 2_000;
@@ -23,83 +23,88 @@ export function createAdmin(
   let open: OpenSession | undefined;
 
   /** Asks, a second time where the connection turns out to be gone: it may have been so since long before. */
-  async function ask<T>(
+  async function request<T>(
     what: string,
-    question: (session: AdminSession) => Promise<T>,
+    operation: (session: AdminSession) => Promise<T>,
     limitMs: number = connection.requestTimeoutMs,
   ): Promise<T> {
     const deadline = performance.now() + limitMs;
     const reused = open?.session;
     try {
-      return await askOnce(what, question, limitMs);
+      return await requestOnce(what, operation, limitMs);
     } catch (error) {
-      const left = deadline - performance.now();
-      if (left > 0 && reused?.isConnectionError(error)) return askOnce(what, question, left);
+      const remainingMs = deadline - performance.now();
+      if (remainingMs > 0 && reused?.isConnectionError(error))
+        return requestOnce(what, operation, remainingMs);
       throw error;
     }
   }
 
-  async function askOnce<T>(
+  async function requestOnce<T>(
     what: string,
-    question: (session: AdminSession) => Promise<T>,
+    operation: (session: AdminSession) => Promise<T>,
     limitMs: number,
   ): Promise<T> {
-    open ??= { session: adapter.openAdminSession({ connection, log }), questions: 0 };
-    const asked = open;
-    asked.questions += 1;
+    open ??= { session: adapter.openAdminSession({ connection, log }), inFlight: 0 };
+    const current = open;
+    current.inFlight += 1;
     try {
-      return await within(limitMs, what, question(asked.session));
+      return await within(limitMs, what, operation(current.session));
     } catch (error) {
       // What the session knows of the cluster may be the reason; a fresh one costs little.
-      if (open === asked) open = undefined;
+      if (open === current) open = undefined;
       const brokers = connection.brokers.join(", ");
       throw new KafkaError(`${what} failed at Kafka ${brokers}: ${errorText(error)}`, { cause: error });
     } finally {
-      asked.questions -= 1;
-      if (open !== asked && asked.questions === 0) asked.session.destroy();
+      current.inFlight -= 1;
+      if (open !== current && current.inFlight === 0) current.session.destroy();
     }
   }
 
   return {
     logRanges: (topic) =>
-      ask(`Asking for the offsets of topic ${topic}`, (session) => session.logRanges(topic)),
+      request(`Asking for the offsets of topic ${topic}`, (session) => session.logRanges(topic)),
     committedOffsets: (group, topic) =>
-      ask(`Asking for the offsets of group ${group}`, (session) => session.committedOffsets(group, topic)),
+      request(`Asking for the offsets of group ${group}`, (session) =>
+        session.committedOffsets(group, topic),
+      ),
     groupMembers: (group) =>
-      ask(`Asking for the members of group ${group}`, (session) => session.groupMembers(group)),
+      request(`Asking for the members of group ${group}`, (session) => session.groupMembers(group)),
     moveOffsets: (group, topic, offsets) =>
-      ask(`Moving the offsets of group ${group}`, (session) => moveOffsets(session, group, topic, offsets)),
+      request(`Moving the offsets of group ${group}`, (session) =>
+        moveOffsets(session, group, topic, offsets),
+      ),
     offsetAt: (partition, timestamp) =>
-      ask(`Asking for an offset of ${placeOf(partition)} by its time`, (session) =>
+      request(`Asking for an offset of ${formatPartition(partition)} by its time`, (session) =>
         session.offsetAt(partition, timestamp),
       ),
-    hasTopic: (name) => ask(`Looking for topic ${name}`, (session) => hasTopic(session, name)),
-    describeTopics: (names) => ask("Describing topics", (session) => session.describeTopics(names)),
+    hasTopic: (name) => request(`Looking for topic ${name}`, (session) => hasTopic(session, name)),
+    describeTopics: (names) => request("Describing topics", (session) => session.describeTopics(names)),
     readAt(partition, offset) {
-      return ask(`Reading ${placeOf(partition)} at offset ${offset}`, async (session) => {
+      return request(`Reading ${formatPartition(partition)} at offset ${offset}`, async (session) => {
         // However small: the batch that has the record comes whole.
         const fetched = await session.readFrom(partition, offset, 1);
-        if (fetched === undefined) await refuseHeldBack(session, partition, offset);
+        if (fetched === undefined) await throwIfBlockedByTransaction(session, partition, offset);
         return fetched?.records.find((record) => record.offset === offset);
       });
     },
-    findByKey(partition, key, among) {
-      return ask(`Searching ${placeOf(partition)} for a key`, (session) =>
-        findByKey(session, partition, key, { ...among, waitMs: connection.requestTimeoutMs / 2 }),
+    findByKey(partition, key, range) {
+      return request(`Searching ${formatPartition(partition)} for a key`, (session) =>
+        findByKey(session, partition, key, { ...range, waitMs: connection.requestTimeoutMs / 2 }),
       );
     },
     readFrom(partition, offset, maxBytes) {
-      return ask(`Reading ${placeOf(partition)} from offset ${offset}`, (session) =>
+      return request(`Reading ${formatPartition(partition)} from offset ${offset}`, (session) =>
         session.readFrom(partition, offset, maxBytes),
       );
     },
-    brokerCount: () => ask("Describing the cluster", (session) => session.brokerCount()),
-    createTopic: (topic) => ask(`Making topic ${topic.name}`, (session) => session.createTopic(topic)),
+    brokerCount: () => request("Describing the cluster", (session) => session.brokerCount()),
+    createTopic: (topic) => request(`Making topic ${topic.name}`, (session) => session.createTopic(topic)),
     changeTopic: (name, config) =>
-      ask(`Changing topic ${name}`, (session) => session.changeTopic(name, config)),
+      request(`Changing topic ${name}`, (session) => session.changeTopic(name, config)),
     async probe(topics) {
       try {
-        return await ask("Probing", (session) => findFault(session, topics), PROBE_MS);
+        return await request("Probing", (session) => findUnhealthyReason(session, topics), PROBE_MS);
       } catch (error) {
         return errorText(error);
       }
@@ -113,41 +118,44 @@ export function createAdmin(
 
 async function hasTopic(session: AdminSession, name: string): Promise<boolean> {
   try {
-    await session.copies([name]);
+    await session.describeReplicas([name]);
     return true;
   } catch (error) {
-    if (error instanceof TopicMissing) return false;
+    if (error instanceof TopicMissingError) return false;
     throw error;
   }
 }
 
 /** Why one of the topics takes no records. */
-async function findFault(session: AdminSession, names: readonly string[]): Promise<string | undefined> {
-  const topics = await session.copies(names);
+async function findUnhealthyReason(
+  session: AdminSession,
+  names: readonly string[],
+): Promise<string | undefined> {
+  const topics = await session.describeReplicas(names);
   const leaderless = topics.find(({ partitions }) => partitions.some(({ leader }) => leader < 0));
   if (leaderless !== undefined) return `a partition of topic ${leaderless.name} has no leader`;
-  const behind = topics.filter(({ partitions }) =>
+  const underReplicated = topics.filter(({ partitions }) =>
     partitions.some(({ isr, replicas }) => isr.length < replicas.length),
   );
-  if (behind.length === 0) return undefined;
-  const described = await session.describeTopics(behind.map(({ name }) => name));
-  for (const { name, partitions } of behind) {
-    const demanded = Number(described.get(name)?.config.get("min.insync.replicas"));
+  if (underReplicated.length === 0) return undefined;
+  const described = await session.describeTopics(underReplicated.map(({ name }) => name));
+  for (const { name, partitions } of underReplicated) {
+    const required = Number(described.get(name)?.config.get("min.insync.replicas"));
     for (const { isr, replicas } of partitions) {
       // Kafka demands no more than there are.
-      if (isr.length < Math.min(demanded, replicas.length))
-        return `a partition of topic ${name} takes no records: ${isr.length} of its copies are in sync, and ${demanded} must be`;
+      if (isr.length < Math.min(required, replicas.length))
+        return `a partition of topic ${name} takes no records: ${isr.length} of its copies are in sync, and ${required} must be`;
     }
   }
   return undefined;
 }
 
-function placeOf({ topic, partition }: TopicPartition): string {
+function formatPartition({ topic, partition }: TopicPartition): string {
   return `${topic} partition ${partition}`;
 }
 
 /** @throws KafkaError where the log has what a fetch did not bring: it is held back, and not gone. */
-async function refuseHeldBack(
+async function throwIfBlockedByTransaction(
   session: AdminSession,
   { topic, partition }: TopicPartition,
   offset: bigint,
@@ -184,12 +192,12 @@ async function findByKey(
   const until = performance.now() + waitMs;
   const wanted = Buffer.from(key);
   let offset = await session.offsetAt(partition, since);
-  for (let looked = 0; offset !== undefined && looked < maxRecords && performance.now() < until;) {
+  for (let scanned = 0; offset !== undefined && scanned < maxRecords && performance.now() < until;) {
     const fetched: Fetched | undefined = await session.readFrom(partition, offset, SEARCH_BYTES);
     const found = fetched?.records.find((record) => record.key !== null && wanted.equals(record.key));
     if (found !== undefined) return found;
-    if (fetched === undefined) await refuseHeldBack(session, partition, offset);
-    looked += fetched?.records.length ?? 0;
+    if (fetched === undefined) await throwIfBlockedByTransaction(session, partition, offset);
+    scanned += fetched?.records.length ?? 0;
     offset = fetched?.next;
   }
   return undefined;

@@ -1,13 +1,13 @@
 import { expect, test, vi } from "vitest";
 
 import { silentLogger } from "../support/logger.ts";
-import { createPartitionReader } from "#kafka/partition-reader.ts";
+import { createPartitionReader } from "#kafka/consumer/partition-reader.ts";
 import { type ReceivedRecord } from "#kafka/ports.ts";
 
 test("a fetch of more small records than a call takes arguments is handed over whole", async () => {
   const partition = { topic: "t", partition: 0 };
   const count = 300_000;
-  let handed = 0;
+  let delivered = 0;
   const committed = vi.fn<(offset: bigint) => Promise<void>>(async () => {});
   const reader = createPartitionReader({
     partition,
@@ -24,10 +24,10 @@ test("a fetch of more small records than a call takes arguments is handed over w
     handler: {
       assigned: async () => 0n,
       async records(_, records) {
-        expect(records[0]!.offset).toBe(BigInt(handed));
-        handed += records.length;
+        expect(records[0]!.offset).toBe(BigInt(delivered));
+        delivered += records.length;
       },
-      passed: async () => {},
+      skipped: async () => {},
       revoked: () => {},
     },
     after: Promise.resolve(),
@@ -41,7 +41,7 @@ test("a fetch of more small records than a call takes arguments is handed over w
     return { ...partition, offset: BigInt(offset), key: null, value: null, headers: [], timestamp: 0 };
   });
   reader.offer({ from: 0n, next: BigInt(count), end: BigInt(count), records });
-  await expect.poll(() => handed).toBe(count);
+  await expect.poll(() => delivered).toBe(count);
   reader.stop();
   await reader.ended;
   expect(committed).toHaveBeenLastCalledWith(BigInt(count));

@@ -1,7 +1,7 @@
-import { type Admin, type TopicPartition } from "./ports.ts";
+import { type Admin, type TopicPartition } from "../ports.ts";
 
 /** How many fetches may find nothing but control records and aborted transactions before it is given up. */
-const MOST_EMPTY = 5;
+const MAX_EMPTY_FETCHES = 5;
 
 /**
  * The timestamp (milliseconds since 1970) of the first record of a partition from an offset on: Infinity where there is none
@@ -13,7 +13,7 @@ export async function firstTimestamp(
   { from, end }: { readonly from: bigint; readonly end: bigint },
 ): Promise<number | undefined> {
   let offset = from;
-  for (let fetches = 0; offset < end && fetches < MOST_EMPTY; fetches += 1) {
+  for (let fetches = 0; offset < end && fetches < MAX_EMPTY_FETCHES; fetches += 1) {
     // However small: the batch that has the record comes whole.
     const fetched = await admin.readFrom(partition, offset, 1);
     if (fetched === undefined) return undefined;

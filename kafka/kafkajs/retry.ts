@@ -6,24 +6,24 @@ import { protocolError } from "./errors.ts";
 import { type Cluster } from "./library.ts";
 
 /** Errors that pass by themselves, by kafkajs' names, and the pauses until then in milliseconds: they double from the first to the most. */
-export interface Passing {
+export interface RetryPolicy {
   readonly errors: ReadonlySet<string | undefined>;
-  readonly firstMs: number;
-  readonly mostMs: number;
+  readonly initialMs: number;
+  readonly maxMs: number;
 }
 
 /** Asks the cluster again, a few times, where the answer is an error that passes; each time it is learned anew who leads what. */
-export async function retried<T>(
+export async function withRetries<T>(
   cluster: Cluster,
-  { errors, firstMs, mostMs }: Passing,
-  question: () => Promise<T>,
+  { errors, initialMs, maxMs }: RetryPolicy,
+  request: () => Promise<T>,
 ): Promise<T> {
-  for (let tries = 1; ; tries += 1) {
+  for (let attempt = 1; ; attempt += 1) {
     try {
-      return await question();
+      return await request();
     } catch (error) {
-      if (!errors.has(protocolError(error)) || tries > MEMBERSHIP.retries) throw error;
-      await sleep(backoff(tries, firstMs, mostMs));
+      if (!errors.has(protocolError(error)) || attempt > MEMBERSHIP.retries) throw error;
+      await sleep(backoff(attempt, initialMs, maxMs));
       await cluster.refreshMetadata();
     }
   }

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
-import { type ProducerOptions } from "#kafka/producer.ts";
+import { type ProducerOptions } from "#kafka/producer/producer.ts";
 import { type Producer, type PublishResult } from "#kafka/ports.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker, readAll, textRecord } from "./broker.ts";
@@ -55,7 +55,7 @@ describe.each(CLIENTS)("%s", (name) => {
       );
       own.proxy.mode = "refuse";
       own.proxy.cut();
-      await expect.poll(() => producer.fault, seconds).toMatch(/ECONNRESET|closed/i);
+      await expect.poll(() => producer.unhealthyReason, seconds).toMatch(/ECONNRESET|closed/i);
       own.proxy.mode = "pass";
       const results = await Promise.all([...early, ...late]);
 
@@ -83,7 +83,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(await result).toMatchObject({ outcome: "unknown" });
       expect(performance.now() - began).toBeLessThan(2_500);
       own.proxy.mode = "pass";
-      await expect.poll(() => producer.fault, seconds).toBeUndefined();
+      await expect.poll(() => producer.unhealthyReason, seconds).toBeUndefined();
       expect(await producer.publish(textRecord(topic, 0, "next"))).toMatchObject({ outcome: "acknowledged" });
       expect((await readAll(broker, topic)).get(0)).toEqual(["first", "sent", "next"]);
     });
@@ -94,7 +94,7 @@ describe.each(CLIENTS)("%s", (name) => {
       own.proxy.mode = "refuse";
       own.proxy.cut();
       const waiting = producer.publish(textRecord(topic, 0, "waiting"));
-      await expect.poll(() => producer.fault, seconds).toMatch(/Kafka at .* cannot be reached/);
+      await expect.poll(() => producer.unhealthyReason, seconds).toMatch(/Kafka at .* cannot be reached/);
       const began = performance.now();
       expect(await producer.publish(textRecord(topic, 0, "refused"))).toMatchObject({
         outcome: "refused",
@@ -105,7 +105,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect((await waiting).outcome).toMatch(/refused|unknown/);
 
       own.proxy.mode = "pass";
-      await expect.poll(() => producer.fault, seconds).toBeUndefined();
+      await expect.poll(() => producer.unhealthyReason, seconds).toBeUndefined();
       expect(await producer.publish(textRecord(topic, 0, "next"))).toMatchObject({ outcome: "acknowledged" });
       expect((await readAll(broker, topic)).get(0)).toEqual(["first", "next"]);
     });
@@ -116,7 +116,7 @@ describe.each(CLIENTS)("%s", (name) => {
       own.proxy.mode = "refuse";
       own.proxy.cut();
       const results = ["a", "b", "c"].map((value) => producer.publish(textRecord(topic, 0, value)));
-      await expect.poll(() => producer.fault, seconds).toBeDefined();
+      await expect.poll(() => producer.unhealthyReason, seconds).toBeDefined();
       own.proxy.mode = "pass";
       for (const result of await Promise.all(results)) expect(result.outcome).toBe("acknowledged");
       expect((await readAll(broker, topic)).get(0)).toEqual(["first", "a", "b", "c"]);
@@ -135,7 +135,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(second?.outcome).toMatch(/unknown|refused/);
       own.proxy.mode = "pass";
       own.proxy.cut();
-      await expect.poll(() => producer.fault, seconds).toBeUndefined();
+      await expect.poll(() => producer.unhealthyReason, seconds).toBeUndefined();
       expect(await producer.publish(textRecord(topic, 0, "next"))).toMatchObject({ outcome: "acknowledged" });
       expect((await readAll(broker, topic)).get(0)?.at(-1)).toBe("next");
     });
@@ -167,7 +167,7 @@ describe.each(CLIENTS)("%s", (name) => {
             tries.push(each);
             each.result = await producer.publish(textRecord(topic, partition, each.value));
             if (each.result.outcome === "acknowledged") break;
-            await expect.poll(() => producer.fault, seconds).toBeUndefined();
+            await expect.poll(() => producer.unhealthyReason, seconds).toBeUndefined();
           }
           if (record === 150) half.resolve();
         }
@@ -201,7 +201,7 @@ describe.each(CLIENTS)("%s", (name) => {
         await expect.poll(() => seen.get(partition)!.length, seconds).toBe(values.length);
         expect(seen.get(partition)).toEqual(values);
       }
-      await expect.poll(() => consuming.consumer.fault, seconds).toBeUndefined();
+      await expect.poll(() => consuming.consumer.unhealthyReason, seconds).toBeUndefined();
     });
   });
 });

@@ -1,7 +1,7 @@
 import { type Logger } from "#runtime/log.ts";
 
-import { type ConsumerHandler, type LogRange, type ReceivedRecord, type TopicPartition } from "./ports.ts";
-import { backoff, pause } from "./waiting.ts";
+import { type ConsumerHandler, type LogRange, type ReceivedRecord, type TopicPartition } from "../ports.ts";
+import { backoff, pause } from "../waiting.ts";
 
 /** What one fetch brought of a partition. */
 export interface Fetched {
@@ -48,7 +48,7 @@ export interface ReaderOptions {
 export interface PartitionReader {
   readonly partition: TopicPartition;
   /** Why the partition is not read at the moment. */
-  readonly fault: string | undefined;
+  readonly unhealthyReason: string | undefined;
   /** The offset at which it waits for a fetch, and since when by performance.now(); undefined where it wants none. */
   readonly waiting: { readonly offset: bigint; readonly since: number } | undefined;
   /** The id of the topic that it was last opened on; undefined before, and where the brokers give none. */
@@ -60,7 +60,7 @@ export interface PartitionReader {
   /** The partition is no longer ours: as `stop`, the handler is told to let go, and nothing is committed any more. */
   lose(): void;
   /** Tells the handler to let go. */
-  hurry(): void;
+  abort(): void;
   /** Settles when the handler was called for the last time and has finished. */
   readonly ended: Promise<void>;
 }
@@ -69,10 +69,10 @@ export interface PartitionReader {
 export function createPartitionReader(options: ReaderOptions): PartitionReader {
   const { partition, source, handler, batchRecords, batchWaitMs, bufferBytes, log } = options;
   const stopping = new AbortController();
-  const letGo = new AbortController();
+  const abortHandler = new AbortController();
   let isLost = false;
   let wasAssigned = false;
-  let fault: string | undefined = "the partition is being taken over";
+  let unhealthyReason: string | undefined = "the partition is being taken over";
   /** The offset that is to be fetched next; undefined while nothing is to be. */
   let position: bigint | undefined;
   /** What is below it was handed over. */
@@ -83,7 +83,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
   let buffered = 0;
   let isPaused = true;
   /** When a fetch last moved on, or fetching began, by performance.now(). */
-  let moved = 0;
+  let lastProgressAt = 0;
   let arrived = Promise.withResolvers<void>();
 
   function close(): void {
@@ -103,7 +103,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     }
     end = range.end;
     topicId = range.topicId;
-    fault = undefined;
+    unhealthyReason = undefined;
     if (stopping.signal.aborted) return;
     position = offset;
     done = offset;
@@ -113,7 +113,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
 
   function resume(): void {
     isPaused = false;
-    moved = performance.now();
+    lastProgressAt = performance.now();
     source.resume();
   }
 
@@ -157,8 +157,8 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
         for (let records = await take(); records !== undefined; records = await take()) {
           const last = records.at(-1);
           const next = last === undefined ? position! : last.offset + 1n;
-          if (last === undefined) await handler.passed(partition, next);
-          else await handler.records(partition, records, letGo.signal);
+          if (last === undefined) await handler.skipped(partition, next);
+          else await handler.records(partition, records, abortHandler.signal);
           failures = 0;
           done = next;
           if (!isLost) await source.commit(next);
@@ -166,8 +166,8 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
       } catch (error) {
         close();
         failures += 1;
-        fault = error instanceof Error ? error.message : String(error);
-        if (letGo.signal.aborted) break;
+        unhealthyReason = error instanceof Error ? error.message : String(error);
+        if (abortHandler.signal.aborted) break;
         const wait = backoff(failures, 1_250, 30_000);
         log.warn("A partition cannot be consumed and is tried again", {
           ...partition,
@@ -192,14 +192,14 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     partition,
     ended,
     stop,
-    get fault() {
-      return fault;
+    get unhealthyReason() {
+      return unhealthyReason;
     },
     get topicId() {
       return topicId;
     },
     get waiting() {
-      return position === undefined || isPaused ? undefined : { offset: position, since: moved };
+      return position === undefined || isPaused ? undefined : { offset: position, since: lastProgressAt };
     },
     offer({ from, next, end: logEnd, records }) {
       if (position === undefined || stopping.signal.aborted) {
@@ -211,7 +211,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
         return false;
       }
       position = next;
-      moved = performance.now();
+      lastProgressAt = performance.now();
       end = logEnd;
       // One by one: a fetch may bring more small records than a call takes arguments.
       for (const record of records) {
@@ -228,9 +228,9 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     lose() {
       isLost = true;
       stop();
-      letGo.abort();
+      abortHandler.abort();
     },
-    hurry: () => letGo.abort(),
+    abort: () => abortHandler.abort(),
   };
 }
 

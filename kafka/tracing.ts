@@ -54,12 +54,12 @@ export function traceProducer(producer: Producer, tracer: Tracer | undefined): P
       // Without a place there was no publishing to be told of: a span that does not end is not sent.
       return offered instanceof Promise ? finish(span, offered) : offered;
     },
-    room: () => producer.room(),
+    waitForCapacity: () => producer.waitForCapacity(),
     get ready() {
       return producer.ready;
     },
-    get fault() {
-      return producer.fault;
+    get unhealthyReason() {
+      return producer.unhealthyReason;
     },
     get queued() {
       return producer.queued;
@@ -113,7 +113,7 @@ export function traceHandler(
         throw error;
       }
     },
-    passed: (partition, nextOffset) => handler.passed(partition, nextOffset),
+    skipped: (partition, nextOffset) => handler.skipped(partition, nextOffset),
     revoked: (partition) => handler.revoked(partition),
   };
 }

@@ -1,12 +1,12 @@
 /** Items that are cancelled when the signal is raised that each depends on. */
-export interface Cancelling<T> {
+export interface CancellationRegistry<T> {
   add(signal: AbortSignal, item: T): void;
   /** Lets go of an item that is done; nothing happens where it was never added. */
   remove(signal: AbortSignal, item: T): void;
 }
 
 /** One listener for a signal, however many items depend on it: a signal compares a new one with each that it has. */
-export function createCancelling<T>(cancel: (item: T) => void): Cancelling<T> {
+export function createCancellationRegistry<T>(cancel: (item: T) => void): CancellationRegistry<T> {
   const groups = new Map<AbortSignal, { readonly items: Set<T>; readonly onAbort: () => void }>();
   return {
     add(signal, item) {

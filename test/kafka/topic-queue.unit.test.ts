@@ -2,10 +2,10 @@ import { expect, test } from "vitest";
 
 import { type ProduceSession } from "#kafka/adapter.ts";
 import { type Producer } from "#kafka/ports.ts";
-import { createProducer, type ProducerOptions } from "#kafka/producer.ts";
+import { createProducer, type ProducerOptions } from "#kafka/producer/producer.ts";
 
 import { silentLogger } from "../support/logger.ts";
-import { createKeptLog } from "./broker.ts";
+import { createRecordingLogger } from "./broker.ts";
 
 const NOT_LEADER = 6;
 const NOT_ENOUGH_REPLICAS = 19;
@@ -38,20 +38,20 @@ test.each([
 ] as const)(
   "a record that a leader gave back when it gave way is on the log for all one knows if it %s",
   async (_, baseOffset, outcome) => {
-    const answered = Promise.withResolvers<void>();
+    const responded = Promise.withResolvers<void>();
     const session: ProduceSession = {
       connect: async () => {},
       produceRequests: 1,
       async send() {
-        answered.resolve();
-        return { partitions: [{ partition: 0, errorCode: NOT_LEADER, baseOffset }], isRepeat: false };
+        responded.resolve();
+        return { partitions: [{ partition: 0, errorCode: NOT_LEADER, baseOffset }], wasRetried: false };
       },
       destroy: () => {},
     };
     await using producer = openProducer(session);
     const caller = new AbortController();
     const result = producer.publish(RECORD, caller.signal);
-    await answered.promise;
+    await responded.promise;
     // What was answered is taken in first.
     setImmediate(() => caller.abort());
     expect(await result).toMatchObject({ outcome });
@@ -65,20 +65,20 @@ test("publishing works again once a record is acknowledged, and not where none i
     produceRequests: 1,
     send: async () => ({
       partitions: [{ partition: 0, errorCode, baseOffset: errorCode === 0 ? 7n : -1n }],
-      isRepeat: false,
+      wasRetried: false,
     }),
     destroy: () => {},
   };
-  const log = createKeptLog();
+  const log = createRecordingLogger();
   await using producer = openProducer(session, { log, publishTimeoutMs: 200 });
   const fails = ["warn", "Publishing fails and is tried again"];
-  const said = (): unknown[] => log.lines.map(([level, message]) => [level, message]);
+  const logged = (): unknown[] => log.lines.map(([level, message]) => [level, message]);
   for (let tried = 0; tried < 2; tried += 1) {
     expect(await producer.publish(RECORD)).toMatchObject({ outcome: "refused", cause: "BROKER_AWAY" });
-    await expect.poll(() => producer.fault).toBeUndefined();
-    expect(said()).toEqual([fails]);
+    await expect.poll(() => producer.unhealthyReason).toBeUndefined();
+    expect(logged()).toEqual([fails]);
   }
   errorCode = 0;
   expect(await producer.publish(RECORD)).toMatchObject({ outcome: "acknowledged" });
-  expect(said()).toEqual([fails, ["info", "Publishing works again"]]);
+  expect(logged()).toEqual([fails, ["info", "Publishing works again"]]);
 });

@@ -2,13 +2,13 @@ import { BATCH_OVERHEAD, recordSize, SHARED_OVERHEAD } from "#core/record-size.t
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { type Adapter, type Compression } from "./adapter.ts";
-import { createCancelling } from "./cancelling.ts";
-import { type ConnectionOptions } from "./connection.ts";
-import { createLane, type Lane } from "./lane.ts";
-import { type OutgoingRecord, type Producer, type PublishRefusal, type PublishResult } from "./ports.ts";
-import { giveUp, type Publication } from "./publication.ts";
-import { type Topic } from "./topics.ts";
+import { type Adapter, type Compression } from "../adapter.ts";
+import { createCancellationRegistry } from "./cancellation.ts";
+import { type ConnectionOptions } from "../connection.ts";
+import { createTopicQueue, type TopicQueue } from "./topic-queue.ts";
+import { type OutgoingRecord, type Producer, type PublishRejection, type PublishResult } from "../ports.ts";
+import { settleAsFailed, type PendingRecord } from "./pending-record.ts";
+import { type Topic } from "../admin/topics.ts";
 
 /** What a producer needs. Durations are milliseconds, sizes bytes. */
 export interface ProducerOptions {
@@ -46,21 +46,21 @@ export function createProducer(
   const log = options.log.scope("kafka.producer");
   const queued = { records: 0, bytes: 0 };
   /** What has no result yet, as it was handed in, and so in the order of its deadlines. */
-  const open = new Set<Publication>();
+  const open = new Set<PendingRecord>();
   let timer: NodeJS.Timeout | undefined;
-  const cancelling = createCancelling<Publication>((publication) => {
-    end(publication, "CANCELLED", "the request was given up before the record was acknowledged");
+  const cancellations = createCancellationRegistry<PendingRecord>((pending) => {
+    end(pending, "CANCELLED", "the request was given up before the record was acknowledged");
   });
   let closing: Promise<void> | undefined;
   let drained = Promise.withResolvers<void>();
   let freed: PromiseWithResolvers<void> | undefined;
 
-  const lanes = new Map<string, Lane>();
+  const queues = new Map<string, TopicQueue>();
   const limits = new Map<string, number>();
   for (const { name: topic, maxMessageBytes: maxBatchBytes } of options.topics) {
-    lanes.set(
+    queues.set(
       topic,
-      createLane({
+      createTopicQueue({
         adapter,
         topic,
         connection,
@@ -69,7 +69,7 @@ export function createProducer(
         publishTimeoutMs,
         log,
         telemetry,
-        left,
+        onRemoved: left,
       }),
     );
     limits.set(topic, maxBatchBytes);
@@ -79,52 +79,53 @@ export function createProducer(
     telemetry.observe("weir.producer.queue.size", () => [[{}, queued.bytes]]),
   ];
 
-  function left(publication: Publication): void {
+  function left(pending: PendingRecord): void {
     queued.records -= 1;
-    queued.bytes -= publication.bytes;
+    queued.bytes -= pending.bytes;
     if (queued.records === 0) drained.resolve();
     freed?.resolve();
     freed = undefined;
   }
 
   /** Why a record cannot even be queued. */
-  function refusal(
+  function checkAdmission(
     record: OutgoingRecord,
     bytes: number,
     signal: AbortSignal | undefined,
-  ): PublishRefusal | undefined {
-    const lane = lanes.get(record.topic);
+  ): PublishRejection | undefined {
+    const queue = queues.get(record.topic);
     const limit = limits.get(record.topic) ?? 0;
-    if (closing !== undefined) return refused("CLOSED", "the producer is closed");
-    if (signal?.aborted) return refused("CANCELLED", "the request was given up before its record was queued");
-    if (lane === undefined)
-      return refused("TOPIC_MISSING", `this producer was not made for topic ${record.topic}`);
+    if (closing !== undefined) return rejected("CLOSED", "the producer is closed");
+    if (signal?.aborted)
+      return rejected("CANCELLED", "the request was given up before its record was queued");
+    if (queue === undefined)
+      return rejected("TOPIC_MISSING", `this producer was not made for topic ${record.topic}`);
     if (!Number.isSafeInteger(record.timestamp))
-      return refused("REJECTED", "the record's timestamp is not an integer", true);
+      return rejected("REJECTED", "the record's timestamp is not an integer", true);
     const alone = bytes - SHARED_OVERHEAD + BATCH_OVERHEAD;
     if (alone > limit) {
       const detail = `the record takes ${alone} bytes and topic ${record.topic} takes ${limit}`;
-      return refused("TOO_LARGE", detail, true);
+      return rejected("TOO_LARGE", detail, true);
     }
     if (queued.records >= queueRecords) {
-      return refused("QUEUE_FULL", `${queueRecords} records are waiting to be published`);
+      return rejected("QUEUE_FULL", `${queueRecords} records are waiting to be published`);
     }
     if (queued.bytes + bytes > queueBytes) {
-      return refused("QUEUE_FULL", `the records waiting to be published hold ${queueBytes} bytes`);
+      return rejected("QUEUE_FULL", `the records waiting to be published hold ${queueBytes} bytes`);
     }
-    if (lane.refuses && lane.fault) return refused(lane.fault.cause, lane.fault.detail);
+    if (queue.failsFast && queue.failure) return rejected(queue.failure.cause, queue.failure.detail);
     return undefined;
   }
 
-  function offer(record: OutgoingRecord, signal?: AbortSignal): Promise<PublishResult> | PublishRefusal {
+  function offer(record: OutgoingRecord, signal?: AbortSignal): Promise<PublishResult> | PublishRejection {
     const bytes = recordSize(record) + SHARED_OVERHEAD;
-    const early = refusal(record, bytes, signal);
-    if (early !== undefined) return early;
-    const lane = lanes.get(record.topic)!;
+    const rejection = checkAdmission(record, bytes, signal);
+    if (rejection !== undefined) return rejection;
+    const queue = queues.get(record.topic)!;
     queued.records += 1;
     queued.bytes += bytes;
     const { promise, resolve } = Promise.withResolvers<PublishResult>();
-    const publication: Publication = {
+    const pending: PendingRecord = {
       record,
       bytes,
       since: performance.now(),
@@ -132,54 +133,54 @@ export function createProducer(
       alone: false,
       settled: false,
       settle(result) {
-        if (publication.settled) return;
-        publication.settled = true;
-        open.delete(publication);
-        if (signal !== undefined) cancelling.remove(signal, publication);
+        if (pending.settled) return;
+        pending.settled = true;
+        open.delete(pending);
+        if (signal !== undefined) cancellations.remove(signal, pending);
         count(record, result);
         if (result.outcome === "acknowledged") {
-          const seconds = (performance.now() - publication.since) / 1_000;
+          const seconds = (performance.now() - pending.since) / 1_000;
           telemetry.record("weir.publish.duration", { topic: record.topic }, seconds);
         }
         resolve(result);
       },
     };
-    open.add(publication);
-    if (signal !== undefined) cancelling.add(signal, publication);
+    open.add(pending);
+    if (signal !== undefined) cancellations.add(signal, pending);
     timer ??= setTimeout(expire, publishTimeoutMs);
-    lane.add(publication);
+    queue.add(pending);
     return promise;
   }
 
   function end(
-    publication: Publication,
+    pending: PendingRecord,
     cause: "BROKER_AWAY" | "TOPIC_MISSING" | "CANCELLED",
     detail: string,
   ): void {
-    giveUp(publication, cause, detail);
-    lanes.get(publication.record.topic)!.remove(publication);
+    settleAsFailed(pending, cause, detail);
+    queues.get(pending.record.topic)!.remove(pending);
   }
 
   function expire(): void {
     timer = undefined;
-    for (const publication of open) {
-      const left = publication.since + publishTimeoutMs - performance.now();
+    for (const pending of open) {
+      const left = pending.since + publishTimeoutMs - performance.now();
       if (left > 0) {
         timer = setTimeout(expire, left);
         return;
       }
-      const fault = lanes.get(publication.record.topic)!.fault;
-      const reason = fault?.detail ?? "Kafka is slow to acknowledge";
+      const failure = queues.get(pending.record.topic)!.failure;
+      const reason = failure?.detail ?? "Kafka is slow to acknowledge";
       end(
-        publication,
-        fault?.cause ?? "BROKER_AWAY",
+        pending,
+        failure?.cause ?? "BROKER_AWAY",
         `not acknowledged within ${publishTimeoutMs} ms: ${reason}`,
       );
     }
   }
 
   function count({ topic }: OutgoingRecord, { outcome }: PublishResult): void {
-    telemetry.count("weir.publish.records", { topic: lanes.has(topic) ? topic : "other", outcome });
+    telemetry.count("weir.publish.records", { topic: queues.has(topic) ? topic : "other", outcome });
   }
 
   async function close(deadlineMs: number): Promise<void> {
@@ -189,7 +190,7 @@ export function createProducer(
       await Promise.race([drained.promise, late]);
       clearTimeout(deadline);
     }
-    await Promise.all(Array.from(lanes.values(), (lane) => lane.close()));
+    await Promise.all(Array.from(queues.values(), (queue) => queue.close()));
     clearTimeout(timer);
     for (const gauge of gauges) gauge[Symbol.dispose]();
   }
@@ -202,14 +203,14 @@ export function createProducer(
       return Promise.resolve(result);
     },
     offer,
-    room() {
+    waitForCapacity() {
       freed ??= Promise.withResolvers();
       return freed.promise;
     },
-    ready: Promise.all(Array.from(lanes.values(), ({ ready }) => ready)).then(() => {}),
-    get fault() {
-      for (const { fault, rejection } of lanes.values()) {
-        const detail = fault?.detail ?? rejection;
+    ready: Promise.all(Array.from(queues.values(), ({ ready }) => ready)).then(() => {}),
+    get unhealthyReason() {
+      for (const { failure, rejection } of queues.values()) {
+        const detail = failure?.detail ?? rejection;
         if (detail !== undefined) return detail;
       }
       return undefined;
@@ -228,6 +229,10 @@ export function createProducer(
   };
 }
 
-function refused(cause: PublishRefusal["cause"], detail: string, isOfRecord = false): PublishRefusal {
-  return { outcome: "refused", cause, isOfRecord, detail };
+function rejected(
+  cause: PublishRejection["cause"],
+  detail: string,
+  isRecordSpecific = false,
+): PublishRejection {
+  return { outcome: "refused", cause, isRecordSpecific, detail };
 }

@@ -1,6 +1,6 @@
 import { type PartitionReader } from "./partition-reader.ts";
-import { KafkaError, type LogRange } from "./ports.ts";
-import { pause } from "./waiting.ts";
+import { KafkaError, type LogRange } from "../ports.ts";
+import { pause } from "../waiting.ts";
 
 /** What a watchdog needs. */
 export interface WatchdogOptions {
@@ -43,7 +43,7 @@ export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdo
     }
   }
 
-  function isLate({ partition: { partition }, waiting }: PartitionReader): boolean {
+  function isStalled({ partition: { partition }, waiting }: PartitionReader): boolean {
     if (waiting === undefined) return false;
     const last = idle.get(partition);
     const since = last?.offset === waiting.offset ? Math.max(waiting.since, last.at) : waiting.since;
@@ -53,7 +53,7 @@ export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdo
   }
 
   /** A fetch by name, from an offset that the new log has too, goes on as if nothing had happened. */
-  function refuseAnother(
+  function throwIfRecreated(
     readers: readonly PartitionReader[],
     ranges: ReadonlyMap<number, Pick<LogRange, "topicId">> | undefined,
   ): void {
@@ -70,9 +70,9 @@ export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdo
         await pause(stuckMs / 4, signal);
         if (signal.aborted) continue;
         const ranges = await logRanges().catch(() => undefined);
-        refuseAnother(readers(), ranges);
+        throwIfRecreated(readers(), ranges);
         noteIdle(readers(), ranges);
-        for (const reader of readers().filter(isLate)) {
+        for (const reader of readers().filter(isStalled)) {
           const { topic, partition } = reader.partition;
           const { offset, since } = reader.waiting!;
           if (ranges?.get(partition) === undefined) continue;

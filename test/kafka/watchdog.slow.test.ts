@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type Adapter } from "#kafka/adapter.ts";
 import { type KafkaClient } from "#kafka/client.ts";
-import { createConsumer } from "#kafka/consumer.ts";
+import { createConsumer } from "#kafka/consumer/consumer.ts";
 import { adapter as kafkajs } from "#kafka/kafkajs/adapter.ts";
 import { adapter as platformatic } from "#kafka/platformatic/adapter.ts";
 

@@ -5,11 +5,11 @@ import { type ReplayOwner, toReplayRecord } from "#core/dead-letters/replay.ts";
 import { type Result } from "#core/reason.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 
-import { type Admin, type OutgoingRecord, type ReceivedRecord } from "./ports.ts";
-import { type Topic } from "./topics.ts";
+import { type Admin, type OutgoingRecord, type ReceivedRecord } from "../ports.ts";
+import { type Topic } from "../admin/topics.ts";
 
 /** What is known of a letter that is to be read. */
-export interface SoughtLetter extends LogPosition {
+export interface DeadLetterLookup extends LogPosition {
   /** The group that failed on the record, whose place is topic, partition and offset. */
   readonly group: string;
   /** Where the letter is, where that is known. */
@@ -22,7 +22,7 @@ export interface SoughtLetter extends LogPosition {
 export type LogStarts = Map<string, bigint>;
 
 /** How long before the time that the index has for a letter its record may have been written, in milliseconds. */
-const CLOCK_DIFFERENCE_MS = 60_000;
+const CLOCK_SKEW_MS = 60_000;
 /** How many records are looked at for a letter that is not where it was. */
 const MAX_SEARCHED = 20_000;
 
@@ -34,38 +34,38 @@ const MAX_SEARCHED = 20_000;
  *
  * @param starts kept from one call to the next, it spares asking for each of many letters that have left the log.
  */
-export async function readLetter(
+export async function readDeadLetter(
   admin: Pick<Admin, "readAt" | "findByKey" | "logRanges" | "hasTopic">,
   topic: Pick<Topic, "name" | "partitions">,
-  sought: SoughtLetter,
+  lookup: DeadLetterLookup,
   starts: LogStarts = new Map(),
 ): Promise<Result<DeadLetter> | undefined> {
-  const id = deadLetterId(sought.group, sought);
+  const id = deadLetterId(lookup.group, lookup);
   const key = Buffer.from(encodeUtf8(id));
-  const { letterPosition: place } = sought;
-  if (place !== undefined && hasLeft(place, starts)) return undefined;
-  let there: ReceivedRecord | undefined;
-  if (place !== undefined) {
+  const { letterPosition: position } = lookup;
+  if (position !== undefined && isBeforeLogStart(position, starts)) return undefined;
+  let atPosition: ReceivedRecord | undefined;
+  if (position !== undefined) {
     try {
-      there = await admin.readAt(place, place.offset);
+      atPosition = await admin.readAt(position, position.offset);
     } catch (error) {
-      if (await isLogGone(admin, topic, place, starts)) return undefined;
+      if (await isLogGone(admin, topic, position, starts)) return undefined;
       throw error;
     }
-    if (there === undefined && (await findStart(admin, place, starts))) return undefined;
+    if (atPosition === undefined && (await isOutOfRange(admin, position, starts))) return undefined;
   }
   const found =
-    there?.key && key.equals(there.key)
-      ? there
+    atPosition?.key && key.equals(atPosition.key)
+      ? atPosition
       : await admin.findByKey({ topic: topic.name, partition: partitionFor(id, topic.partitions) }, key, {
-          since: Math.max(0, sought.writtenAt - CLOCK_DIFFERENCE_MS),
+          since: Math.max(0, lookup.writtenAt - CLOCK_SKEW_MS),
           maxRecords: MAX_SEARCHED,
         });
-  return found && toLetter(found);
+  return found && toDeadLetter(found);
 }
 
 /** Whether a place lies before the start of its log, by what is known. */
-export function hasLeft({ topic, partition, offset }: LogPosition, starts: LogStarts): boolean {
+export function isBeforeLogStart({ topic, partition, offset }: LogPosition, starts: LogStarts): boolean {
   return offset < (starts.get(`${topic}/${partition}`) ?? 0n);
 }
 
@@ -73,19 +73,19 @@ export function hasLeft({ topic, partition, offset }: LogPosition, starts: LogSt
 export async function isLogGone(
   admin: Pick<Admin, "logRanges" | "hasTopic">,
   topic: Pick<Topic, "name">,
-  place: LogPosition,
+  position: LogPosition,
   starts: LogStarts,
 ): Promise<boolean> {
   // The topic had another name and was deleted since, or it was made anew with fewer partitions.
   const isGone =
-    (place.topic !== topic.name && !(await admin.hasTopic(place.topic))) ||
-    !(await admin.logRanges(place.topic)).has(place.partition);
-  if (isGone) starts.set(`${place.topic}/${place.partition}`, 2n ** 63n);
+    (position.topic !== topic.name && !(await admin.hasTopic(position.topic))) ||
+    !(await admin.logRanges(position.topic)).has(position.partition);
+  if (isGone) starts.set(`${position.topic}/${position.partition}`, 2n ** 63n);
   return isGone;
 }
 
 /** Notes where the log of a place that has no record begins now; answers whether the place is not on it. */
-export async function findStart(
+export async function isOutOfRange(
   admin: Pick<Admin, "logRanges">,
   { topic, partition, offset }: LogPosition,
   starts: LogStarts,
@@ -96,7 +96,7 @@ export async function findStart(
   return offset < range.start || offset >= range.end;
 }
 
-function toLetter({ value }: ReceivedRecord): Result<DeadLetter> {
+function toDeadLetter({ value }: ReceivedRecord): Result<DeadLetter> {
   return decodeDeadLetter(value ?? new Uint8Array());
 }
 
@@ -105,14 +105,14 @@ function toLetter({ value }: ReceivedRecord): Result<DeadLetter> {
  * soon drop it for its age: then half of the topic's retention is left to it. (When its event was accepted, a header says.)
  */
 export function replayRecord(
-  letter: DeadLetter,
+  deadLetter: DeadLetter,
   attempt: number,
   owner: ReplayOwner,
   retentionMs: number,
 ): OutgoingRecord {
   return {
     topic: owner.topic,
-    ...toReplayRecord(letter, attempt, owner),
-    timestamp: Math.max(letter.timestamp, Math.ceil(Date.now() - retentionMs / 2)),
+    ...toReplayRecord(deadLetter, attempt, owner),
+    timestamp: Math.max(deadLetter.timestamp, Math.ceil(Date.now() - retentionMs / 2)),
   };
 }

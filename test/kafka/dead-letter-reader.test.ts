@@ -2,8 +2,8 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
-import { createLetterFeed } from "#kafka/letter-feed.ts";
-import { type LogStarts, readLetter, type SoughtLetter } from "#kafka/letter-reader.ts";
+import { createDeadLetterBulkReader } from "#kafka/dead-letters/bulk-reader.ts";
+import { type LogStarts, readDeadLetter, type DeadLetterLookup } from "#kafka/dead-letters/reader.ts";
 import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
@@ -11,8 +11,8 @@ import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts"
 const GROUP = "group";
 
 /** The letter of a record of partition 0, of so many bytes. */
-function letterOf(topic: string, offset: bigint, bytes = 10): OutgoingRecord {
-  const letter = encodeDeadLetter({
+function deadLetterRecord(topic: string, offset: bigint, bytes = 10): OutgoingRecord {
+  const deadLetter = encodeDeadLetter({
     reason: "MALFORMED",
     detail: "made by a test",
     group: GROUP,
@@ -24,7 +24,7 @@ function letterOf(topic: string, offset: bigint, bytes = 10): OutgoingRecord {
     value: new Uint8Array(bytes).fill(Number(offset)),
     time: timestampFrom(1_700_000_000, 0),
   });
-  return { topic, partition: 0, ...letter, timestamp: Date.now() };
+  return { topic, partition: 0, ...deadLetter, timestamp: Date.now() };
 }
 
 describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
@@ -69,33 +69,37 @@ describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
     };
   }
 
-  const sought = (topic: string, offset: bigint, place: bigint | undefined) => ({
+  const lookup = (topic: string, offset: bigint, knownOffset: bigint | undefined) => ({
     group: GROUP,
     topic: "events",
     partition: 0,
     offset,
-    letterPosition: place === undefined ? undefined : { topic, partition: 0, offset: place },
+    letterPosition: knownOffset === undefined ? undefined : { topic, partition: 0, offset: knownOffset },
     writtenAt: Date.now() - 10_000,
   });
 
   test("come by few fetches, each what it is", async () => {
     const offsets = Array.from({ length: 60 }, (_, index) => BigInt(index));
-    const topic = await topicWith((name) => offsets.map((offset) => letterOf(name, offset, 60_000)));
+    const topic = await topicWith((name) => offsets.map((offset) => deadLetterRecord(name, offset, 60_000)));
     const admin = counting();
-    const feed = createLetterFeed(admin, { name: topic, partitions: 1 });
+    const reader = createDeadLetterBulkReader(admin, { name: topic, partitions: 1 });
     for (const offset of offsets) {
-      const letter = await feed.read(sought(topic, offset, offset));
-      expect(letter).toMatchObject({ ok: true, value: { position: { offset } } });
+      const deadLetter = await reader.read(lookup(topic, offset, offset));
+      expect(deadLetter).toMatchObject({ ok: true, value: { position: { offset } } });
     }
     // 80 kB each, a megabyte a fetch.
     expect(admin.calls("readFrom")).toBeLessThan(10);
   });
 
   test("are found by their key where they are not where they were, and where that is not known", async () => {
-    const topic = await topicWith((name) => [letterOf(name, 1n), letterOf(name, 2n), letterOf(name, 3n)]);
-    const feed = createLetterFeed(broker.admin, { name: topic, partitions: 1 });
-    for (const place of [0n, undefined])
-      expect(await feed.read(sought(topic, 2n, place))).toMatchObject({
+    const topic = await topicWith((name) => [
+      deadLetterRecord(name, 1n),
+      deadLetterRecord(name, 2n),
+      deadLetterRecord(name, 3n),
+    ]);
+    const reader = createDeadLetterBulkReader(broker.admin, { name: topic, partitions: 1 });
+    for (const knownOffset of [0n, undefined])
+      expect(await reader.read(lookup(topic, 2n, knownOffset))).toMatchObject({
         ok: true,
         value: { position: { offset: 2n } },
       });
@@ -103,46 +107,46 @@ describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
 
   test("are undefined where their topic has them no longer, and a record under their key that is none a refusal", async () => {
     const topic = await topicWith((name) => [
-      letterOf(name, 1n),
-      { ...letterOf(name, 2n), value: Buffer.from("{}") },
-      letterOf(name, 3n),
+      deadLetterRecord(name, 1n),
+      { ...deadLetterRecord(name, 2n), value: Buffer.from("{}") },
+      deadLetterRecord(name, 3n),
     ]);
     await broker.deleteRecords(topic, 0, 1n);
-    const feed = createLetterFeed(broker.admin, { name: topic, partitions: 1 });
-    expect(await feed.read(sought(topic, 1n, 0n))).toBeUndefined();
-    expect(await feed.read(sought(topic, 2n, 1n))).toMatchObject({ ok: false });
-    expect(await feed.read(sought(topic, 9n, 2n))).toBeUndefined();
-    expect(await feed.read(sought(topic, 3n, 2n))).toMatchObject({ ok: true });
+    const reader = createDeadLetterBulkReader(broker.admin, { name: topic, partitions: 1 });
+    expect(await reader.read(lookup(topic, 1n, 0n))).toBeUndefined();
+    expect(await reader.read(lookup(topic, 2n, 1n))).toMatchObject({ ok: false });
+    expect(await reader.read(lookup(topic, 9n, 2n))).toBeUndefined();
+    expect(await reader.read(lookup(topic, 3n, 2n))).toMatchObject({ ok: true });
   });
 
   test("that have left their topic, many of them, are looked for once", async () => {
     const offsets = Array.from({ length: 50 }, (_, index) => BigInt(index));
-    const topic = await topicWith((name) => offsets.map((offset) => letterOf(name, offset)));
+    const topic = await topicWith((name) => offsets.map((offset) => deadLetterRecord(name, offset)));
     await broker.deleteRecords(topic, 0, 49n);
     const of = { name: topic, partitions: 1 };
     const admin = counting();
-    const feed = createLetterFeed(admin, of);
+    const reader = createDeadLetterBulkReader(admin, of);
     const starts: LogStarts = new Map();
     const readers = [
-      (letter: SoughtLetter) => feed.read(letter),
-      (letter: SoughtLetter) => readLetter(admin, of, letter, starts),
+      (deadLetter: DeadLetterLookup) => reader.read(deadLetter),
+      (deadLetter: DeadLetterLookup) => readDeadLetter(admin, of, deadLetter, starts),
     ];
     for (const read of readers) {
       for (const offset of offsets.slice(0, -1))
-        expect(await read(sought(topic, offset, offset))).toBeUndefined();
-      expect(await read(sought(topic, 49n, 49n))).toMatchObject({ ok: true });
+        expect(await read(lookup(topic, offset, offset))).toBeUndefined();
+      expect(await read(lookup(topic, 49n, 49n))).toMatchObject({ ok: true });
     }
     expect([admin.calls("findByKey"), admin.calls("readFrom"), admin.calls("readAt")]).toEqual([0, 2, 3]);
     // A topic that they had before, and that is gone, is no reason to try again.
     for (const each of [
-      feed.read(sought("weir.gone", 0n, 0n)),
-      readLetter(admin, of, sought("weir.gone", 0n, 0n)),
+      reader.read(lookup("weir.gone", 0n, 0n)),
+      readDeadLetter(admin, of, lookup("weir.gone", 0n, 0n)),
     ])
       expect(await each).toBeUndefined();
     // Of a topic that the letters had before or have since, that says nothing.
-    const other = await topicWith((name) => [letterOf(name, 0n)]);
-    const there = sought(other, 0n, 0n);
-    expect(await readLetter(admin, { name: other, partitions: 1 }, there, starts)).toMatchObject({
+    const other = await topicWith((name) => [deadLetterRecord(name, 0n)]);
+    const there = lookup(other, 0n, 0n);
+    expect(await readDeadLetter(admin, { name: other, partitions: 1 }, there, starts)).toMatchObject({
       ok: true,
     });
   });
@@ -152,15 +156,15 @@ describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
     const admin = counting();
     // It knows both partitions.
     await admin.logRanges(topic);
-    await broker.remake(topic, 1);
+    await broker.recreateTopic(topic, 1);
     const of = { name: topic, partitions: 1 };
-    const feed = createLetterFeed(admin, of);
+    const reader = createDeadLetterBulkReader(admin, of);
     const starts: LogStarts = new Map();
     const there = { topic, partition: 1, offset: 0n };
     for (const offset of [1n, 2n]) {
-      const letter = { ...sought(topic, offset, undefined), letterPosition: there };
-      expect(await feed.read(letter)).toBeUndefined();
-      expect(await readLetter(admin, of, letter, starts)).toBeUndefined();
+      const deadLetter = { ...lookup(topic, offset, undefined), letterPosition: there };
+      expect(await reader.read(deadLetter)).toBeUndefined();
+      expect(await readDeadLetter(admin, of, deadLetter, starts)).toBeUndefined();
     }
     expect([admin.calls("readFrom"), admin.calls("readAt")]).toEqual([1, 1]);
   });

@@ -5,7 +5,7 @@ export interface AbortedTransaction {
 }
 
 /** A record batch, or a record of one. */
-interface Place {
+interface LogEntry {
   readonly producerId: bigint;
   readonly offset: bigint;
   /** The key of a control record, which ends a transaction of the producer's. */
@@ -16,13 +16,16 @@ interface Place {
 const ABORT = 0;
 
 /** Answers of one place after another, in the order of the log, whether its producer is in a transaction that was aborted. */
-export function createAbortedFilter(transactions: readonly AbortedTransaction[]): (place: Place) => boolean {
+export function createAbortedFilter(
+  transactions: readonly AbortedTransaction[],
+): (entry: LogEntry) => boolean {
   // The brokers list them by their end.
-  const ahead = transactions.toSorted((a, b) => Number(a.firstOffset - b.firstOffset));
-  const aborting = new Set<bigint>();
+  const upcoming = transactions.toSorted((a, b) => Number(a.firstOffset - b.firstOffset));
+  const abortedProducers = new Set<bigint>();
   return ({ producerId, offset, marker }) => {
-    while (ahead.length > 0 && ahead[0]!.firstOffset <= offset) aborting.add(ahead.shift()!.producerId);
-    if (marker?.readInt16BE(2) === ABORT) aborting.delete(producerId);
-    return aborting.has(producerId);
+    while (upcoming.length > 0 && upcoming[0]!.firstOffset <= offset)
+      abortedProducers.add(upcoming.shift()!.producerId);
+    if (marker?.readInt16BE(2) === ABORT) abortedProducers.delete(producerId);
+    return abortedProducers.has(producerId);
   };
 }

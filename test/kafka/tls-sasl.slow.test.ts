@@ -87,7 +87,9 @@ describe.each(CLIENTS)("%s", (name) => {
           log,
           telemetry,
         });
-        await expect.poll(() => producer.fault, { timeout: 20_000 }).toMatch(/self-signed certificate/);
+        await expect
+          .poll(() => producer.unhealthyReason, { timeout: 20_000 })
+          .toMatch(/self-signed certificate/);
       }
     });
   });

@@ -1,4 +1,4 @@
-import { type Admin, KafkaError, type TopicDescription } from "./ports.ts";
+import { type Admin, KafkaError, type TopicDescription } from "../ports.ts";
 
 const MIN_IN_SYNC = "min.insync.replicas";
 
@@ -74,7 +74,7 @@ export function topicTable(settings: TopicSettings): readonly [events: Topic, de
 /** The topics that are there, as they are. Changes nothing. */
 export async function findTopics(admin: Admin, settings: TopicSettings): Promise<readonly FoundTopic[]> {
   const topics = topicTable(settings);
-  const wantedReplication = await copiesOfNew(admin, settings);
+  const wantedReplication = await replicationForNewTopics(admin, settings);
   const found = await admin.describeTopics(topics.map(({ name }) => name));
   return topics.flatMap((topic) => {
     const actual = found.get(topic.name);
@@ -112,10 +112,10 @@ export async function ensureTopics(
   let found = await findTopics(admin, settings);
   const missing = topics.filter(({ name }) => !found.some((each) => each.name === name));
   if (missing.length > 0) {
-    const replication = await copiesOfNew(admin, settings);
+    const replication = await replicationForNewTopics(admin, settings);
     for (const topic of missing) {
       const { name, partitions } = topic;
-      const config = topicConfig(topic, minInSyncAmong(replication));
+      const config = topicConfig(topic, defaultMinInSync(replication));
       await admin.createTopic({ name, partitions, replication, config });
     }
     found = await findTopics(admin, settings);
@@ -146,7 +146,7 @@ export async function ensureTopics(
   }));
 }
 
-async function copiesOfNew(admin: Admin, { replication }: TopicSettings): Promise<number> {
+async function replicationForNewTopics(admin: Admin, { replication }: TopicSettings): Promise<number> {
   return replication ?? Math.min(3, await admin.brokerCount());
 }
 
@@ -155,23 +155,23 @@ async function copiesOfNew(admin: Admin, { replication }: TopicSettings): Promis
  * would refuse every record. What an operator demands beyond that stays.
  */
 function minInSyncOf({ replication, inSync, config }: TopicDescription): number {
-  const demanded = Math.min(Number(config.get(MIN_IN_SYNC)), replication);
-  return Math.max(demanded, inSync >= 2 ? minInSyncAmong(replication) : 1);
+  const configured = Math.min(Number(config.get(MIN_IN_SYNC)), replication);
+  return Math.max(configured, inSync >= 2 ? defaultMinInSync(replication) : 1);
 }
 
-function minInSyncAmong(replication: number): number {
+function defaultMinInSync(replication: number): number {
   return replication >= 3 ? 2 : 1;
 }
 
 /** Which topics have fewer copies than they would be made with now, or do not wait for them, and what to do; undefined where none has. */
-export function missingCopies(topics: readonly FoundTopic[]): string | undefined {
-  const copies = topics.flatMap(({ name, replication, wantedReplication, minInSync }) => {
+export function describeUnderReplication(topics: readonly FoundTopic[]): string | undefined {
+  const problems = topics.flatMap(({ name, replication, wantedReplication, minInSync }) => {
     if (replication < wantedReplication) return [`${name} has ${replication} of ${wantedReplication}`];
-    return minInSync < minInSyncAmong(replication) ? [`${name} waits for one of its ${replication}`] : [];
+    return minInSync < defaultMinInSync(replication) ? [`${name} waits for one of its ${replication}`] : [];
   });
-  if (copies.length === 0) return undefined;
+  if (problems.length === 0) return undefined;
   return (
-    `too few copies: ${copies.join(", ")}. What is acknowledged may be on one broker alone. Add copies with Kafka's ` +
+    `too few copies: ${problems.join(", ")}. What is acknowledged may be on one broker alone. Add copies with Kafka's ` +
     "kafka-reassign-partitions.sh, then run `npm run migrate`. Where WEIR_TOPIC_REPLICATION is set, new topics wait for " +
     "so many brokers"
   );

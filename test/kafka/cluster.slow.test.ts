@@ -1,7 +1,12 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 
 import { type Admin } from "#kafka/ports.ts";
-import { ensureTopics, findTopics, missingCopies, type TopicSettings } from "#kafka/topics.ts";
+import {
+  ensureTopics,
+  findTopics,
+  describeUnderReplication,
+  type TopicSettings,
+} from "#kafka/admin/topics.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
 import { type Cluster, killLeaders, openCluster } from "./cluster-fixture.ts";
@@ -90,7 +95,7 @@ test.each(CLIENTS)("topics that were made with too few brokers are told by %s", 
     { replication: 2, wantedReplication: 3 },
     { replication: 3, wantedReplication: 3 },
   ]);
-  expect(missingCopies(found)).toMatch(`too few copies: ${events} has 2 of 3. `);
+  expect(describeUnderReplication(found)).toMatch(`too few copies: ${events} has 2 of 3. `);
 });
 
 test.each(CLIENTS)("two copies in sync are demanded by %s once there are two", async (name) => {
@@ -146,7 +151,7 @@ describe("where a leader moves to the broker that has acknowledged another parti
       leader!.proxy.mode = "pass";
       await both;
       await leader!.start();
-      for (const { topic } of all) await cluster.untilInStep(topic);
+      for (const { topic } of all) await cluster.untilInSync(topic);
     });
   }, 120_000);
 

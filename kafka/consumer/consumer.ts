@@ -1,13 +1,13 @@
 import { type Logger } from "#runtime/log.ts";
 
-import { type Adapter, type Member } from "./adapter.ts";
-import { createAdmin } from "./admin.ts";
-import { type ConnectionOptions } from "./connection.ts";
-import { errorText } from "./errors.ts";
+import { type Adapter, type Member } from "../adapter.ts";
+import { createAdmin } from "../admin/admin.ts";
+import { type ConnectionOptions } from "../connection.ts";
+import { errorText } from "../errors.ts";
 import { createPartitionReader, type PartitionReader, type Source } from "./partition-reader.ts";
-import { type Admin, type Consumer, type ConsumerHandler, KafkaError, type LogRange } from "./ports.ts";
-import { type Topic } from "./topics.ts";
-import { backoff, pause, within } from "./waiting.ts";
+import { type Admin, type Consumer, type ConsumerHandler, KafkaError, type LogRange } from "../ports.ts";
+import { type Topic } from "../admin/topics.ts";
+import { backoff, pause, within } from "../waiting.ts";
 import { createWatchdog, type Watchdog } from "./watchdog.ts";
 
 /** What a consumer needs. Durations are milliseconds. */
@@ -31,7 +31,7 @@ export interface ConsumerOptions {
 }
 
 /** How long a handler that was told to let go may take at a stop; then the group is left without it. */
-const LET_GO_MS = 5_000;
+const ABORT_GRACE_MS = 5_000;
 /** A membership that lasted this long says that the next failure is a new one. */
 const STABLE_MS = 60_000;
 
@@ -58,7 +58,7 @@ export function createConsumer(
   const readers = new Map<number, PartitionReader>();
   let owned: readonly PartitionReader[] = [];
   let memberId: string | undefined;
-  let memberFault: string | undefined = `group ${group} is not joined yet`;
+  let membershipProblem: string | undefined = `group ${group} is not joined yet`;
 
   function loseAll(): void {
     for (const reader of owned) reader.lose();
@@ -67,7 +67,7 @@ export function createConsumer(
 
   function assign(member: Member, partitions: readonly number[], logRange: LogRanges): void {
     loseAll();
-    memberFault = undefined;
+    membershipProblem = undefined;
     const commit = createCommitter(member, () => owned === assigned, log);
     const assigned = partitions.map((partition) => {
       const source: Source = {
@@ -99,15 +99,15 @@ export function createConsumer(
     for (const reader of owned) reader.stop();
     const ended = Promise.all(owned.map((reader) => reader.ended));
     if (await isSettled(ended, drainMs)) return;
-    for (const reader of owned) reader.hurry();
-    if (await isSettled(ended, LET_GO_MS)) return;
+    for (const reader of owned) reader.abort();
+    if (await isSettled(ended, ABORT_GRACE_MS)) return;
     log.error("The group is left while a partition is still being worked on", {
-      waitedMs: drainMs + LET_GO_MS,
+      waitedMs: drainMs + ABORT_GRACE_MS,
     });
   }
 
   /** One membership: resolves when it ended because it was to, and what was in flight is finished. */
-  async function belong(signal: AbortSignal, logRange: LogRanges, watchdog: Watchdog): Promise<void> {
+  async function runMembership(signal: AbortSignal, logRange: LogRanges, watchdog: Watchdog): Promise<void> {
     await using member: Member = adapter.openMember({
       connection,
       group,
@@ -138,32 +138,32 @@ export function createConsumer(
     const watchdog = createWatchdog({ stuckMs, logRanges: () => admin.logRanges(topic.name) });
     let failures = 0;
     while (!signal.aborted) {
-      const began = performance.now();
+      const startedAt = performance.now();
       try {
-        await belong(signal, logRange, watchdog);
+        await runMembership(signal, logRange, watchdog);
       } catch (error) {
         loseAll();
         if (signal.aborted) break;
-        if (performance.now() - began > STABLE_MS) failures = 0;
+        if (performance.now() - startedAt > STABLE_MS) failures = 0;
         failures += 1;
-        memberFault = `group ${group} is not consumed: ${errorText(error)}`;
+        membershipProblem = `group ${group} is not consumed: ${errorText(error)}`;
         log.warn("Consuming was interrupted and is tried again", { failures, error });
         await pause(backoff(failures, 500, 10_000), signal);
       }
     }
     owned = [];
-    memberFault = `group ${group} was left`;
+    membershipProblem = `group ${group} was left`;
   }
 
   return {
     run,
-    get fault() {
-      if (memberFault !== undefined) return memberFault;
-      const failed = owned.find(({ fault }) => fault !== undefined);
-      return failed && `${topic.name} partition ${failed.partition.partition}: ${failed.fault}`;
+    get unhealthyReason() {
+      if (membershipProblem !== undefined) return membershipProblem;
+      const failed = owned.find(({ unhealthyReason: fault }) => fault !== undefined);
+      return failed && `${topic.name} partition ${failed.partition.partition}: ${failed.unhealthyReason}`;
     },
     get isJoined() {
-      return memberFault === undefined;
+      return membershipProblem === undefined;
     },
     get assignment() {
       return owned.map(({ partition }) => partition);
@@ -180,13 +180,13 @@ export function createConsumer(
  */
 function createCommitter(
   member: Pick<Member, "commit">,
-  isOurs: () => boolean,
+  isStillOwner: () => boolean,
   log: Logger,
 ): (partition: number, offset: bigint) => Promise<void> {
   let due = new Map<number, bigint>();
   let committed: Promise<void> = Promise.resolve();
   async function commitDue(): Promise<void> {
-    if (due.size === 0 || !isOurs()) return;
+    if (due.size === 0 || !isStillOwner()) return;
     const offsets = due;
     due = new Map();
     await member.commit(offsets).catch((error: unknown) => {
@@ -215,12 +215,12 @@ type LogRanges = (partition: number) => Promise<LogRange>;
 
 /** What the broker says of a partition. Partitions that ask at the same time share the answer. */
 function createLogRanges(admin: Admin, group: string, topic: string): LogRanges {
-  let asked: Promise<[Awaited<ReturnType<Admin["logRanges"]>>, ReadonlyMap<number, bigint>]> | undefined;
+  let pending: Promise<[Awaited<ReturnType<Admin["logRanges"]>>, ReadonlyMap<number, bigint>]> | undefined;
   return async (partition) => {
-    asked ??= Promise.all([admin.logRanges(topic), admin.committedOffsets(group, topic)]).finally(() => {
-      asked = undefined;
+    pending ??= Promise.all([admin.logRanges(topic), admin.committedOffsets(group, topic)]).finally(() => {
+      pending = undefined;
     });
-    const [ranges, committed] = await asked;
+    const [ranges, committed] = await pending;
     const range = ranges.get(partition);
     if (range === undefined) throw new KafkaError(`topic ${topic} has no partition ${partition} any more`);
     return { ...range, committed: committed.get(partition) };
