@@ -1,0 +1,15 @@
+import { AccountingService } from "#gen/weir/admin/v1/accounting_pb.ts";
+import { type ServerContext } from "../context.ts";
+import { type FeatureParts, rpcService } from "../feature.ts";
+import { createAccountingService } from "./service.ts";
+
+/** Lets operators check that every record in Kafka is accounted for in PostgreSQL. */
+export function accountingFeature(context: ServerContext): FeatureParts {
+  const service = createAccountingService({
+    ...context.persist,
+    database: context.readDatabase,
+    schema: context.schema,
+    admin: context.kafkaAdmin,
+  });
+  return { rpcServices: [rpcService(AccountingService, ["kafka", "postgresql"], service)] };
+}

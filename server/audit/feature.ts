@@ -1,0 +1,14 @@
+import { AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
+import { type ServerContext } from "../context.ts";
+import { type FeatureParts, rpcService } from "../feature.ts";
+import { auditWrites } from "./interceptor.ts";
+import { createAuditService } from "./service.ts";
+
+/** Records every call with the scope admin.write, in any feature, and serves the audit log. */
+export function auditFeature({ adminDatabase: database, adminLimiter, log }: ServerContext): FeatureParts {
+  const service = createAuditService({ database, inTurn: adminLimiter });
+  return {
+    rpcServices: [rpcService(AuditService, ["postgresql"], service)],
+    wrapRouter: (router) => auditWrites(router, { database, log: log.scope("audit") }),
+  };
+}

@@ -1,0 +1,160 @@
+import { loadKafkaClient } from "#kafka/client.ts";
+import { type Admin, type Producer } from "#kafka/ports.ts";
+import { type Topic, topicTable } from "#kafka/topics.ts";
+import { countConnections, createDatabase, type Database } from "#postgres/db/pool.ts";
+import { createProgress, type Progress } from "#postgres/log/progress.ts";
+import { SEARCH_SETTINGS } from "#postgres/search/index.ts";
+import { type ProcessContext } from "#runtime/process.ts";
+import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
+import { shuttingDown } from "./http/serving.ts";
+import { createInTurn, type InTurn } from "./rpc/admin-limiter.ts";
+import { createErrorFunnel, type ErrorFunnel } from "./rpc/error-funnel.ts";
+import { createSemaphore } from "./semaphore.ts";
+
+/** The groups of settings that the server reads. */
+export const SETTINGS = [
+  "process",
+  "http",
+  "jwt",
+  "limits",
+  "database",
+  "search",
+  "facets",
+  "tail",
+  "admin",
+  "kafka",
+  "topics",
+  "producer",
+  "progress",
+  "workers",
+] as const;
+
+/** The settings, logger, telemetry and lifecycle of the server process. */
+export type ServerProcess = ProcessContext<(typeof SETTINGS)[number]>;
+
+/** What more than one feature needs. Anything that a single feature uses is created in its own `feature.ts`. */
+export interface ServerContext extends ServerProcess {
+  readonly kafkaAdmin: Admin;
+  readonly producer: Producer;
+  readonly eventsTopic: Topic;
+  readonly deadLettersTopic: Topic;
+  /** The consumer group that stores events, and the topic that it consumes. */
+  readonly persist: { readonly group: string; readonly topic: string };
+  /** Follows the checkpoints of the `persist` group. */
+  readonly progress: Progress;
+  /** The read-only pool for searches and other short queries. */
+  readonly readDatabase: Database;
+  /** The read-only pool for `progress` and receipts, separate so that searches cannot delay them. */
+  readonly progressDatabase: Database;
+  /** The pool of the admin services, and the only one that can write. */
+  readonly adminDatabase: Database;
+  readonly schema: SchemaWatch;
+  /** The concurrency limit that all admin services share. */
+  readonly adminLimiter: InTurn;
+  readonly funnel: ErrorFunnel;
+  /** Aborted with a SHUTTING_DOWN error when the server begins to stop. */
+  readonly streamsEnd: AbortSignal;
+}
+
+/** Creates the shared clients. They connect lazily, so this succeeds while Kafka or PostgreSQL is unavailable. */
+export async function createServerContext(process: ServerProcess): Promise<ServerContext> {
+  const { config, log, telemetry, resources, stopping } = process;
+  const { kafka, admin } = config;
+  const { poolSize, statementTimeoutMs } = config.search;
+
+  const client = await loadKafkaClient(kafka.client);
+  const [eventsTopic, deadLettersTopic] = topicTable(config.topics);
+  const kafkaAdmin = resources.use(client.createAdmin({ connection: kafka, log }));
+  const producer = resources.use(
+    client.createProducer({ ...config.producer, connection: kafka, topics: [eventsTopic], log, telemetry }),
+  );
+
+  const readDatabase = openReadPool(process, {
+    applicationName: "weir server",
+    poolSize,
+    statementTimeoutMs,
+  });
+  observePool(process, "read", readDatabase);
+  const progressDatabase = openReadPool(process, {
+    applicationName: "weir server progress",
+    // One connection polls the checkpoints, the other looks up the outcomes of events.
+    poolSize: 2,
+    statementTimeoutMs,
+  });
+  const adminDatabase = resources.use(
+    createDatabase({
+      url: config.database.url,
+      poolSize: admin.poolSize,
+      statementTimeoutMs: admin.statementTimeoutMs,
+      connectTimeoutMs: config.database.connectTimeoutMs,
+      applicationName: "weir server admin",
+      logger: log.scope("postgres"),
+    }),
+  );
+
+  const schema = createSchemaWatch(readDatabase);
+  const persist = { group: config.workers.persistGroup, topic: eventsTopic.name };
+  const streamsEnd = new AbortController();
+  stopping.addEventListener("abort", () => streamsEnd.abort(shuttingDown()), { once: true });
+
+  return {
+    ...process,
+    kafkaAdmin,
+    producer,
+    eventsTopic,
+    deadLettersTopic,
+    persist,
+    progress: createProgress({
+      ...persist,
+      database: progressDatabase,
+      url: config.database.url,
+      pollMs: config.progress.pollMs,
+      log: log.scope("progress"),
+    }),
+    readDatabase,
+    progressDatabase,
+    adminDatabase,
+    schema,
+    adminLimiter: createInTurn(
+      createSemaphore({ concurrency: admin.concurrency, queue: admin.queue, waitMs: admin.queueWaitMs }),
+      schema,
+    ),
+    funnel: createErrorFunnel(log.scope("request"), config.http.readLimitBytes),
+    streamsEnd: streamsEnd.signal,
+  };
+}
+
+/** Opens a read-only pool, on the read replica if one is configured. It is closed when the process stops. */
+export function openReadPool(
+  { config, log, resources }: ServerProcess,
+  pool: { readonly applicationName: string; readonly poolSize: number; readonly statementTimeoutMs: number },
+): Database {
+  return resources.use(
+    createDatabase({
+      ...pool,
+      url: config.search.databaseUrl ?? config.database.url,
+      connectTimeoutMs: config.database.connectTimeoutMs,
+      readOnly: true,
+      settings: SEARCH_SETTINGS,
+      logger: log.scope("postgres"),
+    }),
+  );
+}
+
+/** Reports the connections of a pool in the gauge weir.database.connections. */
+export function observePool(
+  { telemetry, resources }: ServerProcess,
+  pool: "read" | "export" | "tail",
+  database: Database,
+): void {
+  resources.use(
+    telemetry.observe("weir.database.connections", () => {
+      const { idle, used, waiting } = countConnections(database);
+      return [
+        [{ pool, state: "idle" }, idle],
+        [{ pool, state: "used" }, used],
+        [{ pool, state: "waiting" }, waiting],
+      ];
+    }),
+  );
+}

@@ -1,0 +1,46 @@
+import { type DescMethod, type DescService } from "@bufbuild/protobuf";
+import { type ConnectRouter, type ServiceImpl } from "@connectrpc/connect";
+import { type Service } from "#runtime/service.ts";
+import { type ServerContext } from "./context.ts";
+import { type HttpRoute } from "./http/http-routes.ts";
+import { type FromBytes } from "./rpc/unary.ts";
+
+/** Wires one feature of the server. Each folder exports its own from `feature.ts`, and `main.ts` lists them. */
+export type Feature = (context: ServerContext) => FeatureParts;
+
+/** What a feature adds to the server. */
+export interface FeatureParts {
+  readonly rpcServices?: readonly RpcService[];
+  readonly httpRoutes?: readonly HttpRoute[];
+  /** Background tasks. They start before the port opens and stop after it closes. */
+  readonly tasks?: readonly Service[];
+  /** Wraps the router on which the RPC services of all features are registered. */
+  readonly wrapRouter?: (router: ConnectRouter) => ConnectRouter;
+  /** Unary methods served by the fast path (rpc/unary.ts) instead of connect-node. */
+  readonly fastPath?: ReadonlyMap<DescMethod, FromBytes>;
+  /** Streaming methods that finish by themselves on `streamsEnd`. All other streams are aborted then. */
+  readonly drains?: readonly DescMethod[];
+}
+
+/** An external system whose availability decides whether a service is ready. */
+export type Dependency = "kafka" | "postgresql";
+
+/** An RPC service with its implementation. */
+export interface RpcService {
+  readonly name: string;
+  readonly dependencies: readonly Dependency[];
+  readonly register: (router: ConnectRouter) => void;
+}
+
+/** Declares an RPC service. /readyz and grpc.health.v1 report it as ready while all its `dependencies` are available. */
+export function rpcService<S extends DescService>(
+  service: S,
+  dependencies: readonly Dependency[],
+  implementation: Partial<ServiceImpl<S>>,
+): RpcService {
+  return {
+    name: service.typeName,
+    dependencies,
+    register: (router) => void router.service(service, implementation),
+  };
+}

@@ -1,0 +1,58 @@
+import { type ConnectRouter } from "@connectrpc/connect";
+import { Health } from "#gen/health/v1/health_pb.ts";
+import { type TokenKeys } from "../auth/token-keys.ts";
+import { type ServerContext } from "../context.ts";
+import { type RpcService } from "../feature.ts";
+import { type HttpRoute } from "../http/http-routes.ts";
+import { type TopicSetup } from "../topic-setup.ts";
+import { createReadiness, type Readiness } from "./readiness.ts";
+import { createHealthService } from "./service.ts";
+import { healthzRoute, metricsRoute, readyzRoute } from "./status-routes.ts";
+
+/** The endpoints that report the state of the server. None needs a token. */
+export interface HealthParts {
+  readonly readiness: Readiness;
+  /** Registers grpc.health.v1. */
+  readonly register: (router: ConnectRouter) => void;
+  /** /healthz and /readyz. */
+  readonly statusRoutes: readonly HttpRoute[];
+  readonly metricsRoute: HttpRoute;
+}
+
+/** What health reports on. */
+export interface HealthSubjects {
+  readonly rpcServices: readonly RpcService[];
+  readonly topics: TopicSetup;
+  readonly keys: TokenKeys;
+}
+
+/** Wires health and readiness. They report on the other features, so the server creates them after those. */
+export function createHealth(
+  context: ServerContext,
+  { rpcServices, topics, keys }: HealthSubjects,
+): HealthParts {
+  const { kafkaAdmin, producer, eventsTopic, schema } = context;
+  const readiness = createReadiness({
+    dependencies: {
+      // Until the first topic check has finished, the other probes give a more useful reason.
+      kafka: async () =>
+        (topics.looked ? topics.fault : undefined) ??
+        producer.fault ??
+        (await kafkaAdmin.probe([eventsTopic.name])) ??
+        topics.fault,
+      postgresql: () => schema.probe(),
+      ...(keys.probe && { issuer: keys.probe }),
+    },
+    everywhere: keys.probe ? ["issuer"] : [],
+    services: Object.fromEntries(rpcServices.map(({ name, dependencies }) => [name, dependencies])),
+    notes: { kafka: () => topics.note },
+    stopping: context.stopping,
+    log: context.log.scope("readiness"),
+  });
+  return {
+    readiness,
+    register: (router) => void router.service(Health, createHealthService(readiness)),
+    statusRoutes: [healthzRoute, readyzRoute(readiness)],
+    metricsRoute: metricsRoute(context.telemetry),
+  };
+}

@@ -1,0 +1,38 @@
+import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
+import { traceProducer } from "#kafka/traced.ts";
+import { type ServerContext } from "../context.ts";
+import { type FeatureParts, rpcService } from "../feature.ts";
+import { createAdmission } from "./admit.ts";
+import { createEventRoutes } from "./http-events.ts";
+import { createStoredWatch } from "./receipts.ts";
+import { createIngest } from "./service.ts";
+
+/** Accepts events over RPC and plain HTTP and publishes them to Kafka. */
+export function ingestFeature(context: ServerContext): FeatureParts {
+  const { config, telemetry, eventsTopic, streamsEnd } = context;
+  const { limits } = config;
+  const admission = createAdmission({
+    producer: traceProducer(context.producer, context.tracer),
+    limits,
+    topic: eventsTopic.name,
+    partitions: eventsTopic.partitions,
+    maxRecordBytes: eventsTopic.maxMessageBytes,
+    telemetry,
+  });
+  const stored = createStoredWatch({
+    ...context.persist,
+    database: context.progressDatabase,
+    progress: context.progress,
+    capacity: config.progress.waits,
+    telemetry,
+    stopping: streamsEnd,
+  });
+  context.resources.use(telemetry.observe("weir.ingest.waiting", () => [[{}, stored.waiting]]));
+  const ingest = createIngest({ admission, limits, stored, stopping: streamsEnd });
+  return {
+    rpcServices: [rpcService(IngestService, ["kafka"], ingest.service)],
+    httpRoutes: createEventRoutes({ admission, limits, maxBodyBytes: config.http.readLimitBytes }),
+    fastPath: ingest.fromBytes,
+    drains: [IngestService.method.streamEvents],
+  };
+}

@@ -1,0 +1,40 @@
+import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
+import { SearchService } from "#gen/weir/v1/search_pb.ts";
+import { observePool, openReadPool, type ServerContext } from "../context.ts";
+import { type FeatureParts, rpcService } from "../feature.ts";
+import { createSemaphore } from "../semaphore.ts";
+import { createOverviewService } from "./overview.ts";
+import { createSearchService } from "./service.ts";
+
+/** Reads stored events: search, export, overview, and the journey of an event (../journey). */
+export function searchFeature(context: ServerContext): FeatureParts {
+  const { config, telemetry, schema, readDatabase: database } = context;
+  const { concurrency, queue, queueWaitMs, exports, exportStatementTimeoutMs } = config.search;
+  const turns = createSemaphore({ concurrency, queue, waitMs: queueWaitMs });
+  context.resources.use(telemetry.observe("weir.search.waiting", () => [[{}, turns.waiting]]));
+  const exportDatabase = openReadPool(context, {
+    applicationName: "weir server export",
+    poolSize: exports,
+    statementTimeoutMs: exportStatementTimeoutMs,
+  });
+  observePool(context, "export", exportDatabase);
+  const search = createSearchService({
+    database,
+    exportDatabase,
+    schema,
+    turns,
+    // One permit per connection, and no queue: an export that finds none is rejected at once.
+    exportTurns: createSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }),
+    facetExtensions: config.facets.extensions,
+    telemetry,
+    funnel: context.funnel,
+    log: { ...context.persist, admin: context.kafkaAdmin, partitions: context.eventsTopic.partitions },
+  });
+  const overview = createOverviewService({ database, schema, turns, telemetry });
+  return {
+    rpcServices: [
+      rpcService(SearchService, ["postgresql"], search),
+      rpcService(OverviewService, ["postgresql"], overview),
+    ],
+  };
+}

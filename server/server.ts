@@ -1,0 +1,117 @@
+import { type Service } from "#runtime/service.ts";
+import { createAuthorize } from "./auth/auth.ts";
+import { createTokenKeys } from "./auth/token-keys.ts";
+import { createServerContext, type ServerProcess } from "./context.ts";
+import { type Feature } from "./feature.ts";
+import { createHealth } from "./health/feature.ts";
+import { createBodyBudget } from "./http/body-budget.ts";
+import { createCors } from "./http/cors.ts";
+import { createDispatch } from "./http/dispatch.ts";
+import { createHttpRoutes, type HttpRoute } from "./http/http-routes.ts";
+import { createServing } from "./http/serving.ts";
+import { addReflection } from "./rpc/reflection.ts";
+import { createRpc } from "./rpc/rpc.ts";
+import { createTopicSetup } from "./topic-setup.ts";
+
+/**
+ * Assembles the server from its features and returns its services in start order. Kafka and PostgreSQL may be
+ * unavailable: the server starts anyway, reports what is missing, and recovers by itself.
+ */
+export async function createServer(process: ServerProcess, features: readonly Feature[]): Promise<Service[]> {
+  const { config, log, telemetry, tracer, resources } = process;
+  const { http, jwt } = config;
+
+  // First, so that an unusable token key fails the start before any client is created.
+  const keys = createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: log.scope("tokens") });
+  const authorize = createAuthorize({ ...jwt, keys });
+
+  const context = await createServerContext(process);
+  const topics = createTopicSetup({
+    admin: context.kafkaAdmin,
+    topics: config.topics,
+    log: log.scope("topics"),
+  });
+  const parts = features.map((feature) => feature(context));
+  const rpcServices = parts.flatMap((part) => part.rpcServices ?? []);
+  const health = createHealth(context, { rpcServices, topics, keys });
+
+  const shutdown = new AbortController();
+  const bodies = createBodyBudget(http.bodyMemoryBytes);
+  const shared = { authorize, funnel: context.funnel, bodies, telemetry, tracer, shutdown: shutdown.signal };
+  const rpc = createRpc({
+    ...shared,
+    routes(plain) {
+      const router = parts.reduce((inner, part) => part.wrapRouter?.(inner) ?? inner, plain);
+      for (const service of rpcServices) service.register(router);
+      health.register(router);
+      addReflection(router);
+    },
+    fromBytes: new Map(parts.flatMap((part) => [...(part.fastPath ?? [])])),
+    readLimitBytes: http.readLimitBytes,
+    deadlines: {
+      defaultMs: http.requestTimeoutMs,
+      maxMs: http.requestTimeoutMaxMs,
+      maxStreamMs: http.maxStreamDurationMs,
+    },
+    maxStreams: http.maxStreams,
+    streamsEnd: context.streamsEnd,
+    drains: parts.flatMap((part) => part.drains ?? []),
+  });
+
+  const httpRoutes = (routes: readonly HttpRoute[]) =>
+    createHttpRoutes({ ...shared, routes, timeoutMs: http.requestTimeoutMs });
+  const listener = {
+    host: config.process.host,
+    maxConnections: http.maxConnections,
+    maxHeaderBytes: http.maxHeaderBytes,
+    headerTimeoutMs: http.headerTimeoutMs,
+    requestTimeoutMs: http.requestTimeoutMaxMs,
+    log: log.scope("listener"),
+  };
+  const serving = { drainTimeoutMs: config.process.drainTimeoutMs, shutdown, log: listener.log };
+  const mainPort = createServing({
+    ...serving,
+    name: "port",
+    listener: { ...listener, port: http.port, tls: http.tls },
+    handler: createDispatch(
+      createCors(http.corsOrigins),
+      httpRoutes([
+        ...parts.flatMap((part) => part.httpRoutes ?? []),
+        ...health.statusRoutes,
+        ...(http.metricsPort === undefined ? [health.metricsRoute] : []),
+      ]),
+      rpc,
+    ),
+    stopDelayMs: http.stopDelayMs,
+  });
+  const metricsPort = (port: number): Service =>
+    createServing({
+      ...serving,
+      name: "metrics port",
+      listener: { ...listener, port, tls: undefined },
+      handler: createDispatch(createCors([]), httpRoutes([...health.statusRoutes, health.metricsRoute])),
+      stopDelayMs: 0,
+    });
+
+  resources.use(telemetry.observe("weir.streams.active", () => [[{}, rpc.streams]]));
+  resources.use(telemetry.observe("weir.request.bodies.size", () => [[{}, bodies.heldBytes]]));
+  resources.use(
+    telemetry.observe("weir.connections.active", () => {
+      const open = mainPort.listener?.connections;
+      if (open === undefined) return [];
+      return [
+        [{ protocol: "http/1.1" }, open["http/1.1"]],
+        [{ protocol: "h2" }, open.h2],
+      ];
+    }),
+  );
+
+  return [
+    topics,
+    health.readiness,
+    context.progress,
+    ...parts.flatMap((part) => part.tasks ?? []),
+    ...(http.metricsPort === undefined ? [] : [metricsPort(http.metricsPort)]),
+    mainPort,
+  ];
+}

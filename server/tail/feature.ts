@@ -1,0 +1,30 @@
+import { TailService } from "#gen/weir/v1/tail_pb.ts";
+import { observePool, openReadPool, type ServerContext } from "../context.ts";
+import { type FeatureParts, rpcService } from "../feature.ts";
+import { createTailReader } from "./reader.ts";
+import { createTailService } from "./service.ts";
+
+/** Streams events to clients as they are stored. */
+export function tailFeature(context: ServerContext): FeatureParts {
+  const { config, telemetry, resources, schema } = context;
+  const topic = context.eventsTopic.name;
+  const database = openReadPool(context, {
+    applicationName: "weir server tail",
+    // One connection per catch-up read, and one for the shared reader.
+    poolSize: config.tail.reads + 1,
+    statementTimeoutMs: config.tail.statementTimeoutMs,
+  });
+  observePool(context, "tail", database);
+  const reader = createTailReader({
+    database,
+    progress: context.progress,
+    topic,
+    ringBytes: config.tail.ringBytes,
+    telemetry,
+    log: context.log.scope("tail"),
+  });
+  resources.use(telemetry.observe("weir.tail.streams", () => [[{}, reader.tails]]));
+  resources.use(telemetry.observe("weir.tail.ring.size", () => [[{}, reader.ring.weight]]));
+  const service = createTailService({ ...config.tail, database, schema, reader, topic, telemetry });
+  return { rpcServices: [rpcService(TailService, ["postgresql"], service)] };
+}
