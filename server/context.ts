@@ -7,7 +7,7 @@ import { SEARCH_SETTINGS } from "#postgres/search/index.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
 import { shuttingDown } from "./http/serving.ts";
-import { createInTurn, type InTurn } from "./rpc/admin-limiter.ts";
+import { createAdminLimiter, type AdminLimiter } from "./rpc/admin-limiter.ts";
 import { createErrorFunnel, type ErrorFunnel } from "./rpc/error-funnel.ts";
 import { createSemaphore } from "./semaphore.ts";
 
@@ -50,7 +50,7 @@ export interface ServerContext extends ServerProcess {
   readonly adminDatabase: Database;
   readonly schema: SchemaWatch;
   /** The concurrency limit that all admin services share. */
-  readonly adminLimiter: InTurn;
+  readonly adminLimiter: AdminLimiter;
   readonly funnel: ErrorFunnel;
   /** Aborted with a SHUTTING_DOWN error when the server begins to stop. */
   readonly streamsEnd: AbortSignal;
@@ -115,7 +115,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     progressDatabase,
     adminDatabase,
     schema,
-    adminLimiter: createInTurn(
+    adminLimiter: createAdminLimiter(
       createSemaphore({ concurrency: admin.concurrency, queue: admin.queue, waitMs: admin.queueWaitMs }),
       schema,
     ),

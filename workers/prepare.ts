@@ -37,18 +37,18 @@ export async function prepare({
   waitMs,
   log,
 }: PrepareOptions): Promise<readonly string[]> {
-  const faults = await Promise.all([
-    retried(
+  const errors = await Promise.all([
+    withRetries(
       "PostgreSQL",
-      { waitMs, log, mayPass: (error) => classify(error) === "unavailable" },
+      { waitMs, log, isTransient: (error) => classify(error) === "unavailable" },
       async () => {
         const applied = await migrate({ url: databaseUrl, logger: log });
         log.info("Database is up to date", { applied: applied.length });
       },
     ),
-    retried(
+    withRetries(
       "Kafka",
-      { waitMs, log, mayPass: (error) => !(error instanceof TopicMismatchError) },
+      { waitMs, log, isTransient: (error) => !(error instanceof TopicMismatchError) },
       async () => {
         const found = await ensureTopics(admin, topics);
         for (const { name, partitions, replication, created, drifted } of found) {
@@ -62,20 +62,20 @@ export async function prepare({
       },
     ),
   ]);
-  return faults.filter((fault) => fault !== undefined);
+  return errors.filter((error) => error !== undefined);
 }
 
-interface Retries {
+interface RetryOptions {
   readonly waitMs: number;
   readonly log: Logger;
   /** Whether the error is of the kind that passes by itself. */
-  readonly mayPass: (error: unknown) => boolean;
+  readonly isTransient: (error: unknown) => boolean;
 }
 
 /** Does the work, again and again while its service is away; answers why it was not done. */
-async function retried(
+async function withRetries(
   service: string,
-  { waitMs, log, mayPass }: Retries,
+  { waitMs, log, isTransient }: RetryOptions,
   work: () => Promise<void>,
 ): Promise<string | undefined> {
   const deadline = performance.now() + waitMs;
@@ -85,7 +85,7 @@ async function retried(
       return undefined;
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
-      if (!mayPass(error)) return message;
+      if (!isTransient(error)) return message;
       if (performance.now() >= deadline)
         return `${service} was not there within ${waitMs / 1000} s: ${message}`;
       if (!waiting) log.info(`Waiting for ${service}`, { reason: message });

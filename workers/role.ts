@@ -7,7 +7,7 @@ export type Dependency = "kafka" | "postgresql";
 export interface Role extends Service {
   readonly dependencies: readonly Dependency[];
   /** Why it does not do its work at the moment; undefined while it does. */
-  readonly fault: string | undefined;
+  readonly unhealthyReason: string | undefined;
   /** What people should know and is no fault, such as that it was paused. */
   readonly note?: string | undefined;
   /** The fault stays until a person has cured it, and nothing else of the role is still about to start. */

@@ -7,7 +7,7 @@ import { type Service } from "#runtime/service.ts";
 
 const RETRY_MS = 1_000;
 /** How often it is looked whether the database has been migrated by a later version. */
-const LOOK_MS = 30_000;
+const CHECK_INTERVAL_MS = 30_000;
 
 /** The database is behind the code. */
 export class SchemaBehindError extends Error {
@@ -25,11 +25,15 @@ export interface SchemaGate extends Service {
  * that is away, and says so once for each reason; one that is behind ends the process, since only a person may migrate it.
  * One that is ahead is worked with, as in every upgrade, and that is said, once for each further migration.
  */
-export function createSchemaGate(db: Database, log: Logger, lookMs: number = LOOK_MS): SchemaGate {
+export function createSchemaGate(
+  db: Database,
+  log: Logger,
+  checkIntervalMs: number = CHECK_INTERVAL_MS,
+): SchemaGate {
   const ready = Promise.withResolvers<void>();
   let ahead: string | undefined;
 
-  function note({ unknown }: SchemaDifference): void {
+  function warnIfAhead({ unknown }: SchemaDifference): void {
     const found =
       unknown.length === 0
         ? undefined
@@ -46,17 +50,17 @@ export function createSchemaGate(db: Database, log: Logger, lookMs: number = LOO
       return ahead;
     },
     async run(signal) {
-      let fault: string | undefined;
+      let lastError: string | undefined;
       while (!signal.aborted) {
         const difference = await compareSchema(db).catch((error: unknown) => {
           const reason = error instanceof Error ? error.message : String(error);
-          if (reason !== fault) log.warn("The database cannot be asked for its schema yet", { reason });
-          fault = reason;
+          if (reason !== lastError) log.warn("The database cannot be asked for its schema yet", { reason });
+          lastError = reason;
           return undefined;
         });
-        if (difference !== undefined && fault !== undefined) log.info("The database answers");
+        if (difference !== undefined && lastError !== undefined) log.info("The database answers");
         if (difference?.pending.length === 0) {
-          note(difference);
+          warnIfAhead(difference);
           break;
         }
         if (difference !== undefined) {
@@ -68,9 +72,9 @@ export function createSchemaGate(db: Database, log: Logger, lookMs: number = LOO
       }
       ready.resolve();
       while (!signal.aborted) {
-        await sleep(lookMs, undefined, { signal }).catch(() => undefined);
+        await sleep(checkIntervalMs, undefined, { signal }).catch(() => undefined);
         // Whether the database answers is the concern of others by now.
-        if (!signal.aborted) await compareSchema(db).then(note, () => undefined);
+        if (!signal.aborted) await compareSchema(db).then(warnIfAhead, () => undefined);
       }
     },
   };

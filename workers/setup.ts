@@ -29,7 +29,7 @@ async function setup(): Promise<readonly string[]> {
 }
 
 // `npm run migrate`
-const faults = await setup();
-for (const fault of faults) process.stderr.write(`${fault}\n`);
+const errors = await setup();
+for (const error of errors) process.stderr.write(`${error}\n`);
 // Explicitly, since a timer or socket that a library forgot would keep the process.
-process.exit(faults.length === 0 ? 0 : 1);
+process.exit(errors.length === 0 ? 0 : 1);

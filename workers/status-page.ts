@@ -23,7 +23,7 @@ export interface StatusPageOptions {
   readonly log: Logger;
 }
 
-interface Answer {
+interface Reply {
   readonly status: number;
   readonly contentType: string;
   readonly body: string;
@@ -38,7 +38,7 @@ export function createStatusPage(options: StatusPageOptions): Service {
   const { host, port, telemetry, log } = options;
   const ready = Promise.withResolvers<void>();
 
-  async function answer(path: string): Promise<Answer> {
+  async function route(path: string): Promise<Reply> {
     switch (path) {
       case "/healthz":
         return json(200, { status: "ok" });
@@ -54,7 +54,7 @@ export function createStatusPage(options: StatusPageOptions): Service {
   async function serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const allowed = request.method === "GET" || request.method === "HEAD";
     const { status, contentType, body } = allowed
-      ? await answer((request.url ?? "/").split("?", 1)[0]!)
+      ? await route((request.url ?? "/").split("?", 1)[0]!)
       : json(405, { code: "unimplemented", message: "Ask with GET" });
     response.writeHead(status, {
       "content-type": contentType,
@@ -101,13 +101,16 @@ export function createStatusPage(options: StatusPageOptions): Service {
  * In the shape of the server's: every role with its reasons, every dependency; and whether a role waits for a person. 503
  * unless all roles do their work.
  */
-async function readiness({ roles, dependencies, notes, stopping }: StatusPageOptions): Promise<Answer> {
-  const faults = { kafka: await ask(dependencies.kafka), postgresql: await ask(dependencies.postgresql) };
+async function readiness({ roles, dependencies, notes, stopping }: StatusPageOptions): Promise<Reply> {
+  const errors = {
+    kafka: await runProbe(dependencies.kafka),
+    postgresql: await runProbe(dependencies.postgresql),
+  };
   const services = roles.map((role) => {
     const missing = role.dependencies.flatMap((name) =>
-      faults[name] === undefined ? [] : [`${name}: ${faults[name]}`],
+      errors[name] === undefined ? [] : [`${name}: ${errors[name]}`],
     );
-    const found = role.fault === undefined ? missing : [...missing, role.fault];
+    const found = role.unhealthyReason === undefined ? missing : [...missing, role.unhealthyReason];
     const reasons = stopping.aborted ? ["the process is stopping"] : found;
     const { failed, dependencies: needs } = role;
     return [role.name, { ready: reasons.length === 0, failed, dependencies: needs, reasons }] as const;
@@ -117,7 +120,7 @@ async function readiness({ roles, dependencies, notes, stopping }: StatusPageOpt
     status: stopping.aborted ? "stopping" : ready ? "ready" : "not_ready",
     services: Object.fromEntries(services),
     dependencies: Object.fromEntries(
-      Object.entries(faults).map(([name, reason]) => [
+      Object.entries(errors).map(([name, reason]) => [
         name,
         reason === undefined ? { ready: true } : { ready: false, reason },
       ]),
@@ -126,7 +129,7 @@ async function readiness({ roles, dependencies, notes, stopping }: StatusPageOpt
   });
 }
 
-async function ask(probe: Probe): Promise<string | undefined> {
+async function runProbe(probe: Probe): Promise<string | undefined> {
   try {
     return await probe();
   } catch (error) {
@@ -134,6 +137,6 @@ async function ask(probe: Probe): Promise<string | undefined> {
   }
 }
 
-function json(status: number, value: unknown): Answer {
+function json(status: number, value: unknown): Reply {
   return { status, contentType: "application/json", body: `${JSON.stringify(value)}\n` };
 }

@@ -7,7 +7,7 @@ import {
   type GroupCommand,
   type MemberEvent,
   type MemberState,
-  moveMember,
+  nextMemberState,
 } from "./state.ts";
 
 const DESIRED: readonly DesiredState[] = ["RUNNING", "PAUSED", "STOPPED", "RESTARTING"];
@@ -68,7 +68,7 @@ const STATES: readonly MemberState[] = [
 const OUT: readonly MemberState[] = ["PAUSED", "STOPPED"];
 const isOneOf = (states: readonly MemberState[], state: MemberState): boolean => states.includes(state);
 const after = (from: MemberState, ...events: readonly MemberEvent[]): MemberState =>
-  events.reduce(moveMember, from);
+  events.reduce(nextMemberState, from);
 
 describe("a member", () => {
   test.each(STATES)("that is %s is stopped once it was to stop and has left", (from) => {

@@ -7,13 +7,13 @@ export type DesiredState = "RUNNING" | "PAUSED" | "STOPPED" | "RESTARTING";
 export type GroupCommand = "PAUSE" | "RESUME" | "STOP" | "START" | "RESTART" | "MOVED" | "GIVE_UP";
 
 /** Why a group does not take a command. */
-export type GroupRefusal = Extract<Reason, "CONSUMER_STOPPED" | "RESTART_OPEN" | "RESTART_ENDED">;
+export type GroupRejection = Extract<Reason, "CONSUMER_STOPPED" | "RESTART_OPEN" | "RESTART_ENDED">;
 
 /** What a command makes of what a group is to do, or why it is refused. */
-export type GroupStep = { readonly to: DesiredState } | { readonly refused: GroupRefusal };
+export type GroupStep = { readonly to: DesiredState } | { readonly refused: GroupRejection };
 
 const to = (state: DesiredState): GroupStep => ({ to: state });
-const refused = (reason: GroupRefusal): GroupStep => ({ refused: reason });
+const refused = (reason: GroupRejection): GroupStep => ({ refused: reason });
 
 /**
  * Every command in every state. A stopped group may have been stopped for a reason, a restart that failed among them; so what
@@ -144,6 +144,6 @@ const MEMBER: Readonly<Record<MemberState, Readonly<Record<MemberEvent, MemberSt
 };
 
 /** How a member is after an event. */
-export function moveMember(from: MemberState, event: MemberEvent): MemberState {
+export function nextMemberState(from: MemberState, event: MemberEvent): MemberState {
   return MEMBER[from][event];
 }

@@ -130,7 +130,7 @@ export function decodeDeadLetter(value: Uint8Array): Result<DeadLetter> {
   const text = (event.data && decodeUtf8(event.data.bytes)) ?? "";
   const object = readJsonObject(text);
   if (!object.ok) return reject("data", "INVALID_DATA", `data ${object.description}.`);
-  const faults = createViolationCollector();
+  const violations = createViolationCollector();
   const members = new Map(object.value.map((member) => [member.name, member]));
   const read = <T>(
     name: string,
@@ -139,7 +139,7 @@ export function decodeDeadLetter(value: Uint8Array): Result<DeadLetter> {
   ): T => {
     const member = members.get(name);
     const found = member === undefined ? undefined : reader(member, text);
-    if (found === undefined) faults.add(`data.${name}`, "INVALID_DATA", `data.${name} must be ${what}.`);
+    if (found === undefined) violations.add(`data.${name}`, "INVALID_DATA", `data.${name} must be ${what}.`);
     // Where a fault was noted the letter is not made, so nobody sees the undefined.
     return found as T;
   };
@@ -159,7 +159,7 @@ export function decodeDeadLetter(value: Uint8Array): Result<DeadLetter> {
     value: read("value", "base64 or null", toBytes),
     time,
   };
-  return faults.result(() => letter);
+  return violations.result(() => letter);
 }
 
 function base64Json(bytes: Uint8Array | null): string {

@@ -17,7 +17,7 @@ export const REPLAY_OF = "weir-replay-of";
 export const REPLAY_BUDGET = 3;
 
 /** What the index knows of the record of a dead letter. */
-export interface KnownRecord {
+export interface IndexedRecord {
   /** Its own timestamp, in microseconds since 1970, brought into the range of times. */
   readonly recordTime: bigint;
   /** Bytes of its value; undefined where it has none. */
@@ -30,7 +30,7 @@ export interface KnownRecord {
  * Whether a letter holds the record that the index knows. Whoever may write to the dead-letter topic can write a letter of
  * any name; it agrees with the row that a worker wrote by the record's time, size and first bytes.
  */
-export function holdsRecord({ value, timestamp }: DeadLetter, known: KnownRecord): boolean {
+export function matchesIndexedRecord({ value, timestamp }: DeadLetter, known: IndexedRecord): boolean {
   return (
     value?.length === known.valueSize &&
     toMicrosWithin(timestamp) === known.recordTime &&
@@ -45,7 +45,7 @@ function beginsWith(bytes: Uint8Array | null, start: Uint8Array): boolean {
 }
 
 /** A dead letter that is to be replayed, as the index has it. */
-export interface ReplayCandidate extends DeadLetterIdentity, KnownRecord {
+export interface ReplayCandidate extends DeadLetterIdentity, IndexedRecord {
   /** Which replay of the record it was: 0 as it first came. */
   readonly attempt: number;
   /** How often this letter has been replayed. */
@@ -111,7 +111,7 @@ export function planReplay(
     const why = `The letter is that of another record: ${formatDeadLetterName({ group, ...position })}.`;
     return { action: "UNDECODABLE", why };
   }
-  if (!holdsRecord(letter.value, candidate)) {
+  if (!matchesIndexedRecord(letter.value, candidate)) {
     const why = "What the dead-letter topic has under its name is not the record that the index knows.";
     return { action: "UNDECODABLE", why };
   }

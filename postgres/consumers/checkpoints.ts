@@ -1,4 +1,4 @@
-import { freePlaces, isAnotherLog, REFUSED_LOG } from "../persist/claims.ts";
+import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "../persist/claims.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { skipRest } from "./skips.ts";
@@ -64,7 +64,7 @@ export function nextOf(
   { start, end, topicId }: LogEnds,
   committed: bigint | undefined,
 ): bigint | undefined {
-  if (isAnotherLog(checkpoint?.logId, topicId)) return undefined;
+  if (isDifferentLog(checkpoint?.logId, topicId)) return undefined;
   const next = checkpoint?.nextOffset ?? committed ?? start;
   if (next > end) return undefined;
   return next < start ? start : next;
@@ -123,7 +123,7 @@ export async function moveCheckpoints(
   tx: Tx,
   { group, moves }: { readonly group: string; readonly moves: readonly CheckpointMove[] },
 ): Promise<bigint> {
-  await freePlaces(tx, group, moves);
+  await adoptClearedCheckpoints(tx, group, moves);
   const held = await lockCheckpoints(tx, group);
   const moved = new Map(moves.map((move) => [keyOf(move), move]));
   const places = held
@@ -134,9 +134,9 @@ export async function moveCheckpoints(
     const { topic, partition, to, logStart, topicId } = move;
     const before = held.find((each) => keyOf(each) === keyOf(move));
     const known = before?.logId;
-    const isNewLog = isAnotherLog(known, topicId);
+    const isNewLog = isDifferentLog(known, topicId);
     const highWater = isNewLog ? undefined : before?.highWater;
-    const logId = topicId ?? (known === REFUSED_LOG ? undefined : known);
+    const logId = topicId ?? (known === REJECTED_LOG ? undefined : known);
     places.push({ topic, partition, nextOffset: to, highWater: later(highWater, to), logId, isNewLog });
     gaps.push({ ...move, from: highWater ?? logStart });
   }
@@ -162,7 +162,7 @@ export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly 
     // Generation is raised, since what is read next may lie before.
     text: `update consumer.checkpoint
       set next_offset = null, high_water = null, records = 0, owner = '', generation = generation + 1, epoch = epoch + 1, updated_at = now(),
-        log_since = case log_id when '${REFUSED_LOG}' then clock_timestamp() else log_since end, log_id = nullif(log_id, '${REFUSED_LOG}')
+        log_since = case log_id when '${REJECTED_LOG}' then clock_timestamp() else log_since end, log_id = nullif(log_id, '${REJECTED_LOG}')
       where group_id = $1 and (next_offset is not null or owner <> '')`,
     values: [group],
   });

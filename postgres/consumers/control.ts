@@ -2,13 +2,13 @@ import {
   commandGroup as stepOf,
   type DesiredState,
   type GroupCommand,
-  type GroupRefusal,
+  type GroupRejection,
   type MemberState,
 } from "#core/consumers/state.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { toText } from "../persist/record-values.ts";
+import { replaceNul } from "../persist/record-values.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** The channel of PostgreSQL on which it is said that a group is to do something else; the payload is the group. */
@@ -53,7 +53,7 @@ export async function readControl(db: Pick<Database, "probes">, group: string): 
 /** What a command came to: `changed` is false where the group was to do that already. */
 export type Commanded =
   | { readonly from: DesiredState; readonly to: DesiredState; readonly changed: boolean }
-  | { readonly from: DesiredState; readonly refused: GroupRefusal };
+  | { readonly from: DesiredState; readonly refused: GroupRejection };
 
 /**
  * Commands a group. Commands of one group are done one after the other: the next waits until this transaction has ended. The
@@ -151,7 +151,7 @@ export async function reportMember(db: Pick<Database, "probes">, member: MemberR
       generation,
       partitions,
       records,
-      toText(error),
+      replaceNul(error),
       startedAt,
       memberId,
     ],

@@ -1,14 +1,14 @@
 import { randomUUID } from "node:crypto";
 
-import { type GroupRefusal } from "#core/consumers/state.ts";
+import { type GroupRejection } from "#core/consumers/state.ts";
 import { type Reason, REASONS } from "#core/reason.ts";
 
 import { type Checkpoint, type CheckpointMove, fenceCheckpoints, moveCheckpoints } from "./checkpoints.ts";
-import { freePlaces } from "../persist/claims.ts";
+import { adoptClearedCheckpoints } from "../persist/claims.ts";
 import { commandGroup, type Commanded } from "./control.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { toText } from "../persist/record-values.ts";
+import { replaceNul } from "../persist/record-values.ts";
 import { pastSilentWorkers } from "./stalled-sessions.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
@@ -90,7 +90,7 @@ export interface RestartOrder extends Pick<Restart, "group" | "kind" | "seeks" |
 export function beginRestart(
   db: Database,
   order: RestartOrder,
-): Promise<{ readonly begun: Restart } | { readonly refused: GroupRefusal }> {
+): Promise<{ readonly begun: Restart } | { readonly refused: GroupRejection }> {
   const { group, kind, seeks, startedBy: by, owner, leaseMs } = order;
   return transaction(db, async (tx) => {
     const commanded = await commandGroup(tx, { group, command: "RESTART", by });
@@ -177,7 +177,7 @@ export function beginMoving(
   const begun = transaction(db, async (tx) => {
     if (!(await hold(tx, held))) return undefined;
     const seeks = aim(await fenceCheckpoints(tx, held.group));
-    await freePlaces(tx, held.group, seeks);
+    await adoptClearedCheckpoints(tx, held.group, seeks);
     return save(tx, held, "step = 'MOVING', seeks = $3", [toJson(seeks)]);
   });
   return pastSilentWorkers(db, begun);
@@ -216,7 +216,7 @@ export function giveUpRestart(
     const { group, startedBy: by } = held;
     if (!(await hold(tx, held))) return;
     await commandGroup(tx, { group, command: "GIVE_UP", by });
-    await save(tx, held, "ended_at = now(), reason = $3, error = $4", [reason, toText(error)]);
+    await save(tx, held, "ended_at = now(), reason = $3, error = $4", [reason, replaceNul(error)]);
   });
 }
 
@@ -239,7 +239,7 @@ export function stopGroup(
     if (open !== undefined)
       await tx.query({
         text: `update consumer.restart set ended_at = now(), updated_at = now(), reason = 'RESTART_ENDED', error = $2 where id = $1`,
-        values: [open.id, toText(`given up, for ${by} has stopped the group`)],
+        values: [open.id, replaceNul(`given up, for ${by} has stopped the group`)],
       });
     return commandGroup(tx, { group, command: "STOP", by });
   });

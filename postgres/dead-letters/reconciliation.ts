@@ -2,10 +2,10 @@ import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 
-import { insertDeadLetters, type SetAsideRecord } from "../persist/accounting.ts";
+import { insertDeadLetters, type DeadLetteredRecord } from "../persist/accounting.ts";
 import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
-import { cutText, LETTER_TEXT_BYTES, PREVIEW_BYTES, toText } from "../persist/record-values.ts";
+import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from "../persist/record-values.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
 /** How far a partition of the dead-letter topic has been read. */
@@ -28,7 +28,7 @@ export interface ForeignRecord extends LogPosition {
 /** What the records of a stretch of the dead-letter topic say that the index has not. */
 export interface Corrections {
   /** Letters without a row, or whose row names an earlier place; with the groups that failed on their records. */
-  readonly letters: readonly { readonly group: string; readonly record: SetAsideRecord }[];
+  readonly letters: readonly { readonly group: string; readonly record: DeadLetteredRecord }[];
   readonly foreign: readonly ForeignRecord[];
 }
 
@@ -100,7 +100,7 @@ async function insertForeign(tx: Tx, records: readonly ForeignRecord[]): Promise
       list("int4", ({ partition }) => partition),
       list("int8", ({ offset }) => offset),
       list("timestamptz", ({ timestamp }) => toMicrosWithin(timestamp)),
-      list("text", ({ why }) => cutText(toText(why), LETTER_TEXT_BYTES.detail)),
+      list("text", ({ why }) => truncateText(replaceNul(why), DEAD_LETTER_TEXT_BYTES.detail)),
       list("int4", ({ value }) => value?.byteLength),
       list("bytea", ({ key }) => key?.subarray(0, PREVIEW_BYTES)),
       list("bytea", ({ value }) => value?.subarray(0, PREVIEW_BYTES)),

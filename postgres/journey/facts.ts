@@ -9,7 +9,7 @@ import { INCOMPLETE } from "../filter/text.ts";
 import { MONTHS } from "../schema/partitions.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { cutText, LETTER_TEXT_BYTES, toText } from "../persist/record-values.ts";
+import { truncateText, DEAD_LETTER_TEXT_BYTES, replaceNul } from "../persist/record-values.ts";
 
 // What the store knows of one event. Every statement reads ranges of indexes, each of at most MOST rows. Times are microseconds
 // since 1970; `key` is the time that tells events of one name apart.
@@ -58,7 +58,7 @@ export interface LetterFact {
 /** Whether what the index of the dead letters keeps of a name is of this one: of a name that is too long its beginning. */
 export function isKeptOf(kept: EventIdentity, name: EventIdentity): boolean {
   return (["source", "id"] as const).every(
-    (part) => kept[part] === cutText(toText(name[part]), LETTER_TEXT_BYTES[part]),
+    (part) => kept[part] === truncateText(replaceNul(name[part]), DEAD_LETTER_TEXT_BYTES[part]),
   );
 }
 

@@ -4,12 +4,12 @@ import { toMicros, toMicrosWithin } from "#core/encoding/timestamp.ts";
 
 import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
 import { occurredAt } from "./event-values.ts";
-import { cutText, LETTER_TEXT_BYTES, PREVIEW_BYTES, toText } from "./record-values.ts";
-import { type Repeat } from "./duplicates.ts";
+import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from "./record-values.ts";
+import { type Duplicate } from "./duplicates.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** A record that was set aside, for the index of the dead letters. */
-export interface SetAsideRecord {
+export interface DeadLetteredRecord {
   /** Where the record stands that failed. */
   readonly position: LogPosition;
   readonly reason: DeadLetterReason;
@@ -33,24 +33,24 @@ export interface SetAsideRecord {
 interface Column {
   readonly name: string;
   readonly type: ElementType;
-  encode(records: readonly SetAsideRecord[]): Buffer;
+  encode(records: readonly DeadLetteredRecord[]): Buffer;
 }
 
 function column<T extends ElementType>(
   name: string,
   type: T,
-  valueOf: (record: SetAsideRecord) => ElementValue<T>,
+  valueOf: (record: DeadLetteredRecord) => ElementValue<T>,
 ): Column {
   return { name, type, encode: (records) => encodeArray(type, records.map(valueOf)) };
 }
 
-function bounded(
-  name: keyof typeof LETTER_TEXT_BYTES,
-  textOf: (record: SetAsideRecord) => string | undefined,
+function limitedText(
+  name: keyof typeof DEAD_LETTER_TEXT_BYTES,
+  textOf: (record: DeadLetteredRecord) => string | undefined,
 ): Column {
   return column(name, "text", (record) => {
     const text = textOf(record);
-    return text === undefined ? undefined : cutText(toText(text), LETTER_TEXT_BYTES[name]);
+    return text === undefined ? undefined : truncateText(replaceNul(text), DEAD_LETTER_TEXT_BYTES[name]);
   });
 }
 
@@ -68,16 +68,16 @@ const COLUMNS: readonly Column[] = [
   column("event_time", "timestamptz", ({ event }) => event && eventTime(event)),
   column("attempt", "int4", ({ attempt }) => attempt),
   column("reason", "text", ({ reason }) => reason),
-  bounded("detail", ({ detail }) => detail),
+  limitedText("detail", ({ detail }) => detail),
   column("letter_topic", "text", ({ letter }) => letter.topic),
   column("letter_partition", "int4", ({ letter }) => letter.partition),
   column("letter_offset", "int8", ({ letter }) => letter.offset),
   column("value_size", "int4", ({ value }) => value?.byteLength),
-  bounded("source", ({ event }) => event?.event.source),
-  bounded("id", ({ event }) => event?.event.id),
-  bounded("type", ({ event }) => event?.event.type),
-  bounded("subject", ({ event }) => event?.event.subject),
-  bounded("principal", ({ principal }) => principal),
+  limitedText("source", ({ event }) => event?.event.source),
+  limitedText("id", ({ event }) => event?.event.id),
+  limitedText("type", ({ event }) => event?.event.type),
+  limitedText("subject", ({ event }) => event?.event.subject),
+  limitedText("principal", ({ principal }) => principal),
   column("preview", "bytea", ({ value }) => value?.subarray(0, PREVIEW_BYTES)),
 ];
 
@@ -107,7 +107,7 @@ where known.recorded_at < $2 or (known.letter_topic, known.letter_partition, kno
 export async function insertDeadLetters(
   tx: Tx,
   group: string,
-  records: readonly SetAsideRecord[],
+  records: readonly DeadLetteredRecord[],
   logSince = "-infinity",
 ): Promise<void> {
   if (records.length === 0) return;
@@ -128,10 +128,14 @@ where known.recorded_at < $8`;
  * Writes a row for each repeat that is a record of its own; what is only read again is none, and has its row. A row from
  * before `logSince`, as of a claim, is of a record of another log, and is replaced.
  */
-export async function insertDuplicates(tx: Tx, repeats: readonly Repeat[], logSince: string): Promise<void> {
-  const others = repeats.filter(({ isSamePosition }) => !isSamePosition);
+export async function insertDuplicates(
+  tx: Tx,
+  duplicates: readonly Duplicate[],
+  logSince: string,
+): Promise<void> {
+  const others = duplicates.filter(({ isSamePosition }) => !isSamePosition);
   if (others.length === 0) return;
-  const list = <T extends ElementType>(type: T, valueOf: (repeat: Repeat) => ElementValue<T>): Buffer =>
+  const list = <T extends ElementType>(type: T, valueOf: (repeat: Duplicate) => ElementValue<T>): Buffer =>
     encodeArray(type, others.map(valueOf));
   await tx.query({
     name: "accounting.duplicates",

@@ -18,7 +18,7 @@ export interface Claim {
   readonly highWater: bigint | undefined;
   /** Where the last skip of this log ends, as of the take-over; undefined without one. Skips stay when a checkpoint is cleared. */
   readonly skippedTo?: bigint | undefined;
-  /** Which log its offsets are of, as of the take-over. undefined: not known yet; {@link REFUSED_LOG}: none that there is. */
+  /** Which log its offsets are of, as of the take-over. undefined: not known yet; {@link REJECTED_LOG}: none that there is. */
   readonly logId: string | undefined;
   /** Since when that log is read, as PostgreSQL writes a time: what was recorded before is of another one. */
   readonly logSince: string;
@@ -27,11 +27,11 @@ export interface Claim {
 }
 
 /** Stands for the log of a partition whose log was not the one that was read: no topic has this id. */
-export const REFUSED_LOG = "";
+export const REJECTED_LOG = "";
 
 /** Whether a log is another one than that of which a checkpoint tells; unknown ids are taken for the same. */
-export function isAnotherLog(logId: string | undefined, topicId: string | undefined): boolean {
-  return logId === REFUSED_LOG || (logId !== undefined && topicId !== undefined && logId !== topicId);
+export function isDifferentLog(logId: string | undefined, topicId: string | undefined): boolean {
+  return logId === REJECTED_LOG || (logId !== undefined && topicId !== undefined && logId !== topicId);
 }
 
 const TAKE_OVER = `
@@ -45,10 +45,10 @@ returning epoch, generation, next_offset, high_water, log_id, log_since::text, (
   order by from_offset desc limit 1
 ) as skipped_to`;
 
-const SET_LOG = `
+const SET_LOG_ID = `
 update consumer.checkpoint
 set log_id = $6, updated_at = now(),
-  log_since = case when high_water is null and log_id <> $6 and $6 <> '${REFUSED_LOG}' then clock_timestamp() else log_since end
+  log_since = case when high_water is null and log_id <> $6 and $6 <> '${REJECTED_LOG}' then clock_timestamp() else log_since end
 where group_id = $1 and topic = $2 and partition = $3 and epoch = $4 and generation = $5
 returning log_since::text`;
 
@@ -76,7 +76,7 @@ export class OtherGroupError extends Error {
 
 // The row is kept for what it knows of the log: which one is read, and since when. To set the generation begins an era of the sums by
 // hour, which is the new group's.
-const FREE_PLACES = `
+const ADOPT_CLEARED = `
 with place as (
   select * from unnest($2::text[], $3::int4[]) as place (topic, partition)
 ), cleared as (
@@ -93,15 +93,15 @@ where group_id <> $1 and (topic, partition) in (table place) and (topic, partiti
  *
  * @throws OtherGroupError where another group has a checkpoint there.
  */
-export async function freePlaces(
+export async function adoptClearedCheckpoints(
   db: Pick<Tx, "query">,
   group: string,
-  places: readonly Pick<Claim, "topic" | "partition">[],
+  partitions: readonly Pick<Claim, "topic" | "partition">[],
 ): Promise<void> {
   const { rows } = await db.query<{ group_id: string; topic: string }>({
     name: "claims.free-places",
-    text: FREE_PLACES,
-    values: [group, places.map(({ topic }) => topic), places.map(({ partition }) => partition)],
+    text: ADOPT_CLEARED,
+    values: [group, partitions.map(({ topic }) => topic), partitions.map(({ partition }) => partition)],
   });
   const [held] = rows;
   if (held !== undefined) throw new OtherGroupError(group, held.topic, held.group_id);
@@ -150,19 +150,19 @@ async function insertClaim(
     return await take();
   } catch (error) {
     if (!isUniqueViolation(error)) throw error;
-    await freePlaces(db.pool, group, [{ topic, partition }]);
+    await adoptClearedCheckpoints(db.pool, group, [{ topic, partition }]);
     return take();
   }
 }
 
 /**
- * Notes which log a claim's offsets are of, or that it is {@link REFUSED_LOG}, and answers the claim as it is then; undefined where
+ * Notes which log a claim's offsets are of, or that it is {@link REJECTED_LOG}, and answers the claim as it is then; undefined where
  * it is fenced. With the checkpoint cleared, another log than before is taken for what it is.
  */
-export async function setLog(db: Database, claim: Claim, logId: string): Promise<Claim | undefined> {
+export async function setLogId(db: Database, claim: Claim, logId: string): Promise<Claim | undefined> {
   const { rows } = await db.pool.query<{ log_since: string }>({
     name: "claims.set-log",
-    text: SET_LOG,
+    text: SET_LOG_ID,
     values: [claim.group, claim.topic, claim.partition, claim.epoch, claim.generation, logId],
   });
   return rows[0] && { ...claim, logId, logSince: rows[0].log_since };

@@ -4,9 +4,9 @@ import { cutSkips, insertSkips, type Skip, skipRest } from "../consumers/skips.t
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type TransactionPlace, type Tx } from "../db/tx.ts";
-import { insertDeadLetters, insertDuplicates, type SetAsideRecord } from "./accounting.ts";
+import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./accounting.ts";
 import { type Claim } from "./claims.ts";
-import { findRepeats } from "./duplicates.ts";
+import { classifyDuplicates } from "./duplicates.ts";
 import { encodeEvents, insertNewEvents, notInserted } from "./events.ts";
 
 /** A processed offset range of one partition. Every offset in it is an event, a dead letter or a skip. */
@@ -14,7 +14,7 @@ export interface Batch {
   /** The events to store. */
   readonly events: readonly StoredEvent[];
   /** Records that are already durable in the dead-letter topic. */
-  readonly deadLetters: readonly SetAsideRecord[];
+  readonly deadLetters: readonly DeadLetteredRecord[];
   /** Offsets for which the log has no record. */
   readonly skips: readonly Skip<"NO_RECORD">[];
   /** The end of the range (exclusive). */
@@ -106,7 +106,7 @@ export async function persistBatch(db: Database, claim: Claim, batch: Batch): Pr
  * Advances the checkpoint over an offset range that will not be read, and records a skip for the offsets in it that are not
  * accounted for yet, in one transaction. Returns the number of skipped offsets, or undefined if the claim is fenced.
  */
-export async function passOver(
+export async function skipRange(
   db: Database,
   claim: Claim,
   { from, to, kind }: Skip,
@@ -142,17 +142,17 @@ async function accountForRest(
   { claim, batch }: ClaimedBatch,
   existing: readonly StoredEvent[],
 ): Promise<StoredCounts> {
-  const repeated = await findRepeats(tx, existing, claim.logSince);
-  await insertDuplicates(tx, repeated, claim.logSince);
+  const matches = await classifyDuplicates(tx, existing, claim.logSince);
+  await insertDuplicates(tx, matches, claim.logSince);
   await insertDeadLetters(tx, claim.group, batch.deadLetters, claim.logSince);
   await insertSkips(tx, claim, batch.skips);
-  const duplicates = repeated.filter(({ isSamePosition }) => !isSamePosition);
+  const duplicates = matches.filter(({ isSamePosition }) => !isSamePosition);
   const conflicts = duplicates.filter(({ differs }) => differs).length;
   return {
     written: batch.events.length - existing.length,
     duplicates: duplicates.length - conflicts,
     conflicts,
-    redelivered: repeated.length - duplicates.length,
+    redelivered: matches.length - duplicates.length,
   };
 }
 

@@ -2,11 +2,11 @@ import { type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
-import { extensionsJson, occurredAt, partsOf } from "./event-values.ts";
+import { extensionsJson, occurredAt, chunkBySize } from "./event-values.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** An event that was offered and whose key (source, id, occurred_at) had a row. */
-export interface Repeat {
+export interface Duplicate {
   readonly event: StoredEvent;
   /** The row is of this very record: it was stored before, off the same log, and is only read again. */
   readonly isSamePosition: boolean;
@@ -17,7 +17,7 @@ export interface Repeat {
 const KEYS = `unnest($1::text[], $2::text[], $3::timestamptz[]) with ordinality as offered (source, id, occurred_at, place)`;
 const JOIN = `join events.event as stored using (source, id, occurred_at)`;
 
-const PLACES = `
+const STORED_POSITIONS = `
 select place, stored.topic, stored.partition, stored."offset" from ${KEYS} ${JOIN} where stored_at >= $4::timestamptz`;
 
 const COMPARE = `
@@ -35,15 +35,15 @@ ${JOIN}`;
  * row that is gone meanwhile (retention) counts as one that did not differ. A row from before `logSince` is of another log:
  * what stands at its offsets now is another record, however alike.
  */
-export async function findRepeats(
+export async function classifyDuplicates(
   tx: Tx,
   events: readonly StoredEvent[],
   logSince: string,
-): Promise<readonly Repeat[]> {
+): Promise<readonly Duplicate[]> {
   if (events.length === 0) return [];
   const { rows } = await tx.query<{ place: string; topic: string; partition: number; offset: string }>({
     name: "repeats.places",
-    text: PLACES,
+    text: STORED_POSITIONS,
     values: [...keysOf(events), logSince],
   });
   const same = new Set<StoredEvent>();
@@ -61,7 +61,7 @@ export async function findRepeats(
 
 async function findDiffering(tx: Tx, events: readonly StoredEvent[]): Promise<ReadonlySet<StoredEvent>> {
   const differing = new Set<StoredEvent>();
-  for (const part of partsOf(events)) {
+  for (const part of chunkBySize(events)) {
     const texts = (valueOf: (event: StoredEvent["event"]) => string | undefined): Buffer =>
       encodeArray(
         "text",

@@ -17,7 +17,7 @@ export function occurredAt(stored: {
 }
 
 /** Cuts a list into parts of what one statement carries at most. */
-export function* partsOf(events: readonly StoredEvent[]): Generator<readonly StoredEvent[]> {
+export function* chunkBySize(events: readonly StoredEvent[]): Generator<readonly StoredEvent[]> {
   let [start, bytes] = [0, 0];
   for (const [index, { event }] of events.entries()) {
     const size = event.data?.bytes.byteLength ?? 0;

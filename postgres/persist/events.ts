@@ -1,9 +1,9 @@
 import { type StoredEvent } from "#core/event.ts";
 
 import { COPY_EVENTS, encodeColumns, encodeRows, INSERT_EVENTS } from "./event-columns.ts";
-import { partsOf } from "./event-values.ts";
+import { chunkBySize } from "./event-values.ts";
 import { isUniqueViolation } from "../db/errors.ts";
-import { findRepeats, type Repeat } from "./duplicates.ts";
+import { classifyDuplicates, type Duplicate } from "./duplicates.ts";
 import { type Tx } from "../db/tx.ts";
 
 export { occurredAt } from "./event-values.ts";
@@ -12,7 +12,7 @@ export { occurredAt } from "./event-values.ts";
 export interface Inserted {
   readonly written: readonly StoredEvent[];
   /** Those whose key has a row from before, or from an event earlier in the same list. */
-  readonly repeated: readonly Repeat[];
+  readonly repeated: readonly Duplicate[];
 }
 
 /** What is worked out of events before their transaction begins, so that it does not hold a connection and locks meanwhile. */
@@ -23,7 +23,7 @@ export interface EncodedEvents {
 
 /** See {@link EncodedEvents}. */
 export function encodeEvents(events: readonly StoredEvent[]): EncodedEvents {
-  const [first = []] = partsOf(events);
+  const [first = []] = chunkBySize(events);
   return { first: encodeRows(first) };
 }
 
@@ -39,11 +39,11 @@ export async function insertNewEvents(
 ): Promise<readonly StoredEvent[]> {
   if (events.length === 0 || (await copyEvents(tx, events, encoded))) return events;
   const inserted = new Set<string>();
-  for (const part of partsOf(events)) {
+  for (const chunk of chunkBySize(events)) {
     const { rows } = await tx.query<{ topic: string; partition: number; offset: string }>({
       name: "events.insert",
       text: INSERT_EVENTS,
-      values: encodeColumns(part),
+      values: encodeColumns(chunk),
     });
     for (const row of rows) inserted.add(`${row.offset} ${row.partition} ${row.topic}`);
   }
@@ -65,7 +65,7 @@ export function notInserted(
 /** Inserts events without touching a checkpoint, and reports which of them were already stored. */
 export async function insertEvents(tx: Tx, events: readonly StoredEvent[]): Promise<Inserted> {
   const written = await insertNewEvents(tx, events, encodeEvents(events));
-  return { written, repeated: await findRepeats(tx, notInserted(events, written), "-infinity") };
+  return { written, repeated: await classifyDuplicates(tx, notInserted(events, written), "-infinity") };
 }
 
 /** Inserts events of which none is there; false where a key repeats, among them or with a row: then nothing was written. */
@@ -76,9 +76,9 @@ async function copyEvents(
 ): Promise<boolean> {
   let isFirst = true;
   try {
-    for (const part of partsOf(events)) {
+    for (const chunk of chunkBySize(events)) {
       if (isFirst) await tx.copy(`savepoint copied; ${COPY_EVENTS}`, first);
-      else await tx.copy(COPY_EVENTS, encodeRows(part));
+      else await tx.copy(COPY_EVENTS, encodeRows(chunk));
       isFirst = false;
     }
     return true;

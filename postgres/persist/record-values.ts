@@ -9,7 +9,7 @@ export const PREVIEW_BYTES = 512;
  * The most bytes of UTF-8 that the index of the dead letters keeps of a text: of a name what Weir takes in unless it is
  * configured otherwise, so that nothing is cut of what came by Weir.
  */
-export const LETTER_TEXT_BYTES = {
+export const DEAD_LETTER_TEXT_BYTES = {
   source: 1_024,
   id: 512,
   type: 256,
@@ -22,7 +22,7 @@ export const LETTER_TEXT_BYTES = {
  * The text as it is, or, where it has more bytes, its first ones and "…". What was cut is thus longer than what was not,
  * and equals no text within the bound.
  */
-export function cutText(text: string, maxBytes: number): string {
+export function truncateText(text: string, maxBytes: number): string {
   if (utf8Length(text) <= maxBytes) return text;
   let bytes = 0;
   let end = 0;
@@ -35,6 +35,6 @@ export function cutText(text: string, maxBytes: number): string {
 }
 
 /** PostgreSQL's text has no NUL. */
-export function toText(text: string): string {
+export function replaceNul(text: string): string {
   return text.replaceAll("\0", "\uFFFD");
 }

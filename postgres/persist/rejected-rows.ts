@@ -1,6 +1,6 @@
 import { type StoredEvent } from "#core/event.ts";
 
-import { partsOf } from "./event-values.ts";
+import { chunkBySize } from "./event-values.ts";
 import { insertEvents } from "./events.ts";
 import { classify } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
@@ -13,36 +13,36 @@ import { transaction, type Tx } from "../db/tx.ts";
  *
  * @throws what PostgreSQL or the connection said otherwise.
  */
-export async function findRefused(
+export async function findRejected(
   db: Database,
   events: readonly StoredEvent[],
   signal: AbortSignal,
 ): Promise<ReadonlyMap<StoredEvent, Error>> {
-  const refused = new Map<StoredEvent, Error>();
+  const rejected = new Map<StoredEvent, Error>();
   await transaction(db, async (tx) => {
     await tx.query({ text: "savepoint nothing" });
     // As many are tried as were good in a row before, twice: a few where all are refused, all where hardly any is.
-    let [next, size, good] = [0, events.length, 0];
+    let [next, size, streak] = [0, events.length, 0];
     while (next < events.length) {
       signal.throwIfAborted();
-      const [part = []] = partsOf(events.slice(next, next + size));
-      const error = await tryInsert(tx, part);
-      const row = error && refusedRow(error);
-      const accepted = error === undefined ? part.length : Math.min(row ?? 0, part.length - 1);
+      const [chunk = []] = chunkBySize(events.slice(next, next + size));
+      const error = await tryInsert(tx, chunk);
+      const row = error && failedCopyRow(error);
+      const accepted = error === undefined ? chunk.length : Math.min(row ?? 0, chunk.length - 1);
       next += accepted;
-      good += accepted;
-      if (error === undefined) size = 2 * good;
-      else if (part.length > 1) size = row === undefined ? part.length >> 1 : 1;
+      streak += accepted;
+      if (error === undefined) size = 2 * streak;
+      else if (chunk.length > 1) size = row === undefined ? chunk.length >> 1 : 1;
       else {
-        refused.set(part[0]!, error);
+        rejected.set(chunk[0]!, error);
         next += 1;
-        size = Math.max(1, 2 * good);
-        good = 0;
+        size = Math.max(1, 2 * streak);
+        streak = 0;
       }
     }
     await tx.query({ text: "rollback to savepoint nothing" });
   });
-  return refused;
+  return rejected;
 }
 
 /** Inserts events; answers why they were refused, and then none of them is there. */
@@ -64,7 +64,7 @@ async function tryInsert(tx: Tx, events: readonly StoredEvent[]): Promise<Error 
  * The row at which a COPY failed, counted from 0; undefined where PostgreSQL names none, or in another language. It is a hint:
  * rows before it that go to another month may not have met its indexes yet. Whoever inserts the rest finds those.
  */
-function refusedRow(error: Error): number | undefined {
+function failedCopyRow(error: Error): number | undefined {
   const where = "where" in error ? /^COPY [^,]+, line (\d+)/m.exec(String(error.where)) : null;
   return where === null ? undefined : Number(where[1]) - 1;
 }

@@ -18,7 +18,7 @@ export interface Checked {
 }
 
 /** Of one partition: how many ranges are looked at, and how many fetches that may take in all. */
-const MAX_LOOKED_AT = 200;
+const MAX_CHECKED_RANGES = 200;
 const MAX_FETCHES = 500;
 /** A fetch brings at least one record batch whole, which is all that is asked for. */
 const FETCH_BYTES = 65_536;
@@ -33,10 +33,10 @@ export async function checkEmpty(
   accounts: Accounts,
   signal: AbortSignal,
 ): Promise<Checked> {
-  const { offsets, ranges } = await emptyRanges(database, range, MAX_LOOKED_AT);
+  const { offsets, ranges } = await emptyRanges(database, range, MAX_CHECKED_RANGES);
   const found: bigint[] = [];
   let fetches = 0;
-  let looked = 0n;
+  let checked = 0n;
   for (const { from, to } of ranges) {
     let at = from;
     while (at < to && fetches < MAX_FETCHES) {
@@ -47,11 +47,11 @@ export async function checkEmpty(
       // Nothing of the log is left from there on.
       at = fetched === undefined || fetched.next <= at ? to : fetched.next;
     }
-    looked += (at < to ? at : to) - from;
+    checked += (at < to ? at : to) - from;
   }
-  const doubled = ({ from, to }: OffsetRange, offset: bigint): boolean => offset >= from && offset < to;
+  const contains = ({ from, to }: OffsetRange, offset: bigint): boolean => offset >= from && offset < to;
   const missing = found.filter(
-    (offset) => !accounts.contradictedRanges.some((each) => doubled(each, offset)),
+    (offset) => !accounts.contradictedRanges.some((each) => contains(each, offset)),
   );
   return {
     unaccounted: accounts.unaccounted + BigInt(missing.length),
@@ -59,7 +59,7 @@ export async function checkEmpty(
       .toSorted((a, b) => Number(a.from - b.from))
       .slice(0, MAX_RANGES),
     contradictedRanges: [...accounts.contradictedRanges],
-    unchecked: offsets - looked,
+    unchecked: offsets - checked,
   };
 }
 

@@ -2,7 +2,7 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { type AccountingService, type AuditLogResponseSchema } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { type Admin, KafkaError } from "#kafka/ports.ts";
-import { isAnotherLog } from "#postgres/persist/claims.ts";
+import { isDifferentLog } from "#postgres/persist/claims.ts";
 import { accountFor, passedBy } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { toConnectError } from "../rpc/errors.ts";
@@ -53,9 +53,9 @@ async function* auditLog(
   const log = await admin.logRanges(topic);
   for (const [partition, { start, end, topicId }] of [...log].toSorted(([a], [b]) => a - b)) {
     const known = passed.get(partition);
-    const place = { group, topic, partition, logStart: start, logEnd: end };
-    if (known === undefined || isAnotherLog(known.logId, topicId)) {
-      yield { ...place, anotherLog: known !== undefined };
+    const bounds = { group, topic, partition, logStart: start, logEnd: end };
+    if (known === undefined || isDifferentLog(known.logId, topicId)) {
+      yield { ...bounds, anotherLog: known !== undefined };
       continue;
     }
     const { highWater, logSince } = known;
@@ -64,7 +64,7 @@ async function* auditLog(
     const range = { group, topic, partition, from: start, to, logSince };
     const accounts = await accountFor(database, range, signal);
     const checked = await checkEmpty({ database, admin }, range, accounts, signal);
-    yield { ...place, highWater, ...accounts, ...checked };
+    yield { ...bounds, highWater, ...accounts, ...checked };
   }
 }
 

@@ -6,7 +6,7 @@ import { createAuditService } from "./service.ts";
 
 /** Records every call with the scope admin.write, in any feature, and serves the audit log. */
 export function auditFeature({ adminDatabase: database, adminLimiter, log }: ServerContext): FeatureParts {
-  const service = createAuditService({ database, inTurn: adminLimiter });
+  const service = createAuditService({ database, withPermit: adminLimiter });
   return {
     rpcServices: [rpcService(AuditService, ["postgresql"], service)],
     wrapRouter: (router) => auditWrites(router, { database, log: log.scope("audit") }),

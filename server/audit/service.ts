@@ -4,7 +4,7 @@ import { decodePageToken, encodePageToken, type PageQuestion } from "#core/searc
 import { type AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
 import { type AuditEntry, listEntries } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type InTurn } from "../rpc/admin-limiter.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { entryName } from "./interceptor.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
@@ -13,30 +13,30 @@ import { fromMicros } from "../rpc/mappers.ts";
 /** What AuditService needs. */
 export interface AuditServiceOptions {
   readonly database: Database;
-  readonly inTurn: InTurn;
+  readonly withPermit: AdminLimiter;
 }
 
-const QUESTION: PageQuestion = { filter: "", order: "audit entries, id desc" };
+const PAGE_QUERY: PageQuestion = { filter: "", order: "audit entries, id desc" };
 
 /** weir.admin.v1.AuditService over the entries that `auditWrites` makes. */
 export function createAuditService({
   database,
-  inTurn,
+  withPermit,
 }: AuditServiceOptions): ServiceImpl<typeof AuditService> {
   return {
     async listAuditEntries({ pageSize, pageToken }, { signal }) {
       const size = readPageSize(pageSize);
-      const after = pageToken === "" ? undefined : decodePageToken(pageToken, QUESTION);
-      const faults = [...size.faults, ...(after?.ok === false ? after.violations : [])];
-      if (faults.length > 0 || after?.ok === false) throw toConnectError(failureOf(faults as never));
-      const found = await inTurn(signal, () =>
+      const after = pageToken === "" ? undefined : decodePageToken(pageToken, PAGE_QUERY);
+      const violations = [...size.faults, ...(after?.ok === false ? after.violations : [])];
+      if (violations.length > 0 || after?.ok === false) throw toConnectError(failureOf(violations as never));
+      const found = await withPermit(signal, () =>
         // One more than asked for says whether there is a page after this one.
         listEntries(database, { before: after?.value.offset, limit: size.value + 1 }),
       );
       const entries = found.slice(0, size.value);
       const last = found.length > size.value ? entries.at(-1) : undefined;
       const nextPageToken =
-        last && encodePageToken({ time: last.time, partition: 0, offset: last.id }, QUESTION);
+        last && encodePageToken({ time: last.time, partition: 0, offset: last.id }, PAGE_QUERY);
       return { auditEntries: entries.map(toEntryMessage), nextPageToken: nextPageToken ?? "" };
     },
   };

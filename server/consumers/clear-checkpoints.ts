@@ -7,38 +7,38 @@ import {
 } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { type Admin, type LogRange } from "#kafka/ports.ts";
 import { type Checkpoint, clearCheckpoints, listCheckpoints } from "#postgres/consumers/checkpoints.ts";
-import { isAnotherLog } from "#postgres/persist/claims.ts";
+import { isDifferentLog } from "#postgres/persist/claims.ts";
 import { holdStopped, readControl } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { pastSilentWorkers } from "#postgres/consumers/stalled-sessions.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { type InTurn } from "../rpc/admin-limiter.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { readName } from "./request.ts";
-import { describeStranger } from "./restart-runner.ts";
+import { describeForeignMember } from "./restart-runner.ts";
 
 /** What ClearCheckpoints needs. */
 export interface ClearOptions {
   readonly database: Database;
   readonly admin: Pick<Admin, "committedOffsets" | "groupMembers" | "logRanges">;
-  readonly inTurn: InTurn;
-  readonly demandKnown: (group: string) => Promise<void>;
+  readonly withPermit: AdminLimiter;
+  readonly requireKnownGroup: (group: string) => Promise<void>;
 }
 
 /** ClearCheckpoints: only of a group that is stopped, and that nobody is in; a plan is refused for the same. */
-export function createClearCheckpoints({ database, admin, inTurn, demandKnown }: ClearOptions) {
+export function createClearCheckpoints({ database, admin, withPermit, requireKnownGroup }: ClearOptions) {
   return (
     { name, dryRun }: ClearCheckpointsRequest,
     context: HandlerContext,
   ): Promise<MessageInitShape<typeof ClearCheckpointsResponseSchema>> => {
     const group = readName(name);
-    return inTurn(context.signal, async () => {
-      await demandKnown(group);
+    return withPermit(context.signal, async () => {
+      await requireKnownGroup(group);
       const held = (await listCheckpoints(database, group)).filter(
         ({ nextOffset }) => nextOffset !== undefined,
       );
-      await demandLeft(group);
+      await requireNoMembers(group);
       const committed = await readCommitted(group, new Set(held.map(({ topic }) => topic)));
       const logs = await readLogs(committed);
       const cleared = await (dryRun === false
@@ -68,17 +68,17 @@ export function createClearCheckpoints({ database, admin, inTurn, demandKnown }:
     return new Map(await Promise.all(offsets));
   }
 
-  async function demandLeft(group: string): Promise<void> {
+  async function requireNoMembers(group: string): Promise<void> {
     const members = await admin.groupMembers(group);
     if (members.length > 0)
-      throw hasMembers(group, `has members: ${members.map(describeStranger).join(", ")}`);
+      throw hasMembers(group, `has members: ${members.map(describeForeignMember).join(", ")}`);
   }
 
   async function readLogs(committed: Committed): Promise<Logs> {
     // A topic that is gone has no offsets either.
-    const there = [...committed].filter(([, offsets]) => offsets.size > 0);
+    const existing = [...committed].filter(([, offsets]) => offsets.size > 0);
     return new Map(
-      await Promise.all(there.map(async ([topic]) => [topic, await admin.logRanges(topic)] as const)),
+      await Promise.all(existing.map(async ([topic]) => [topic, await admin.logRanges(topic)] as const)),
     );
   }
 
@@ -90,7 +90,7 @@ export function createClearCheckpoints({ database, admin, inTurn, demandKnown }:
   ): Promise<readonly Checkpoint[]> {
     const { desired } = await readControl(database, group);
     if (desired !== "STOPPED") throw hasMembers(group, "is not stopped");
-    demandNonePassed(group, held, committed, logs);
+    requireNothingSkipped(group, held, committed, logs);
     return held;
   }
 
@@ -98,7 +98,7 @@ export function createClearCheckpoints({ database, admin, inTurn, demandKnown }:
     const cleared = transaction(database, async (tx) => {
       if (!(await holdStopped(tx, group))) throw hasMembers(group, "is not stopped");
       const held = await clearCheckpoints(tx, group);
-      demandNonePassed(group, held, committed, logs);
+      requireNothingSkipped(group, held, committed, logs);
       return held;
     });
     return pastSilentWorkers(database, cleared);
@@ -111,32 +111,32 @@ type Committed = ReadonlyMap<string, ReadonlyMap<number, bigint>>;
 type Logs = ReadonlyMap<string, ReadonlyMap<number, Pick<LogRange, "topicId">>>;
 
 /** @throws ConnectError OFFSETS_AHEAD where the group would pass over records that are not stored. */
-function demandNonePassed(
+function requireNothingSkipped(
   group: string,
   held: readonly Checkpoint[],
   committed: Committed,
   logs: Logs,
 ): void {
-  const passed = held.filter(({ topic, partition, nextOffset = 0n, logId }) => {
+  const ahead = held.filter(({ topic, partition, nextOffset = 0n, logId }) => {
     // Of another log the checkpoint says nothing about what Kafka's offset passes over.
-    const isSame = !isAnotherLog(logId, logs.get(topic)?.get(partition)?.topicId);
+    const isSame = !isDifferentLog(logId, logs.get(topic)?.get(partition)?.topicId);
     return isSame && (committed.get(topic)?.get(partition) ?? 0n) > nextOffset;
   });
-  if (passed.length > 0) throw wouldPassOver(group, passed, committed);
+  if (ahead.length > 0) throw offsetsAhead(group, ahead, committed);
 }
 
-function wouldPassOver(group: string, passed: readonly Checkpoint[], committed: Committed): ConnectError {
-  const places = passed.map(({ topic, partition, nextOffset }) => {
+function offsetsAhead(group: string, ahead: readonly Checkpoint[], committed: Committed): ConnectError {
+  const details = ahead.map(({ topic, partition, nextOffset }) => {
     const offset = committed.get(topic)?.get(partition);
     return `partition ${partition} of ${topic} is stored up to ${nextOffset}, and Kafka says ${offset}`;
   });
-  const more = places.length > 3 ? `; and ${places.length - 3} more` : "";
+  const more = details.length > 3 ? `; and ${details.length - 3} more` : "";
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: "OFFSETS_AHEAD",
     message:
       `Somebody has moved Kafka's offsets of ${formatConsumerName(group)} beyond what is stored: what lies between would be passed over. ` +
-      `Nothing was forgotten. RestartConsumer with stored puts them right. (${places.slice(0, 3).join("; ")}${more}.)`,
+      `Nothing was forgotten. RestartConsumer with stored puts them right. (${details.slice(0, 3).join("; ")}${more}.)`,
   });
 }
 

@@ -21,9 +21,9 @@ export function consumersFeature(context: ServerContext): FeatureParts {
     admin,
     clientId: config.kafka.clientId,
     runner,
-    inTurn: context.adminLimiter,
+    withPermit: context.adminLimiter,
     stopping: context.streamsEnd,
-    mostWaiting: config.admin.concurrency + config.admin.queue,
+    maxWaiting: config.admin.concurrency + config.admin.queue,
   });
   return { rpcServices: [rpcService(ConsumerAdminService, ["postgresql"], service)], tasks: [runner] };
 }

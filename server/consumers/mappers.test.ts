@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { type DesiredState, type MemberState } from "#core/consumers/state.ts";
 
-import { findStrangers, observe } from "./mappers.ts";
+import { findForeignMembers, observedState } from "./mappers.ts";
 
 test.for<
   readonly [expected: MemberState | undefined, desired: DesiredState, members: readonly MemberState[]]
@@ -19,7 +19,7 @@ test.for<
 ])("a group is %s that is to be %s and whose workers are %j", ([expected, desired, states]) => {
   const members = states.map((state) => ({ state, gone: false }));
   // What a dead one said last is not how the group is.
-  expect(observe([...members, { state: "STOPPING", gone: true }], desired)).toBe(expected);
+  expect(observedState([...members, { state: "STOPPING", gone: true }], desired)).toBe(expected);
 });
 
 test("a worker that is joining is no stranger, though it does not know yet by what id Kafka knows it", () => {
@@ -30,8 +30,8 @@ test("a worker that is joining is no stranger, though it does not know yet by wh
   ];
   const worker = { memberId: "a", state: "RUNNING", gone: false } as const;
   const joining = { memberId: "", state: "STARTING", gone: false } as const;
-  const strangers = (...members: Parameters<typeof findStrangers>[1]): readonly string[] =>
-    findStrangers(joined, members, "weir").map(({ id }) => id);
+  const strangers = (...members: Parameters<typeof findForeignMembers>[1]): readonly string[] =>
+    findForeignMembers(joined, members, "weir").map(({ id }) => id);
   expect(strangers(worker, joining)).toEqual(["c"]);
   // Workers of another installation have the name, too.
   expect(strangers(worker)).toEqual(["b", "c"]);

@@ -16,9 +16,9 @@ import { nextOf } from "#postgres/consumers/checkpoints.ts";
 import { type GroupMember } from "#postgres/consumers/control.ts";
 import { type Restart, type Seek } from "#postgres/consumers/restarts.ts";
 import { fromMicros, toDuration } from "../rpc/mappers.ts";
-import { type GroupFacts, type GroupLog } from "./facts.ts";
+import { type GroupSnapshot, type GroupLog } from "./snapshot.ts";
 import { distanceOf } from "./restart-plan.ts";
-import { describeStranger } from "./restart-runner.ts";
+import { describeForeignMember } from "./restart-runner.ts";
 
 /** What a group is to do, as the wire has it. */
 export const DESIRED: Readonly<Record<Desired, DesiredState>> = {
@@ -53,19 +53,19 @@ const SETTLED: Readonly<Record<Desired, MemberState>> = {
   RESTARTING: "STOPPED",
 };
 /** What goes before all else in how a group is. */
-const TELLING: readonly MemberState[] = ["PAUSING", "STOPPING", "STARTING", "FAILED"];
+const STATE_PRECEDENCE: readonly MemberState[] = ["PAUSING", "STOPPING", "STARTING", "FAILED"];
 
 /**
  * How a group is: as its living members where they agree, else as those that have to get there still; FAILED where one has failed and
  * none is on its way. undefined where none lives.
  */
-export function observe(
+export function observedState(
   members: readonly Pick<GroupMember, "gone" | "state">[],
   desired: Desired,
 ): MemberState | undefined {
   const states = members.filter(({ gone }) => !gone).map(({ state }) => state);
   return (
-    TELLING.find((state) => states.includes(state)) ??
+    STATE_PRECEDENCE.find((state) => states.includes(state)) ??
     states.find((state) => state !== SETTLED[desired]) ??
     states[0]
   );
@@ -75,7 +75,7 @@ export function observe(
  * Who is in a group by Kafka and no worker of Weir's. Kafka knows a worker that is joining before that knows its own id: until it
  * does, it is told by the client id that Weir's processes have.
  */
-export function findStrangers<T extends Pick<JoinedMember, "id" | "clientId">>(
+export function findForeignMembers<T extends Pick<JoinedMember, "id" | "clientId">>(
   joined: readonly T[],
   members: readonly Pick<GroupMember, "gone" | "state" | "memberId">[],
   clientId: string,
@@ -87,11 +87,11 @@ export function findStrangers<T extends Pick<JoinedMember, "id" | "clientId">>(
 }
 
 /** The message of what is known of a group. */
-export function toConsumerMessage(facts: GroupFacts): MessageInitShape<typeof ConsumerSchema> {
-  const { group, control, members, restart, checkpoints, log, unknown } = facts;
+export function toConsumerMessage(snapshot: GroupSnapshot): MessageInitShape<typeof ConsumerSchema> {
+  const { group, control, members, restart, checkpoints, log, unknown } = snapshot;
   const { desired, changedBy, changedAt } = control;
-  const state = observe(members, desired);
-  const partitions = toPartitionMessages(facts);
+  const state = observedState(members, desired);
+  const partitions = toPartitionMessages(snapshot);
   const lags = partitions.map(({ lag }) => lag);
   const lag = lags.reduce(
     (sum, each) => (sum === undefined || each === undefined ? undefined : sum + each),
@@ -111,7 +111,7 @@ export function toConsumerMessage(facts: GroupFacts): MessageInitShape<typeof Co
     ...(log !== undefined && lag !== undefined && { lag }),
     ...(ageMs !== undefined && { oldestAge: toDuration(ageMs) }),
     unknown,
-    strangers: findStrangers(log?.joined ?? [], members, facts.clientId).map(describeStranger),
+    strangers: findForeignMembers(log?.joined ?? [], members, snapshot.clientId).map(describeForeignMember),
   };
 }
 
@@ -136,7 +136,7 @@ function toPartitionMessages({
   log,
   checkpoints,
   members,
-}: GroupFacts): MessageInitShape<typeof ConsumerPartitionSchema>[] {
+}: GroupSnapshot): MessageInitShape<typeof ConsumerPartitionSchema>[] {
   const own = checkpoints.filter((each) => each.topic === topic);
   const numbers = new Set([...(log?.ranges.keys() ?? []), ...own.map(({ partition }) => partition)]);
   return [...numbers]
@@ -158,7 +158,7 @@ function toPartitionMessages({
 function toLogFields(
   { ranges, committed: allCommitted }: GroupLog,
   partition: number,
-  checkpoint: GroupFacts["checkpoints"][number] | undefined,
+  checkpoint: GroupSnapshot["checkpoints"][number] | undefined,
 ): MessageInitShape<typeof ConsumerPartitionSchema> {
   const committed = allCommitted.get(partition);
   const range = ranges.get(partition);

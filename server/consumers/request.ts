@@ -1,12 +1,12 @@
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { formatConsumerName, parseConsumerName } from "#core/consumers/name.ts";
-import { type DesiredState, type GroupRefusal } from "#core/consumers/state.ts";
+import { type DesiredState, type GroupRejection } from "#core/consumers/state.ts";
 import { quote } from "#core/violations.ts";
 import { type Violation, type Reason } from "#core/reason.ts";
 import { type GroupControl } from "#postgres/consumers/control.ts";
 import { demandNone, toConnectError } from "../rpc/errors.ts";
 
-const MOST_WAIT_MS = 60_000;
+const MAX_WAIT_MS = 60_000;
 
 /** What the requests that change a group have in common. */
 export interface ControlRequest {
@@ -20,15 +20,15 @@ export function readControlRequest({ name, wait }: ControlRequest): {
   readonly wait: number;
 } {
   const group = parseConsumerName(name);
-  const faults: Violation[] = group.ok ? [] : [...group.violations];
+  const violations: Violation[] = group.ok ? [] : [...group.violations];
   const { seconds, nanos } = wait ?? { seconds: 0n, nanos: 0 };
   const millis = Number(seconds) * 1_000 + nanos / 1e6;
-  const refuse = (description: string): number =>
-    faults.push({ field: "wait", reason: "INVALID_REQUEST", description });
-  if (millis < 0 || millis > MOST_WAIT_MS)
-    refuse(`It is not possible to wait for ${millis / 1_000} s: give 0 to ${MOST_WAIT_MS / 1_000} s.`);
-  else if (nanos < 0 || nanos >= 1e9) refuse(`It has ${nanos} nanos: give 0 to 999999999.`);
-  demandNone(faults);
+  const reject = (description: string): number =>
+    violations.push({ field: "wait", reason: "INVALID_REQUEST", description });
+  if (millis < 0 || millis > MAX_WAIT_MS)
+    reject(`It is not possible to wait for ${millis / 1_000} s: give 0 to ${MAX_WAIT_MS / 1_000} s.`);
+  else if (nanos < 0 || nanos >= 1e9) reject(`It has ${nanos} nanos: give 0 to 999999999.`);
+  demandNone(violations);
   return { group: group.ok ? group.value : "", wait: millis };
 }
 
@@ -46,7 +46,7 @@ export function notFound(group: string): ConnectError {
   });
 }
 
-const REFUSED: Readonly<Record<GroupRefusal, string>> = {
+const REJECTIONS: Readonly<Record<GroupRejection, string>> = {
   CONSUMER_STOPPED: "is stopped. StartConsumer starts it where it was, RestartConsumer elsewhere",
   RESTART_OPEN:
     "is being restarted: GetConsumer tells how far that is. Wait for its end, or give it up with StopConsumer",
@@ -54,18 +54,18 @@ const REFUSED: Readonly<Record<GroupRefusal, string>> = {
 };
 
 /** The error of a command that a group does not take as it is. */
-export function refusal(group: string, reason: GroupRefusal): ConnectError {
+export function commandRejected(group: string, reason: GroupRejection): ConnectError {
   const name = formatConsumerName(group);
   return toConnectError({
     code: Code.FailedPrecondition,
     reason,
-    message: `${name} ${REFUSED[reason]}.`,
+    message: `${name} ${REJECTIONS[reason]}.`,
     metadata: { consumer: name },
   });
 }
 
 /** Why a group does not come to what it was told, by what it is to do in its place. */
-const IN_THE_WAY: Readonly<Record<DesiredState, Reason>> = {
+const SUPERSEDED_REASONS: Readonly<Record<DesiredState, Reason>> = {
   RUNNING: "GROUP_HAS_MEMBERS",
   PAUSED: "CONSUMER_STOPPED",
   STOPPED: "CONSUMER_STOPPED",
@@ -73,11 +73,11 @@ const IN_THE_WAY: Readonly<Record<DesiredState, Reason>> = {
 };
 
 /** The error of a command that is waited for, once the group was told something else. */
-export function overtaken(group: string, { desired, changedBy = "" }: GroupControl): ConnectError {
+export function superseded(group: string, { desired, changedBy = "" }: GroupControl): ConnectError {
   const name = formatConsumerName(group);
   return toConnectError({
     code: Code.FailedPrecondition,
-    reason: IN_THE_WAY[desired],
+    reason: SUPERSEDED_REASONS[desired],
     message: `${name} was told something else meanwhile: it is to be ${desired}, as ${changedBy} said. This command does not stand any more.`,
     metadata: { consumer: name, desired_state: desired, changed_by: changedBy },
   });

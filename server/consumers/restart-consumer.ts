@@ -13,60 +13,60 @@ import { beginRestart, readRestart, type Restart, type Seek } from "#postgres/co
 import { principalKey } from "../auth/auth.ts";
 import { demandNone, toConnectError } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
-import { type InTurn } from "../rpc/admin-limiter.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";
-import { type FactSources, topicOf } from "./facts.ts";
-import { readControlRequest, refusal } from "./request.ts";
+import { type SnapshotSources, topicOf } from "./snapshot.ts";
+import { readControlRequest, commandRejected } from "./request.ts";
 import { type DoAndWait } from "./wait.ts";
 import { toSeekMessage } from "./mappers.ts";
 import { distanceOf, planRestart, type Target } from "./restart-plan.ts";
 import { type RestartRunner } from "./restart-runner.ts";
 
 /** What RestartConsumer needs. */
-export interface RestartOptions extends Pick<FactSources, "group" | "topic"> {
+export interface RestartOptions extends Pick<SnapshotSources, "group" | "topic"> {
   readonly doAndWait: DoAndWait;
   readonly database: Database;
   readonly admin: Pick<Admin, "logRanges" | "committedOffsets" | "offsetAt">;
   readonly runner: Pick<RestartRunner, "take" | "owner" | "leaseMs">;
-  readonly inTurn: InTurn;
-  readonly demandKnown: (group: string) => Promise<void>;
+  readonly withPermit: AdminLimiter;
+  readonly requireKnownGroup: (group: string) => Promise<void>;
   readonly describe: (group: string, signal: AbortSignal) => Promise<MessageInitShape<typeof ConsumerSchema>>;
 }
 
-type Answer = MessageInitShape<typeof RestartConsumerResponseSchema>;
+type RestartResponse = MessageInitShape<typeof RestartConsumerResponseSchema>;
 
 /** RestartConsumer: the plan, and its beginning; the runner carries it out. */
 export function createRestartConsumer(
   options: RestartOptions,
-): (request: RestartConsumerRequest, context: HandlerContext) => Promise<Answer> {
-  const { database, runner, inTurn, demandKnown, describe } = options;
+): (request: RestartConsumerRequest, context: HandlerContext) => Promise<RestartResponse> {
+  const { database, runner, withPermit, requireKnownGroup, describe } = options;
   return async (request, context) => {
     const { group, wait } = readControlRequest(request);
     const { signal } = context;
-    const note = (seeks: readonly Seek[]): void => {
+    const audit = (seeks: readonly Seek[]): void => {
       const entry = context.values.get(auditKey);
       if (entry !== undefined) entry.outcome = summarise(seeks);
     };
-    const answer = async (seeks: readonly Seek[]): Promise<Answer> => ({
+    const respond = async (seeks: readonly Seek[]): Promise<RestartResponse> => ({
       seeks: seeks.map(toSeekMessage),
-      consumer: await inTurn(signal, () => describe(group, signal)),
+      consumer: await withPermit(signal, () => describe(group, signal)),
     });
     const plan = async (): Promise<{ readonly kind: Restart["kind"]; readonly seeks: readonly Seek[] }> => {
-      await demandKnown(group);
+      await requireKnownGroup(group);
       return resolve(options, group, request.target);
     };
     if (request.dryRun !== false) {
-      const { seeks } = await inTurn(signal, plan);
-      note(seeks);
-      return answer(seeks);
+      const { seeks } = await withPermit(signal, plan);
+      audit(seeks);
+      return respond(seeks);
     }
     const { begun } = await options.doAndWait(group, wait, context, async () => {
       const { kind, seeks } = await plan();
       const startedBy = context.values.get(principalKey);
       const { owner, leaseMs } = runner;
       const started = await beginRestart(database, { group, kind, seeks, startedBy, owner, leaseMs });
-      if ("refused" in started) throw refusal(group, started.refused);
-      note(seeks);
+      if ("refused" in started) throw commandRejected(group, started.refused);
+      audit(seeks);
       runner.take(started.begun);
       const { id } = started.begun;
       return {
@@ -74,11 +74,11 @@ export function createRestartConsumer(
         isReached: ({ restart }) => restart?.id !== id || restart.endedAt !== undefined,
       };
     });
-    if (wait === 0) return answer(begun.seeks);
+    if (wait === 0) return respond(begun.seeks);
     // Not the last one of the group: another may have begun since.
-    const now = await inTurn(signal, () => readRestart(database, begun.id));
-    if (now?.failure !== undefined) throw hasFailed(now, now.failure);
-    return answer((now ?? begun).seeks);
+    const now = await withPermit(signal, () => readRestart(database, begun.id));
+    if (now?.failure !== undefined) throw restartFailed(now, now.failure);
+    return respond((now ?? begun).seeks);
   };
 }
 
@@ -94,8 +94,8 @@ async function resolve(
   if (at === "STORED" && !checkpoints.some((each) => each.topic === topic && each.nextOffset !== undefined))
     throw noCheckpoints(group);
   const [log, committed] = await Promise.all([admin.logRanges(topic), admin.committedOffsets(group, topic)]);
-  const ground = { topic, log, committed, checkpoints };
-  const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), ground);
+  const offsetState = { topic, log, committed, checkpoints };
+  const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), offsetState);
   if (!planned.ok) {
     demandNone(planned.violations);
     throw new Error("A plan that is refused has faults.");
@@ -104,17 +104,17 @@ async function resolve(
 }
 
 /** A target as the request has it. */
-type Asked =
+type RequestedTarget =
   | "STORED"
   | "EARLIEST"
   | "LATEST"
   | { readonly kind: "TIME"; readonly since: number }
   | Extract<Target, { kind: "EXPLICIT" }>;
 
-function readTarget(target: RestartConsumerRequest["target"]): Asked {
-  const refuse = (field: string, description: string): never => {
-    const fault: Violation = { field, reason: "INVALID_TARGET", description };
-    demandNone([fault]);
+function readTarget(target: RestartConsumerRequest["target"]): RequestedTarget {
+  const reject = (field: string, description: string): never => {
+    const violation: Violation = { field, reason: "INVALID_TARGET", description };
+    demandNone([violation]);
     throw new Error("A fault is refused.");
   };
   switch (target.case) {
@@ -126,9 +126,9 @@ function readTarget(target: RestartConsumerRequest["target"]): Asked {
       return "LATEST";
     case "time": {
       const micros = toMicros(target.value);
-      if (micros === undefined) return refuse("time", "It is no time of the years 1 to 9999.");
+      if (micros === undefined) return reject("time", "It is no time of the years 1 to 9999.");
       if (micros > BigInt(Date.now()) * 1_000n)
-        return refuse(
+        return reject(
           "time",
           "It has not come yet. To go on at the log's end, and pass over what was not read: latest.",
         );
@@ -138,7 +138,7 @@ function readTarget(target: RestartConsumerRequest["target"]): Asked {
     case "explicit":
       return { kind: "EXPLICIT", offsets: target.value.offsets };
     case undefined:
-      return refuse(
+      return reject(
         "target",
         "Say where the group goes on: stored, earliest, latest, time, or explicit offsets.",
       );
@@ -146,7 +146,7 @@ function readTarget(target: RestartConsumerRequest["target"]): Asked {
 }
 
 async function toTarget(
-  at: Asked,
+  at: RequestedTarget,
   admin: RestartOptions["admin"],
   topic: string,
   partitions: readonly number[],
@@ -182,18 +182,18 @@ function noCheckpoints(group: string): ConnectError {
   });
 }
 
-function hasFailed(
+function restartFailed(
   { step, group }: Restart,
   { reason, error }: NonNullable<Restart["failure"]>,
 ): ConnectError {
-  const isAway = reason === "KAFKA_UNAVAILABLE";
+  const isUnavailable = reason === "KAFKA_UNAVAILABLE";
   return toConnectError({
-    code: isAway ? Code.Unavailable : Code.FailedPrecondition,
+    code: isUnavailable ? Code.Unavailable : Code.FailedPrecondition,
     reason,
     message:
       `The restart of ${group} has failed at the step ${step}: ${error}. The group is stopped: ` +
       "call RestartConsumer again once that is mended, or StartConsumer to go on where it was.",
     metadata: { restart_step: step },
-    ...(isAway && { retryAfterMs: 1_000 }),
+    ...(isUnavailable && { retryAfterMs: 1_000 }),
   });
 }

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 
 import { type Checkpoint } from "#postgres/consumers/checkpoints.ts";
 
-import { aimAgain, distanceOf, type Ground, planRestart } from "./restart-plan.ts";
+import { refreshSeeks, distanceOf, type OffsetState, planRestart } from "./restart-plan.ts";
 
 const TOPIC = "events";
 
@@ -22,7 +22,7 @@ function checkpoint(partition: number, nextOffset: bigint | undefined, logId = "
 function ground(
   checkpoints: readonly Checkpoint[],
   committed: readonly (readonly [number, bigint])[] = [],
-): Ground {
+): OffsetState {
   const range = { start: 100n, end: 200n, stable: 200n, topicId: "log" };
   const log = new Map([0, 1, 2].map((partition) => [partition, range]));
   return { topic: TOPIC, log, checkpoints, committed: new Map(committed) };
@@ -119,11 +119,11 @@ test("what was in flight moves the target only where it is the store's place, or
     topicId: "log",
   };
   const now = [checkpoint(0, 160n)];
-  expect(aimAgain("STORED", [seek], now)).toMatchObject([{ from: 160n, to: 160n }]);
-  expect(aimAgain("LATEST", [seek], now)).toMatchObject([{ from: 160n, to: 160n }]);
-  expect(aimAgain("TIME", [seek], now)).toMatchObject([{ from: 160n, to: 150n }]);
-  expect(aimAgain("LATEST", [{ ...seek, to: 170n }], now)).toMatchObject([{ from: 160n, to: 170n }]);
-  expect(aimAgain("STORED", [seek], [checkpoint(0, 160n, "former")])).toEqual([seek]);
+  expect(refreshSeeks("STORED", [seek], now)).toMatchObject([{ from: 160n, to: 160n }]);
+  expect(refreshSeeks("LATEST", [seek], now)).toMatchObject([{ from: 160n, to: 160n }]);
+  expect(refreshSeeks("TIME", [seek], now)).toMatchObject([{ from: 160n, to: 150n }]);
+  expect(refreshSeeks("LATEST", [{ ...seek, to: 170n }], now)).toMatchObject([{ from: 160n, to: 170n }]);
+  expect(refreshSeeks("STORED", [seek], [checkpoint(0, 160n, "former")])).toEqual([seek]);
 });
 
 test("a seek says how many records it passes over or reads again, of those on the log", () => {

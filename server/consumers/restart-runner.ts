@@ -16,7 +16,7 @@ import {
 } from "#postgres/consumers/restarts.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
-import { aimAgain } from "./restart-plan.ts";
+import { refreshSeeks } from "./restart-plan.ts";
 
 /** What running restarts needs. */
 export interface RestartRunnerOptions {
@@ -45,11 +45,11 @@ const LEASE_MS = 5_000;
 const DRAIN_MS = [30_000, 60_000] as const;
 const MOVE_MS = 30_000;
 /** How often to look for a restart that nobody works on. */
-const SEARCH_MS = 1_000;
+const CLAIM_POLL_MS = 1_000;
 /** How often to look whether members have left or come; after a minute in which none came, seldom. */
-const LOOK_MS = 200;
-const LOOK_SELDOM_MS = 2_000;
-const SELDOM_AFTER_MS = 60_000;
+const POLL_MS = 200;
+const SLOW_POLL_MS = 2_000;
+const SLOW_POLL_AFTER_MS = 60_000;
 
 /**
  * Carries restarts out, step by step, those that were asked of this server and those of one that is gone. Each step is written down
@@ -69,12 +69,12 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     const [workersMs, allMs] = drainMs;
     const began = performance.now() - restart.ageMs;
     for (;;) {
-      const left = await whoIsLeft(group);
+      const left = await remainingMembers(group);
       const waited = performance.now() - began;
       const isWaiting = waited < workersMs && left.isWorking;
       if (left.members?.length === 0 && !isWaiting)
         return write(restart, signal, () =>
-          beginMoving(database, restart, (checkpoints) => aimAgain(kind, seeks, checkpoints)),
+          beginMoving(database, restart, (checkpoints) => refreshSeeks(kind, seeks, checkpoints)),
         );
       if (waited > allMs) {
         if (left.members === undefined) return giveUp(restart, "KAFKA_UNAVAILABLE", left.error);
@@ -84,12 +84,12 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
           `${left.members.join(", ")} ${left.members.length === 1 ? "is" : "are"} in the group still, ${allMs / 1_000} s after all were to leave; nothing was moved`,
         );
       }
-      await sleep(LOOK_MS, undefined, { signal });
+      await sleep(POLL_MS, undefined, { signal });
     }
   }
 
   /** The members by Kafka, undefined where it does not answer; and whether workers say that they have something in flight. */
-  async function whoIsLeft(group: string): Promise<{
+  async function remainingMembers(group: string): Promise<{
     readonly members: readonly string[] | undefined;
     readonly isWorking: boolean;
     readonly error: string;
@@ -99,7 +99,9 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     try {
       const members = (await admin.groupMembers(group)).map(({ id, clientId, host }) => {
         const worker = workers.find(({ memberId }) => memberId === id);
-        return worker === undefined ? describeStranger({ clientId, host }) : `the worker ${worker.worker}`;
+        return worker === undefined
+          ? describeForeignMember({ clientId, host })
+          : `the worker ${worker.worker}`;
       });
       return { members, isWorking, error: "" };
     } catch (error) {
@@ -115,7 +117,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
       const [reason, error] = await moveOffsets(group, seeks);
       if (reason === undefined) return write(restart, signal, () => beginStarting(database, restart));
       if (performance.now() > until) return giveUp(restart, reason, error);
-      await sleep(LOOK_MS, undefined, { signal });
+      await sleep(POLL_MS, undefined, { signal });
     }
   }
 
@@ -135,7 +137,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
         if (classify(error) === "unavailable") throw error;
         if (performance.now() > until) return giveUp(restart, "INTERNAL", String(error));
       }
-      await sleep(LOOK_MS, undefined, { signal });
+      await sleep(POLL_MS, undefined, { signal });
     }
   }
 
@@ -170,8 +172,8 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
         await endRestart(database, restart, runs);
         return;
       }
-      const isSeldom = performance.now() - began > SELDOM_AFTER_MS;
-      await sleep(isSeldom ? LOOK_SELDOM_MS : LOOK_MS, undefined, { signal });
+      const isSlow = performance.now() - began > SLOW_POLL_AFTER_MS;
+      await sleep(isSlow ? SLOW_POLL_MS : POLL_MS, undefined, { signal });
     }
   }
 
@@ -181,7 +183,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     await giveUpRestart(database, restart, { reason, error });
   }
 
-  async function carryOut(restart: Restart): Promise<void> {
+  async function execute(restart: Restart): Promise<void> {
     const lost = new AbortController();
     const signal = AbortSignal.any([stopping.signal, lost.signal]);
     // A renewal that fails is no reason to stop: each write looks whether the restart is still ours.
@@ -208,7 +210,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
   }
 
   function take(restart: Restart): void {
-    const run = carryOut(restart).finally(() => running.delete(run));
+    const run = execute(restart).finally(() => running.delete(run));
     running.add(run);
   }
 
@@ -227,7 +229,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
         } catch (error) {
           log.debug("Restarts cannot be looked for at the moment", { error });
         }
-        await sleep(SEARCH_MS, undefined, { signal }).catch(() => undefined);
+        await sleep(CLAIM_POLL_MS, undefined, { signal }).catch(() => undefined);
       }
       await Promise.all(running);
     },
@@ -235,7 +237,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
 }
 
 /** Somebody in a group who is no worker of Weir's, for people to find. */
-export function describeStranger({
+export function describeForeignMember({
   clientId,
   host,
 }: {

@@ -11,22 +11,22 @@ import { transaction } from "#postgres/db/tx.ts";
 import { principalKey } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { createClearCheckpoints } from "./clear-checkpoints.ts";
-import { type FactSources, findFacts, type GroupRecord } from "./facts.ts";
+import { type SnapshotSources, takeSnapshot, type GroupRecord } from "./snapshot.ts";
 import {
   type ControlRequest,
   notFound,
-  overtaken,
+  superseded,
   readControlRequest,
   readName,
-  refusal,
+  commandRejected,
 } from "./request.ts";
 import { createDoAndWait, type DoAndWaitOptions } from "./wait.ts";
 import { DESIRED, toConsumerMessage } from "./mappers.ts";
 import { createRestartConsumer, type RestartOptions } from "./restart-consumer.ts";
 
 /** What ConsumerAdminService needs. */
-export interface ConsumerAdminOptions extends Omit<FactSources, "admin">, DoAndWaitOptions {
-  readonly admin: FactSources["admin"] & Pick<Admin, "offsetAt">;
+export interface ConsumerAdminOptions extends Omit<SnapshotSources, "admin">, DoAndWaitOptions {
+  readonly admin: SnapshotSources["admin"] & Pick<Admin, "offsetAt">;
   readonly runner: RestartOptions["runner"];
 }
 
@@ -41,21 +41,21 @@ const WANTED: Readonly<Record<Command, Desired>> = {
 
 /** weir.admin.v1.ConsumerAdminService: what the groups are to do is a row in PostgreSQL, which the workers act on. */
 export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<typeof ConsumerAdminService> {
-  const { database, inTurn } = options;
+  const { database, withPermit } = options;
 
-  async function groupsOf(): Promise<readonly string[]> {
+  async function knownGroups(): Promise<readonly string[]> {
     return [...new Set([options.group, ...(await listGroups(database))])].toSorted();
   }
 
-  async function demandKnown(group: string): Promise<void> {
-    if (group !== options.group && !(await groupsOf()).includes(group)) throw notFound(group);
+  async function requireKnownGroup(group: string): Promise<void> {
+    if (group !== options.group && !(await knownGroups()).includes(group)) throw notFound(group);
   }
 
   async function describe(
     group: string,
     signal: AbortSignal,
   ): Promise<MessageInitShape<typeof ConsumerSchema>> {
-    return toConsumerMessage(await findFacts(options, group, signal));
+    return toConsumerMessage(await takeSnapshot(options, group, signal));
   }
 
   const doAndWait = createDoAndWait(options);
@@ -65,32 +65,32 @@ export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<
     const by = context.values.get(principalKey);
     let seen: GroupControl | undefined;
     const done = await doAndWait(group, wait, context, async () => {
-      await demandKnown(group);
-      const commanded = await give(database, { group, command: what, by });
-      if ("refused" in commanded) throw refusal(group, commanded.refused);
+      await requireKnownGroup(group);
+      const commanded = await applyCommand(database, { group, command: what, by });
+      if ("refused" in commanded) throw commandRejected(group, commanded.refused);
       const { from, to, changed } = commanded;
       const entry = context.values.get(auditKey);
       if (entry !== undefined) entry.outcome = { from, to, changed };
       const isReached = (now: GroupRecord): boolean => {
         seen = now.control;
-        return seen.desired !== WANTED[what] || hasObeyed(now);
+        return seen.desired !== WANTED[what] || hasReachedDesiredState(now);
       };
       return { done: { from, changed }, isReached };
     });
-    if (seen !== undefined && seen.desired !== WANTED[what]) throw overtaken(group, seen);
-    const consumer = await inTurn(context.signal, () => describe(group, context.signal));
+    if (seen !== undefined && seen.desired !== WANTED[what]) throw superseded(group, seen);
+    const consumer = await withPermit(context.signal, () => describe(group, context.signal));
     return { changed: done.changed, from: DESIRED[done.from], consumer };
   };
 
   return {
     listConsumers: (_request, { signal }) =>
-      inTurn(signal, async () => ({
-        consumers: await Promise.all((await groupsOf()).map((group) => describe(group, signal))),
+      withPermit(signal, async () => ({
+        consumers: await Promise.all((await knownGroups()).map((group) => describe(group, signal))),
       })),
     getConsumer({ name }, { signal }) {
       const group = readName(name);
-      return inTurn(signal, async () => {
-        await demandKnown(group);
+      return withPermit(signal, async () => {
+        await requireKnownGroup(group);
         return { consumer: await describe(group, signal) };
       });
     },
@@ -98,12 +98,12 @@ export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<
     resumeConsumer: command("RESUME"),
     stopConsumer: command("STOP"),
     startConsumer: command("START"),
-    restartConsumer: createRestartConsumer({ ...options, doAndWait, demandKnown, describe }),
-    clearCheckpoints: createClearCheckpoints({ ...options, demandKnown }),
+    restartConsumer: createRestartConsumer({ ...options, doAndWait, requireKnownGroup, describe }),
+    clearCheckpoints: createClearCheckpoints({ ...options, requireKnownGroup }),
   };
 }
 
-function give(
+function applyCommand(
   database: Database,
   { group, command, by }: { readonly group: string; readonly command: Command; readonly by: string },
 ): Promise<Commanded> {
@@ -113,9 +113,9 @@ function give(
 }
 
 /** Whether the workers do what they are to. */
-function hasObeyed({ control, members }: GroupRecord): boolean {
-  const living = members.filter(({ gone }) => !gone);
-  const isThere = ({ revision, state }: (typeof living)[number]): boolean =>
+function hasReachedDesiredState({ control, members }: GroupRecord): boolean {
+  const live = members.filter(({ gone }) => !gone);
+  const hasCaughtUp = ({ revision, state }: (typeof live)[number]): boolean =>
     revision >= control.revision && state === control.desired;
-  return control.desired === "RUNNING" ? living.some(isThere) : living.every(isThere);
+  return control.desired === "RUNNING" ? live.some(hasCaughtUp) : live.every(hasCaughtUp);
 }

@@ -17,8 +17,8 @@ const database = {
 async function waited(wait: number, deadline: number): Promise<number> {
   const doAndWait = createDoAndWait({
     database,
-    inTurn: (_signal, work) => work(),
-    mostWaiting: 1,
+    withPermit: (_signal, work) => work(),
+    maxWaiting: 1,
     stopping: new AbortController().signal,
   });
   const context = { signal: new AbortController().signal, timeoutMs: () => deadline * 1_000 };

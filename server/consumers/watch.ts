@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { type GroupRecord } from "./facts.ts";
+import { type GroupRecord } from "./snapshot.ts";
 
 /** Waits for consumer groups to get where they are to be. */
 export interface ConsumerWatch {
@@ -9,25 +9,25 @@ export interface ConsumerWatch {
   until(
     group: string,
     isReached: (now: GroupRecord) => boolean,
-    bounds: { readonly timeoutMs: number; readonly signal: AbortSignal },
+    limits: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<boolean>;
 }
 
 /** How often a group is looked at while somebody waits for it. */
-const LOOK_MS = 200;
+const POLL_MS = 200;
 
 type Waiter = (now: GroupRecord) => void;
 
 /** Looks at each group that is waited for once for all who wait. */
-export function createConsumerWatch(look: (group: string) => Promise<GroupRecord>): ConsumerWatch {
+export function createConsumerWatch(read: (group: string) => Promise<GroupRecord>): ConsumerWatch {
   const waiting = new Map<string, Set<Waiter>>();
 
-  async function follow(group: string, waiters: ReadonlySet<Waiter>): Promise<void> {
+  async function poll(group: string, waiters: ReadonlySet<Waiter>): Promise<void> {
     while (waiters.size > 0) {
       // While the database is away nothing is known to be reached.
-      const now = await look(group).catch(() => undefined);
+      const now = await read(group).catch(() => undefined);
       if (now !== undefined) for (const waiter of waiters) waiter(now);
-      if (waiters.size > 0) await sleep(LOOK_MS);
+      if (waiters.size > 0) await sleep(POLL_MS);
     }
     waiting.delete(group);
   }
@@ -38,19 +38,19 @@ export function createConsumerWatch(look: (group: string) => Promise<GroupRecord
       const { promise, resolve, reject } = Promise.withResolvers<boolean>();
       const waiter: Waiter = (now) => isReached(now) && resolve(true);
       const timer = setTimeout(() => resolve(false), timeoutMs);
-      const giveUp = (): void => reject(signal.reason as Error);
-      signal.addEventListener("abort", giveUp, { once: true });
+      const onAbort = (): void => reject(signal.reason as Error);
+      signal.addEventListener("abort", onAbort, { once: true });
       const known = waiting.get(group);
       const waiters = (known ?? new Set<Waiter>()).add(waiter);
       if (known === undefined) {
         waiting.set(group, waiters);
-        void follow(group, waiters);
+        void poll(group, waiters);
       }
       try {
         return await promise;
       } finally {
         clearTimeout(timer);
-        signal.removeEventListener("abort", giveUp);
+        signal.removeEventListener("abort", onAbort);
         waiters.delete(waiter);
       }
     },

@@ -14,7 +14,7 @@ export function deadLettersFeature(context: ServerContext): FeatureParts {
     retentionMs,
     letters: context.deadLettersTopic,
     scanMs: context.config.admin.deadLetterScanMs,
-    inTurn: context.adminLimiter,
+    withPermit: context.adminLimiter,
     log: context.log.scope("dead letters"),
   });
   return { rpcServices: [rpcService(DeadLetterAdminService, ["kafka", "postgresql"], service)] };

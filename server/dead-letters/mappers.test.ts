@@ -2,7 +2,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 
 import { ListDeadLettersResponseSchema } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { cutText, LETTER_TEXT_BYTES, PREVIEW_BYTES } from "#postgres/persist/record-values.ts";
+import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES } from "#postgres/persist/record-values.ts";
 
 import { toDeadLetterMessage } from "./mappers.ts";
 
@@ -10,8 +10,8 @@ import { toDeadLetterMessage } from "./mappers.ts";
 const MESSAGE_LIMIT = 4 * 1024 * 1024;
 
 test("the largest page fits into a message, whatever the records have", () => {
-  const longest = (name: keyof typeof LETTER_TEXT_BYTES): string =>
-    cutText("\u0001".repeat(2_000_000), LETTER_TEXT_BYTES[name]);
+  const longest = (name: keyof typeof DEAD_LETTER_TEXT_BYTES): string =>
+    truncateText("\u0001".repeat(2_000_000), DEAD_LETTER_TEXT_BYTES[name]);
   const topic = "t".repeat(249);
   const position = { topic, partition: 2 ** 31 - 1, offset: 2n ** 63n - 1n };
   const letter = toDeadLetterMessage({

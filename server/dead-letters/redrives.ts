@@ -23,10 +23,10 @@ import {
   type RedriveOutcome,
   startRedrive,
 } from "#postgres/dead-letters/redrives.ts";
-import { type InTurn } from "../rpc/admin-limiter.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { principalKey } from "../auth/auth.ts";
-import { type Choice, readChoice, refuseFaults } from "./selection.ts";
+import { type Selection, readSelection, rejectViolations } from "./selection.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { fromMicros } from "../rpc/mappers.ts";
@@ -40,7 +40,7 @@ export interface RedriveOptions {
   readonly letters: Pick<Topic, "name">;
   /** How long letters are counted for a dry run, in milliseconds. */
   readonly scanMs: number;
-  readonly inTurn: InTurn;
+  readonly withPermit: AdminLimiter;
 }
 
 type Methods = Pick<
@@ -51,48 +51,48 @@ type Methods = Pick<
 type RedriveMessage = MessageInitShape<typeof RedriveSchema>;
 
 const DEFAULT_RATE = 1_000;
-const MOST_RATE = 100_000;
-const QUESTION: PageQuestion = { filter: "", order: "redrives, started_at desc" };
+const MAX_RATE = 100_000;
+const PAGE_QUERY: PageQuestion = { filter: "", order: "redrives, started_at desc" };
 /** How many letters one statement counts. */
 const COUNTED_LETTERS = 5_000;
 
 /** The methods of DeadLetterAdminService that write down what the workers' redrive role is to do, and tell of it. */
 export function createRedrives(options: RedriveOptions): Methods {
-  const { database, inTurn, owner } = options;
+  const { database, withPermit, owner } = options;
   const control =
     (to: "RUNNING" | "PAUSED" | "CANCELLED") =>
     ({ name }: { readonly name: string }, context: HandlerContext) => {
       const id = readName(name);
-      return inTurn(context.signal, async () => {
+      return withPermit(context.signal, async () => {
         const redrive = await controlRedrive(database, owner.group, id, to);
         if (redrive === undefined) throw notFound(name);
-        if (redrive.state !== to && redrive.endedAt !== undefined) throw hasEnded(redrive);
-        note(context, { state: redrive.state, counts: redrive.counts });
+        if (redrive.state !== to && redrive.endedAt !== undefined) throw alreadyEnded(redrive);
+        audit(context, { state: redrive.state, counts: redrive.counts });
         return { redrive: toMessage(redrive) };
       });
     };
   return {
     startRedrive(request, context) {
-      const { choice, maxPerSecond } = readStart(request);
+      const { choice: selection, maxPerSecond } = readStart(request);
       const isDry = request.dryRun ?? true;
-      return inTurn(context.signal, async () => {
-        if (isDry) return countLetters(options, choice, maxPerSecond, context);
+      return withPermit(context.signal, async () => {
+        if (isDry) return countLetters(options, selection, maxPerSecond, context);
         const started = await startRedrive(database, {
           id: randomUUID(),
           group: owner.group,
-          filter: choice.canonical,
-          reason: choice.value.reason,
+          filter: selection.canonical,
+          reason: selection.value.reason,
           maxPerSecond,
           startedBy: context.values.get(principalKey),
         });
-        if (started.begun === undefined) throw isOpen(started.open);
-        note(context, { redrive: redriveName(started.begun.id) });
+        if (started.begun === undefined) throw alreadyOpen(started.open);
+        audit(context, { redrive: redriveName(started.begun.id) });
         return { redrive: toMessage(started.begun) };
       });
     },
     getRedrive({ name }, { signal }) {
       const id = readName(name);
-      return inTurn(signal, async () => {
+      return withPermit(signal, async () => {
         const redrive = await getRedrive(database, owner.group, id);
         if (redrive === undefined) throw notFound(name);
         return { redrive: toMessage(redrive) };
@@ -100,19 +100,19 @@ export function createRedrives(options: RedriveOptions): Methods {
     },
     listRedrives({ pageSize, pageToken }, { signal }) {
       const size = readPageSize(pageSize);
-      const after = pageToken === "" ? undefined : decodePageToken(pageToken, QUESTION);
-      refuseFaults([...size.faults, ...(after?.ok === false ? after.violations : [])]);
-      const place = after?.ok ? { time: after.value.time, id: after.value.topic ?? "" } : undefined;
-      return inTurn(signal, async () => {
+      const after = pageToken === "" ? undefined : decodePageToken(pageToken, PAGE_QUERY);
+      rejectViolations([...size.faults, ...(after?.ok === false ? after.violations : [])]);
+      const position = after?.ok ? { time: after.value.time, id: after.value.topic ?? "" } : undefined;
+      return withPermit(signal, async () => {
         const { group } = owner;
         // One more than asked for says whether there is a page after this one.
-        const found = await listRedrives(database, { group, after: place, limit: size.value + 1 });
+        const found = await listRedrives(database, { group, after: position, limit: size.value + 1 });
         const redrives = found.slice(0, size.value);
         const last = found.length > size.value ? redrives.at(-1) : undefined;
         const cursor = last && { time: last.startedAt, topic: last.id, partition: 0, offset: 0n };
         return {
           redrives: redrives.map(toMessage),
-          nextPageToken: cursor ? encodePageToken(cursor, QUESTION) : "",
+          nextPageToken: cursor ? encodePageToken(cursor, PAGE_QUERY) : "",
         };
       });
     },
@@ -123,23 +123,23 @@ export function createRedrives(options: RedriveOptions): Methods {
 }
 
 function readStart({ filter, reason, maxPerSecond }: StartRedriveRequest): {
-  readonly choice: Choice;
+  readonly choice: Selection;
   readonly maxPerSecond: number;
 } {
-  const choice = readChoice({ filter, reason, pageToken: "", order: "oldest" });
-  const faults: Violation[] = [...choice.faults];
-  if (maxPerSecond < 0 || maxPerSecond > MOST_RATE) {
-    const description = `${maxPerSecond} records a second are not possible: give 1 to ${MOST_RATE}, or 0 for ${DEFAULT_RATE}.`;
-    faults.push({ field: "max_per_second", reason: "INVALID_REQUEST", description });
+  const selection = readSelection({ filter, reason, pageToken: "", order: "oldest" });
+  const violations: Violation[] = [...selection.violations];
+  if (maxPerSecond < 0 || maxPerSecond > MAX_RATE) {
+    const description = `${maxPerSecond} records a second are not possible: give 1 to ${MAX_RATE}, or 0 for ${DEFAULT_RATE}.`;
+    violations.push({ field: "max_per_second", reason: "INVALID_REQUEST", description });
   }
-  refuseFaults(faults);
-  return { choice, maxPerSecond: maxPerSecond === 0 ? DEFAULT_RATE : maxPerSecond };
+  rejectViolations(violations);
+  return { choice: selection, maxPerSecond: maxPerSecond === 0 ? DEFAULT_RATE : maxPerSecond };
 }
 
 /** What would become of the letters, by what the index knows of them. */
 async function countLetters(
   { database, owner, letters, scanMs }: RedriveOptions,
-  { value, canonical }: Choice,
+  { value, canonical }: Selection,
   maxPerSecond: number,
   context: HandlerContext,
 ) {
@@ -165,7 +165,7 @@ async function countLetters(
     after = page.next;
     isTruncated = after !== undefined && (page.truncated || performance.now() >= until);
   } while (after !== undefined && !isTruncated && !context.signal.aborted);
-  note(context, { counts, truncated: isTruncated });
+  audit(context, { counts, truncated: isTruncated });
   const redrive: RedriveMessage = {
     filter: canonical,
     reason: value.reason ?? "",
@@ -177,7 +177,7 @@ async function countLetters(
   return { redrive, truncated: isTruncated };
 }
 
-function note(context: HandlerContext, outcome: Readonly<Record<string, unknown>>): void {
+function audit(context: HandlerContext, outcome: Readonly<Record<string, unknown>>): void {
   const entry = context.values.get(auditKey);
   if (entry !== undefined) entry.outcome = outcome;
 }
@@ -235,7 +235,7 @@ function notFound(name: string): ConnectError {
   });
 }
 
-function isOpen(id: string | undefined): ConnectError {
+function alreadyOpen(id: string | undefined): ConnectError {
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: "REDRIVE_OPEN",
@@ -244,7 +244,7 @@ function isOpen(id: string | undefined): ConnectError {
   });
 }
 
-function hasEnded({ id, state }: Redrive): ConnectError {
+function alreadyEnded({ id, state }: Redrive): ConnectError {
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: "REDRIVE_ENDED",

@@ -18,7 +18,7 @@ import {
   selectLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Choice } from "./selection.ts";
+import { type Selection } from "./selection.ts";
 
 /** What planning a replay needs. */
 export interface PlanOptions {
@@ -60,8 +60,8 @@ export async function planNamed(
 ): Promise<Plan> {
   const wanted = new Map(names.map((identity) => [formatDeadLetterName(identity), identity]));
   const found = await findLetters(options.database, [...wanted.values()]);
-  const bounds = { until: Number.POSITIVE_INFINITY, signal };
-  const steps = inReplayOrder(await planLetters(options, found.toSorted(byTime), bounds));
+  const limits = { until: Number.POSITIVE_INFINITY, signal };
+  const steps = inReplayOrder(await planLetters(options, found.toSorted(byTime), limits));
   for (const { name } of steps) wanted.delete(name);
   const missing = Array.from(wanted.keys(), (name): Step => {
     return { name, letter: undefined, plan: { action: "NOT_FOUND", why: "There is no such dead letter." } };
@@ -81,9 +81,9 @@ function byTime(a: IndexedLetter, b: IndexedLetter): number {
  * The oldest letters of a choice, until as many can be replayed as are wanted; those that cannot do not count. It ends short, with a token to go
  * on with, where that takes too long, and rejects once the signal is raised.
  */
-export async function planChosen(
+export async function planSelected(
   options: PlanOptions,
-  { value, tokenAfter }: Choice,
+  { value, tokenAfter }: Selection,
   limit: number,
   signal: AbortSignal,
 ): Promise<Plan> {
@@ -100,8 +100,8 @@ export async function planChosen(
       limit: Math.min(wanted, MAX_PLANNED - steps.length),
       until,
     });
-    const bounds = { until: Math.max(until, performance.now() + options.scanMs / 2), signal };
-    const planned = await planLetters(options, page.letters, bounds);
+    const limits = { until: Math.max(until, performance.now() + options.scanMs / 2), signal };
+    const planned = await planLetters(options, page.letters, limits);
     steps.push(...planned);
     scanned += page.scanned;
     wanted -= planned.filter(({ plan }) => plan.action === "REPLAY").length;
@@ -132,7 +132,7 @@ async function planLetters(
     let plan = planByIndex(letter, options.owner);
     if (plan === undefined) {
       if (steps.length > 0 && performance.now() >= until) break;
-      plan = planReplay(letter, await readWhole(options, letter, starts), options.owner);
+      plan = planReplay(letter, await readDeadLetter(options, letter, starts), options.owner);
     }
     steps.push({ name: formatDeadLetterName(letter), letter, plan });
   }
@@ -140,7 +140,7 @@ async function planLetters(
 }
 
 /** Letters are read one at a time and let go, when they are planned and again when they are published: each may be 16 MiB. */
-export function readWhole(
+export function readDeadLetter(
   { admin, letters }: PlanOptions,
   letter: IndexedLetter,
   starts?: LogStarts,

@@ -19,7 +19,7 @@ import { type Logger } from "#runtime/log.ts";
 import { principalKey } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { abortable } from "../http/deadlines.ts";
-import { type PlanOptions, readWhole, type Step } from "./replay-plan.ts";
+import { type PlanOptions, readDeadLetter, type Step } from "./replay-plan.ts";
 
 /** What running a plan needs. */
 export interface RunOptions extends PlanOptions {
@@ -31,8 +31,8 @@ export interface RunOptions extends PlanOptions {
 }
 
 /** What is left of a call's time when its run stops to answer. */
-const ANSWER_MS = 1_000;
-const MOST_RUN_MS = 3_600_000;
+const RESPONSE_RESERVE_MS = 1_000;
+const MAX_RUN_MS = 3_600_000;
 
 /** A step as a message. */
 export type StepMessage = MessageInitShape<typeof ReplayStepSchema>;
@@ -58,7 +58,7 @@ export async function runPlan(
 ): Promise<Run> {
   const note = context.values.get(auditKey);
   const by = { principal: context.values.get(principalKey), cause: note?.entry ?? "" };
-  const signal = AbortSignal.any([context.signal, timeToAnswer(context)]);
+  const signal = AbortSignal.any([context.signal, runDeadline(context)]);
   const steps: StepMessage[] = [];
   let published = 0;
   let refused = 0;
@@ -73,7 +73,7 @@ export async function runPlan(
       continue;
     }
     const done = signal.aborted
-      ? timeUsedUp
+      ? deadlineExceeded
       : await replay({ ...options, by }, letter, step.plan.attempt, signal);
     Object.assign(message, done.message);
     if (done.message.outcome === ReplayOutcome.PUBLISHED) published += 1;
@@ -86,13 +86,13 @@ export async function runPlan(
   return { steps, published, refused, ...(stop && { stoppedAt: stop.at, stopReason: stop.reason }) };
 }
 
-function timeToAnswer(context: HandlerContext): AbortSignal {
+function runDeadline(context: HandlerContext): AbortSignal {
   const left = context.timeoutMs() ?? Number.POSITIVE_INFINITY;
-  return AbortSignal.timeout(Math.min(Math.max(0, Math.floor(left - ANSWER_MS)), MOST_RUN_MS));
+  return AbortSignal.timeout(Math.min(Math.max(0, Math.floor(left - RESPONSE_RESERVE_MS)), MAX_RUN_MS));
 }
 
 /** What became of one letter, and why the run stops with it, where it does. */
-interface Done {
+interface StepResult {
   readonly message: Pick<StepMessage, "action" | "attempt" | "outcome" | "why" | "position">;
   readonly stop?: Reason;
   /** Where the record stands since, where it was published. */
@@ -104,12 +104,12 @@ interface CausedRun extends RunOptions {
   readonly by: ReplayCause;
 }
 
-const timeUsedUp: Done = {
+const deadlineExceeded: StepResult = {
   message: { outcome: ReplayOutcome.NOT_REACHED, why: "The call's time was used up." },
   stop: "DEADLINE_EXCEEDED",
 };
 
-function unavailable(why: string): Done {
+function unavailable(why: string): StepResult {
   return { message: { outcome: ReplayOutcome.REFUSED, why }, stop: "PRODUCER_UNAVAILABLE" };
 }
 
@@ -122,8 +122,8 @@ async function replay(
   letter: IndexedLetter,
   attempt: number,
   signal: AbortSignal,
-): Promise<Done> {
-  let done: Done | undefined;
+): Promise<StepResult> {
+  let done: StepResult | undefined;
   let isLocked = false;
   try {
     return await transaction(options.database, async (tx) => {
@@ -136,11 +136,11 @@ async function replay(
     });
   } catch (error) {
     if (isLocked && done === undefined) throw error;
-    return notNoted(options, letter, done, error);
+    return databaseFailed(options, letter, done, error);
   }
 }
 
-const superseded: Done = {
+const superseded: StepResult = {
   message: {
     outcome: ReplayOutcome.SUPERSEDED,
     why: "Another call, or a redrive, has replayed it since it was planned: this one published nothing.",
@@ -152,12 +152,12 @@ async function publish(
   letter: IndexedLetter,
   attempt: number,
   signal: AbortSignal,
-): Promise<Done> {
+): Promise<StepResult> {
   let read: Result<DeadLetter> | undefined;
   try {
-    read = await abortable(readWhole(options, letter), signal);
+    read = await abortable(readDeadLetter(options, letter), signal);
   } catch (error) {
-    if (signal.aborted) return timeUsedUp;
+    if (signal.aborted) return deadlineExceeded;
     if (error instanceof KafkaError) return unavailable(`The letter could not be read: ${error.message}`);
     throw error;
   }
@@ -186,7 +186,12 @@ async function publish(
 }
 
 /** What is to be said where the database failed, before a letter was published or after. */
-function notNoted({ log }: RunOptions, letter: IndexedLetter, done: Done | undefined, error: unknown): Done {
+function databaseFailed(
+  { log }: RunOptions,
+  letter: IndexedLetter,
+  done: StepResult | undefined,
+  error: unknown,
+): StepResult {
   const detail = error instanceof Error ? error.message : String(error);
   if (done === undefined) {
     const why = `Nothing was published, for its row could not be locked: ${detail}`;

@@ -12,17 +12,17 @@ import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { readFilter } from "../rpc/filter.ts";
 
 /** Which dead letters a request chooses, with the page tokens that are bound to it. */
-export interface Choice {
+export interface Selection {
   readonly value: Pick<LetterSelection, "order" | "reason" | "filter" | "now" | "after">;
   /** The filter in its canonical form. */
   readonly canonical: string;
   /** The token to go on with after a letter; "" where there is none to go on after. */
   tokenAfter(this: void, letter: LetterCursor | undefined): string;
-  readonly faults: readonly Violation[];
+  readonly violations: readonly Violation[];
 }
 
 /** Reads what chooses dead letters in a request; the value is only good where there are no faults. */
-export function readChoice({
+export function readSelection({
   filter,
   reason,
   pageToken,
@@ -32,52 +32,52 @@ export function readChoice({
   readonly reason: string;
   readonly pageToken: string;
   readonly order: LetterSelection["order"];
-}): Choice {
-  const asked = readFilter(filter, LETTER_FIELDS);
-  const faults: Violation[] = asked.ok ? [] : [...asked.violations];
+}): Selection {
+  const parsed = readFilter(filter, LETTER_FIELDS);
+  const violations: Violation[] = parsed.ok ? [] : [...parsed.violations];
   if (reason !== "" && !DEAD_LETTER_REASONS.some((each) => each === reason)) {
     const description = `${quote(reason)} is no reason of a dead letter: give one of ${DEAD_LETTER_REASONS.join(", ")}, or none.`;
-    faults.push({ field: "reason", reason: "INVALID_REQUEST", description });
+    violations.push({ field: "reason", reason: "INVALID_REQUEST", description });
   }
-  const canonical = asked.ok ? asked.value.canonical : "";
-  const question = { filter: canonical, order: `dead letters, ${order} first, ${reason}` };
+  const canonical = parsed.ok ? parsed.value.canonical : "";
+  const query = { filter: canonical, order: `dead letters, ${order} first, ${reason}` };
   // Beside a filter that is none, a token may belong to any.
-  if (!asked.ok && pageToken !== "") faults.push(...faultsOfPageToken(pageToken));
-  const after = asked.ok && pageToken !== "" ? decodePageToken(pageToken, question) : undefined;
-  if (after?.ok === false) faults.push(...after.violations);
-  const place = after?.ok ? after.value : undefined;
-  const now = place?.askedAt ?? Date.now();
-  const cursor: LetterCursor | undefined = place && { ...place, topic: place.topic ?? "" };
+  if (!parsed.ok && pageToken !== "") violations.push(...faultsOfPageToken(pageToken));
+  const after = parsed.ok && pageToken !== "" ? decodePageToken(pageToken, query) : undefined;
+  if (after?.ok === false) violations.push(...after.violations);
+  const token = after?.ok ? after.value : undefined;
+  const now = token?.askedAt ?? Date.now();
+  const cursor: LetterCursor | undefined = token && { ...token, topic: token.topic ?? "" };
   const value = {
     order,
     reason: reason === "" ? undefined : reason,
-    filter: asked.ok ? asked.value.filter : undefined,
+    filter: parsed.ok ? parsed.value.filter : undefined,
     now,
     after: cursor,
   };
   const tokenAfter = (letter: LetterCursor | undefined): string =>
-    letter === undefined ? "" : encodePageToken({ ...letter, askedAt: now }, question);
-  return { value, canonical, tokenAfter, faults };
+    letter === undefined ? "" : encodePageToken({ ...letter, askedAt: now }, query);
+  return { value, canonical, tokenAfter, violations };
 }
 
 /** @throws ConnectError with every fault, where there is one. */
-export function refuseFaults(faults: readonly Violation[]): void {
-  const [first, ...rest] = faults;
+export function rejectViolations(violations: readonly Violation[]): void {
+  const [first, ...rest] = violations;
   if (first !== undefined) throw toConnectError(failureOf([first, ...rest]));
 }
 
 /** Names as identities, each once, and every fault of them. */
 export function readNames(names: readonly string[]): {
   readonly value: readonly DeadLetterIdentity[];
-  readonly faults: readonly Violation[];
+  readonly violations: readonly Violation[];
 } {
   const parsed = names.map((name, index) => ({
     result: parseDeadLetterName(name),
     field: `names[${index}]`,
   }));
-  const faults = parsed.flatMap(({ result, field }) =>
-    result.ok ? [] : result.violations.map((fault) => ({ ...fault, field })),
+  const violations = parsed.flatMap(({ result, field }) =>
+    result.ok ? [] : result.violations.map((violation) => ({ ...violation, field })),
   );
   const value = parsed.flatMap(({ result }) => (result.ok ? [result.value] : []));
-  return { value, faults };
+  return { value, violations };
 }

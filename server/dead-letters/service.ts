@@ -1,7 +1,7 @@
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { quote } from "#core/violations.ts";
-import { holdsRecord } from "#core/dead-letters/replay.ts";
+import { matchesIndexedRecord } from "#core/dead-letters/replay.ts";
 import { type DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { readDeadLetter } from "#kafka/dead-letters/reader.ts";
 import { type Admin, KafkaError } from "#kafka/ports.ts";
@@ -11,8 +11,8 @@ import {
   type IndexedLetter,
   selectLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
-import { type InTurn } from "../rpc/admin-limiter.ts";
-import { readChoice, refuseFaults } from "./selection.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { readSelection, rejectViolations } from "./selection.ts";
 import { type RecordParts, toDeadLetterMessage } from "./mappers.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
@@ -22,26 +22,26 @@ import { createReplay, type ReplayOptions } from "./replay.ts";
 /** What DeadLetterAdminService needs. */
 export interface DeadLetterAdminOptions extends ReplayOptions {
   readonly admin: Pick<Admin, "logRanges" | "readAt" | "findByKey" | "hasTopic">;
-  readonly inTurn: InTurn;
+  readonly withPermit: AdminLimiter;
 }
 
 /** weir.admin.v1.DeadLetterAdminService: the index in PostgreSQL, the letters in Kafka. */
 export function createDeadLetterAdmin(
   options: DeadLetterAdminOptions,
 ): ServiceImpl<typeof DeadLetterAdminService> {
-  const { database, admin, inTurn, owner, letters } = options;
+  const { database, admin, withPermit, owner, letters } = options;
   return {
     getDeadLetterDepth: ({ topic }, { signal }) =>
-      inTurn(signal, () => depth(options, topic === "" ? owner.topic : topic)),
+      withPermit(signal, () => depth(options, topic === "" ? owner.topic : topic)),
 
     async listDeadLetters({ filter, reason, pageSize, pageToken }, { signal }) {
       const size = readPageSize(pageSize);
-      const choice = readChoice({ filter, reason, pageToken, order: "newest" });
-      refuseFaults([...size.faults, ...choice.faults]);
-      return inTurn(signal, async () => {
+      const selection = readSelection({ filter, reason, pageToken, order: "newest" });
+      rejectViolations([...size.faults, ...selection.violations]);
+      return withPermit(signal, async () => {
         const until = performance.now() + options.scanMs;
         const page = await selectLetters(database, {
-          ...choice.value,
+          ...selection.value,
           group: owner.group,
           letterTopic: letters.name,
           unreplayed: false,
@@ -52,7 +52,7 @@ export function createDeadLetterAdmin(
           deadLetters: page.letters.map((letter) => toDeadLetterMessage(letter)),
           scanned: BigInt(page.scanned),
           truncated: page.truncated,
-          nextPageToken: choice.tokenAfter(page.next),
+          nextPageToken: selection.tokenAfter(page.next),
         };
       });
     },
@@ -60,7 +60,7 @@ export function createDeadLetterAdmin(
     async getDeadLetter({ name }, { signal }) {
       const identity = parseDeadLetterName(name);
       if (!identity.ok) throw toConnectError(failureOf(identity.violations));
-      return inTurn(signal, async () => {
+      return withPermit(signal, async () => {
         const [letter] = await findLetters(database, [identity.value]);
         if (letter === undefined) throw notFound(name);
         const record = await recordOf(admin, letters, letter);
@@ -100,7 +100,7 @@ async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions
     const { letters: count = 0n, replayed = 0n } = byPartition.get(partition) ?? {};
     return { partition, deadLetters: count, replayed };
   });
-  const held = await heldBy(admin, letters.name);
+  const held = await countRecords(admin, letters.name);
   return {
     topic,
     partitions,
@@ -112,7 +112,7 @@ async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions
   };
 }
 
-async function heldBy(admin: Pick<Admin, "logRanges">, topic: string): Promise<bigint | undefined> {
+async function countRecords(admin: Pick<Admin, "logRanges">, topic: string): Promise<bigint | undefined> {
   try {
     const ranges = await admin.logRanges(topic);
     return [...ranges.values()].reduce((sum, { start, end }) => sum + end - start, 0n);
@@ -133,7 +133,7 @@ async function recordOf(
   const read = await readDeadLetter(admin, topic, { ...letter, writtenAt: Number(letter.time / 1_000n) });
   if (read === undefined) return gone;
   if (!read.ok) return `it cannot be read: ${read.violations[0].description}`;
-  return holdsRecord(read.value, letter)
+  return matchesIndexedRecord(read.value, letter)
     ? read.value
     : `what ${topic.name} has under its name is another record`;
 }
@@ -147,7 +147,7 @@ function notFound(name: string): ConnectError {
 }
 
 function goneFromTopic(letter: IndexedLetter, why: string): ConnectError {
-  const { reason, time, attempt, replays, letterPosition: place } = letter;
+  const { reason, time, attempt, replays, letterPosition: position } = letter;
   return toConnectError({
     code: Code.NotFound,
     reason: "DEAD_LETTER_NOT_FOUND",
@@ -157,7 +157,7 @@ function goneFromTopic(letter: IndexedLetter, why: string): ConnectError {
       time: new Date(Number(time / 1_000n)).toISOString(),
       attempt: String(attempt),
       replays: String(replays),
-      ...(place && { letter: `${place.topic}/${place.partition}/${place.offset}` }),
+      ...(position && { letter: `${position.topic}/${position.partition}/${position.offset}` }),
     },
   });
 }

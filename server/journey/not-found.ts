@@ -1,7 +1,7 @@
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { formatEventName } from "#core/event-name.ts";
 import { quote } from "#core/violations.ts";
-import { isAnotherLog } from "#postgres/persist/claims.ts";
+import { isDifferentLog } from "#postgres/persist/claims.ts";
 import { countUnread, firstMonth } from "#postgres/journey/facts.ts";
 import { type Passed } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -83,7 +83,7 @@ function inFlight(ranges: Ranges, passed: Vain["passed"]): bigint | undefined {
     const known = passed.get(partition);
     if (known === undefined) return undefined;
     // Of a topic that was made anew nothing was consumed, however far the group had come.
-    const at = isAnotherLog(known.logId, topicId) ? start : known.highWater;
+    const at = isDifferentLog(known.logId, topicId) ? start : known.highWater;
     const from = at > start ? at : start;
     if (end > from) sum += end - from;
   }

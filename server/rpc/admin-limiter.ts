@@ -13,14 +13,14 @@ const RETRY_AFTER_MS = 1_000;
  *
  * @throws ConnectError for every failure that a caller is told of.
  */
-export type InTurn = <T>(signal: AbortSignal, work: () => Promise<T>) => Promise<T>;
+export type AdminLimiter = <T>(signal: AbortSignal, work: () => Promise<T>) => Promise<T>;
 
 /** The turns of all admin services, on the database whose schema is watched. */
-export function createInTurn(turns: Semaphore, schema: Pick<SchemaWatch, "behind">): InTurn {
+export function createAdminLimiter(semaphore: Semaphore, schema: Pick<SchemaWatch, "behind">): AdminLimiter {
   return async (signal, work) => {
     try {
-      using turn = await turns.acquire(signal);
-      if (turn === undefined) throw capacityReached();
+      using permit = await semaphore.acquire(signal);
+      if (permit === undefined) throw capacityReached();
       return await work();
     } catch (error) {
       if (signal.aborted) throw endOf(signal);

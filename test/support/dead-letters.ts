@@ -3,7 +3,7 @@ import { onLog } from "#core/testing/kafka-message.ts";
 import { partitionFor } from "#core/partition-key.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
-import { insertDeadLetters, type SetAsideRecord } from "#postgres/persist/accounting.ts";
+import { insertDeadLetters, type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
@@ -33,38 +33,40 @@ export async function createDeadLetters(
 ): Promise<void> {
   const startTime = Date.now() - records.length;
   for (let at = 0; at < records.length; at += CHUNK_SIZE) {
-    const chunk = records.slice(at, at + CHUNK_SIZE).map(async (record, index): Promise<SetAsideRecord> => {
-      const position = { topic: events, partition: 0, offset: firstOffset + BigInt(at + index) };
-      const time = startTime + at + index;
-      const known = { reason: "UNPERSISTABLE", detail: "made by a test", attempt: 0 } as const;
-      const letter = encodeDeadLetter({
-        ...known,
-        ...onLog(record),
-        group,
-        position,
-        time: timestampFrom(Math.floor(time / 1_000), (time % 1_000) * 1_000_000),
+    const chunk = records
+      .slice(at, at + CHUNK_SIZE)
+      .map(async (record, index): Promise<DeadLetteredRecord> => {
+        const position = { topic: events, partition: 0, offset: firstOffset + BigInt(at + index) };
+        const time = startTime + at + index;
+        const known = { reason: "UNPERSISTABLE", detail: "made by a test", attempt: 0 } as const;
+        const letter = encodeDeadLetter({
+          ...known,
+          ...onLog(record),
+          group,
+          position,
+          time: timestampFrom(Math.floor(time / 1_000), (time % 1_000) * 1_000_000),
+        });
+        const result = await producer.publish({
+          topic: deadLetters,
+          partition: partitionFor(deadLetterId(group, position), deadLettersPartitions),
+          key: letter.key,
+          value: letter.value,
+          headers: letter.headers,
+          timestamp: time,
+        });
+        if (result.outcome !== "acknowledged") throw new Error(`not published: ${result.detail}`);
+        const { value, timestamp: recordTime } = record;
+        return {
+          ...known,
+          position,
+          time,
+          recordTime,
+          value,
+          event: undefined,
+          principal: "alice",
+          letter: result.position,
+        };
       });
-      const result = await producer.publish({
-        topic: deadLetters,
-        partition: partitionFor(deadLetterId(group, position), deadLettersPartitions),
-        key: letter.key,
-        value: letter.value,
-        headers: letter.headers,
-        timestamp: time,
-      });
-      if (result.outcome !== "acknowledged") throw new Error(`not published: ${result.detail}`);
-      const { value, timestamp: recordTime } = record;
-      return {
-        ...known,
-        position,
-        time,
-        recordTime,
-        value,
-        event: undefined,
-        principal: "alice",
-        letter: result.position,
-      };
-    });
     const deadLettered = await Promise.all(chunk);
     await transaction(db, (tx) => insertDeadLetters(tx, group, deadLettered));
   }

@@ -13,7 +13,10 @@ async function letters(bench: Bench): Promise<number> {
 }
 
 function isStopped(worker: Worker): boolean {
-  return worker.persist.progress.every(({ state }) => state === "stopped") && worker.role.fault !== undefined;
+  return (
+    worker.persist.progress.every(({ state }) => state === "stopped") &&
+    worker.role.unhealthyReason !== undefined
+  );
 }
 
 test("a database that is away stops the partition, dead-letters nothing, and is waited for", async () => {
@@ -28,7 +31,7 @@ test("a database that is away stops the partition, dead-letters nothing, and is 
   await expect.poll(() => isStopped(worker), soon).toBe(true);
   // Three tries of the transaction, and then the partition backs off.
   await expect.poll(() => worker.metric('weir_persist_batches_total{outcome="failed"}'), soon).toBe(3);
-  expect(worker.role.fault).toMatch(/ECONNREFUSED|connect/i);
+  expect(worker.role.unhealthyReason).toMatch(/ECONNREFUSED|connect/i);
   // The lag of a partition that is stopped is the one that matters.
   const partition = `group="${bench.group}",topic="${bench.events}",partition="0"`;
   await expect.poll(() => worker.metric(`weir_consumer_lag{${partition}}`), soon).toBe(30);
@@ -40,7 +43,7 @@ test("a database that is away stops the partition, dead-letters nothing, and is 
   expect(await bench.rows()).toBe(40);
   expect(await letters(bench)).toBe(0);
   expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);
-  expect(worker.role.fault).toBeUndefined();
+  expect(worker.role.unhealthyReason).toBeUndefined();
 }, 90_000);
 
 test("a database that takes connections and says nothing is away, too", async () => {
@@ -62,7 +65,7 @@ test("a worker that starts while the database is away begins when it is there", 
   await bench.publish(...eventRecords(bench, 5));
   await using worker = bench.work({ databaseUrl: proxy.url });
   await expect
-    .poll(() => worker.role.fault, soon)
+    .poll(() => worker.role.unhealthyReason, soon)
     .toMatch(/^it is not known yet whether group .* is to run$/);
   // Nor does it join before it knows.
   expect(worker.persist.progress).toEqual([]);
@@ -88,7 +91,7 @@ test("while the dead-letter topic is away the offset stays, and the good events 
   await expect
     .poll(() => worker.persist.progress, soon)
     .toContainEqual(expect.objectContaining({ partition: 0, state: "stopped" }));
-  await expect.poll(() => worker.role.fault, soon).toContain(missing);
+  await expect.poll(() => worker.role.unhealthyReason, soon).toContain(missing);
   expect(await bench.committed(0)).toBeUndefined();
   expect(await bench.checkpoint(0)).toBeUndefined();
 

@@ -76,7 +76,7 @@ test.each(DATA)("%s (%s): the record alone is a dead letter, its neighbours are 
   expect(await indexed(bench)).toEqual(["5 UNPERSISTABLE"]);
   // It was never tried again as it was: what was refused was found, and the rest is one batch.
   expect(await failed(worker)).toBe(1);
-  expect(worker.role.fault).toBeUndefined();
+  expect(worker.role.unhealthyReason).toBeUndefined();
 });
 
 const OTHER: readonly (readonly [sqlstate: string, what: string])[] = [
@@ -296,7 +296,7 @@ test("a record that PostgreSQL refuses waits for the dead-letter topic, and its 
   await bench.publish(...eventRecords(bench, 3, 1));
   await using worker = bench.work({ deadLetters: missing });
   await expect.poll(() => bench.committed(1), soon).toBe(3n);
-  await expect.poll(() => worker.role.fault, soon).toContain(missing);
+  await expect.poll(() => worker.role.unhealthyReason, soon).toContain(missing);
   expect(await indexed(bench)).toEqual([]);
   // What stands before it may be stored by now; nothing after it is.
   expect((await rowsOf(bench, 0)).every((offset) => offset < 2)).toBe(true);

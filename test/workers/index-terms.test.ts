@@ -99,9 +99,9 @@ test("the role merges round after round, tells how much it found, and why it can
   await expect.poll(pending, soon).toBeGreaterThan(0);
   await expect.poll(pending, soon).toBe(0);
   await db.pool.query("alter index events.event_terms_idx rename to other_idx");
-  await expect.poll(() => role.fault, soon).toMatch(/event_terms_idx/);
+  await expect.poll(() => role.unhealthyReason, soon).toMatch(/event_terms_idx/);
   await db.pool.query("alter index events.other_idx rename to event_terms_idx");
-  await expect.poll(() => role.fault, soon).toBeUndefined();
+  await expect.poll(() => role.unhealthyReason, soon).toBeUndefined();
   stopping.abort();
   await running;
 });

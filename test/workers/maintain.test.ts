@@ -52,7 +52,9 @@ test("makes the partitions of the present at once, and of the next months when t
   let now = new Date("2031-03-31T12:00:00Z");
   await using one = maintain(db, () => now);
   await using other = maintain(db, () => now);
-  await expect.poll(() => [one.role.fault, other.role.fault], soon).toEqual([undefined, undefined]);
+  await expect
+    .poll(() => [one.role.unhealthyReason, other.role.unhealthyReason], soon)
+    .toEqual([undefined, undefined]);
   expect(await partitions(db)).toEqual(
     expect.arrayContaining(["event_2030_11", "event_2031_03", "event_2031_06"]),
   );
@@ -70,7 +72,7 @@ test("a clock that was far ahead for a while does not put off the next months", 
   await using db = openDatabase(database.url);
   let now = new Date("2032-03-31T12:00:00Z");
   await using running = maintain(db, () => now);
-  await expect.poll(() => running.role.fault, soon).toBeUndefined();
+  await expect.poll(() => running.role.unhealthyReason, soon).toBeUndefined();
   expect(await partitions(db)).toContain("event_2032_06");
   now = new Date("2031-03-31T12:00:00Z");
   await expect.poll(() => partitions(db), soon).toContain("event_2031_06");
@@ -99,11 +101,11 @@ test("sums up what is stored, and tells how much is left and why it cannot", asy
   await db.pool.query("alter table events.rollup rename to other");
   const events = [sketchEvent({ offset: 0n }), sketchEvent({ offset: 1n })];
   await persistBatch(db, held, { events, deadLetters: [], skips: [], nextOffset: 2n });
-  await expect.poll(() => running.role.fault, soon).toMatch(/summing up events: .*rollup/);
+  await expect.poll(() => running.role.unhealthyReason, soon).toMatch(/summing up events: .*rollup/);
   expect(await running.metric("weir_store_rollups_lag")).toBeUndefined();
   await db.pool.query("alter table events.other rename to rollup");
   await expect.poll(() => running.metric("weir_store_rollups_lag"), soon).toBe(0);
-  expect(running.role.fault).toBeUndefined();
+  expect(running.role.unhealthyReason).toBeUndefined();
   expect((await db.pool.query("select count::int from events.rollup where kind = 0")).rows).toEqual([
     { count: 2 },
   ]);
@@ -115,10 +117,10 @@ test("waits for a database that is away, says so, and shows no number that it do
   await using db = openDatabase(proxy.url, { connectTimeoutMs: 500 });
   await proxy.cut();
   await using running = maintain(db, () => new Date("2031-03-15T12:00:00Z"));
-  await expect.poll(() => running.role.fault, soon).toMatch(/ECONNREFUSED|connect/i);
+  await expect.poll(() => running.role.unhealthyReason, soon).toMatch(/ECONNREFUSED|connect/i);
   expect(await running.metric("weir_store_default_partition_rows")).toBeUndefined();
   await proxy.restore();
-  await expect.poll(() => running.role.fault, soon).toBeUndefined();
+  await expect.poll(() => running.role.unhealthyReason, soon).toBeUndefined();
   await using direct = openDatabase(database.url);
   expect(await partitions(direct)).toContain("event_2031_06");
   await proxy.cut();

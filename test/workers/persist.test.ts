@@ -66,7 +66,7 @@ describe("the persist role", () => {
     }
     expect(await worker.metric('weir_persist_records_total{outcome="written"}')).toBe(events.length);
     expect(await worker.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(0);
-    expect(worker.role.fault).toBeUndefined();
+    expect(worker.role.unhealthyReason).toBeUndefined();
     const partition = `group="${bench.group}",topic="${bench.events}",partition="0"`;
     await expect
       .poll(() => worker.metric(`weir_consumer_partitions{group="${bench.group}",state="assigned"}`))

@@ -35,7 +35,7 @@ function maintain(db: Database, retention?: Retention, now: () => Date = () => N
   return {
     log,
     get fault() {
-      return role.fault;
+      return role.unhealthyReason;
     },
     async metric(name) {
       const line = (await telemetry.page()).body.split("\n").find((each) => each.startsWith(`${name} `));

@@ -115,7 +115,7 @@ test("a checkpoint beyond the log's end fails the partition by name, and the oth
   await expect
     .poll(() => worker.persist.progress, soon)
     .toContainEqual(expect.objectContaining({ partition: 0, state: "failed" }));
-  expect(worker.role.fault).toMatch(
+  expect(worker.role.unhealthyReason).toMatch(
     new RegExp(
       `^FAILED: the checkpoint of ${bench.events}/0 in group ${bench.group} is 50, beyond the log's end 5`,
     ),
@@ -134,10 +134,12 @@ test("a checkpoint beyond the log's end fails the partition by name, and the oth
   expect(await storedOffsets(bench, 0)).toEqual([]);
 
   // The fault says what puts it right, as one statement to paste.
-  await bench.db.pool.query(/update consumer\.checkpoint [^;]*;/.exec(worker.role.fault ?? "")?.[0] ?? "");
+  await bench.db.pool.query(
+    /update consumer\.checkpoint [^;]*;/.exec(worker.role.unhealthyReason ?? "")?.[0] ?? "",
+  );
   await expect.poll(() => bench.committed(0), { ...soon, timeout: 40_000 }).toBe(65n);
   expect(await storedOffsets(bench, 0)).toEqual(range(0, 65));
-  await expect.poll(() => worker.role.fault).toBeUndefined();
+  await expect.poll(() => worker.role.unhealthyReason).toBeUndefined();
   expect(worker.role.failed).toBe(false);
 }, 90_000);
 
@@ -166,12 +168,14 @@ test("a topic made anew fails its partition, however long its log is, and after 
   await bench.publish(undecodable, same, ...fresh);
   await using worker = bench.work();
   await expect.poll(() => worker.persist.progress, soon).toMatchObject([{ state: "failed" }]);
-  expect(worker.role.fault).toMatch(/^FAILED: .* is 6, and the topic was made anew since\./);
+  expect(worker.role.unhealthyReason).toMatch(/^FAILED: .* is 6, and the topic was made anew since\./);
   expect(worker.role.failed).toBe(true);
   expect(await bench.checkpoint(0)).toBe(6n);
   expect(await bench.rows()).toBe(4);
 
-  await bench.db.pool.query(/update consumer\.checkpoint [^;]*;/.exec(worker.role.fault ?? "")?.[0] ?? "");
+  await bench.db.pool.query(
+    /update consumer\.checkpoint [^;]*;/.exec(worker.role.unhealthyReason ?? "")?.[0] ?? "",
+  );
   expect(await audited(bench)).toMatchObject({ stored: 0n, unaccounted: [] });
   await expect.poll(() => bench.checkpoint(0), { ...soon, timeout: 40_000 }).toBe(8n);
   expect(await audited(bench)).toEqual({ stored: 6n, duplicates: 1n, deadLetters: 1n, unaccounted: [] });
@@ -197,7 +201,7 @@ test("a log that was shorter is refused by whoever takes the partition over, tho
   await bench.publish(...eventRecords(bench, 60));
   await using next = bench.work();
   await expect.poll(() => next.persist.progress, soon).toMatchObject([{ state: "failed" }]);
-  expect(next.role.fault).toMatch(/ is 50, and was beyond the log's end, which is 65 by now\./);
+  expect(next.role.unhealthyReason).toMatch(/ is 50, and was beyond the log's end, which is 65 by now\./);
   expect(await bench.rows()).toBe(0);
 }, 60_000);
 

@@ -37,14 +37,14 @@ test.each([
     {
       await using _lock = await holding(bench, statement);
       await bench.publish(...eventRecords(bench, 1));
-      await expect.poll(() => worker.role.fault, soon).toContain(text);
-      const since = Date.parse(/ since (\S+Z)/.exec(worker.role.fault!)![1]!);
+      await expect.poll(() => worker.role.unhealthyReason, soon).toContain(text);
+      const since = Date.parse(/ since (\S+Z)/.exec(worker.role.unhealthyReason!)![1]!);
       expect(since).toBeGreaterThanOrEqual(began);
       expect(since).toBeLessThan(Date.now() - 5_000);
       await expect.poll(() => told(worker.log.lines), soon).toHaveLength(1);
     }
     await expect.poll(() => bench.checkpoint(0), soon).toBe(4n);
-    await expect.poll(() => worker.role.fault, soon).toBeUndefined();
+    await expect.poll(() => worker.role.unhealthyReason, soon).toBeUndefined();
     expect(told(worker.log.lines)).toHaveLength(1);
   },
   60_000,
@@ -62,7 +62,7 @@ test("that a partition waits to be taken over", async () => {
   const worker = stack.use(bench.work({ statementTimeoutMs: 30_000 }));
   stack.use(lock); // let go first
   await expect
-    .poll(() => worker.role.fault, { ...soon, timeout: 20_000 })
+    .poll(() => worker.role.unhealthyReason, { ...soon, timeout: 20_000 })
     .toContain("has been waiting to be taken over");
 }, 60_000);
 
@@ -74,12 +74,12 @@ test("that another producer's open transaction holds a partition back; the group
   const open = await bench.broker.openTransaction(bench.events, "no event");
   await bench.publish(...eventRecords(bench, 3));
   await expect
-    .poll(() => worker.role.fault, { ...soon, timeout: 15_000 })
+    .poll(() => worker.role.unhealthyReason, { ...soon, timeout: 15_000 })
     .toMatch(/records from offset 2 on have been waiting since \S+Z for the end of an open transaction/);
   await expect.poll(() => told(worker.log.lines), soon).toHaveLength(1);
   await open.commit();
   await expect.poll(() => bench.checkpoint(0), soon).toBe(7n);
-  await expect.poll(() => worker.role.fault, soon).toBeUndefined();
+  await expect.poll(() => worker.role.unhealthyReason, soon).toBeUndefined();
 }, 60_000);
 
 function told(lines: readonly (readonly [string, string, unknown])[]): readonly unknown[] {

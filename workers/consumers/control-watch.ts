@@ -28,32 +28,32 @@ const POLL_MS = 1_000;
 
 /** One connection that listens, and one statement a second. */
 export function createControlWatch({ db, url, group, log }: ControlWatchOptions): ControlWatch {
-  const bell = createWakeup();
+  const wakeup = createWakeup();
   const listening = createListening({
     url,
     channel: CONTROL_CHANNEL,
     applicationName: "weir workers control",
-    heard: bell.notify,
+    heard: wakeup.notify,
     log,
   });
   let control: GroupControl | undefined;
   let changed = Promise.withResolvers<void>();
-  let isAway = false;
+  let isUnavailable = false;
 
-  async function look(): Promise<void> {
+  async function poll(): Promise<void> {
     try {
       const read = await readControl(db, group);
-      isAway = false;
+      isUnavailable = false;
       if (read.revision === control?.revision) return;
       control = read;
       changed.resolve();
       changed = Promise.withResolvers();
     } catch (error) {
-      if (!isAway)
+      if (!isUnavailable)
         log.warn("What the group is to do cannot be read at the moment; what was last known stands", {
           error,
         });
-      isAway = true;
+      isUnavailable = true;
     }
   }
 
@@ -67,8 +67,8 @@ export function createControlWatch({ db, url, group, log }: ControlWatchOptions)
     async run(signal) {
       listening.open();
       while (!signal.aborted) {
-        await look();
-        await bell.wait(POLL_MS, signal);
+        await poll();
+        await wakeup.wait(POLL_MS, signal);
       }
       listening.close();
     },

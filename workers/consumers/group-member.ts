@@ -1,6 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type DesiredState, type MemberEvent, type MemberState, moveMember } from "#core/consumers/state.ts";
+import {
+  type DesiredState,
+  type MemberEvent,
+  type MemberState,
+  nextMemberState,
+} from "#core/consumers/state.ts";
 import { type Consumer } from "#kafka/ports.ts";
 import {
   type GroupControl,
@@ -18,7 +23,7 @@ export interface MemberWork extends Pick<MemberReport, "generation" | "records">
   /** Why it cannot go on before a person has done something; undefined where it can. */
   readonly failure: string | undefined;
   /** What it has trouble with, and tries again by itself. */
-  readonly fault: string | undefined;
+  readonly unhealthyReason: string | undefined;
 }
 
 /** What {@link createGroupMember} needs. */
@@ -40,7 +45,7 @@ export interface GroupMemberOptions {
 /** This process as a member of a consumer group that is controlled as a whole. */
 export interface GroupMember {
   /** Why it does not consume although it is to; undefined while it does, and while it is not to. */
-  readonly fault: string | undefined;
+  readonly unhealthyReason: string | undefined;
   /** That the group is not to run, by whom and since when, for a person. */
   readonly note: string | undefined;
   /** Consumes while the group is to run, until the signal is raised; then finishes what is in flight. */
@@ -48,7 +53,7 @@ export interface GroupMember {
 }
 
 /** How often it looks at itself, and so how soon a change is told, in milliseconds. */
-const LOOK_MS = 200;
+const REPORT_POLL_MS = 200;
 /** How often it says that it lives, in milliseconds. */
 const HEARTBEAT_MS = 3_000;
 
@@ -60,7 +65,7 @@ const EVENTS: Readonly<Record<DesiredState, MemberEvent>> = {
 };
 
 /** What a person calls a group that is not to run. */
-const SAID: Readonly<Record<Exclude<DesiredState, "RUNNING">, string>> = {
+const STATE_LABELS: Readonly<Record<Exclude<DesiredState, "RUNNING">, string>> = {
   PAUSED: "paused",
   STOPPED: "stopped",
   RESTARTING: "being restarted",
@@ -79,29 +84,29 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
 
   function move(event: MemberEvent): void {
     const before = state;
-    state = moveMember(before, event);
+    state = nextMemberState(before, event);
     if (state !== before)
       log.info("The member of the group has changed its state", { group, from: before, to: state });
   }
 
   /** Consumes until the group is told something, or the signal is raised. */
-  async function belong(signal: AbortSignal): Promise<void> {
+  async function consume(signal: AbortSignal): Promise<void> {
     const leaving = new AbortController();
-    const began = watch.control;
+    const initialControl = watch.control;
     consumer = createConsumer();
     const left = consumer.run(AbortSignal.any([signal, leaving.signal])).then(() => true);
     for (let hasLeft = false; !hasLeft;) {
       const { change, control } = watch;
       if (control !== undefined) move(EVENTS[control.desired]);
       // Also where it is to run again by now: in between its offsets may have been moved.
-      if (control !== began) leaving.abort();
+      if (control !== initialControl) leaving.abort();
       hasLeft = await Promise.race([left, change.then(() => false)]);
     }
     move("LEFT");
     onLeft();
   }
 
-  async function follow(signal: AbortSignal): Promise<void> {
+  async function followDesiredState(signal: AbortSignal): Promise<void> {
     const stopped = new Promise<void>((resolve) => {
       const stop = (): void => {
         move("STOP");
@@ -113,7 +118,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
     while (!signal.aborted) {
       const { change, control } = watch;
       if (control?.desired === "RUNNING") {
-        await belong(signal);
+        await consume(signal);
         continue;
       }
       if (control !== undefined) {
@@ -127,7 +132,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
 
   /** What it says of itself but for the time. */
   function describe(): MemberReport {
-    const { failure, fault, ...done } = work();
+    const { failure, unhealthyReason: fault, ...done } = work();
     if (consumer !== undefined && watch.control?.desired === "RUNNING")
       move(failure !== undefined ? "FAILED" : consumer.isJoined ? "JOINED" : "LOST");
     return {
@@ -145,28 +150,28 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
   }
 
   async function report(signal: AbortSignal): Promise<void> {
-    let told = "";
-    let toldAt = -Infinity;
+    let reported = "";
+    let reportedAt = -Infinity;
     while (!signal.aborted) {
       const now = describe();
       const { records: _, ...rest } = now;
       const text = JSON.stringify(rest, (_key, value: unknown) =>
         typeof value === "bigint" ? String(value) : value,
       );
-      if (text !== told || performance.now() - toldAt >= HEARTBEAT_MS) {
+      if (text !== reported || performance.now() - reportedAt >= HEARTBEAT_MS) {
         try {
           await reportMember(db, now);
-          [told, toldAt] = [text, performance.now()];
+          [reported, reportedAt] = [text, performance.now()];
         } catch (error) {
           log.debug("How this member is was not written down", { error });
         }
       }
-      await sleep(LOOK_MS, undefined, { signal }).catch(() => undefined);
+      await sleep(REPORT_POLL_MS, undefined, { signal }).catch(() => undefined);
     }
   }
 
   return {
-    get fault() {
+    get unhealthyReason() {
       if (watch.control === undefined) return `it is not known yet whether group ${group} is to run`;
       if (watch.control.desired !== "RUNNING") return undefined;
       return consumer === undefined ? "the group is about to be joined" : consumer.unhealthyReason;
@@ -175,14 +180,14 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
       return watch.control && describeControl(group, watch.control);
     },
     async run(signal) {
-      const over = new AbortController();
+      const finished = new AbortController();
       // It is told until the end that it finishes what is in flight.
-      const telling = Promise.all([watch.run(over.signal), report(over.signal)]);
+      const reporting = Promise.all([watch.run(finished.signal), report(finished.signal)]);
       try {
-        await follow(signal);
+        await followDesiredState(signal);
       } finally {
-        over.abort();
-        await telling;
+        finished.abort();
+        await reporting;
       }
       await forgetMember(db, { group, worker }).catch((error: unknown) => {
         log.debug("The member was not taken off the list", { error });
@@ -194,5 +199,5 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
 function describeControl(group: string, { desired, changedBy, changedAt }: GroupControl): string | undefined {
   if (desired === "RUNNING") return undefined;
   const since = new Date(Number((changedAt ?? 0n) / 1_000n)).toISOString();
-  return `group ${group} is ${SAID[desired]} by ${changedBy ?? "nobody"} since ${since}`;
+  return `group ${group} is ${STATE_LABELS[desired]} by ${changedBy ?? "nobody"} since ${since}`;
 }

@@ -4,12 +4,12 @@ import {
   formatDeadLetterName,
   parseDeadLetterName,
 } from "#core/dead-letters/name.ts";
-import { holdsRecord, type ReplayOwner } from "#core/dead-letters/replay.ts";
+import { matchesIndexedRecord, type ReplayOwner } from "#core/dead-letters/replay.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { type Admin, type ReceivedRecord } from "#kafka/ports.ts";
 import { decodeRecord, principalOf } from "#kafka/record.ts";
 import { type Topic } from "#kafka/admin/topics.ts";
-import { type SetAsideRecord } from "#postgres/persist/accounting.ts";
+import { type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
 import { findLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
@@ -40,13 +40,13 @@ export interface ReconcileOptions {
 export type Reconcile = (now: Date, signal: AbortSignal) => Promise<void>;
 
 /** What one round reads of a partition: so many fetches of 1 MiB, or of one record batch. */
-const FETCHES = 10;
+const MAX_FETCHES = 10;
 const FETCH_BYTES = 1_048_576;
 /** A partition is read from its start anew when that was so long ago, in milliseconds. */
-const PASS_MS = 24 * 3_600_000;
+const FULL_SCAN_INTERVAL_MS = 24 * 3_600_000;
 
 /** A letter of Weir's, with where it stands. */
-interface Found extends DeadLetterIdentity {
+interface OwnDeadLetter extends DeadLetterIdentity {
   readonly record: ReceivedRecord;
   readonly letter: DeadLetter;
 }
@@ -65,10 +65,10 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
       const at = { topic, partition };
       await forgetForeign(db, at, start);
       let before = await findScan(db, at);
-      let scan = beginOf(before, { start, end }, now);
-      for (let fetches = 0; fetches < FETCHES && !signal.aborted; fetches += 1) {
+      let scan = resumeScan(before, { start, end }, now);
+      for (let fetches = 0; fetches < MAX_FETCHES && !signal.aborted; fetches += 1) {
         // Looked at when a round has come to the end, not when it begins: letters may come between all of them.
-        if (scan.next >= end && isOld(scan, now)) scan = { next: start, beganAt: now };
+        if (scan.next >= end && isFullScanDue(scan, now)) scan = { next: start, beganAt: now };
         if (scan.next >= end) break;
         const fetched = await admin.readFrom(at, scan.next, FETCH_BYTES);
         // There is more, and it is not to be had: somebody's transaction is open. It stays where it is until that ends.
@@ -81,7 +81,7 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
           break;
         }
         const { next } = fetched;
-        const corrections = await judge(fetched.records);
+        const corrections = await findCorrections(fetched.records);
         const after: LetterScan = { next, beganAt: scan.beganAt };
         if (!(await saveCorrections(db, { ...at, before, after }, corrections.found))) break;
         corrections.count();
@@ -90,10 +90,10 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
     }
   };
 
-  async function judge(
+  async function findCorrections(
     records: readonly ReceivedRecord[],
   ): Promise<{ readonly found: Corrections; count(): void }> {
-    const [found, foreign] = sort(records, owner);
+    const [found, foreign] = splitOwnAndForeign(records, owner);
     const names = new Map(found.map((each) => [formatDeadLetterName(each), each]));
     const rows = new Map(
       (await findLetters(db, [...names.values()])).map((row) => [formatDeadLetterName(row), row]),
@@ -102,7 +102,7 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
     const [own, forged] = [true, false].map((wanted) =>
       found.filter((each) => {
         const row = rows.get(formatDeadLetterName(each));
-        return (row === undefined || holdsRecord(each.letter, row)) === wanted;
+        return (row === undefined || matchesIndexedRecord(each.letter, row)) === wanted;
       }),
     );
     for (const { record } of forged!)
@@ -113,15 +113,15 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
     const restored = await filterPassed(db, unknown);
     const moved = [...latest].flatMap(([name, each]) => {
       const row = rows.get(name);
-      const place = row?.letterPosition;
+      const indexed = row?.letterPosition;
       const isLater =
-        place?.topic !== topic ||
-        (place.partition === each.record.partition && place.offset < each.record.offset);
+        indexed?.topic !== topic ||
+        (indexed.partition === each.record.partition && indexed.offset < each.record.offset);
       return row !== undefined && isLater ? [each] : [];
     });
     return {
       found: {
-        letters: [...restored, ...moved].map((each) => ({ group: each.group, record: toSetAside(each) })),
+        letters: [...restored, ...moved].map((each) => ({ group: each.group, record: toIndexRecord(each) })),
         foreign,
       },
       count() {
@@ -140,7 +140,7 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
 }
 
 /** Where a partition is to be read from. */
-function beginOf(
+function resumeScan(
   scan: LetterScan | undefined,
   { start, end }: { readonly start: bigint; readonly end: bigint },
   now: Date,
@@ -151,15 +151,15 @@ function beginOf(
 }
 
 /** Whether a pass began so long ago that the next is due; also where a clock that was ahead says that it is still to begin. */
-function isOld({ beganAt }: LetterScan, now: Date): boolean {
-  return Math.abs(now.getTime() - beganAt.getTime()) >= PASS_MS;
+function isFullScanDue({ beganAt }: LetterScan, now: Date): boolean {
+  return Math.abs(now.getTime() - beganAt.getTime()) >= FULL_SCAN_INTERVAL_MS;
 }
 
-function sort(
+function splitOwnAndForeign(
   records: readonly ReceivedRecord[],
   owner: ReconcileOptions["owner"],
-): readonly [Found[], ForeignRecord[]] {
-  const found: Found[] = [];
+): readonly [OwnDeadLetter[], ForeignRecord[]] {
+  const found: OwnDeadLetter[] = [];
   const foreign: ForeignRecord[] = [];
   for (const record of records) {
     const letter = readOwn(record, owner);
@@ -199,7 +199,7 @@ function readOwn({ key, value }: ReceivedRecord, owner: ReconcileOptions["owner"
   return decoded.value;
 }
 
-function toSetAside({ letter, record: at }: Found): SetAsideRecord {
+function toIndexRecord({ letter, record: at }: OwnDeadLetter): DeadLetteredRecord {
   const { position, reason, detail, attempt, timestamp, key, value, headers, time } = letter;
   const record: ReceivedRecord = { ...position, key, value, headers, timestamp };
   const decoded = decodeRecord(record);

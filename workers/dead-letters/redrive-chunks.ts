@@ -55,7 +55,7 @@ const CHUNK_BYTES = 8 * 1024 * 1024;
 /** How long letters are read for a chunk, in milliseconds, so that its claim lasts: one whose place is not known is searched for up to some seconds. */
 const CHUNK_MS = 5_000;
 /** After so many letters the rest of the process has its turn: not least the chunk before, which is being published. */
-const TURN_LETTERS = 50;
+const YIELD_EVERY = 50;
 /** How many letters of the index are read at once. */
 const PAGE_LETTERS = 5_000;
 /** How long the index is looked through at once, in milliseconds. */
@@ -71,21 +71,21 @@ export async function* chunksOf(
   redrive: Redrive,
 ): AsyncGenerator<Chunk> {
   const feed = createDeadLetterBulkReader(admin, letters);
-  const most = Math.min(CHUNK_LETTERS, redrive.maxPerSecond);
+  const maxSteps = Math.min(CHUNK_LETTERS, redrive.maxPerSecond);
 
   async function plan(letter: IndexedLetter): Promise<{ step: ChunkStep; bytes: number }> {
     const known = planByIndex(letter, owner);
     if (known !== undefined && known.action !== "REPLAY")
       return { step: { letter, action: known.action }, bytes: 0 };
     const read = await feed.read({ ...letter, writtenAt: Number(letter.time / 1_000n) });
-    const judged = planReplay(letter, read, owner);
-    if (judged.action !== "REPLAY" || !read?.ok)
+    const replayPlan = planReplay(letter, read, owner);
+    if (replayPlan.action !== "REPLAY" || !read?.ok)
       return {
-        step: { letter, action: judged.action === "REPLAY" ? "UNDECODABLE" : judged.action },
+        step: { letter, action: replayPlan.action === "REPLAY" ? "UNDECODABLE" : replayPlan.action },
         bytes: 0,
       };
-    const record = replayRecord(read.value, judged.attempt, owner, retentionMs);
-    return { step: { letter, action: "REPLAY", attempt: judged.attempt, record }, bytes: sizeOf(record) };
+    const record = replayRecord(read.value, replayPlan.attempt, owner, retentionMs);
+    return { step: { letter, action: "REPLAY", attempt: replayPlan.attempt, record }, bytes: sizeOf(record) };
   }
 
   const filter = parseFilter(redrive.filter);
@@ -106,12 +106,12 @@ export async function* chunksOf(
       until: performance.now() + SCAN_MS,
     });
   let cursor = redrive.cursor;
-  let ahead: Promise<SelectedLetters> | undefined;
+  let prefetched: Promise<SelectedLetters> | undefined;
   for (let isLast = false; !isLast;) {
-    const { letters: taken, next }: SelectedLetters = await (ahead ?? select(cursor));
+    const { letters: taken, next }: SelectedLetters = await (prefetched ?? select(cursor));
     // Looked up while this one is published.
-    ahead = next && select(next);
-    ahead?.catch(() => undefined);
+    prefetched = next && select(next);
+    prefetched?.catch(() => undefined);
     isLast = next === undefined;
     for (let at = 0; at < taken.length;) {
       const steps: ChunkStep[] = [];
@@ -119,11 +119,11 @@ export async function* chunksOf(
       const until = performance.now() + CHUNK_MS;
       while (
         at < taken.length &&
-        steps.length < most &&
+        steps.length < maxSteps &&
         bytes < CHUNK_BYTES &&
         (steps.length === 0 || performance.now() < until)
       ) {
-        if (at % TURN_LETTERS === 0) await turn();
+        if (at % YIELD_EVERY === 0) await turn();
         const planned = await plan(taken[at]!);
         steps.push(planned.step);
         bytes += planned.bytes;

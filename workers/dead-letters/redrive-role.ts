@@ -53,14 +53,14 @@ type End = Exclude<RedriveState, "RUNNING"> | "fenced" | "failed" | "stopping";
  */
 export function createRedriveRole(options: RedriveRoleOptions): Role {
   const { db, owner, name, producer, telemetry, log, leaseMs = LEASE_MS, pollMs = POLL_MS } = options;
-  let fault: string | undefined;
+  let lastError: string | undefined;
 
   async function work(redrive: Redrive, signal: AbortSignal): Promise<void> {
-    const about = { redrive: redrive.id, epoch: redrive.epoch };
-    log.info("A redrive is run", { ...about, counts: redrive.counts });
+    const logFields = { redrive: redrive.id, epoch: redrive.epoch };
+    log.info("A redrive is run", { ...logFields, counts: redrive.counts });
     const end = await runChunks(redrive, signal);
     if (end === "PAUSED" || end === "stopping") await releaseClaim(db, redrive);
-    log.info("A redrive is let go", { ...about, end });
+    log.info("A redrive is let go", { ...logFields, end });
   }
 
   async function runChunks(redrive: Redrive, signal: AbortSignal): Promise<End> {
@@ -86,19 +86,19 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
         // Reading and waiting for the locks may have taken longer than a claim lasts: one that is lost publishes nothing.
         const wanted = await renewClaim(db, redrive, leaseMs);
         if (wanted !== "RUNNING") return { end: wanted };
-        const { replayed, refused, failure } = await publishAll(producer, chunk, unreplayed);
+        const { replayed, rejected, failure } = await publishAll(producer, chunk, unreplayed);
         due += (replayed.length / redrive.maxPerSecond) * 1_000;
         if (failure !== undefined) {
           await saveProgressIn(tx, redrive, failing(failure, replayed));
           return { end: "failed" };
         }
-        for (const [letter, reason] of refused) {
-          const about = { redrive: redrive.id, name: formatDeadLetterName(letter), reason };
-          log.warn("Kafka refused the record of a dead letter, which a redrive passes over", about);
+        for (const [letter, reason] of rejected) {
+          const logFields = { redrive: redrive.id, name: formatDeadLetterName(letter), reason };
+          log.warn("Kafka refused the record of a dead letter, which a redrive passes over", logFields);
         }
         // What another replay has published meanwhile is that one's to count.
         const own = chunk.steps.filter(({ action, letter }) => action !== "REPLAY" || unreplayed.has(letter));
-        const outcomes = own.map((step) => outcomeOf(step, refused));
+        const outcomes = own.map((step) => outcomeOf(step, rejected));
         const state = await saveProgressIn(tx, redrive, {
           replayed,
           counts: addTo(counts, outcomes),
@@ -110,15 +110,15 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
         return state === "fenced" ? { end: state } : { state, outcomes };
       });
     const chunks = chunksOf(options, redrive);
-    let ahead: Promise<IteratorResult<Chunk>> | undefined;
+    let prefetched: Promise<IteratorResult<Chunk>> | undefined;
     try {
-      ahead = chunks.next();
+      prefetched = chunks.next();
       for (;;) {
-        const { value: chunk, done } = await ahead;
+        const { value: chunk, done } = await prefetched;
         if (done === true) return "COMPLETED";
         // Read while this one is published.
-        ahead = chunks.next();
-        ahead.catch(() => undefined);
+        prefetched = chunks.next();
+        prefetched.catch(() => undefined);
         const waitMs = Math.max(0, due - performance.now());
         await sleep(waitMs, undefined, { signal }).catch(() => undefined);
         if (signal.aborted) return "stopping";
@@ -139,7 +139,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
       await saveProgress(db, redrive, failing(`A letter could not be read: ${error.message}`));
       return "failed";
     } finally {
-      await ahead?.catch(() => undefined);
+      await prefetched?.catch(() => undefined);
     }
   }
 
@@ -147,8 +147,8 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
     name: "redrive",
     ready: Promise.resolve(),
     dependencies: ["kafka", "postgresql"],
-    get fault() {
-      return fault;
+    get unhealthyReason() {
+      return lastError;
     },
     // What keeps it from its work is tried again.
     failed: false,
@@ -156,10 +156,10 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
       while (!signal.aborted) {
         try {
           const redrive = await claimRedrive(db, { group: owner.group, owner: name, leaseMs });
-          fault = undefined;
+          lastError = undefined;
           if (redrive !== undefined) await work(redrive, signal);
         } catch (error) {
-          fault = error instanceof Error ? error.message : String(error);
+          lastError = error instanceof Error ? error.message : String(error);
           log.warn("Redrives cannot be run and are tried again", { error, inMs: pollMs });
         }
         await sleep(pollMs, undefined, { signal }).catch(() => undefined);
@@ -177,7 +177,7 @@ type ChunkEnd =
 interface Published {
   readonly replayed: readonly ReplayedLetter[];
   /** What Kafka refused for its own sake, and why. */
-  readonly refused: ReadonlyMap<DeadLetterIdentity, string>;
+  readonly rejected: ReadonlyMap<DeadLetterIdentity, string>;
   /** Why the chunk is not done. */
   readonly failure: string | undefined;
 }
@@ -191,39 +191,40 @@ async function publishAll(
   { steps }: Chunk,
   unreplayed: ReadonlySet<DeadLetterIdentity>,
 ): Promise<Published> {
-  const giveUp = new AbortController();
+  const cancel = new AbortController();
   let failure: string | undefined;
   const publish = async ({ letter, record }: ReplayStep): Promise<PublishResult> => {
-    const result = await producer.publish(record, giveUp.signal);
-    if (result.outcome === "acknowledged" || isOfRecord(result) || failure !== undefined) return result;
+    const result = await producer.publish(record, cancel.signal);
+    if (result.outcome === "acknowledged" || isRecordRejection(result) || failure !== undefined)
+      return result;
     const what = result.outcome === "refused" ? "Kafka did not take" : "It is not known whether Kafka took";
     failure = `${what} the record of ${formatDeadLetterName(letter)}: ${result.detail}`;
-    giveUp.abort();
+    cancel.abort();
     return result;
   };
   const sent = steps.flatMap((step) =>
     step.action === "REPLAY" && unreplayed.has(step.letter) ? [{ step, published: publish(step) }] : [],
   );
   const replayed: ReplayedLetter[] = [];
-  const refused = new Map<DeadLetterIdentity, string>();
+  const rejected = new Map<DeadLetterIdentity, string>();
   for (const { step, published } of sent) {
     const result = await published;
     const { letter, attempt } = step;
     if (result.outcome === "acknowledged") replayed.push({ letter, attempt, position: result.position });
-    else if (isOfRecord(result)) refused.set(letter, result.detail);
+    else if (isRecordRejection(result)) rejected.set(letter, result.detail);
   }
-  return { replayed, refused, failure };
+  return { replayed, rejected, failure };
 }
 
 type ReplayStep = Extract<ChunkStep, { readonly action: "REPLAY" }>;
 
-function isOfRecord(result: PublishResult): boolean {
+function isRecordRejection(result: PublishResult): boolean {
   return result.outcome === "refused" && result.isRecordSpecific;
 }
 
-function outcomeOf({ action, letter }: ChunkStep, refused: Published["refused"]): RedriveOutcome {
+function outcomeOf({ action, letter }: ChunkStep, rejected: Published["rejected"]): RedriveOutcome {
   if (action !== "REPLAY") return action;
-  return refused.has(letter) ? "REFUSED" : "REPLAYED";
+  return rejected.has(letter) ? "REFUSED" : "REPLAYED";
 }
 
 /** Adds the letters of a chunk, and answers all that there are by now. */

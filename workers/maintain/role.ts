@@ -46,8 +46,8 @@ export interface MaintainOptions {
 }
 
 /** A duty, done again after a while; a round later where it failed. */
-interface Duty {
-  readonly what: string;
+interface Task {
+  readonly name: string;
   readonly everyMs: number;
   run(now: Date, signal: AbortSignal): Promise<void>;
 }
@@ -67,18 +67,18 @@ export function createMaintain(options: MaintainOptions): Role {
   const { db, telemetry, log, now = () => new Date() } = options;
   const { intervalMs = MINUTE_MS, rollUpMs, facetExtensions = [] } = options;
   const rollUp = createRollUp({ db, telemetry, log, facetExtensions, intervalMs: rollUpMs });
-  let fault: string | undefined = "the partitions were not looked at yet";
+  let lastError: string | undefined = "the partitions were not looked at yet";
   let seen:
     | { readonly defaultRows: number; readonly monthsAhead: number; readonly detached: number }
     | undefined;
   const { reconcile } = options;
   // Last what waits for Kafka, which may be away.
-  const duties: readonly Duty[] = [
-    ...dutiesOf(options),
-    { what: "counting rows", everyMs: 0, run: count },
+  const tasks: readonly Task[] = [
+    ...dailyTasks(options),
+    { name: "counting rows", everyMs: 0, run: count },
     ...(reconcile === undefined ? [] : [{ what: "reconciling dead letters", everyMs: 0, run: reconcile }]),
   ];
-  const doneAt = new Map<Duty, number>();
+  const doneAt = new Map<Task, number>();
 
   async function count(time: Date): Promise<void> {
     try {
@@ -104,17 +104,17 @@ export function createMaintain(options: MaintainOptions): Role {
   async function round(signal: AbortSignal): Promise<string | undefined> {
     const time = now();
     const failures: string[] = [];
-    for (const duty of duties) {
-      const last = doneAt.get(duty);
+    for (const task of tasks) {
+      const last = doneAt.get(task);
       // Also where the clock was put back by as much: what was done by a wrong one is done again.
-      const isDone = last !== undefined && Math.abs(time.getTime() - last) < duty.everyMs;
+      const isDone = last !== undefined && Math.abs(time.getTime() - last) < task.everyMs;
       if (signal.aborted || isDone) continue;
       try {
-        await duty.run(time, signal);
-        doneAt.set(duty, time.getTime());
+        await task.run(time, signal);
+        doneAt.set(task, time.getTime());
       } catch (error) {
-        failures.push(`${duty.what}: ${error instanceof Error ? error.message : String(error)}`);
-        log.warn("Maintenance failed and is tried again", { what: duty.what, error, inMs: intervalMs });
+        failures.push(`${task.name}: ${error instanceof Error ? error.message : String(error)}`);
+        log.warn("Maintenance failed and is tried again", { what: task.name, error, inMs: intervalMs });
       }
     }
     return failures.length === 0 ? undefined : failures.join("; ");
@@ -123,7 +123,7 @@ export function createMaintain(options: MaintainOptions): Role {
   async function runRounds(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       const failures = await round(signal);
-      if (!signal.aborted) fault = failures;
+      if (!signal.aborted) lastError = failures;
       await sleep(intervalMs, undefined, { signal }).catch(() => undefined);
     }
   }
@@ -132,8 +132,8 @@ export function createMaintain(options: MaintainOptions): Role {
     name: "maintain",
     ready: Promise.resolve(),
     dependencies: reconcile === undefined ? ["postgresql"] : ["kafka", "postgresql"],
-    get fault() {
-      return [fault, rollUp.fault].filter((each) => each !== undefined).join("; ") || undefined;
+    get unhealthyReason() {
+      return [lastError, rollUp.fault].filter((each) => each !== undefined).join("; ") || undefined;
     },
     // What keeps it from its work is tried again.
     failed: false,
@@ -152,10 +152,10 @@ export function createMaintain(options: MaintainOptions): Role {
   };
 }
 
-function dutiesOf({ db, telemetry, log, retention }: MaintainOptions): readonly Duty[] {
-  const duties: Duty[] = [
+function dailyTasks({ db, telemetry, log, retention }: MaintainOptions): readonly Task[] {
+  const tasks: Task[] = [
     {
-      what: "making partitions",
+      name: "making partitions",
       everyMs: DAY_MS,
       async run(time) {
         for (const name of await ensurePartitions(db, time)) log.info("Partition made", { partition: name });
@@ -163,8 +163,8 @@ function dutiesOf({ db, telemetry, log, retention }: MaintainOptions): readonly 
     },
   ];
   if (retention !== undefined) {
-    duties.push({
-      what: "retention",
+    tasks.push({
+      name: "retention",
       everyMs: DAY_MS,
       async run(clock, signal) {
         const time = await certainTime(db, clock);
@@ -195,5 +195,5 @@ function dutiesOf({ db, telemetry, log, retention }: MaintainOptions): readonly 
       },
     });
   }
-  return duties;
+  return tasks;
 }

@@ -11,7 +11,7 @@ import { type Persist } from "./persist.ts";
 /** What a worker tells of the log that is not stored yet. */
 export interface Backlog extends Disposable {
   /** Asks anew, and answers what the brokers say of the log; an empty map where they do not answer. To be called again and again. */
-  look(): Promise<ReadonlyMap<number, LogEnds>>;
+  refresh(): Promise<ReadonlyMap<number, LogEnds>>;
 }
 
 type LogEnds = Omit<LogRange, "committed">;
@@ -36,7 +36,7 @@ interface PartitionLabels {
 }
 
 /** What was found of a partition. What is not known is absent. */
-interface Found {
+interface PartitionLag {
   readonly end: bigint;
   /** The checkpoint less Kafka's committed offset. */
   readonly divergence: bigint | undefined;
@@ -45,8 +45,8 @@ interface Found {
 }
 
 /** Partitions that nobody reads, each with the offset that is to be stored next. */
-interface Left {
-  readonly places: ReadonlyMap<number, bigint>;
+interface Unassigned {
+  readonly offsets: ReadonlyMap<number, bigint>;
   /** {@link Persist.takeOvers} when they were found: after another one it may be that they are read. */
   readonly asOf: number;
 }
@@ -57,13 +57,13 @@ interface Left {
  */
 export function createBacklog(options: BacklogOptions): Backlog {
   const { db, persist, admin, group, topic, owner, telemetry, log } = options;
-  let found: ReadonlyMap<number, Found> = new Map();
-  let left: Left | undefined;
+  let found: ReadonlyMap<number, PartitionLag> = new Map();
+  let unassigned: Unassigned | undefined;
 
   /** By partition, the offset that is to be stored next. One that has failed has none: its checkpoint is not of the log. */
   function places(): ReadonlyMap<number, bigint> {
     const { progress } = persist;
-    if (progress.length === 0) return left?.asOf === persist.takeOvers ? left.places : new Map();
+    if (progress.length === 0) return unassigned?.asOf === persist.takeOvers ? unassigned.offsets : new Map();
     return new Map(
       progress.flatMap(({ partition, state, nextOffset }) =>
         state === "failed" || nextOffset === undefined ? [] : [[partition, nextOffset]],
@@ -72,38 +72,38 @@ export function createBacklog(options: BacklogOptions): Backlog {
   }
 
   /** undefined where it fails: what is not known is not shown. */
-  async function known<T>(answer: Promise<T>): Promise<T | undefined> {
-    return answer.catch((error: unknown) => {
+  async function orUnknown<T>(request: Promise<T>): Promise<T | undefined> {
+    return request.catch((error: unknown) => {
       log.debug("Not all is known of what is not stored yet", { error });
       return undefined;
     });
   }
 
   /** Of what is left: that which it has taken over last, and as the first of the living workers that of those which are gone. */
-  async function findLeft(
+  async function findUnassigned(
     ranges: ReadonlyMap<number, LogEnds>,
     committed: ReadonlyMap<number, bigint>,
-  ): Promise<Left> {
+  ): Promise<Unassigned> {
     const asOf = persist.takeOvers;
     const [checkpoints, members] = await Promise.all([listCheckpoints(db, group), listMembers(db, group)]);
-    const living = members.filter(({ gone }) => !gone).map(({ worker }) => worker);
+    const live = members.filter(({ gone }) => !gone).map(({ worker }) => worker);
     const places = Array.from(ranges, ([partition, range]) => {
       const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
       const last = checkpoint?.owner ?? "";
-      const isOwn = last === owner || (living[0] === owner && !living.includes(last));
+      const isOwn = last === owner || (live[0] === owner && !live.includes(last));
       const next = isOwn ? nextOf(checkpoint, range, committed.get(partition)) : undefined;
       return next === undefined ? [] : [[partition, next] as const];
     });
-    return { places: new Map(places.flat()), asOf };
+    return { offsets: new Map(places.flat()), asOf };
   }
 
-  async function find(
+  async function measure(
     partition: number,
     from: bigint,
     end: bigint,
     committed: bigint | undefined,
-  ): Promise<Found> {
-    const first = await known(firstTimestamp(admin, { topic, partition }, { from, end }));
+  ): Promise<PartitionLag> {
+    const first = await orUnknown(firstTimestamp(admin, { topic, partition }, { from, end }));
     return {
       end,
       divergence: committed === undefined ? undefined : from - committed,
@@ -112,11 +112,11 @@ export function createBacklog(options: BacklogOptions): Backlog {
   }
 
   function* observe(
-    valueOf: (found: Found, place: bigint) => bigint | number | undefined,
+    valueOf: (found: PartitionLag, offset: bigint) => bigint | number | undefined,
   ): Generator<readonly [PartitionLabels, number]> {
-    for (const [partition, place] of places()) {
-      const known = found.get(partition);
-      const value = known && valueOf(known, place);
+    for (const [partition, offset] of places()) {
+      const orUnknown = found.get(partition);
+      const value = orUnknown && valueOf(orUnknown, offset);
       if (value !== undefined) yield [{ group, topic, partition }, Number(value)];
     }
   }
@@ -124,26 +124,26 @@ export function createBacklog(options: BacklogOptions): Backlog {
   const observed = new DisposableStack();
   observed.use(
     telemetry.observe("weir.consumer.lag", () =>
-      observe(({ end }, place) => (end > place ? end - place : 0n)),
+      observe(({ end }, offset) => (end > offset ? end - offset : 0n)),
     ),
   );
   observed.use(telemetry.observe("weir.consumer.divergence", () => observe(({ divergence }) => divergence)));
   observed.use(telemetry.observe("weir.consumer.oldest.age", () => observe(({ age }) => age)));
 
   return {
-    async look() {
+    async refresh() {
       // Committed first: what is stored meanwhile is ahead of it, as it always is.
-      const committed = await known(admin.committedOffsets(group, topic));
-      const ranges = await known(admin.logRanges(topic));
+      const committed = await orUnknown(admin.committedOffsets(group, topic));
+      const ranges = await orUnknown(admin.logRanges(topic));
       if (persist.progress.length === 0 && ranges !== undefined && committed !== undefined)
-        left = (await known(findLeft(ranges, committed))) ?? left;
-      const looks = Array.from(places(), async ([partition, place]) => {
+        unassigned = (await orUnknown(findUnassigned(ranges, committed))) ?? unassigned;
+      const lookups = Array.from(places(), async ([partition, offset]) => {
         const end = ranges?.get(partition)?.end;
         return end === undefined
           ? []
-          : [[partition, await find(partition, place, end, committed?.get(partition))] as const];
+          : [[partition, await measure(partition, offset, end, committed?.get(partition))] as const];
       });
-      found = new Map((await Promise.all(looks)).flat());
+      found = new Map((await Promise.all(lookups)).flat());
       return ranges ?? new Map<number, LogEnds>();
     },
     [Symbol.dispose]: () => observed.dispose(),

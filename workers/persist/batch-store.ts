@@ -6,12 +6,12 @@ import { type Violation } from "#core/reason.ts";
 import { type DeadLetterReceipt, type DeadLetterWriter } from "#kafka/dead-letters/writer.ts";
 import { type ReceivedRecord, type TopicPartition } from "#kafka/ports.ts";
 import { decodeRecord, principalOf } from "#kafka/record.ts";
-import { type SetAsideRecord } from "#postgres/persist/accounting.ts";
+import { type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
 import { type Claim } from "#postgres/persist/claims.ts";
 import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { findRefused } from "#postgres/persist/rejected-rows.ts";
+import { findRejected } from "#postgres/persist/rejected-rows.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { type ProgressHints } from "#postgres/log/progress-hints.ts";
 import { type OffsetRange } from "#postgres/accounting/log-audit.ts";
@@ -39,13 +39,13 @@ interface Item {
 /** A stretch of the log: its events, the records that were set aside already, and what it has no records for. */
 interface Part {
   readonly items: readonly Item[];
-  readonly deadLetters: readonly SetAsideRecord[];
+  readonly deadLetters: readonly DeadLetteredRecord[];
   readonly skips: Batch["skips"];
   readonly nextOffset: bigint;
 }
 
 /** A record that cannot be stored, and why. */
-interface Refused {
+interface Rejected {
   readonly record: ReceivedRecord;
   readonly event: StoredEvent | undefined;
   readonly reason: DeadLetterReason;
@@ -53,17 +53,17 @@ interface Refused {
 }
 
 /** The letters of records that no checkpoint has passed yet, by offset; of what the records hold nothing is kept. */
-interface PendingLetters {
+interface PendingDeadLetters {
   /** Under which they were last asked for. */
   readonly claim: Claim;
-  readonly letters: Map<bigint, DeadLetterReceipt & Pick<Refused, "reason">>;
+  readonly letters: Map<bigint, DeadLetterReceipt & Pick<Rejected, "reason">>;
 }
 
 /** How many dead letters of a partition are on their way at once: the producer's queue is for all partitions. */
-const LETTERS_AT_ONCE = 16;
+const DEAD_LETTER_CONCURRENCY = 16;
 /** Tries of one transaction, and the pause between them in milliseconds (design § 6). */
-const TRIES = 3;
-const PAUSE_MS = 200;
+const MAX_ATTEMPTS = 3;
+const RETRY_DELAY_MS = 200;
 
 /** Stores stretches of claimed partitions. */
 export interface BatchStore {
@@ -77,7 +77,7 @@ export interface BatchStore {
    */
   store(claim: Claim, from: bigint, records: readonly ReceivedRecord[], signal: AbortSignal): Promise<bigint>;
   /** Passes a stretch that the log has no records for, as `store` does. */
-  passEmpty(claim: Claim, stretch: OffsetRange): Promise<void>;
+  skipEmptyRange(claim: Claim, range: OffsetRange): Promise<void>;
   /** Forgets a partition that is given up. */
   release(partition: TopicPartition): void;
 }
@@ -85,25 +85,25 @@ export interface BatchStore {
 /** See {@link BatchStore}. */
 export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchStoreOptions): BatchStore {
   const writer = createBatchWriter(db);
-  const pending = new Map<string, PendingLetters>();
+  const pending = new Map<string, PendingDeadLetters>();
 
-  function pendingLetters(claim: Claim): PendingLetters["letters"] {
+  function pendingDeadLetters(claim: Claim): PendingDeadLetters["letters"] {
     const key = keyOf(claim);
     const last = pending.get(key);
     // Another owner in between wrote its own, and of two letters compaction keeps the later. Another log has other records.
     const isOurs =
       last !== undefined && claim.epoch <= last.claim.epoch + 1n && claim.logSince === last.claim.logSince;
-    const letters: PendingLetters["letters"] = isOurs ? last.letters : new Map();
+    const letters: PendingDeadLetters["letters"] = isOurs ? last.letters : new Map();
     for (const offset of letters.keys()) if (offset < (claim.nextOffset ?? 0n)) letters.delete(offset);
     pending.set(key, { claim, letters });
     return letters;
   }
 
   async function deadLetter(
-    letters: PendingLetters["letters"],
-    { record, event, reason, detail }: Refused,
+    letters: PendingDeadLetters["letters"],
+    { record, event, reason, detail }: Rejected,
     signal: AbortSignal,
-  ): Promise<SetAsideRecord> {
+  ): Promise<DeadLetteredRecord> {
     const { topic, partition, offset, timestamp, value } = record;
     let letter = letters.get(offset);
     if (letter?.reason !== reason) {
@@ -127,15 +127,15 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
   }
 
   /** The letters of records in their order, several on their way at once; all are durable when it resolves. */
-  async function setAllAside(
+  async function deadLetterAll(
     claim: Claim,
-    refused: readonly Refused[],
+    rejected: readonly Rejected[],
     signal: AbortSignal,
-  ): Promise<readonly SetAsideRecord[]> {
-    const known = pendingLetters(claim);
-    const letters: SetAsideRecord[] = [];
-    for (let at = 0; at < refused.length; at += LETTERS_AT_ONCE) {
-      const next = refused.slice(at, at + LETTERS_AT_ONCE);
+  ): Promise<readonly DeadLetteredRecord[]> {
+    const known = pendingDeadLetters(claim);
+    const letters: DeadLetteredRecord[] = [];
+    for (let at = 0; at < rejected.length; at += DEAD_LETTER_CONCURRENCY) {
+      const next = rejected.slice(at, at + DEAD_LETTER_CONCURRENCY);
       letters.push(...(await Promise.all(next.map((each) => deadLetter(known, each, signal)))));
     }
     return letters;
@@ -147,46 +147,46 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
     } catch (error) {
       if (classify(error) !== "data" || part.items.length === 0 || signal === undefined) throw error;
       // Some of them cannot be stored; what is left mostly can, as one transaction.
-      const errors = await findRefused(
+      const errors = await findRejected(
         db,
         part.items.map(({ event }) => event),
         signal,
       );
-      await storeParts(claim, await without(claim, part, errors, signal), signal);
+      await storeByBisection(claim, await deadLetterRejected(claim, part, errors, signal), signal);
     }
   }
 
   /** As few transactions as it takes, where records can be stored alone and not all together. */
-  async function storeParts(claim: Claim, part: Part, signal: AbortSignal): Promise<void> {
+  async function storeByBisection(claim: Claim, part: Part, signal: AbortSignal): Promise<void> {
     try {
       await commit(claim, part, signal);
     } catch (error) {
       const [first, ...others] = part.items;
       if (classify(error) !== "data" || !(error instanceof Error) || first === undefined) throw error;
       if (others.length === 0) {
-        const rest = await without(claim, part, new Map([[first.event, error]]), signal);
+        const rest = await deadLetterRejected(claim, part, new Map([[first.event, error]]), signal);
         return commit(claim, rest, signal);
       }
       // Each half moves the checkpoint by itself.
       const [left, right] = halve(part);
-      await storeParts(claim, left, signal);
-      await storeParts(claim, right, signal);
+      await storeByBisection(claim, left, signal);
+      await storeByBisection(claim, right, signal);
     }
   }
 
   /** The part with dead letters in the place of those that are refused. */
-  async function without(
+  async function deadLetterRejected(
     claim: Claim,
     part: Part,
     errors: ReadonlyMap<StoredEvent, Error>,
     signal: AbortSignal,
   ): Promise<Part> {
-    const refused = part.items.flatMap(({ record, event }): Refused[] => {
+    const rejected = part.items.flatMap(({ record, event }): Rejected[] => {
       const error = errors.get(event);
       const detail = `PostgreSQL refused it: ${error?.message}`;
       return error === undefined ? [] : [{ record, event, reason: "UNPERSISTABLE", detail }];
     });
-    const letters = await setAllAside(claim, refused, signal);
+    const letters = await deadLetterAll(claim, rejected, signal);
     const items = part.items.filter(({ event }) => !errors.has(event));
     return { ...part, items, deadLetters: [...part.deadLetters, ...letters] };
   }
@@ -208,18 +208,18 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
         if (result.outcome === "stored") hints.passed(claim.partition, part.nextOffset);
         if (result.outcome === "stored" && events.length > 0)
           telemetry.record("weir.persist.age", {}, ageOf(events));
-        return account(claim, part, result);
+        return recordResult(claim, part, result);
       } catch (error) {
         if (error instanceof FencedError) throw error;
         ended("failed");
-        if (classify(error) === "data" || attempt === TRIES) throw error;
+        if (classify(error) === "data" || attempt === MAX_ATTEMPTS) throw error;
         log.warn("A batch could not be stored and is tried again", { attempt, records, error });
-        await sleep(PAUSE_MS, undefined, signal && { signal });
+        await sleep(RETRY_DELAY_MS, undefined, signal && { signal });
       }
     }
   }
 
-  function account(claim: Claim, { items, deadLetters, skips }: Part, result: PersistResult): void {
+  function recordResult(claim: Claim, { items, deadLetters, skips }: Part, result: PersistResult): void {
     if (result.outcome === "fenced") throw new FencedError(claim);
     const { written, duplicates, conflicts, redelivered } = result;
     if (items.length + deadLetters.length > 0)
@@ -244,7 +244,7 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
   return {
     async store(claim, from, records, signal) {
       const items: Item[] = [];
-      const unreadable: Refused[] = [];
+      const unreadable: Rejected[] = [];
       for (const record of records) {
         const decoded = decodeRecord(record);
         if (decoded.ok) items.push({ record, event: decoded.value });
@@ -253,13 +253,13 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
           unreadable.push({ record, event: undefined, reason: reasonOf(faults), detail: detailOf(faults) });
         }
       }
-      const deadLetters = await setAllAside(claim, unreadable, signal);
+      const deadLetters = await deadLetterAll(claim, unreadable, signal);
       const nextOffset = records[records.length - 1]!.offset + 1n;
-      await storePart(claim, { items, deadLetters, skips: holesOf(from, records), nextOffset }, signal);
+      await storePart(claim, { items, deadLetters, skips: gapsOf(from, records), nextOffset }, signal);
       pending.delete(keyOf(claim));
       return nextOffset;
     },
-    passEmpty: (claim, { from, to }) =>
+    skipEmptyRange: (claim, { from, to }) =>
       storePart(claim, {
         items: [],
         deadLetters: [],
@@ -276,30 +276,30 @@ export function keyOf({ topic, partition }: TopicPartition): string {
 }
 
 /** The offsets before and between records, which the log has no record for: it gave all that it has. */
-function holesOf(from: bigint, records: readonly ReceivedRecord[]): Batch["skips"] {
-  const holes: Batch["skips"][number][] = [];
+function gapsOf(from: bigint, records: readonly ReceivedRecord[]): Batch["skips"] {
+  const gaps: Batch["skips"][number][] = [];
   let expected = from;
   for (const { offset } of records) {
-    if (offset > expected) holes.push({ from: expected, to: offset, kind: "NO_RECORD" });
+    if (offset > expected) gaps.push({ from: expected, to: offset, kind: "NO_RECORD" });
     expected = offset + 1n;
   }
-  return holes;
+  return gaps;
 }
 
 /** Two stretches in place of one, each with half of its events and with what else lies in it. */
 function halve({ items, deadLetters, skips, nextOffset }: Part): readonly [Part, Part] {
   const middle = items.length >> 1;
-  const border = items[middle]!.record.offset;
+  const boundary = items[middle]!.record.offset;
   const left: Part = {
     items: items.slice(0, middle),
-    deadLetters: deadLetters.filter(({ position }) => position.offset < border),
-    skips: skips.filter(({ from }) => from < border),
-    nextOffset: border,
+    deadLetters: deadLetters.filter(({ position }) => position.offset < boundary),
+    skips: skips.filter(({ from }) => from < boundary),
+    nextOffset: boundary,
   };
   const right: Part = {
     items: items.slice(middle),
-    deadLetters: deadLetters.filter(({ position }) => position.offset > border),
-    skips: skips.filter(({ from }) => from > border),
+    deadLetters: deadLetters.filter(({ position }) => position.offset > boundary),
+    skips: skips.filter(({ from }) => from > boundary),
     nextOffset,
   };
   return [left, right];

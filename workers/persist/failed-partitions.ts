@@ -25,7 +25,7 @@ export function describeFailed(failed: readonly FailedPartition[]): string {
       : `${what}, and was beyond the log's end, which is ${logEnd} by now`;
   });
   const starts = Map.groupBy(failed, ({ logStart }) => logStart);
-  const statements = [...starts].map(([start, partitions]) => rewind(start, partitions));
+  const statements = [...starts].map(([start, partitions]) => rewindSql(start, partitions));
   return (
     `FAILED: ${found.join("; ")}. This is not the log that was read up to there (it was made anew, or is an older copy), ` +
     `so nothing of it is read. If it holds the same records at the same offsets (a log that was moved as it is), see ` +
@@ -33,17 +33,17 @@ export function describeFailed(failed: readonly FailedPartition[]): string {
   );
 }
 
-function rewind(start: bigint, partitions: readonly FailedPartition[]): string {
+function rewindSql(start: bigint, partitions: readonly FailedPartition[]): string {
   const { group = "", topic = "" } = partitions[0] ?? {};
   const numbers = partitions.map(({ partition }) => partition).toSorted((a, b) => a - b);
   return (
     `update consumer.checkpoint set next_offset = ${start}, high_water = ${start}, generation = generation + 1, ` +
     `log_id = null, log_since = clock_timestamp() ` +
-    `where group_id = ${literal(group)} and topic = ${literal(topic)} and partition in (${numbers.join(", ")});`
+    `where group_id = ${sqlLiteral(group)} and topic = ${sqlLiteral(topic)} and partition in (${numbers.join(", ")});`
   );
 }
 
 /** A string of SQL. */
-function literal(text: string): string {
+function sqlLiteral(text: string): string {
   return `'${text.replaceAll("'", "''")}'`;
 }

@@ -1,7 +1,7 @@
 import { type DeadLetterWriter } from "#kafka/dead-letters/writer.ts";
 import { type ConsumerHandler, type LogRange, type TopicPartition } from "#kafka/ports.ts";
-import { type Claim, REFUSED_LOG, setLog, takeOver } from "#postgres/persist/claims.ts";
-import { passOver } from "#postgres/persist/commit.ts";
+import { type Claim, REJECTED_LOG, setLogId, takeOver } from "#postgres/persist/claims.ts";
+import { skipRange } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createProgressHints } from "#postgres/log/progress-hints.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -37,7 +37,7 @@ export type Progress = TopicPartition & {
   );
 
 /** Work for a partition that is under way. */
-export interface Underway extends TopicPartition {
+export interface InFlight extends TopicPartition {
   /** The offset from which records wait for it; undefined: the partition is being taken over. */
   readonly from: bigint | undefined;
   /** When it began, in milliseconds since 1970. */
@@ -47,7 +47,7 @@ export interface Underway extends TopicPartition {
 /** The effects of consuming the events topic. */
 export interface Persist extends ConsumerHandler {
   /** What PostgreSQL, or the dead-letter topic, is being waited for, with all tries of it. */
-  readonly underway: readonly Underway[];
+  readonly inFlight: readonly InFlight[];
   /** Every partition that is this member's now. */
   readonly progress: readonly Progress[];
   /** How often it was given a partition since the process began. */
@@ -70,24 +70,24 @@ export function createPersist(options: PersistOptions): Persist {
   const findStart = createFindStart();
   const claims = new Map<string, Claim>();
   const progress = new Map<string, Progress>();
-  const underway = new Map<string, Underway>();
+  const inFlight = new Map<string, InFlight>();
   /** Whether topics have ids, as far as is known. */
   let hasIds = true;
   let takeOvers = 0;
   let generation = 0n;
   let stored = 0n;
 
-  async function during<T>(
+  async function trackInFlight<T>(
     { topic, partition }: TopicPartition,
     from: bigint | undefined,
     work: () => Promise<T>,
   ): Promise<T> {
     const key = keyOf({ topic, partition });
-    underway.set(key, { topic, partition, from, since: Date.now() });
+    inFlight.set(key, { topic, partition, from, since: Date.now() });
     try {
       return await work();
     } finally {
-      underway.delete(key);
+      inFlight.delete(key);
     }
   }
 
@@ -95,11 +95,11 @@ export function createPersist(options: PersistOptions): Persist {
    * Moves the checkpoint past what is not read, and counts what of it this database knows nothing of: after a restart of the group, or
    * with its checkpoints cleared, that need not be all of it.
    */
-  async function passGap(claim: Claim, range: LogRange, start: bigint, gap: bigint): Promise<void> {
+  async function skipGap(claim: Claim, range: LogRange, start: bigint, gap: bigint): Promise<void> {
     const { topic, partition, nextOffset: checkpoint } = claim;
     const { start: logStart, committed } = range;
     const kind = start > logStart ? "ELSEWHERE" : "LOST";
-    const records = await passOver(db, claim, { from: start - gap, to: start, kind });
+    const records = await skipRange(db, claim, { from: start - gap, to: start, kind });
     if (records === undefined) throw new FencedError(claim);
     hints.passed(partition, start);
     if (records === 0n) return;
@@ -121,10 +121,10 @@ export function createPersist(options: PersistOptions): Persist {
     );
   }
 
-  async function noteLog(claim: Claim, logId: string): Promise<Claim> {
-    const noted = await setLog(db, claim, logId);
-    if (noted === undefined) throw new FencedError(claim);
-    return noted;
+  async function saveLogId(claim: Claim, logId: string): Promise<Claim> {
+    const updated = await setLogId(db, claim, logId);
+    if (updated === undefined) throw new FencedError(claim);
+    return updated;
   }
 
   /** Does what moves the checkpoint of a partition, and notes where it came to. */
@@ -137,7 +137,7 @@ export function createPersist(options: PersistOptions): Persist {
     const from = progress.get(key)?.nextOffset;
     if (claim === undefined || from === undefined) throw new Error(`${key} was not taken over`);
     try {
-      const nextOffset = await during(claim, from, () => work(claim, from));
+      const nextOffset = await trackInFlight(claim, from, () => work(claim, from));
       if (claims.get(key) === claim) claims.set(key, { ...claim, nextOffset });
       progress.set(key, { topic, partition, state: "assigned", nextOffset });
     } catch (error) {
@@ -152,8 +152,8 @@ export function createPersist(options: PersistOptions): Persist {
     get progress() {
       return [...progress.values()];
     },
-    get underway() {
-      return [...underway.values()];
+    get inFlight() {
+      return [...inFlight.values()];
     },
     get takeOvers() {
       return takeOvers;
@@ -175,7 +175,7 @@ export function createPersist(options: PersistOptions): Persist {
         if (!isFailed) progress.set(key, { topic, partition, state: "stopped", nextOffset });
       };
       stopAt(progress.get(key)?.nextOffset);
-      let claim = await during({ topic, partition }, undefined, () =>
+      let claim = await trackInFlight({ topic, partition }, undefined, () =>
         takeOver(db, { group, topic, partition, owner }),
       );
       generation = claim.generation;
@@ -199,7 +199,7 @@ export function createPersist(options: PersistOptions): Persist {
         };
         progress.set(key, { topic, partition, state: "failed", failure, nextOffset: claim.nextOffset });
         // For whoever takes it over next, when the log may have grown past the checkpoint.
-        if (start.why === "BEYOND_END" && claim.logId !== REFUSED_LOG) await noteLog(claim, REFUSED_LOG);
+        if (start.why === "BEYOND_END" && claim.logId !== REJECTED_LOG) await saveLogId(claim, REJECTED_LOG);
         log.error("A partition failed: its checkpoint is not of its log", {
           topic,
           partition,
@@ -211,8 +211,8 @@ export function createPersist(options: PersistOptions): Persist {
         throw new Error(describeFailed([failure]));
       }
       if (range.topicId === undefined) warnOfNoIds(topic);
-      else if (claim.logId !== range.topicId) claim = await noteLog(claim, range.topicId);
-      if (start.gap > 0n) await passGap(claim, range, start.offset, start.gap);
+      else if (claim.logId !== range.topicId) claim = await saveLogId(claim, range.topicId);
+      if (start.gap > 0n) await skipGap(claim, range, start.offset, start.gap);
       claims.set(key, start.gap > 0n ? { ...claim, nextOffset: start.offset } : claim);
       progress.set(key, { topic, partition, state: "assigned", nextOffset: start.offset });
       return start.offset;
@@ -225,7 +225,7 @@ export function createPersist(options: PersistOptions): Persist {
 
     skipped: (where, nextOffset) =>
       advance(where, async (claim, from) => {
-        await store.passEmpty(claim, { from, to: nextOffset });
+        await store.skipEmptyRange(claim, { from, to: nextOffset });
         return nextOffset;
       }),
 

@@ -9,7 +9,7 @@ import { describeFailed } from "./failed-partitions.ts";
 import { createGroupMember, type GroupMemberOptions } from "../consumers/group-member.ts";
 import { type Persist, type Progress } from "./persist.ts";
 import { type Role } from "../role.ts";
-import { createWaiting } from "./waiting.ts";
+import { createStallDetector } from "./stall-detector.ts";
 
 /** What the persist role is made of. */
 export interface PersistRoleOptions
@@ -23,36 +23,36 @@ export interface PersistRoleOptions
 /** How often the log's ends are asked for; the lag is as old as that at most. */
 const LAG_INTERVAL_MS = 5_000;
 /** How often it is looked whether something waits for too long. */
-const WAITING_INTERVAL_MS = 1_000;
+const STALL_INTERVAL_MS = 1_000;
 
 /** The persist role: the log into PostgreSQL, while its group is to run. */
 export function createPersistRole(options: PersistRoleOptions): Role {
   const { persist, group, topic, worker, telemetry, log } = options;
-  const waiting = createWaiting(persist, log);
-  const left = createWakeup();
+  const stalls = createStallDetector(persist, log);
+  const leftGroup = createWakeup();
   const member = createGroupMember({
     ...options,
-    onLeft: left.notify,
+    onLeft: leftGroup.notify,
     work: () => ({
       generation: persist.generation,
       records: persist.stored,
       failure: describeFailures(persist),
-      fault: waiting.fault,
+      unhealthyReason: stalls.unhealthyReason,
     }),
   });
 
   async function watchBacklog(signal: AbortSignal): Promise<void> {
     using backlog = createBacklog({ ...options, owner: worker });
     while (!signal.aborted) {
-      waiting.look(await backlog.look());
-      await left.wait(LAG_INTERVAL_MS, signal);
+      stalls.update(await backlog.refresh());
+      await leftGroup.wait(LAG_INTERVAL_MS, signal);
     }
   }
 
-  async function watchWaiting(signal: AbortSignal): Promise<void> {
+  async function watchStalls(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      waiting.tell();
-      await sleep(WAITING_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+      stalls.logNewStalls();
+      await sleep(STALL_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
     }
   }
 
@@ -66,8 +66,8 @@ export function createPersistRole(options: PersistRoleOptions): Role {
     name: "persist",
     ready: Promise.resolve(),
     dependencies: ["kafka", "postgresql"],
-    get fault() {
-      return describeFailures(persist) ?? waiting.fault ?? member.fault;
+    get unhealthyReason() {
+      return describeFailures(persist) ?? stalls.unhealthyReason ?? member.unhealthyReason;
     },
     get note() {
       return member.note;
@@ -81,7 +81,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
       telemetry.count("weir.persist.gaps", { topic }, 0);
       for (const reason of DEAD_LETTER_REASONS) telemetry.count("weir.dead_letters", { reason }, 0);
       using _partitions = telemetry.observe("weir.consumer.partitions", partitions);
-      await Promise.all([member.run(signal), watchBacklog(signal), watchWaiting(signal)]);
+      await Promise.all([member.run(signal), watchBacklog(signal), watchStalls(signal)]);
     },
   };
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 
 import { type LogRange } from "#kafka/ports.ts";
-import { type Claim, REFUSED_LOG } from "#postgres/persist/claims.ts";
+import { type Claim, REJECTED_LOG } from "#postgres/persist/claims.ts";
 
 import { createFindStart } from "./starting-offset.ts";
 
@@ -84,7 +84,7 @@ test.each<[string, string | undefined, string | undefined]>([
 
 test("stays failed where the log was refused, though it has grown past the checkpoint, until that is another", () => {
   const findStart = createFindStart();
-  const refused = claim(201n, { logId: REFUSED_LOG });
+  const refused = claim(201n, { logId: REJECTED_LOG });
   const grown = { ...LOG, end: 300n, topicId: "id" };
   expect(findStart(refused, grown)).toEqual({ outcome: "failed", offset: 201n, why: "BEYOND_END" });
   expect(findStart(claim(0n, { generation: 2n }), grown)).toMatchObject({ outcome: "start" });

@@ -1,5 +1,5 @@
 import { type LogRange } from "#kafka/ports.ts";
-import { type Claim, REFUSED_LOG } from "#postgres/persist/claims.ts";
+import { type Claim, REJECTED_LOG } from "#postgres/persist/claims.ts";
 
 /** Where a partition is to be read from. */
 export type StartingOffset =
@@ -35,7 +35,7 @@ export function createFindStart(): FindStart {
     const offset = claim.nextOffset ?? log.committed ?? log.start;
     const key = `${claim.topic}/${claim.partition}`;
     const mark = `${claim.generation}/${offset}`;
-    if (claim.logId === REFUSED_LOG) return { outcome: "failed", offset, why: "BEYOND_END" };
+    if (claim.logId === REJECTED_LOG) return { outcome: "failed", offset, why: "BEYOND_END" };
     // Of a log of which nothing was read, or of which nothing is to be known any more, nothing can be missed.
     const isUnread = claim.highWater === undefined || (offset === 0n && claim.highWater === 0n);
     if (!isUnread && claim.logId !== undefined && log.topicId !== undefined && claim.logId !== log.topicId)

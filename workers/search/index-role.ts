@@ -39,7 +39,7 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 400 }: Index
     name: "index",
     ready: Promise.resolve(),
     dependencies: ["postgresql"],
-    get fault() {
+    get unhealthyReason() {
       return fault;
     },
     // What keeps it from its work is tried again.

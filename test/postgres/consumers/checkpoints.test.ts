@@ -7,8 +7,8 @@ import {
   listCheckpoints,
   moveCheckpoints,
 } from "#postgres/consumers/checkpoints.ts";
-import { type Claim, OtherGroupError, REFUSED_LOG, setLog, takeOver } from "#postgres/persist/claims.ts";
-import { type Batch, passOver, persistBatch } from "#postgres/persist/commit.ts";
+import { type Claim, OtherGroupError, REJECTED_LOG, setLogId, takeOver } from "#postgres/persist/claims.ts";
+import { type Batch, skipRange, persistBatch } from "#postgres/persist/commit.ts";
 import { accountFor, type Accounts, passedBy } from "#postgres/accounting/log-audit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -21,7 +21,7 @@ const LOG = { logStart: 0n, topicId: "log" };
 async function join(of: Partial<Pick<Claim, "group" | "topic">> = {}, owner = "a"): Promise<Claim> {
   const { group = `g-${randomUUID()}`, topic = `events-${randomUUID()}` } = of;
   const claim = await takeOver(suite.db, { group, topic, partition: 0, owner });
-  return (await setLog(suite.db, claim, claim.logId ?? "log"))!;
+  return (await setLogId(suite.db, claim, claim.logId ?? "log"))!;
 }
 
 const eventsOf = (claim: Claim, from: number, to: number): Batch["events"] =>
@@ -143,13 +143,13 @@ test("what left the log before a restart passed it is lost, not skipped", async 
 
 test.each([
   ["made anew", "log", "another"],
-  ["refused", REFUSED_LOG, "log"],
+  ["refused", REJECTED_LOG, "log"],
 ])(
   "a restart takes a log that was %s as it is, and counts nothing of the former one for it",
   async (_, known, topicId) => {
     const claim = await join();
     await store(claim, 0, 100);
-    await setLog(suite.db, claim, known);
+    await setLogId(suite.db, claim, known);
     await restart(claim, 10n, { topicId });
     const next = await takeOver(suite.db, { ...claim, owner: "b" });
     expect(next).toMatchObject({ nextOffset: 10n, highWater: 10n, logId: topicId });
@@ -197,7 +197,7 @@ test.each(["worker", "restart"])(
     else await takeOver(suite.db, other).catch(() => {});
     const claim = await takeOver(suite.db, other);
     expect(claim.logId).toBe("another");
-    expect(await passOver(suite.db, claim, { from: 0n, to: 10n, kind: "ELSEWHERE" })).toBe(10n);
+    expect(await skipRange(suite.db, claim, { from: 0n, to: 10n, kind: "ELSEWHERE" })).toBe(10n);
     expect(await audit(claim)).toEqual({ stored: 0n, skipped: 10n });
     // The sums by hour follow the group as well.
     const eras = await suite.db.pool.query(
@@ -245,12 +245,12 @@ test("what is passed without a checkpoint is a skip only where the database has 
   await clear(former);
   const claim = await join(former);
   // Kafka says 25,040: 30 and the rest were read on behalf of another database.
-  expect(await passOver(suite.db, claim, { from: 0n, to: 25_040n, kind: "ELSEWHERE" })).toBe(25_010n);
+  expect(await skipRange(suite.db, claim, { from: 0n, to: 25_040n, kind: "ELSEWHERE" })).toBe(25_010n);
   expect(await skips(claim)).toEqual([
     { kind: "RESTART", from: 10, to: 20 },
     { kind: "ELSEWHERE", from: 30, to: 25_040 },
   ]);
   expect(await audit(claim)).toEqual({ stored: 20n, skipped: 25_020n });
   await takeOver(suite.db, { ...claim, owner: "b" });
-  expect(await passOver(suite.db, claim, { from: 0n, to: 9n, kind: "LOST" })).toBeUndefined();
+  expect(await skipRange(suite.db, claim, { from: 0n, to: 9n, kind: "LOST" })).toBeUndefined();
 });

@@ -1,9 +1,9 @@
 import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
-import { insertDeadLetters, type SetAsideRecord } from "#postgres/persist/accounting.ts";
+import { insertDeadLetters, type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { passOver, persistBatch } from "#postgres/persist/commit.ts";
+import { skipRange, persistBatch } from "#postgres/persist/commit.ts";
 import { accountFor } from "#postgres/accounting/log-audit.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
@@ -16,8 +16,8 @@ const claimFresh = (): Promise<Claim> =>
 const letterOf = (
   { topic, partition }: Claim,
   offset: bigint,
-  change: Partial<SetAsideRecord> = {},
-): SetAsideRecord => ({
+  change: Partial<DeadLetteredRecord> = {},
+): DeadLetteredRecord => ({
   position: { topic, partition, offset },
   reason: "MALFORMED",
   detail: "not JSON",
@@ -163,9 +163,9 @@ test("what was passed without a record has a row, which grows where the same ran
 
 test("a letter may lie in what was passed unread, and contradicts only that the log has no record there", async () => {
   const claim = await claimFresh();
-  await passOver(suite.db, claim, { from: 0n, to: 10n, kind: "ELSEWHERE" });
-  await passOver(suite.db, claim, { from: 10n, to: 20n, kind: "RESTART" });
-  await passOver(suite.db, claim, { from: 20n, to: 30n, kind: "NO_RECORD" });
+  await skipRange(suite.db, claim, { from: 0n, to: 10n, kind: "ELSEWHERE" });
+  await skipRange(suite.db, claim, { from: 10n, to: 20n, kind: "RESTART" });
+  await skipRange(suite.db, claim, { from: 20n, to: 30n, kind: "NO_RECORD" });
   // As they are found in their topic, whose batches were never committed.
   const letters = [5n, 15n, 25n].map((offset) => letterOf(claim, offset));
   await transaction(suite.db, (tx) => insertDeadLetters(tx, claim.group, letters));

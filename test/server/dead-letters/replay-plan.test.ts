@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 
 import { loadKafkaClient } from "#kafka/client.ts";
 
-import { readChoice } from "../../../server/dead-letters/selection.ts";
-import { planChosen } from "../../../server/dead-letters/replay-plan.ts";
+import { readSelection } from "../../../server/dead-letters/selection.ts";
+import { planSelected } from "../../../server/dead-letters/replay-plan.ts";
 import { brokerConnection } from "../../kafka/broker.ts";
 import { useDatabase } from "../../postgres/fixture.ts";
 import { silentLogger } from "../../support/logger.ts";
@@ -17,7 +17,7 @@ test("what was found is planned whole, however long it took to find it", async (
     select now(), now(), n, 0, 99, 99, 'persist', 'events', 'dlq', 'MALFORMED', '' from generate_series(0, 9) n`);
   const client = await loadKafkaClient("kafkajs");
   await using admin = client.createAdmin({ connection: brokerConnection(), log: silentLogger });
-  const plan = await planChosen(
+  const plan = await planSelected(
     {
       database: suite.db,
       admin,
@@ -25,7 +25,7 @@ test("what was found is planned whole, however long it took to find it", async (
       letters: { name: "dlq", partitions: 1 },
       scanMs: 0,
     },
-    readChoice({ filter: "", reason: "", pageToken: "", order: "oldest" }),
+    readSelection({ filter: "", reason: "", pageToken: "", order: "oldest" }),
     100,
     new AbortController().signal,
   );

@@ -12,7 +12,7 @@ import { lastRestart, type Restart } from "#postgres/consumers/restarts.ts";
 import { abortable } from "../http/deadlines.ts";
 
 /** Where the facts of consumer groups are. */
-export interface FactSources {
+export interface SnapshotSources {
   readonly database: Database;
   readonly admin: Pick<Admin, "logRanges" | "committedOffsets" | "groupMembers" | "readFrom">;
   /** The consumer group that stores events, and the topic that it consumes. */
@@ -31,7 +31,7 @@ export interface GroupRecord {
 }
 
 /** What is known of a group at a moment. */
-export interface GroupFacts extends GroupRecord, Pick<FactSources, "clientId"> {
+export interface GroupSnapshot extends GroupRecord, Pick<SnapshotSources, "clientId"> {
   readonly group: string;
   readonly checkpoints: readonly Checkpoint[];
   /** Without a topic nothing is asked of Kafka. */
@@ -51,7 +51,7 @@ export interface GroupLog {
 }
 
 /** Kafka has so long to answer; the rest is told then. */
-const KAFKA_MS = 3_000;
+const KAFKA_TIMEOUT_MS = 3_000;
 
 /** What PostgreSQL knows of a group. */
 export async function readGroup(database: Database, group: string): Promise<GroupRecord> {
@@ -64,11 +64,11 @@ export async function readGroup(database: Database, group: string): Promise<Grou
 }
 
 /** Finds out how a group is. It waits for no transition, and for Kafka not for long. */
-export async function findFacts(
-  sources: FactSources,
+export async function takeSnapshot(
+  sources: SnapshotSources,
   group: string,
   signal: AbortSignal,
-): Promise<GroupFacts> {
+): Promise<GroupSnapshot> {
   const { database } = sources;
   const [record, checkpoints] = await Promise.all([
     readGroup(database, group),
@@ -77,10 +77,10 @@ export async function findFacts(
   const topic = topicOf(sources, group, checkpoints);
   const known = { ...record, group, checkpoints, topic, clientId: sources.clientId };
   if (topic === undefined) return { ...known, log: undefined, unknown: "" };
-  const limit = AbortSignal.timeout(KAFKA_MS);
+  const limit = AbortSignal.timeout(KAFKA_TIMEOUT_MS);
   try {
     const log = await abortable(
-      askKafka(sources, { group, topic, checkpoints }),
+      readKafkaState(sources, { group, topic, checkpoints }),
       AbortSignal.any([signal, limit]),
     );
     return { ...known, log, unknown: "" };
@@ -88,7 +88,7 @@ export async function findFacts(
     signal.throwIfAborted();
     if (!limit.aborted && !(error instanceof KafkaError)) throw error;
     const why = limit.aborted
-      ? `Kafka did not answer within ${KAFKA_MS / 1_000} s`
+      ? `Kafka did not answer within ${KAFKA_TIMEOUT_MS / 1_000} s`
       : (error as Error).message;
     return { ...known, log: undefined, unknown: `What Kafka knows of the group and its log: ${why}.` };
   }
@@ -96,15 +96,15 @@ export async function findFacts(
 
 /** The topic that a group consumes: that of the settings, or for a group that has only checkpoints the last of those. */
 export function topicOf(
-  own: Pick<FactSources, "group" | "topic">,
+  own: Pick<SnapshotSources, "group" | "topic">,
   group: string,
   checkpoints: readonly Checkpoint[],
 ): string | undefined {
   return group === own.group ? own.topic : checkpoints.at(-1)?.topic;
 }
 
-async function askKafka(
-  { admin }: FactSources,
+async function readKafkaState(
+  { admin }: SnapshotSources,
   { group, topic, checkpoints }: { group: string; topic: string; checkpoints: readonly Checkpoint[] },
 ): Promise<GroupLog> {
   const [ranges, committed, joined] = await Promise.all([

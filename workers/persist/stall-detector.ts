@@ -1,16 +1,16 @@
 import { type LogRange } from "#kafka/ports.ts";
 import { type Logger } from "#runtime/log.ts";
 
-import { type Persist, type Underway } from "./persist.ts";
+import { type Persist, type InFlight } from "./persist.ts";
 
 /** Why partitions are not stored although nothing has failed. */
-export interface Waiting {
+export interface StallDetector {
   /** Takes what the brokers say of the log; to be called again and again. An empty map: they do not answer. */
-  look(ranges: ReadonlyMap<number, Pick<LogRange, "end" | "stable">>): void;
+  update(ranges: ReadonlyMap<number, Pick<LogRange, "end" | "stable">>): void;
   /** Notes in the log what has begun to wait for too long, once. To be called again and again. */
-  tell(): void;
+  logNewStalls(): void;
   /** What waits, since when, and the likely cause; undefined where nothing has waited for long. */
-  readonly fault: string | undefined;
+  readonly unhealthyReason: string | undefined;
 }
 
 /** How long it may be waited for PostgreSQL or the dead-letter topic, with all tries, before that is said. */
@@ -27,12 +27,15 @@ interface Held {
 }
 
 /** Watches what the persist role waits for. */
-export function createWaiting(persist: Pick<Persist, "progress" | "underway">, log: Logger): Waiting {
+export function createStallDetector(
+  persist: Pick<Persist, "progress" | "underway">,
+  log: Logger,
+): StallDetector {
   let held: readonly Held[] = [];
-  const told = new Set<string>();
+  const logged = new Set<string>();
 
   function slow(): string[] {
-    return persist.underway.filter(({ since }) => Date.now() - since >= SLOW_MS).map(describeSlow);
+    return persist.inFlight.filter(({ since }) => Date.now() - since >= SLOW_MS).map(describeSlow);
   }
 
   function heldBack(): string[] {
@@ -40,7 +43,7 @@ export function createWaiting(persist: Pick<Persist, "progress" | "underway">, l
   }
 
   return {
-    look(ranges) {
+    update(ranges) {
       held = persist.progress.flatMap(({ topic, partition, nextOffset: offset, state }) => {
         const range = ranges.get(partition);
         if (state !== "assigned" || offset === undefined || range === undefined) return [];
@@ -49,20 +52,20 @@ export function createWaiting(persist: Pick<Persist, "progress" | "underway">, l
         return [{ topic, partition, offset, since: before?.since ?? Date.now() }];
       });
     },
-    tell() {
+    logNewStalls() {
       const now = [...slow(), ...heldBack()];
-      for (const reason of now) if (!told.has(reason)) log.warn("Records wait to be stored", { reason });
-      told.clear();
-      for (const reason of now) told.add(reason);
+      for (const reason of now) if (!logged.has(reason)) log.warn("Records wait to be stored", { reason });
+      logged.clear();
+      for (const reason of now) logged.add(reason);
     },
-    get fault() {
+    get unhealthyReason() {
       const reasons = [...slow(), ...heldBack()];
       return reasons.length === 0 ? undefined : reasons.join("; ");
     },
   };
 }
 
-function describeSlow({ topic, partition, from, since }: Underway): string {
+function describeSlow({ topic, partition, from, since }: InFlight): string {
   const what =
     from === undefined
       ? `${topic} partition ${partition} has been waiting to be taken over`
