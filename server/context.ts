@@ -1,6 +1,6 @@
 import { loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
-import { type Topic, topicTable } from "#kafka/topics.ts";
+import { type Topic, topicTable } from "#kafka/admin/topics.ts";
 import { countConnections, createDatabase, type Database } from "#postgres/db/pool.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { SEARCH_SETTINGS } from "#postgres/search/index.ts";

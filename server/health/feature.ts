@@ -37,7 +37,7 @@ export function createHealth(
       // Until the first topic check has finished, the other probes give a more useful reason.
       kafka: async () =>
         (topics.looked ? topics.fault : undefined) ??
-        producer.fault ??
+        producer.unhealthyReason ??
         (await kafkaAdmin.probe([eventsTopic.name])) ??
         topics.fault,
       postgresql: () => schema.probe(),

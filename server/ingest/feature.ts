@@ -1,5 +1,5 @@
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
-import { traceProducer } from "#kafka/traced.ts";
+import { traceProducer } from "#kafka/tracing.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createAdmission } from "./admit.ts";
