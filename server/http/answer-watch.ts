@@ -1,6 +1,6 @@
 import { constants } from "node:http2";
 import { type Socket } from "node:net";
-import { type ServerResponse } from "./listener.ts";
+import { type ServerResponse } from "./exchange.ts";
 
 /** How long a client is waited for that does nothing, in milliseconds. */
 export interface Patience {

@@ -3,7 +3,7 @@ import { type Socket } from "node:net";
 import { type Duplex } from "node:stream";
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { httpAnswerOf, toConnectError } from "../rpc/errors.ts";
-import { type HttpAnswer } from "./http-answer.ts";
+import { type HttpAnswer } from "./exchange.ts";
 import { lingerAtEnd } from "./request-body.ts";
 
 /**

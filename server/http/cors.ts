@@ -1,6 +1,6 @@
 import { cors as connectCors } from "@connectrpc/connect";
 import cors from "cors";
-import { type ServerRequest, type ServerResponse } from "./listener.ts";
+import { type ServerRequest, type ServerResponse } from "./exchange.ts";
 
 /** Answers a preflight, or adds what lets a browser read the answer and calls `next`. */
 export type Cors = (request: ServerRequest, response: ServerResponse, next: () => void) => void;

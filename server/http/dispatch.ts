@@ -3,7 +3,7 @@ import { type Cors } from "./cors.ts";
 import { httpAnswerOf, toConnectError } from "../rpc/errors.ts";
 import { writeAnswer } from "./http-answer.ts";
 import { type HttpRoutes } from "./http-routes.ts";
-import { type RequestHandler } from "./listener.ts";
+import { type RequestHandler } from "./exchange.ts";
 import { type Rpc } from "../rpc/rpc.ts";
 
 /** How the path of any RPC method looks, known or not. */

@@ -1,4 +1,4 @@
-import { type ServerRequest, type ServerResponse } from "./listener.ts";
+import { type ServerRequest, type ServerResponse } from "./exchange.ts";
 
 // A client that sends `Expect: 100-continue` holds its body back until it is asked for (RFC 9110 section 10.1.1). It is
 // asked where the body is first read, thus not for a request that is refused by its headers.

@@ -1,14 +1,5 @@
-import { type ServerRequest, type ServerResponse } from "./listener.ts";
+import { type HttpAnswer, type ServerRequest, type ServerResponse } from "./exchange.ts";
 import { discardBody, stopSending } from "./request-body.ts";
-
-/** What a plain HTTP route answers. */
-export interface HttpAnswer {
-  readonly status: number;
-  /** By name in lower case; content-length is added when it is written. */
-  readonly headers: Readonly<Record<string, string>>;
-  /** Text goes out in UTF-8, in one piece with the headers; bytes cost a second buffer. */
-  readonly body: Uint8Array | string;
-}
 
 /** An answer whose body is the JSON text of `value`. */
 export function jsonAnswer(status: number, value: unknown): HttpAnswer {

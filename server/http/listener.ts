@@ -2,25 +2,16 @@ import * as http from "node:http";
 import * as http2 from "node:http2";
 import * as net from "node:net";
 import * as tls from "node:tls";
-import { type connectNodeAdapter } from "@connectrpc/connect-node";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
 import { createAnswerWatch, type Patience } from "./answer-watch.ts";
 import { type ReadCertificate, renewCertificate } from "./certificate.ts";
 import { answerClientErrors, expectationFailed, hostMissing } from "./client-errors.ts";
+import { type RequestHandler, type ServerRequest, type ServerResponse } from "./exchange.ts";
 import { holdBody } from "./expect-continue.ts";
 import { createHeaderWatch } from "./header-blocks.ts";
 import { writeAnswer } from "./http-answer.ts";
 import { afterReading, endWhenIdle, endWhenLeft } from "./session-end.ts";
-
-/** Answers a request that came in over either protocol. Never throws. */
-export type RequestHandler = ReturnType<typeof connectNodeAdapter>;
-
-/** A request of either protocol. */
-export type ServerRequest = Parameters<RequestHandler>[0];
-
-/** The response to it. */
-export type ServerResponse = Parameters<RequestHandler>[1];
 
 /** Where to listen, and what a client may take. Times are milliseconds. */
 export interface ListenerOptions {

@@ -8,7 +8,7 @@ import { abortableItems, causeOf, clientGone, endOf } from "./deadlines.ts";
 import { messageTooLarge, toConnectError } from "../rpc/errors.ts";
 import { askForBody, isBodyHeld } from "./expect-continue.ts";
 import { type Coding, inflate, isCoding } from "./inflate.ts";
-import { type ServerRequest, type ServerResponse } from "./listener.ts";
+import { type ServerRequest, type ServerResponse } from "./exchange.ts";
 
 /**
  * A body's bytes as they come, until the signal is raised: a client that stops sending holds no call beyond its

@@ -3,7 +3,7 @@ import { codeToString } from "@connectrpc/connect/protocol-connect";
 import { type Reason } from "#core/reason.ts";
 import { type TraceContext, traceContextOf } from "#runtime/trace-context.ts";
 import { type Tracer } from "#runtime/tracing.ts";
-import { type ServerRequest } from "./listener.ts";
+import { type ServerRequest } from "./exchange.ts";
 
 /** The span of one request, where there is one. */
 export interface RequestSpan {

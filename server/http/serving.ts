@@ -4,7 +4,8 @@ import { Code, type ConnectError } from "@connectrpc/connect";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { type Listener, listen, type ListenerOptions, type RequestHandler } from "./listener.ts";
+import { type RequestHandler } from "./exchange.ts";
+import { type Listener, listen, type ListenerOptions } from "./listener.ts";
 
 /** A port that is served for as long as the process runs, and how it ends. Times are milliseconds. */
 export interface ServingOptions {

@@ -11,7 +11,7 @@ import { type ErrorFunnel } from "./error-funnel.ts";
 import { httpAnswerOf, methodNotAllowed, toConnectError } from "./errors.ts";
 import { askForBody } from "../http/expect-continue.ts";
 import { writeAnswer } from "../http/http-answer.ts";
-import { type ServerRequest, type ServerResponse } from "../http/listener.ts";
+import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { boundMessages, isFramed } from "./message-bound.ts";
 import { bodyChunks, discardBody } from "../http/request-body.ts";
 import { type RequestSpan } from "../http/request-span.ts";

@@ -1,5 +1,5 @@
 import { causeOf, deadlineExceeded, endOf, GRACE_MS } from "../http/deadlines.ts";
-import { type ServerResponse } from "../http/listener.ts";
+import { type ServerResponse } from "../http/exchange.ts";
 
 /**
  * Runs the work of one request with a signal that is raised at its deadline, when its client goes away, and at the end of a

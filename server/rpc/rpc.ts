@@ -16,7 +16,7 @@ import { COMPRESSIONS } from "./compressions.ts";
 import { abortable, abortableItems, causeOf, deadlineAt, type DeadlineLimits } from "../http/deadlines.ts";
 import { asInputFault, type ErrorFunnel } from "./error-funnel.ts";
 import { JSON_OPTIONS, toConnectError } from "./errors.ts";
-import { type ServerRequest, type ServerResponse } from "../http/listener.ts";
+import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { boundQuery } from "./message-bound.ts";
 import { startRpcSpan } from "../http/request-span.ts";
 import { serveCall } from "./adapter.ts";

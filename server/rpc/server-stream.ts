@@ -26,7 +26,7 @@ import { JSON_OPTIONS, toConnectError } from "./errors.ts";
 import { type BodyBudget } from "../http/body-budget.ts";
 import { type WithDeadline } from "./call-deadlines.ts";
 import { abortable, MAX_TIMER_MS } from "../http/deadlines.ts";
-import { type ServerRequest, type ServerResponse } from "../http/listener.ts";
+import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { demandMessage } from "./message-bound.ts";
 import { discardBody, readBody } from "../http/request-body.ts";
 import { type RequestSpan } from "../http/request-span.ts";

@@ -6,7 +6,7 @@ import * as https from "node:https";
 import * as net from "node:net";
 import * as tls from "node:tls";
 import { describe, expect, it } from "vitest";
-import { type RequestHandler } from "../../../server/http/listener.ts";
+import { type RequestHandler } from "../../../server/http/exchange.ts";
 import { createCertificate } from "../../support/certificate.ts";
 import { silentLogger } from "../../support/logger.ts";
 import {

@@ -2,12 +2,8 @@ import { once } from "node:events";
 import * as http2 from "node:http2";
 import * as net from "node:net";
 import { afterEach } from "vitest";
-import {
-  type Listener,
-  listen,
-  type ListenerOptions,
-  type RequestHandler,
-} from "../../../server/http/listener.ts";
+import { type RequestHandler } from "../../../server/http/exchange.ts";
+import { type Listener, listen, type ListenerOptions } from "../../../server/http/listener.ts";
 import { silentLogger } from "../../support/logger.ts";
 
 // A listener for each test, and clients that say byte by byte what they send.

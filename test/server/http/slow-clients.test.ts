@@ -3,7 +3,7 @@ import * as http from "node:http";
 import * as https from "node:https";
 import { setImmediate as immediate, setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import { type RequestHandler } from "../../../server/http/listener.ts";
+import { type RequestHandler } from "../../../server/http/exchange.ts";
 import { createCertificate } from "../../support/certificate.ts";
 import {
   HEADER_TIMEOUT_MS,
