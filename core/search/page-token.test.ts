@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { decodeBase64, encodeBase64 } from "../encoding/base64.ts";
-import { type Cursor, decodePageToken, encodePageToken, faultsOfPageToken } from "./page-token.ts";
+import { type Cursor, decodePageToken, encodePageToken, pageTokenViolations } from "./page-token.ts";
 import { murmur2 } from "../partition-key.ts";
 import { concatBytes, encodeUtf8 } from "../encoding/utf8.ts";
 
@@ -21,70 +21,68 @@ const questions = fc.record({
   order: fc.constantFrom("time desc", "time"),
 });
 const CURSOR: Cursor = { time: 1_762_000_000_123_456n, partition: 3, offset: 42n };
-const QUESTION = { filter: "", order: "time desc" };
-const REFUSED = { ok: false, violations: [{ field: "page_token", reason: "INVALID_PAGE_TOKEN" }] };
+const QUERY = { filter: "", order: "time desc" };
+const REJECTED = { ok: false, violations: [{ field: "page_token", reason: "INVALID_PAGE_TOKEN" }] };
 
 describe("a page token", () => {
   test("gives its cursor back, and is safe in a URL", () => {
     fc.assert(
-      fc.property(cursors, questions, (cursor, question) => {
-        const token = encodePageToken(cursor, question);
+      fc.property(cursors, questions, (cursor, query) => {
+        const token = encodePageToken(cursor, query);
         expect(token).toMatch(/^[\w-]+$/);
-        expect(decodePageToken(token, question)).toEqual({ ok: true, value: cursor });
+        expect(decodePageToken(token, query)).toEqual({ ok: true, value: cursor });
       }),
     );
   });
 
   test("is refused with another filter or order, and filter and order are not mixed up", () => {
-    const token = encodePageToken(CURSOR, QUESTION);
-    expect(decodePageToken(token, { filter: "", order: "time" })).toMatchObject(REFUSED);
-    expect(decodePageToken(token, { filter: "a", order: "time desc" })).toMatchObject(REFUSED);
+    const token = encodePageToken(CURSOR, QUERY);
+    expect(decodePageToken(token, { filter: "", order: "time" })).toMatchObject(REJECTED);
+    expect(decodePageToken(token, { filter: "a", order: "time desc" })).toMatchObject(REJECTED);
     const shifted = encodePageToken(CURSOR, { filter: "a", order: "bc" });
-    expect(decodePageToken(shifted, { filter: "ab", order: "c" })).toMatchObject(REFUSED);
+    expect(decodePageToken(shifted, { filter: "ab", order: "c" })).toMatchObject(REJECTED);
   });
 
   test("is refused where any character of it was changed, left out or added", () => {
-    const token = encodePageToken(CURSOR, QUESTION);
+    const token = encodePageToken(CURSOR, QUERY);
     for (let at = 0; at < token.length; at += 1) {
       const other = token[at] === "A" ? "B" : "A";
-      expect(decodePageToken(token.slice(0, at) + other + token.slice(at + 1), QUESTION)).toMatchObject(
-        REFUSED,
+      expect(decodePageToken(token.slice(0, at) + other + token.slice(at + 1), QUERY)).toMatchObject(
+        REJECTED,
       );
-      expect(decodePageToken(token.slice(0, at) + token.slice(at + 1), QUESTION)).toMatchObject(REFUSED);
-      expect(decodePageToken(`${token.slice(0, at)}A${token.slice(at)}`, QUESTION)).toMatchObject(REFUSED);
+      expect(decodePageToken(token.slice(0, at) + token.slice(at + 1), QUERY)).toMatchObject(REJECTED);
+      expect(decodePageToken(`${token.slice(0, at)}A${token.slice(at)}`, QUERY)).toMatchObject(REJECTED);
     }
   });
 
   test("is refused where it is of another version, though its check is right", () => {
-    const bytes = decodeBase64(encodePageToken(CURSOR, QUESTION), "url") ?? new Uint8Array();
+    const bytes = decodeBase64(encodePageToken(CURSOR, QUERY), "url") ?? new Uint8Array();
     bytes[0] = 1;
-    const question = encodeUtf8(JSON.stringify([QUESTION.filter, QUESTION.order]));
-    new DataView(bytes.buffer).setInt32(29, murmur2(concatBytes([bytes.subarray(0, 29), question])));
-    expect(decodePageToken(encodeBase64(bytes, "url"), QUESTION)).toMatchObject(REFUSED);
+    const query = encodeUtf8(JSON.stringify([QUERY.filter, QUERY.order]));
+    new DataView(bytes.buffer).setInt32(29, murmur2(concatBytes([bytes.subarray(0, 29), query])));
+    expect(decodePageToken(encodeBase64(bytes, "url"), QUERY)).toMatchObject(REJECTED);
   });
 
   test.each([1.5, 1e300, Infinity])(
     "is refused where it was asked for at %d, as forged ones may be",
     (askedAt) => {
-      expect(decodePageToken(encodePageToken({ ...CURSOR, askedAt }, QUESTION), QUESTION)).toMatchObject(
-        REFUSED,
-      );
+      expect(decodePageToken(encodePageToken({ ...CURSOR, askedAt }, QUERY), QUERY)).toMatchObject(REJECTED);
     },
   );
 
   test.each([2n ** 63n - 2n, -(2n ** 63n)])("is refused where its time is %d, which is no date", (time) => {
-    expect(decodePageToken(encodePageToken({ ...CURSOR, time }, QUESTION), QUESTION)).toMatchObject(REFUSED);
+    expect(decodePageToken(encodePageToken({ ...CURSOR, time }, QUERY), QUERY)).toMatchObject(REJECTED);
   });
 
   test.each(["", "AQ", "====", "ä", "A".repeat(44), "A".repeat(1_000_000)])(
     "is refused where it is none",
     (token) => {
-      expect(decodePageToken(token, QUESTION)).toMatchObject(REFUSED);
-      expect(faultsOfPageToken(token)).toMatchObject(REFUSED.violations);
+      expect(decodePageToken(token, QUERY)).toMatchObject(REJECTED);
+      expect(pageTokenViolations(token)).toMatchObject(REJECTED.violations);
     },
   );
 
   test("may be of any question where its own cannot be read", () => {
-    expect(faultsOfPageToken(encodePageToken(CURSOR, QUESTION))).toEqual([]);
+    expect(pageTokenViolations(encodePageToken(CURSOR, QUERY))).toEqual([]);
   });
 });

@@ -20,7 +20,7 @@ export interface Cursor {
 }
 
 /** What a page token belongs to: used with another question, it is refused. */
-export interface PageQuestion {
+export interface PageTokenQuery {
   /** The filter in its canonical form; "" is the empty one. */
   readonly filter: string;
   /** The order, such as "time desc". */
@@ -29,13 +29,13 @@ export interface PageQuestion {
 
 const VERSION = 2;
 const CURSOR_BYTES = 29;
-const CHECK_BYTES = 4;
+const CHECKSUM_BYTES = 4;
 /** Of a topic: Kafka takes 249 characters. */
 const MAX_TOPIC_BYTES = 249;
-const MAX_TOKEN_CHARACTERS = Math.ceil(((CURSOR_BYTES + MAX_TOPIC_BYTES + CHECK_BYTES) * 4) / 3);
+const MAX_TOKEN_CHARACTERS = Math.ceil(((CURSOR_BYTES + MAX_TOPIC_BYTES + CHECKSUM_BYTES) * 4) / 3);
 
 /** The token after which a page begins: opaque, safe in a URL, bound to the question. */
-export function encodePageToken(cursor: Cursor, question: PageQuestion): string {
+export function encodePageToken(cursor: Cursor, query: PageTokenQuery): string {
   const bytes = new Uint8Array(CURSOR_BYTES);
   const view = new DataView(bytes.buffer);
   view.setUint8(0, VERSION);
@@ -43,10 +43,10 @@ export function encodePageToken(cursor: Cursor, question: PageQuestion): string 
   view.setInt32(9, cursor.partition);
   view.setBigInt64(13, cursor.offset);
   view.setFloat64(21, cursor.askedAt ?? Number.NaN);
-  const place = concatBytes([bytes, encodeUtf8(cursor.topic ?? "")]);
-  const check = new Uint8Array(CHECK_BYTES);
-  new DataView(check.buffer).setInt32(0, checkOf(place, question));
-  return encodeBase64(concatBytes([place, check]), "url");
+  const position = concatBytes([bytes, encodeUtf8(cursor.topic ?? "")]);
+  const checksum = new Uint8Array(CHECKSUM_BYTES);
+  new DataView(checksum.buffer).setInt32(0, checksumOf(position, query));
+  return encodeBase64(concatBytes([position, checksum]), "url");
 }
 
 /**
@@ -54,14 +54,14 @@ export function encodePageToken(cursor: Cursor, question: PageQuestion): string 
  * where it is none of ours, belongs to another question, or was altered (a check of 32 bits: against mistakes, not
  * against forgery, for a token grants nothing).
  */
-export function decodePageToken(token: string, question: PageQuestion): Result<Cursor> {
+export function decodePageToken(token: string, query: PageTokenQuery): Result<Cursor> {
   const bytes = bytesOf(token);
-  if (bytes === undefined) return refusal("The page token is none that this service gives.");
+  if (bytes === undefined) return invalidToken("The page token is none that this service gives.");
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  const end = bytes.length - CHECK_BYTES;
+  const end = bytes.length - CHECKSUM_BYTES;
   const topic = decodeUtf8(bytes.subarray(CURSOR_BYTES, end));
-  if (topic === undefined || view.getInt32(end) !== checkOf(bytes.subarray(0, end), question)) {
-    return refusal("The page token belongs to another filter or order, or was altered.");
+  if (topic === undefined || view.getInt32(end) !== checksumOf(bytes.subarray(0, end), query)) {
+    return invalidToken("The page token belongs to another filter or order, or was altered.");
   }
   const askedAt = askedAtOf(bytes);
   return {
@@ -80,15 +80,15 @@ export function decodePageToken(token: string, question: PageQuestion): Result<C
  * Every fault of a token that can be told where its question cannot be read: refused as by {@link decodePageToken} where it
  * would be with any question.
  */
-export function faultsOfPageToken(token: string): readonly Violation[] {
+export function pageTokenViolations(token: string): readonly Violation[] {
   if (bytesOf(token) !== undefined) return [];
-  const refused = refusal("The page token is none that this service gives.");
-  return refused.ok ? [] : refused.violations;
+  const rejected = invalidToken("The page token is none that this service gives.");
+  return rejected.ok ? [] : rejected.violations;
 }
 
 function bytesOf(token: string): Uint8Array | undefined {
   const bytes = token.length > MAX_TOKEN_CHARACTERS ? undefined : decodeBase64(token, "url");
-  if (bytes === undefined || bytes.length < CURSOR_BYTES + CHECK_BYTES || bytes[0] !== VERSION)
+  if (bytes === undefined || bytes.length < CURSOR_BYTES + CHECKSUM_BYTES || bytes[0] !== VERSION)
     return undefined;
   // Whoever forges a token can write any number there, and what counts on a time would fail at it.
   const askedAt = askedAtOf(bytes);
@@ -107,7 +107,7 @@ function askedAtOf({ buffer, byteOffset, length }: Uint8Array): number {
   return new DataView(buffer, byteOffset, length).getFloat64(21);
 }
 
-function refusal(what: string): Result<never> {
+function invalidToken(what: string): Result<never> {
   return reject(
     "page_token",
     "INVALID_PAGE_TOKEN",
@@ -115,7 +115,7 @@ function refusal(what: string): Result<never> {
   );
 }
 
-function checkOf(place: Uint8Array, question: PageQuestion): number {
-  const text = encodeUtf8(JSON.stringify([question.filter, question.order]));
-  return murmur2(concatBytes([place, text]));
+function checksumOf(position: Uint8Array, query: PageTokenQuery): number {
+  const text = encodeUtf8(JSON.stringify([query.filter, query.order]));
+  return murmur2(concatBytes([position, text]));
 }

@@ -45,7 +45,7 @@ export function searchablePayload(event: PayloadOf): SearchablePayload | undefin
   const form = declaredForm(event);
   if (form === undefined || event.data === undefined) return undefined;
   const { bytes } = event.data;
-  if (form === "json" && !isWithinBounds(bytes)) return undefined;
+  if (form === "json" && !isWithinLimits(bytes)) return undefined;
   const text = decodeUtf8(bytes);
   if (text === undefined) return undefined;
   if (form === "text") return text.includes("\0") ? undefined : { form, text };
@@ -61,7 +61,7 @@ const BACKSLASH = 0x5c;
 const MINUS = 0x2d;
 
 /** Of bytes that are JSON: whether jsonb takes them. Of others it may say anything. */
-function isWithinBounds(bytes: Uint8Array): boolean {
+function isWithinLimits(bytes: Uint8Array): boolean {
   let depth = 0;
   for (let at = 0; at < bytes.length; at += 1) {
     const byte = bytes[at]!;

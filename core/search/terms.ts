@@ -91,7 +91,7 @@ const ATTRIBUTES: Readonly<Record<TermAttribute, number>> = {
 /** The media type of nearly every event, which has no term. */
 const USUAL_MEDIA_TYPE = "application/json";
 /** Extensions whose values have only words: what they mean has {@link tagTerm} and {@link severityTerm}. */
-const WORDS_ALONE: ReadonlySet<string> = new Set(["tags", "severitynumber", "severitytext"]);
+const WORDS_ONLY: ReadonlySet<string> = new Set(["tags", "severitynumber", "severitytext"]);
 
 /** Of an event that has more terms than are kept, or a payload too large to look into: any search must look at it. */
 export const INCOMPLETE_TERM: number = finish(start("incomplete"));
@@ -121,21 +121,21 @@ export function severityTerm(severity: number): number {
 
 /** What an event needs that has exactly this value of an attribute. */
 export function attributeTerms(name: TermAttribute, value: string): readonly number[] {
-  if (name === "subject") return neededFor(value, finishValue(extend(ATTRIBUTES.subject, value), value));
+  if (name === "subject") return termsOfValue(value, finishValue(extend(ATTRIBUTES.subject, value), value));
   return name === "datacontenttype" && value === USUAL_MEDIA_TYPE ? [] : [nameTerm(name, value)];
 }
 
 /** What an event needs that has an extension of this value; two ways to write one number are one value. */
 export function extensionTerms(name: string, value: string): readonly number[] {
-  if (WORDS_ALONE.has(name)) return wordTerms(value);
+  if (WORDS_ONLY.has(name)) return wordTerms(value);
   const number = numberOf(value);
   const term = finishValue(extend(EXTENSION, `${name}\0${number ?? value}`), number ?? value);
-  return number === undefined ? neededFor(value, term) : [term];
+  return number === undefined ? termsOfValue(value, term) : [term];
 }
 
 /** What an event needs that has an extension of this number, in whatever way it is written; none where its value has only words. */
 export function extensionNumberTerms(name: string, decimal: string): readonly number[] {
-  return WORDS_ALONE.has(name) ? [] : extensionTerms(name, decimal);
+  return WORDS_ONLY.has(name) ? [] : extensionTerms(name, decimal);
 }
 
 /**
@@ -154,16 +154,16 @@ export function dataTerms(path: readonly TermSegment[], value: JsonScalar): read
     return wordTerms(value);
   if (path.length > MAX_PATH) return [];
   const term = valueTerm(path.reduce(step, DATA), value);
-  return typeof value === "string" ? neededFor(value, term) : [term];
+  return typeof value === "string" ? termsOfValue(value, term) : [term];
 }
 
-function neededFor(text: string, own: number): readonly number[] {
+function termsOfValue(text: string, own: number): readonly number[] {
   const words = wordsOf(text);
-  return isWordAlone(words) ? termsOfWords(words) : [own];
+  return isSingleWord(words) ? termsOfWords(words) : [own];
 }
 
 /** A text that is one word has that word's term alone; any other has one of its own too, which says more than its words. */
-function isWordAlone(words: readonly string[]): boolean {
+function isSingleWord(words: readonly string[]): boolean {
   return words.length === 1 && words[0]!.length > 1;
 }
 
@@ -240,9 +240,9 @@ export function termsOf(event: CloudEvent, payload?: SearchablePayload): readonl
     addAll(extensionTerms(name, value));
     addAll(wordTerms(value));
   }
-  const isWhole = addData(terms, event, payload);
+  const isComplete = addData(terms, event, payload);
   const all = [...terms];
-  return isWhole && all.length <= MAX_TERMS ? all : [...all.slice(0, MAX_TERMS), INCOMPLETE_TERM];
+  return isComplete && all.length <= MAX_TERMS ? all : [...all.slice(0, MAX_TERMS), INCOMPLETE_TERM];
 }
 
 /** Whether the payload has all of its terms among them, or none to add. */
@@ -258,7 +258,7 @@ function addData(terms: Set<number>, event: CloudEvent, payload: SearchablePaylo
 }
 
 /** An object or an array that is still to be looked into, with the hash and the length of its path. */
-interface Place {
+interface PendingContainer {
   readonly container: object;
   readonly path: number;
   readonly depth: number;
@@ -273,23 +273,23 @@ function parseJson(text: string): unknown {
 }
 
 function addJson(terms: Set<number>, root: unknown): void {
-  const places: Place[] = [];
+  const pending: PendingContainer[] = [];
   function visit(value: unknown, path: number, depth: number): void {
     if (typeof value === "string") {
       const words = wordsOf(value);
       for (const word of termsOfWords(words)) terms.add(word);
-      if (!isWordAlone(words) && depth <= MAX_PATH && value.length <= MAX_VALUE_LENGTH)
+      if (!isSingleWord(words) && depth <= MAX_PATH && value.length <= MAX_VALUE_LENGTH)
         terms.add(valueTerm(path, value));
     } else if (typeof value === "object" && value !== null)
-      places.push({ container: value, path, depth: depth + 1 });
+      pending.push({ container: value, path, depth: depth + 1 });
     else if (depth <= MAX_PATH) {
       terms.add(valueTerm(path, value as JsonScalar));
       if (typeof value === "number") terms.add(magnitudeTerm(path, magnitudeOf(value)));
     }
   }
   visit(root, DATA, 0);
-  for (let place = places.pop(); place !== undefined && terms.size <= MAX_TERMS; place = places.pop()) {
-    const { container, path, depth } = place;
+  for (let next = pending.pop(); next !== undefined && terms.size <= MAX_TERMS; next = pending.pop()) {
+    const { container, path, depth } = next;
     if (Array.isArray(container)) {
       const inside = step(path, ANY_ELEMENT);
       for (const element of container) visit(element, inside, depth);

@@ -18,7 +18,7 @@ import {
 import { encodeTimestamptz } from "../db/binary-format.ts";
 import { compareData, hasData, matchData } from "./data.ts";
 import { matchText } from "./text.ts";
-import { compareInteger, compareText, isStorable, likePattern, NOTHING } from "./values.ts";
+import { compareInteger, compareText, isStorable, likePattern, NO_ROWS } from "./values.ts";
 import { type Parameters } from "../db/parameters.ts";
 
 /** What a filter is compiled with. */
@@ -83,7 +83,7 @@ function compileComparison(condition: Comparison, { parameters, now }: CompileOp
       const { field, op, value } = condition as On<ExtensionField>;
       if (value.kind === "string") {
         // Not bound where it is not needed: PostgreSQL refuses a value that has no place.
-        if (op === "=" && !isStorable(value.text)) return NOTHING;
+        if (op === "=" && !isStorable(value.text)) return NO_ROWS;
         return compareText(extensionText(field, parameters), op, value.text, parameters);
       }
       return `events.number_of(${extensionText(field, parameters)}) ${op} ${bind(value.decimal, "numeric")}`;
@@ -105,7 +105,7 @@ function compileComparison(condition: Comparison, { parameters, now }: CompileOp
     }
     case "tags": {
       const { text } = (condition as On<TagsField>).value;
-      return isStorable(text) ? `tags @> array[${bind(text, "text")}]` : NOTHING;
+      return isStorable(text) ? `tags @> array[${bind(text, "text")}]` : NO_ROWS;
     }
   }
 }
@@ -120,7 +120,7 @@ function compileGlob(glob: Glob, parameters: Parameters): string {
   const { field } = glob;
   if (field.kind === "data") return matchData(field, glob, parameters);
   const pattern = likePattern(glob);
-  if (pattern === undefined) return NOTHING;
+  if (pattern === undefined) return NO_ROWS;
   const like = (text: string): string => `${text} like ${parameters.bind(pattern, "text")}`;
   if (field.kind === "tags") return `exists (select from unnest(tags) as tag where ${like("tag")})`;
   return like(field.kind === "string" ? field.name : extensionText(field, parameters));

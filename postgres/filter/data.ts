@@ -7,7 +7,7 @@ import {
 } from "#core/filter/tree.ts";
 import { ANY_ELEMENT } from "#core/search/terms.ts";
 
-import { compareText, isStorable, likePattern, NOTHING } from "./values.ts";
+import { compareText, isStorable, likePattern, NO_ROWS } from "./values.ts";
 import { type Parameters } from "../db/parameters.ts";
 
 const TEXT = "convert_from(data, 'UTF8')";
@@ -23,9 +23,9 @@ type DataComparison = Extract<Comparison, { readonly field: DataField }>;
 export function compareData({ field, op, value }: DataComparison, parameters: Parameters): string {
   const { path } = field;
   const steps = stepsOf(path);
-  if (steps === undefined) return NOTHING;
+  if (steps === undefined) return NO_ROWS;
   if (value.kind === "string" && op === "=") {
-    if (!isStorable(value.text)) return NOTHING;
+    if (!isStorable(value.text)) return NO_ROWS;
     const found = exists(steps, "== $value", jsonOf(value), parameters);
     return guarded(mayHaveString(value.text, parameters), found);
   }
@@ -43,7 +43,7 @@ export function compareData({ field, op, value }: DataComparison, parameters: Pa
 /** `data.PATH:*`. */
 export function hasData({ path }: DataField, parameters: Parameters): string {
   const steps = stepsOf(path);
-  if (steps === undefined) return NOTHING;
+  if (steps === undefined) return NO_ROWS;
   return guarded(mayHaveName(path, parameters), exists(steps, undefined, "null", parameters));
 }
 
@@ -51,7 +51,7 @@ export function hasData({ path }: DataField, parameters: Parameters): string {
 export function matchData({ path }: DataField, glob: Glob, parameters: Parameters): string {
   const steps = stepsOf(path);
   const pattern = likePattern(glob);
-  if (steps === undefined || pattern === undefined) return NOTHING;
+  if (steps === undefined || pattern === undefined) return NO_ROWS;
   const like = anyText(steps, (text) => `${text} like ${parameters.bind(pattern, "text")}`, parameters);
   return guarded(mayHaveName(path, parameters), like);
 }
@@ -90,8 +90,8 @@ function mayHaveNumber(
   const { bind } = parameters;
   const name = path.at(-1);
   if (typeof name !== "string" || BETWEEN_STRINGS.test(name)) return mayHaveName(path, parameters);
-  const behind = `unnest((string_to_array(${TEXT}, ${bind(JSON.stringify(name), "text")}))[2:])`;
-  const values = `select split_part(split_part(split_part(${behind}, ',', 1), '}', 1), ':', 2) as value offset 0`;
+  const afterName = `unnest((string_to_array(${TEXT}, ${bind(JSON.stringify(name), "text")}))[2:])`;
+  const values = `select split_part(split_part(split_part(${afterName}, ',', 1), '}', 1), ':', 2) as value offset 0`;
   const compares = `case when pg_input_is_valid(value, 'numeric') then value::numeric ${op} ${bind(decimal, "numeric")} end`;
   return `case when ${HAS_ESCAPE} then true else exists (select from (${values}) as member where ${compares}) end`;
 }

@@ -2,7 +2,7 @@ import { foldCase } from "#core/filter/fold-case.ts";
 import { fullTextOf } from "#core/filter/full-text.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 
-import { isStorable, NOTHING } from "./values.ts";
+import { isStorable, NO_ROWS } from "./values.ts";
 import { type Parameters } from "../db/parameters.ts";
 
 /** The rows whose terms are not all there. */
@@ -12,9 +12,9 @@ export const INCOMPLETE: string = `terms @> '{${INCOMPLETE_TERM}}'::int4[]`;
 export function matchText(text: string, parameters: Parameters): string {
   const { terms, isPlainWord } = fullTextOf(text);
   const needle = foldCase(text);
-  if (!isStorable(needle)) return NOTHING;
-  const place = parameters.bind(needle, "text");
-  const occurs = occursAnywhere(place, JSON.stringify(needle).length > needle.length + 2);
+  if (!isStorable(needle)) return NO_ROWS;
+  const parameter = parameters.bind(needle, "text");
+  const occurs = occursAnywhere(parameter, JSON.stringify(needle).length > needle.length + 2);
   if (terms.length === 0) return occurs;
   const hasTerms = `terms @> ${parameters.bind(terms, "int4[]")}`;
   return isPlainWord
@@ -25,8 +25,8 @@ export function matchText(text: string, parameters: Parameters): string {
 const folded = (text: string): string => `replace(lower(${text} collate "pg_unicode_fast"), 'ς', 'σ')`;
 
 /** Whether the text at a place of the parameters is part of one of the event's texts, in any case. */
-function occursAnywhere(place: string, isEscapedInJson: boolean): string {
-  const occursIn = (text: string): string => `strpos(${folded(text)}, ${place}) > 0`;
+function occursAnywhere(parameter: string, isEscapedInJson: boolean): string {
+  const occursIn = (text: string): string => `strpos(${folded(text)}, ${parameter}) > 0`;
   const attributes = ["id", "source", "type", "subject"].map(occursIn);
   const extensions = `exists (select from jsonb_each_text(extensions) as extension where ${occursIn("extension.value")})`;
   const strings = `jsonb_path_query(convert_from(data, 'UTF8')::jsonb, 'strict $.** ? (@.type() == "string")')`;

@@ -3,7 +3,7 @@ import { type Glob, type Operator } from "#core/filter/tree.ts";
 import { type Parameters } from "../db/parameters.ts";
 
 /** SQL that is true of no row. */
-export const NOTHING = "false";
+export const NO_ROWS = "false";
 
 /** Whether PostgreSQL can hold a text. What it cannot hold is in no row. */
 export function isStorable(text: string): boolean {
@@ -13,7 +13,7 @@ export function isStorable(text: string): boolean {
 /** `expression op text`, by code points; the expression is of collation "C". */
 export function compareText(expression: string, op: Operator, text: string, { bind }: Parameters): string {
   if (isStorable(text)) return `${expression} ${op} ${bind(text, "text")}`;
-  if (op === "=") return NOTHING;
+  if (op === "=") return NO_ROWS;
   // No stored text has what is strange in this one: each is below or above it, as it is to what is left without that.
   const at = text.search(/\0|\p{Surrogate}/u);
   const before = text.slice(0, at);
@@ -37,11 +37,11 @@ export function compareInteger(
   { bind }: Parameters,
 ): string {
   const { floor, isWhole } = floorOf(decimal);
-  if (op === "=") return isWhole && isInt8(floor) ? `${expression} = ${bind(floor, "int8")}` : NOTHING;
+  if (op === "=") return isWhole && isInt8(floor) ? `${expression} = ${bind(floor, "int8")}` : NO_ROWS;
   // Greater than 1.5 and greater than 1 are from 2 on; from 1.5 on is, too.
   const bound = isWhole && (op === "<" || op === ">=") ? floor : floor + 1n;
   const isBelow = op === "<" || op === "<=";
-  if (!isInt8(bound)) return bound > 0n === isBelow ? "true" : NOTHING;
+  if (!isInt8(bound)) return bound > 0n === isBelow ? "true" : NO_ROWS;
   return `${expression} ${isBelow ? "<" : ">="} ${bind(bound, "int8")}`;
 }
 

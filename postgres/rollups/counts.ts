@@ -1,4 +1,4 @@
-import { eraBehind, rowsBehind } from "../log/segments.ts";
+import { pendingSegments, pendingRows } from "../log/segments.ts";
 
 /** How many stored offsets that are not in the sums yet a read adds by itself: a tenth of a second's work. */
 export const MAX_TAIL = 100_000;
@@ -16,30 +16,30 @@ export interface CountedRange {
 }
 
 /** A query for the sums by hour of a range. */
-export function sumsByHour({ kinds, firstHour, endHour }: CountedRange): string {
-  return selectSums("rollup", "hour", kinds, [firstHour, endHour]);
+export function hourlyRollups({ kinds, firstHour, endHour }: CountedRange): string {
+  return selectRollups("rollup", "hour", kinds, [firstHour, endHour]);
 }
 
 /** The same, where it is enough to know of what day an event is: of the whole days from `first` until `end`, of which there must be one, by day. */
-export function sumsByDay(
+export function dailyRollups(
   { kinds, firstHour, endHour }: CountedRange,
   { first, end }: { readonly first: string; readonly end: string },
 ): string {
   return [
-    selectSums("rollup", "hour", kinds, [firstHour, first]),
-    selectSums("rollup_day", "day", kinds, [first, end]),
-    selectSums("rollup", "hour", kinds, [end, endHour]),
+    selectRollups("rollup", "hour", kinds, [firstHour, first]),
+    selectRollups("rollup_day", "day", kinds, [first, end]),
+    selectRollups("rollup", "hour", kinds, [end, endHour]),
   ].join(" union all ");
 }
 
-function selectSums(
+function selectRollups(
   table: string,
-  moment: string,
+  timeColumn: string,
   kinds: CountedRange["kinds"],
   [from, before]: readonly [string, string],
 ): string {
-  return `select kind, ${moment}, value, case when severity > 0 then severity * 4 - 3 end, count from events.${table}
-  where kind in (${kinds.map((kind) => KINDS[kind]).join(", ")}) and ${moment} >= ${from} and ${moment} < ${before}`;
+  return `select kind, ${timeColumn}, value, case when severity > 0 then severity * 4 - 3 end, count from events.${table}
+  where kind in (${kinds.map((kind) => KINDS[kind]).join(", ")}) and ${timeColumn} >= ${from} and ${timeColumn} < ${before}`;
 }
 
 /**
@@ -49,23 +49,23 @@ function selectSums(
  * it is not, and the rest is `staleness` milliseconds old, null where not everything was ever in the sums. One statement sees one
  * moment, so that nothing is counted twice or missed.
  *
- * @param sums a query for the sums of that range.
+ * @param rollups a query for the sums of that range.
  */
-export function countedRows(range: CountedRange, sums: string = sumsByHour(range)): string {
+export function countedRows(range: CountedRange, rollups: string = hourlyRollups(range)): string {
   const { kinds, firstHour, endHour } = range;
   const values = kinds.map((kind) => `(${KINDS[kind]}, ${VALUES[kind]})`).join(", ");
   const recent = `select era.* from era, lag where offsets <= ${MAX_TAIL}`;
-  const stored = rowsBehind("occurred_at, type, source, severity", recent, {
+  const stored = pendingRows("occurred_at, type, source, severity", recent, {
     first: firstHour,
     end: endHour,
   });
   return `
-with ${eraBehind("next_offset")}, lag as materialized (
+with ${pendingSegments("next_offset")}, lag as materialized (
   select coalesce(sum(bound - from_offset), 0) as offsets,
     case when bool_and(summed_at is not null) then extract(epoch from clock_timestamp() - min(summed_at)) * 1000 end as staleness
   from era
 ), counted (kind, hour, value, severity, n) as (
-  ${sums}
+  ${rollups}
   union all
   select kind, date_bin('1 hour', occurred_at, '2000-01-01Z'), value, severity, 1
   from ${stored} cross join lateral (values ${values}) as one (kind, value)

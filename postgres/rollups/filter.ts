@@ -17,9 +17,9 @@ export function rollupFilter(filter: Filter | undefined, now: number): RollupFil
   if (filter === undefined) return { bounds: {}, rest: undefined, kind: "all" };
   const conditions = conjunctsOf(filter);
   const rest = conditions.filter((each) => !isTimeBound(each));
-  const asked = new Set<"type" | "source">();
-  if (!rest.every((each) => isTold(each, asked)) || asked.size > 1) return undefined;
-  const [kind = "all"] = asked;
+  const columns = new Set<"type" | "source">();
+  if (!rest.every((each) => isDecidedByRollups(each, columns)) || columns.size > 1) return undefined;
+  const [kind = "all"] = columns;
   return {
     bounds: timeBounds(filter, now),
     rest: rest.length > 1 ? { kind: "and", of: rest } : rest[0],
@@ -32,27 +32,27 @@ function isTimeBound(filter: Filter): boolean {
 }
 
 /** Whether each event of a sum gives the same answer; adds the columns that are asked about. */
-function isTold(filter: Filter, asked: Set<"type" | "source">): boolean {
+function isDecidedByRollups(filter: Filter, columns: Set<"type" | "source">): boolean {
   switch (filter.kind) {
     case "and":
     case "or":
-      return filter.of.every((each) => isTold(each, asked));
+      return filter.of.every((each) => isDecidedByRollups(each, columns));
     case "not":
-      return isTold(filter.of, asked);
+      return isDecidedByRollups(filter.of, columns);
     case "text":
       return false;
     default:
-      return isConditionTold(filter, asked);
+      return isConditionDecided(filter, columns);
   }
 }
 
-function isConditionTold(
+function isConditionDecided(
   condition: Exclude<Condition, { kind: "text" }>,
-  asked: Set<"type" | "source">,
+  columns: Set<"type" | "source">,
 ): boolean {
   const { field } = condition;
   if (field.kind === "string" && (field.name === "type" || field.name === "source")) {
-    asked.add(field.name);
+    columns.add(field.name);
     return true;
   }
   if (field.kind !== "severity") return false;

@@ -5,13 +5,13 @@ import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type RollupFilter, rollupFilter } from "./filter.ts";
-import { hoursBetween, matchedSums, newestHour, wholeHours } from "./matches.ts";
-import { type Question } from "../search/planner/plan.ts";
-import { storeStatistics } from "../search/planner/store-statistics.ts";
-import { stretchOf } from "../search/planner/time-range.ts";
+import { hoursBetween, matchedRollups, newestHour, wholeHours } from "./matches.ts";
+import { type SearchQuery } from "../search/planner/plan.ts";
+import { storeStatistics } from "../search/planner/statistics.ts";
+import { timeRangeOf } from "../search/planner/time-range.ts";
 
 /** The lengths that intervals may have. */
-export interface Ladder {
+export interface IntervalScale {
   /** In seconds, shortest first. */
   readonly intervals: readonly number[];
   /** How many intervals there may be. */
@@ -33,29 +33,29 @@ export interface HistogramRow {
  * What the sums by hour answer of the events that match, counted by intervals of the shortest length of the ladder that makes
  * few enough, in order; empty where none matches. It is as exact as counting the events. undefined where the sums cannot tell:
  * of conditions on other than time, ranges of severity, and either type or source; of intervals that are shorter than an hour; and
- * for the reasons of {@link matchedSums}.
+ * for the reasons of {@link matchedRollups}.
  *
  * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
  */
 export async function histogramFromRollups(
   db: Database,
-  { filter, now }: Question,
-  { intervals, maxBuckets }: Ladder,
+  { filter, now }: SearchQuery,
+  { intervals, maxBuckets }: IntervalScale,
   signal?: AbortSignal,
 ): Promise<readonly HistogramRow[] | undefined> {
-  const asked = rollupFilter(filter, now);
-  if (asked === undefined) return undefined;
-  const { firstHour, endHour } = wholeHours(asked.bounds);
+  const rollupConditions = rollupFilter(filter, now);
+  if (rollupConditions === undefined) return undefined;
+  const { firstHour, endHour } = wholeHours(rollupConditions.bounds);
   // Intervals of half an hour are few enough for certain.
   if (firstHour !== undefined && hoursBetween(firstHour, endHour ?? newestHour(now)) + 2 <= maxBuckets / 2)
     return undefined;
   // Days are fewer to go through than hours, where the events are of so many that it will be days.
-  const { from, before } = stretchOf(filter, now);
+  const { from, before } = timeRangeOf(filter, now);
   const months = (await storeStatistics(db)).months.filter(
     (month) => month.before > from && month.from < before,
   );
-  for (const unit of months.length >= LONG ? [24, 1] : [1]) {
-    const statement = countBy(unit, asked, now, { intervals, maxBuckets });
+  for (const unit of months.length >= MIN_MONTHS_FOR_DAYS ? [24, 1] : [1]) {
+    const statement = countBy(unit, rollupConditions, now, { intervals, maxBuckets });
     const rows = await read<HistogramRow & { readonly answers: boolean }>(db, statement, signal);
     if (rows[0]!.answers) return rows.filter(({ interval }) => interval !== null);
   }
@@ -63,24 +63,27 @@ export async function histogramFromRollups(
 }
 
 /** Months with events, from which on these are of more than sixty days, nearly always. */
-const LONG = 3;
+const MIN_MONTHS_FOR_DAYS = 3;
 
 /** Counts by intervals of whole units, each some hours long; it answers only where half a unit would make too many intervals. */
 function countBy(
   unit: number,
-  asked: RollupFilter,
+  rollupConditions: RollupFilter,
   now: number,
-  { intervals, maxBuckets }: Ladder,
+  { intervals, maxBuckets }: IntervalScale,
 ): pg.QueryConfig {
   const parameters = createParameters();
   const { bind } = parameters;
   const seconds = unit * 3_600;
   const by = { start: `date_bin('${unit} hours', hour, '1970-01-01Z')`, severity: SEVERITY_RANGE };
-  const sums = matchedSums({ asked, kind: asked.kind, by, isByDay: unit === 24, now }, parameters);
+  const rollups = matchedRollups(
+    { filter: rollupConditions, kind: rollupConditions.kind, by, isByDay: unit === 24, now },
+    parameters,
+  );
   const whole = intervals
     .filter((interval) => interval % seconds === 0)
     .map((interval) => interval / seconds);
-  const text = `${sums}, line as (
+  const text = `${rollups}, line as (
   select (extract(epoch from start) / ${seconds})::int8 as unit, severity, n from matched
 ), span as (select min(unit) as first, max(unit) as last from line), width as (
   select interval from span, unnest(${bind(whole, "int8[]")}) as interval

@@ -5,43 +5,46 @@ import { encodeTimestamptz } from "../db/binary-format.ts";
 import { estimateRows } from "../search/planner/estimates.ts";
 import { compileFilter } from "../filter/compile.ts";
 import { type Parameters } from "../db/parameters.ts";
-import { countedRows, type KINDS, MAX_TAIL, sumsByDay, sumsByHour } from "./counts.ts";
+import { countedRows, type KINDS, MAX_TAIL, dailyRollups, hourlyRollups } from "./counts.ts";
 import { type RollupFilter, rollupFilter } from "./filter.ts";
-import { type Question } from "../search/planner/plan.ts";
-import { type StoreStatistics } from "../search/planner/store-statistics.ts";
-import { stretchOf } from "../search/planner/time-range.ts";
+import { type SearchQuery } from "../search/planner/plan.ts";
+import { type StoreStatistics } from "../search/planner/statistics.ts";
+import { timeRangeOf } from "../search/planner/time-range.ts";
 import { requiredValue } from "../search/planner/time-blocks.ts";
 
 const HOUR = 3_600_000_000n;
 const DAY = 24n * HOUR;
 /** How many events of an hour that is asked about in part are read. */
-const MAX_EDGE = 20_000;
+const MAX_PARTIAL_HOUR_EVENTS = 20_000;
 
 /** Days and hours, each of which has a sum of every type or source, that are read at most where counting the newest events would do, too. */
 const MAX_UNITS = 40;
 /** So few events are counted as soon. */
-const FEW = 10_000;
+const MIN_EVENTS = 10_000;
 
 /**
  * What to ask the sums for, where it is worth it: of an hour or more with many events.
  *
  * @param by whether the events are to be told apart by it.
  */
-export function sumsFor(
-  { filter, now }: Question,
+export function rollupFilterIfFaster(
+  { filter, now }: SearchQuery,
   statistics: StoreStatistics,
   by?: "type" | "source",
 ): RollupFilter | undefined {
-  const asked = rollupFilter(filter, now);
-  if (asked === undefined || (by !== undefined && asked.kind !== "all" && asked.kind !== by))
+  const conditions = rollupFilter(filter, now);
+  if (conditions === undefined || (by !== undefined && conditions.kind !== "all" && conditions.kind !== by))
     return undefined;
-  const { firstHour, endHour = newestHour(now) } = wholeHours(asked.bounds);
+  const { firstHour, endHour = newestHour(now) } = wholeHours(conditions.bounds);
   if (firstHour !== undefined && firstHour >= endHour) return undefined;
-  if (estimateRows(stretchOf(filter, now), statistics) <= FEW) return undefined;
+  if (estimateRows(timeRangeOf(filter, now), statistics) <= MIN_EVENTS) return undefined;
   // All events, and those of one type or source, have some sums a day.
-  if (by === undefined && (asked.kind === "all" || requiredValue(asked.rest, asked.kind) !== undefined))
-    return asked;
-  return firstHour !== undefined && unitsBetween(firstHour, endHour) <= MAX_UNITS ? asked : undefined;
+  if (
+    by === undefined &&
+    (conditions.kind === "all" || requiredValue(conditions.rest, conditions.kind) !== undefined)
+  )
+    return conditions;
+  return firstHour !== undefined && unitsBetween(firstHour, endHour) <= MAX_UNITS ? conditions : undefined;
 }
 
 /** The whole days between two hours, and the hours beside them. */
@@ -53,9 +56,9 @@ function unitsBetween(firstHour: bigint, endHour: bigint): number {
   return days > 0 ? hours - 23 * days : hours;
 }
 
-/** What {@link matchedSums} is asked for. */
-export interface SumsQuery {
-  readonly asked: RollupFilter;
+/** What {@link matchedRollups} is asked for. */
+export interface RollupQuery {
+  readonly filter: RollupFilter;
   /** Which sums are read: those of `asked`, or where it asks about neither, those of a type or source all the same. */
   readonly kind: keyof typeof KINDS;
   /** What tells the sums apart in the answer: names with SQL of `hour`, `severity`, and `type` or `source`. */
@@ -72,31 +75,31 @@ export interface SumsQuery {
  * hours of the range have too many types or sources to keep them apart, and these are asked about; where an hour that is asked
  * about in part has too many events; and in a store to which no worker ever came.
  */
-export function matchedSums(
-  { asked, kind, by, isByDay = false, now }: SumsQuery,
+export function matchedRollups(
+  { filter: conditions, kind, by, isByDay = false, now }: RollupQuery,
   parameters: Parameters,
 ): string {
-  const { bounds, rest } = asked;
+  const { bounds, rest } = conditions;
   const { from, before } = bounds;
   const { firstHour, endHour } = wholeHours(bounds);
-  const moment = (micros: bigint): string => parameters.bind(encodeTimestamptz(micros), "timestamptz");
-  const first = (at?: bigint): string => (at === undefined ? "timestamptz '-infinity'" : moment(at));
-  const end = (at?: bigint): string => (at === undefined ? "timestamptz 'infinity'" : moment(at));
+  const timestamp = (micros: bigint): string => parameters.bind(encodeTimestamptz(micros), "timestamptz");
+  const first = (at?: bigint): string => (at === undefined ? "timestamptz '-infinity'" : timestamp(at));
+  const end = (at?: bigint): string => (at === undefined ? "timestamptz 'infinity'" : timestamp(at));
   const range = { kinds: [kind], firstHour: first(firstHour), endHour: end(endHour) };
   const days = isByDay ? wholeDays(bounds) : undefined;
-  const sums = days
-    ? sumsByDay(range, { first: first(days.firstDay), end: end(days.endDay) })
-    : sumsByHour(range);
-  const [column, told] = kind === "all" ? ["value", "''"] : [kind, kind];
-  const columns = `date_bin('1 hour', occurred_at, '2000-01-01Z') as hour, ${told}, severity`;
+  const rollups = days
+    ? dailyRollups(range, { first: first(days.firstDay), end: end(days.endDay) })
+    : hourlyRollups(range);
+  const [column, valueColumn] = kind === "all" ? ["value", "''"] : [kind, kind];
+  const columns = `date_bin('1 hour', occurred_at, '2000-01-01Z') as hour, ${valueColumn}, severity`;
   const edges = [
-    from === undefined || from === firstHour ? undefined : [moment(from), range.firstHour],
-    before === undefined || before === endHour ? undefined : [range.endHour, moment(before)],
+    from === undefined || from === firstHour ? undefined : [timestamp(from), range.firstHour],
+    before === undefined || before === endHour ? undefined : [range.endHour, timestamp(before)],
   ].flatMap((edge) =>
     edge === undefined
       ? []
       : [
-          `(select ${columns} from events.event where occurred_at >= ${edge[0]!} and occurred_at < ${edge[1]!} limit ${MAX_EDGE + 1})`,
+          `(select ${columns} from events.event where occurred_at >= ${edge[0]!} and occurred_at < ${edge[1]!} limit ${MAX_PARTIAL_HOUR_EVENTS + 1})`,
         ],
   );
   const matches = rest === undefined ? "true" : compileFilter(rest, { now, parameters });
@@ -104,7 +107,7 @@ export function matchedSums(
   const value = requiredValue(rest, kind);
   const within = value === undefined ? "" : ` and ${kind} in (${parameters.bind(value, "text")}, '')`;
   const parts = Object.entries(by);
-  return `${countedRows(range, sums)},
+  return `${countedRows(range, rollups)},
 edge (hour, value, severity) as materialized (${edges.length === 0 ? `select ${columns} from events.event where false` : edges.join(" union all ")}),
 summed as materialized (
   select ${parts.map(([name, part]) => `${part} as ${name}, `).join("")}sum(n) filter (where ${matches}) as n,
@@ -115,10 +118,10 @@ summed as materialized (
 ), matched as (
   select * from summed where n > 0
 ), at_least as (
-  select sum(n) as n from (${sums}) as one (kind, hour, ${column}, severity, n) where ${matches}${kind === "all" ? "" : ` and ${kind} <> ''${within}`}
+  select sum(n) as n from (${rollups}) as one (kind, hour, ${column}, severity, n) where ${matches}${kind === "all" ? "" : ` and ${kind} <> ''${within}`}
 ), told as (
   select offsets <= ${MAX_TAIL} and exists (select from events.rollup_era) and not exists (select from summed where hidden)
-    and not exists (select from edge offset ${MAX_EDGE}) as is_exact from lag
+    and not exists (select from edge offset ${MAX_PARTIAL_HOUR_EVENTS}) as is_exact from lag
 )`;
 }
 

@@ -2,7 +2,7 @@ import { encodeTimestamptz } from "../db/binary-format.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { countedRows, KINDS, MAX_TAIL, sumsByDay, sumsByHour } from "./counts.ts";
+import { countedRows, KINDS, MAX_TAIL, dailyRollups, hourlyRollups } from "./counts.ts";
 import { type Bucket, type Histogram } from "../search/summaries.ts";
 
 /** What {@link readOverview} is asked for. */
@@ -21,7 +21,7 @@ export interface TopValues {
   /** Most frequent first. */
   readonly values: readonly { readonly value: string; readonly count: number }[];
   /** Events in none of the counts, also not of values that are not here: their hour had too many to keep them apart. */
-  readonly notApart: number;
+  readonly untracked: number;
 }
 
 /** The sums of a range. */
@@ -40,11 +40,11 @@ const RANGE = {
   endHour: "$2::timestamptz",
 } as const;
 /** Types and sources are not told apart by time. */
-const SUMS_OF_DAYS = `${sumsByHour({ ...RANGE, kinds: ["all"] })} union all
-${sumsByDay({ ...RANGE, kinds: ["type", "source"] }, { first: "$5::timestamptz", end: "$6::timestamptz" })}`;
+const DAILY_ROLLUPS = `${hourlyRollups({ ...RANGE, kinds: ["all"] })} union all
+${dailyRollups({ ...RANGE, kinds: ["type", "source"] }, { first: "$5::timestamptz", end: "$6::timestamptz" })}`;
 
 // What has no value of its own is a line beside the most frequent.
-const compileOverview = (sums?: string): string => `${countedRows(RANGE, sums)},
+const compileOverview = (rollups?: string): string => `${countedRows(RANGE, rollups)},
 line as (
   select kind, value, sum(n) as n,
     case kind when ${KINDS.all} then floor(extract(epoch from hour)::int8 / 3600 / $3::float8)::int8 end as bucket,
@@ -78,17 +78,17 @@ export async function readOverview(
   signal?: AbortSignal,
 ): Promise<Overview> {
   const { firstHour, endHour, intervalHours, values } = query;
-  const asked = [atHour(firstHour), atHour(endHour), intervalHours, values];
+  const common = [atHour(firstHour), atHour(endHour), intervalHours, values];
   const [firstDay, endDay] = [Math.ceil(firstHour / 24) * 24, Math.floor(endHour / 24) * 24];
   const rows = await read<Row>(
     db,
     firstDay < endDay
       ? {
           name: "overview.days",
-          text: compileOverview(SUMS_OF_DAYS),
-          values: [...asked, atHour(firstDay), atHour(endDay)],
+          text: compileOverview(DAILY_ROLLUPS),
+          values: [...common, atHour(firstDay), atHour(endDay)],
         }
-      : { name: "overview.hours", text: compileOverview(), values: asked },
+      : { name: "overview.hours", text: compileOverview(), values: common },
     signal,
   );
   return {
@@ -118,7 +118,7 @@ function topOf(rows: readonly Row[], kind: number): TopValues {
   const lines = rows.flatMap((row) => (row.kind === kind ? [{ value: row.value, count: row.n }] : []));
   return {
     values: lines.filter(({ value }) => value !== ""),
-    notApart: lines.find(({ value }) => value === "")?.count ?? 0,
+    untracked: lines.find(({ value }) => value === "")?.count ?? 0,
   };
 }
 

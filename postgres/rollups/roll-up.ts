@@ -1,9 +1,9 @@
-import { countBehind, ROWS_OF_STRETCH, STRETCH, stretchesBehind, stretchValues } from "../log/segments.ts";
+import { countPending, ROWS_OF_RANGE, RANGES, lockPendingRanges, rangeValues } from "../log/segments.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction } from "../db/tx.ts";
 
 /** What one step of summing up came to. */
-export interface RolledUp {
+export interface RollUpResult {
   /** Rows that it added to the sums. */
   readonly rows: number;
   /** Offsets that it left to the next step: 0 where the sums have everything that is stored. */
@@ -25,12 +25,12 @@ const MAX_BYTES = 1_024;
 // What has a sum keeps it. What is new gets one while there is room in its hour, the most frequent first; beyond that it is not
 // kept apart. So nothing that has had a sum of its own ever goes without.
 const ADD = `
-with ${STRETCH}, found as materialized (
+with ${RANGES}, found as materialized (
   select era, stored.* from stretch cross join lateral (
     select "offset", date_bin('1 hour', occurred_at, '2000-01-01Z') as hour, coalesce((severity + 3) / 4, 0) as severity,
       case when octet_length(type) <= ${MAX_BYTES} then type else '' end as type,
       case when octet_length(source) <= ${MAX_BYTES} then source else '' end as source
-    ${ROWS_OF_STRETCH}
+    ${ROWS_OF_RANGE}
     order by "offset" limit $9
   ) as stored
 ), delta as materialized (
@@ -71,17 +71,17 @@ select coalesce(sum(rows), 0)::int as rows, coalesce(sum(bound - next_offset), 0
  * Adds to the sums by hour what was stored since, or a portion of that, and moves the positions past it, in one transaction:
  * however it ends, each row is in the sums once or is still to come. undefined where another process is at it.
  */
-export async function rollUp(db: Database): Promise<RolledUp | undefined> {
+export async function rollUp(db: Database): Promise<RollUpResult | undefined> {
   return transaction(db, async (tx) => {
     const lock = await tx.query<{ held: boolean }>({
       text: "select pg_try_advisory_xact_lock(hashtext('weir.rollups')) as held",
     });
     if (!lock.rows[0]!.held) return undefined;
-    const stretches = await stretchesBehind(tx, "next_offset", STEP_OFFSETS);
+    const ranges = await lockPendingRanges(tx, "next_offset", STEP_OFFSETS);
     const { rows } = await tx.query<{ rows: number; lag: string }>({
       name: "roll-up.add",
       text: ADD,
-      values: [...stretchValues(stretches), Math.ceil(STEP_ROWS / countBehind(stretches))],
+      values: [...rangeValues(ranges), Math.ceil(STEP_ROWS / countPending(ranges))],
     });
     return { rows: rows[0]!.rows, lag: Number(rows[0]!.lag) };
   });

@@ -6,17 +6,17 @@ import { SEVERITY_RANGE } from "../event-row.ts";
 import { createParameters, type Parameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { type Counts, findSooner, mostFrequent, tally } from "./row-groups/search.ts";
-import { matchedSums, sumsFor, type SumsQuery } from "../rollups/matches.ts";
-import { estimateEvents, type Question } from "./planner/plan.ts";
+import { type Counts, findInGroupsIfFaster, mostFrequent, tally } from "./row-groups/search.ts";
+import { matchedRollups, rollupFilterIfFaster, type RollupQuery } from "../rollups/matches.ts";
+import { estimateEvents, type SearchQuery } from "./planner/plan.ts";
 import { selectAll, selectNewest } from "./sql.ts";
-import { type StoreStatistics, storeStatistics } from "./planner/store-statistics.ts";
+import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
 
 /** A field that can have a facet, by its name in a filter. */
 export type FacetField = "type" | "source" | "subject" | "severity" | "tags" | `ext.${string}`;
 
 /** What {@link facetEvents} is asked for. */
-export interface FacetQuery extends Question {
+export interface FacetQuery extends SearchQuery {
   readonly fields: readonly FacetField[];
   /** Up to how many events all are counted. */
   readonly candidates: number;
@@ -59,28 +59,32 @@ async function countInGroups(
   { now, fields, values }: FacetQuery,
   signal: AbortSignal | undefined,
 ): Promise<readonly Facet[] | undefined> {
-  const found = await findSooner(db, { sets, now }, signal);
+  const found = await findInGroupsIfFaster(db, { sets, now }, signal);
   if (found === undefined) return undefined;
   return fields.map((field) => {
     const set = sets.findIndex((each) => each.fields.includes(field));
     const counts = tally(found[set]!, field);
     const compare = field === "severity" ? (a: string, b: string) => Number(a) - Number(b) : undefined;
-    return { field, values: mostFrequent(PARTS[field]?.(counts) ?? counts, values, compare), capped: false };
+    return {
+      field,
+      values: mostFrequent(TO_FACET_VALUES[field]?.(counts) ?? counts, values, compare),
+      capped: false,
+    };
   });
 }
 
 /** What the values of a column say of those of its facet. */
-const PARTS: Readonly<Record<string, (counts: Counts) => Counts>> = {
+const TO_FACET_VALUES: Readonly<Record<string, (counts: Counts) => Counts>> = {
   tags: (counts) => sumBy(counts, (tags) => new Set(tags.split(","))),
   severity: (counts) =>
     sumBy(counts, (severity) => [String(Number(severity) - ((Number(severity) - 1) % 4))]),
 };
 
 function sumBy(counts: Counts, partsOf: (value: string) => Iterable<string>): Counts {
-  const sums = new Map<string, number>();
+  const rollups = new Map<string, number>();
   for (const [value, count] of counts)
-    for (const part of partsOf(value)) sums.set(part, (sums.get(part) ?? 0) + count);
-  return sums;
+    for (const part of partsOf(value)) rollups.set(part, (rollups.get(part) ?? 0) + count);
+  return rollups;
 }
 
 async function countBySql(
@@ -98,7 +102,7 @@ async function countBySql(
   const count = (of: readonly SizedSet[]): Promise<readonly FacetRow[]> => {
     const parameters = createParameters();
     const compiled = of.map((set, index) => compileSet(set, index, query, statistics, parameters));
-    const text = `with ${compiled.flatMap(({ withs }) => withs).join(", ")} ${compiled.flatMap(({ parts }) => parts).join(" union all ")}`;
+    const text = `with ${compiled.flatMap(({ ctes }) => ctes).join(", ")} ${compiled.flatMap(({ parts }) => parts).join(" union all ")}`;
     return read<FacetRow>(db, parameters.statement(text), signal);
   };
   const isLarge = (row: FacetRow): boolean => row.value === null && Number(row.count) > candidates;
@@ -109,11 +113,13 @@ async function countBySql(
   });
   if (corrected.some((set, index) => set !== sets[index])) rows = await count(corrected);
   return fields.map((field) => {
-    const mine = rows.filter((row) => row.field === field);
+    const fieldRows = rows.filter((row) => row.field === field);
     return {
       field,
-      values: mine.flatMap(({ value, count: n }) => (value === null ? [] : [{ value, count: Number(n) }])),
-      capped: mine.some(isLarge),
+      values: fieldRows.flatMap(({ value, count: n }) =>
+        value === null ? [] : [{ value, count: Number(n) }],
+      ),
+      capped: fieldRows.some(isLarge),
     };
   });
 }
@@ -127,7 +133,7 @@ interface FacetRow {
 
 /** Fields that the filter says nothing of by itself, so that they are of the same events. */
 interface FieldSet {
-  readonly filter: Question["filter"];
+  readonly filter: SearchQuery["filter"];
   readonly fields: FacetField[];
 }
 
@@ -154,52 +160,54 @@ function compileSet(
   { now, candidates, sample, values }: FacetQuery,
   statistics: StoreStatistics,
   parameters: Parameters,
-): { readonly withs: readonly string[]; readonly parts: readonly string[] } {
+): { readonly ctes: readonly string[]; readonly parts: readonly string[] } {
   const { bind } = parameters;
-  const most = bind(values, "int8");
+  const limit = bind(values, "int8");
   const [size, found] = [`size${index}`, `found${index}`];
-  const sums = fields.map((field) => sumsOf(field, { filter, now }, statistics));
+  const rollups = fields.map((field) => rollupQueryOf(field, { filter, now }, statistics));
   // Where few events are looked at for one of the fields, they tell of the others sooner than sums do.
-  const areAsked = areMany || sums.every((each) => each !== undefined);
-  const [withs, parts, columns]: [string[], string[], string[]] = [[], [], []];
+  const useRollups = areMany || rollups.every((each) => each !== undefined);
+  const [ctes, parts, columns]: [string[], string[], string[]] = [[], [], []];
   for (const [at, field] of fields.entries()) {
     const name = bind(field, "text");
-    const asked = areAsked ? sums[at] : undefined;
+    const rollup = useRollups ? rollups[at] : undefined;
     const column = columnOf(field, parameters);
-    let isOpen = "true";
-    if (asked === undefined) columns.push(`${column} as v${at}`);
+    let needsEvents = "true";
+    if (rollup === undefined) columns.push(`${column} as v${at}`);
     else {
-      const told = `told${index}_${at}`;
-      withs.push(`${told} (v, n, is_exact) as materialized (${compileSums(asked, most, parameters)})`);
-      isOpen = `not (select bool_and(is_exact) from ${told})`;
-      columns.push(`case when ${isOpen} then ${column} end as v${at}`);
+      const fromRollups = `told${index}_${at}`;
+      ctes.push(
+        `${fromRollups} (v, n, is_exact) as materialized (${compileRollupFacet(rollup, limit, parameters)})`,
+      );
+      needsEvents = `not (select bool_and(is_exact) from ${fromRollups})`;
+      columns.push(`case when ${needsEvents} then ${column} end as v${at}`);
       parts.push(
-        `select ${name} as field, v::text as value, n::int8 as count from ${told} where is_exact and v is not null`,
+        `select ${name} as field, v::text as value, n::int8 as count from ${fromRollups} where is_exact and v is not null`,
       );
     }
-    const counted = `${found} where g = ${maskOf(at, fields.length)} and v${at} is not null and ${isOpen}`;
+    const counted = `${found} where g = ${maskOf(at, fields.length)} and v${at} is not null and ${needsEvents}`;
     parts.push(
-      `select ${name} as field, null as value, n as count from ${size} where ${isOpen}`,
+      `select ${name} as field, null as value, n as count from ${size} where ${needsEvents}`,
       field === "tags"
-        ? `(select ${name}, tag, sum(n)::int8 as n from (select v${at} as v, n from ${counted}) as each, lateral (select distinct unnest(v) as tag) as own group by tag order by n desc, tag limit ${most})`
-        : `(select ${name}, v${at}::text as value, n from ${counted} order by n desc, v${at} limit ${most})`,
+        ? `(select ${name}, tag, sum(n)::int8 as n from (select v${at} as v, n from ${counted}) as each, lateral (select distinct unnest(v) as tag) as own group by tag order by n desc, tag limit ${limit})`
+        : `(select ${name}, v${at}::text as value, n from ${counted} order by n desc, v${at} limit ${limit})`,
     );
   }
   const what = columns.join(", ");
   if (areMany) {
     const newest = selectNewest(what, { filter, now, limit: sample }, statistics, parameters);
-    withs.push(
+    ctes.push(
       `${size} (n) as materialized (${compileCount({ filter, now, limit: candidates + 1 }, statistics, parameters)})`,
       `${found} as materialized (${countValues(newest, fields.length)})`,
     );
   } else {
     const every = selectAll(what, { filter, now }, statistics, parameters);
-    withs.push(
+    ctes.push(
       `${found} as materialized (${countValues(`${every} limit ${bind(candidates + 1, "int8")}`, fields.length)})`,
       `${size} (n) as materialized (select coalesce(sum(n), 0) from ${found} where g = ${maskOf(0, fields.length)})`,
     );
   }
-  return { withs, parts };
+  return { ctes, parts };
 }
 
 /** A query for how often each value of each column v0, v1, … is there: in one go over the rows. `g` is the {@link maskOf} its column. */
@@ -214,18 +222,28 @@ function maskOf(at: number, columns: number): number {
 }
 
 /** What to ask the sums for a field; undefined where they need not be asked. */
-function sumsOf(field: FacetField, question: Question, statistics: StoreStatistics): SumsQuery | undefined {
+function rollupQueryOf(
+  field: FacetField,
+  query: SearchQuery,
+  statistics: StoreStatistics,
+): RollupQuery | undefined {
   if (field !== "type" && field !== "source" && field !== "severity") return undefined;
   const by = field === "severity" ? undefined : field;
-  const asked = sumsFor(question, statistics, by);
-  if (asked === undefined) return undefined;
-  return { asked, kind: by ?? asked.kind, by: { v: by ?? SEVERITY_RANGE }, isByDay: true, now: question.now };
+  const rollup = rollupFilterIfFaster(query, statistics, by);
+  if (rollup === undefined) return undefined;
+  return {
+    filter: rollup,
+    kind: by ?? rollup.kind,
+    by: { v: by ?? SEVERITY_RANGE },
+    isByDay: true,
+    now: query.now,
+  };
 }
 
 /** The most frequent values by the sums, and whether these can tell. */
-function compileSums(sums: SumsQuery, most: string, parameters: Parameters): string {
-  return `${matchedSums(sums, parameters)}
-select v, n, is_exact from told left join (select v, n from matched where v is not null order by n desc, v limit ${most}) as top on true
+function compileRollupFacet(rollups: RollupQuery, limit: string, parameters: Parameters): string {
+  return `${matchedRollups(rollups, parameters)}
+select v, n, is_exact from told left join (select v, n from matched where v is not null order by n desc, v limit ${limit}) as top on true
 order by n desc, v`;
 }
 

@@ -16,11 +16,16 @@ import { INCOMPLETE } from "../filter/text.ts";
 import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { type Selection, windowsFor } from "./planner/plan.ts";
+import { type PageQuery, planSearch } from "./planner/plan.ts";
 import { orderBy, selectEvents, selectStatement } from "./sql.ts";
-import { storeStatistics } from "./planner/store-statistics.ts";
+import { storeStatistics } from "./planner/statistics.ts";
 
-export { type Cursor, type EventOrder, type Question, type Selection } from "./planner/plan.ts";
+export {
+  type Cursor,
+  type EventOrder,
+  type SearchQuery as Question,
+  type PageQuery as Selection,
+} from "./planner/plan.ts";
 
 /** What {@link getEvent} is asked for. */
 export interface EventKey {
@@ -64,11 +69,11 @@ export const SEARCH_SETTINGS: Readonly<Record<string, string>> = {
  */
 export async function searchEvents(
   db: Database,
-  selection: Selection,
+  query: PageQuery,
   signal?: AbortSignal,
 ): Promise<readonly EventSummary[]> {
-  const windows = windowsFor(selection, await storeStatistics(db));
-  const rows = await read<SummaryRow>(db, selectStatement(SUMMARY_COLUMNS, selection, windows), signal);
+  const plan = planSearch(query, await storeStatistics(db));
+  const rows = await read<SummaryRow>(db, selectStatement(SUMMARY_COLUMNS, query, plan), signal);
   return rows.map(toSummary);
 }
 
@@ -85,18 +90,18 @@ const EXPORT_BYTES = 4 * 1024 * 1024;
  */
 export async function* exportEvents(
   db: Database,
-  { after, ...question }: Omit<Selection, "limit">,
+  { after, ...request }: Omit<PageQuery, "limit">,
   signal?: AbortSignal,
 ): AsyncGenerator<readonly StoredEvent[], void, undefined> {
   let cursor = after;
   for (;;) {
-    const selection = { ...question, after: cursor, limit: EXPORT_ROWS };
+    const query = { ...request, after: cursor, limit: EXPORT_ROWS };
     const parameters = createParameters();
-    const windows = windowsFor(selection, await storeStatistics(db));
-    const selected = selectEvents("*", selection, windows, parameters);
-    const order = orderBy(question.order);
-    const summed = `select *, sum(data_size::int8) over (order by ${order}) as total from (${selected}) as selected`;
-    const text = `select ${EVENT_COLUMNS}, total from (${summed}) as summed where total - data_size < ${parameters.bind(EXPORT_BYTES, "int8")} order by ${order}`;
+    const plan = planSearch(query, await storeStatistics(db));
+    const selected = selectEvents("*", query, plan, parameters);
+    const order = orderBy(request.order);
+    const withTotals = `select *, sum(data_size::int8) over (order by ${order}) as total from (${selected}) as selected`;
+    const text = `select ${EVENT_COLUMNS}, total from (${withTotals}) as summed where total - data_size < ${parameters.bind(EXPORT_BYTES, "int8")} order by ${order}`;
     const rows = await read<EventRow & { readonly total: string }>(db, parameters.statement(text), signal);
     const events = rows.map(toStoredEvent);
     if (events.length > 0) yield events;
@@ -108,9 +113,9 @@ export async function* exportEvents(
   }
 }
 
-const KEYED = `from events.event where source = $1 and id = $2 and occurred_at = $3::timestamptz`;
+const BY_KEY = `from events.event where source = $1 and id = $2 and occurred_at = $3::timestamptz`;
 // The term leads to the rows with the id, but to those that have not all of their terms.
-const NAMED = `from events.event where source = $1 and id = $2 and (terms @> $3::int4[] or ${INCOMPLETE})`;
+const BY_NAME = `from events.event where source = $1 and id = $2 and (terms @> $3::int4[] or ${INCOMPLETE})`;
 
 /**
  * One event with its payload: where several events share the name, the one with the time asked for, else the one that was
@@ -128,12 +133,12 @@ export async function getEvent(
     time === undefined
       ? {
           name: "search.get",
-          text: `select ${EVENT_COLUMNS} ${NAMED} order by receive_time, partition, "offset" limit 1`,
+          text: `select ${EVENT_COLUMNS} ${BY_NAME} order by receive_time, partition, "offset" limit 1`,
           values: [source, id, [idTerm(id)]],
         }
       : {
           name: "search.get-at",
-          text: `select ${EVENT_COLUMNS} ${KEYED}`,
+          text: `select ${EVENT_COLUMNS} ${BY_KEY}`,
           values: [source, id, encodeTimestamptz(time)],
         },
     signal,
@@ -144,7 +149,7 @@ export async function getEvent(
     db,
     {
       name: "search.other-times",
-      text: `select (extract(epoch from occurred_at) * 1000000)::bigint as micros from (select * ${NAMED} and occurred_at <> $4::timestamptz offset 0) as event order by occurred_at limit 100`,
+      text: `select (extract(epoch from occurred_at) * 1000000)::bigint as micros from (select * ${BY_NAME} and occurred_at <> $4::timestamptz offset 0) as event order by occurred_at limit 100`,
       values: [source, id, [idTerm(id)], encodeTimestamptz(occurredAt(event))],
     },
     signal,

@@ -4,23 +4,31 @@ import { type Filter } from "#core/filter/tree.ts";
 
 import { encodeTimestamptz } from "../db/binary-format.ts";
 import { compileFilter } from "../filter/compile.ts";
-import { BY_PAGE_INDEX, compileKeys } from "./planner/page-keys.ts";
+import { PAGE_INDEX_PREDICATE, compilePageIndexConditions } from "./planner/page-index.ts";
 import { createParameters, type Parameters } from "../db/parameters.ts";
 import {
   estimateEvents,
   type EventOrder,
-  isDeep,
-  type Question,
-  type Selection,
-  SORTED,
-  type Windows,
-  windowsFor,
+  needsPayload,
+  type SearchQuery,
+  type PageQuery,
+  MAX_SORTED,
+  type SearchPlan,
+  planSearch,
 } from "./planner/plan.ts";
 import { IS_SKEWED } from "./planner/skew.ts";
-import { type StoreStatistics } from "./planner/store-statistics.ts";
-import { bindStretch, isWithin, spanOf, stretchOf } from "./planner/time-range.ts";
-import { compileCheck, termNeeds } from "./planner/term-needs.ts";
-import { areSifted, candidatesOf, IN_WINDOW, inEach, type Run, runsOf, withSieves } from "./window-sql.ts";
+import { type StoreStatistics } from "./planner/statistics.ts";
+import { bindRange, isWithin, spanOf, timeRangeOf } from "./planner/time-range.ts";
+import { compileCheck, requiredTerms } from "./planner/required-terms.ts";
+import {
+  isPrefiltered,
+  candidatesOf,
+  IN_WINDOW,
+  forEachWindow,
+  type Run,
+  runsOf,
+  withPrefilters,
+} from "./window-sql.ts";
 
 const ORDERS: Readonly<Record<EventOrder, { readonly compare: "<" | ">"; readonly by: string }>> = {
   "time desc": { compare: "<", by: `occurred_at desc, partition desc, "offset" desc` },
@@ -31,7 +39,7 @@ const ORDERS: Readonly<Record<EventOrder, { readonly compare: "<" | ">"; readonl
  * Up to so many events of a walk are checked where they are read, in half the time. But then each month looks for its first match before any is
  * given, and may have none.
  */
-const SHORT_WALK = 40_000;
+const SHORT_SCAN_ROWS = 40_000;
 
 /** The order as SQL. */
 export function orderBy(order: EventOrder): string {
@@ -44,104 +52,109 @@ export function orderBy(order: EventOrder): string {
  */
 export function selectEvents(
   columns: string,
-  { filter, now, order, after, limit }: Selection,
-  plan: Windows,
+  { filter, now, order, after, limit }: PageQuery,
+  plan: SearchPlan,
   parameters: Parameters,
 ): string {
-  const { windows, needs, sieves } = plan;
+  const { windows, lookup, prefilters } = plan;
   const { compare, by } = ORDERS[order];
   const { bind } = parameters;
   const matches = filter && `(${compileFilter(filter, { parameters, now })}) is true`;
-  const most = bind(limit, "int8");
-  const isBeyond =
+  const limitParameter = bind(limit, "int8");
+  const afterCursor =
     after &&
     `(occurred_at, partition, "offset") ${compare} (${bind(encodeTimestamptz(after.occurredAt), "timestamptz")}, ${bind(after.partition, "int4")}, ${bind(after.offset, "int8")})`;
   // The condition on a text is so long that to plan it for each part took 30 ms: the parts give whole rows to one that they share.
-  const given = isDeep(filter) ? "*" : columns;
+  const innerColumns = needsPayload(filter) ? "*" : columns;
   const sorted = (candidates: string, mayBeMany = false): string => {
-    const select = `select ${given} from ${candidates}`;
-    if (!isDeep(filter)) return `${select}${where(isBeyond, matches)} order by ${by} limit ${most}`;
-    if (!mayBeMany) return `${select}${where(isBeyond)} order by ${by} offset 0`;
-    return `${select}${where(isBeyond, `(not are_many or ${matches})`)} order by ${by} limit case when are_many then ${most} end`;
+    const select = `select ${innerColumns} from ${candidates}`;
+    if (!needsPayload(filter))
+      return `${select}${where(afterCursor, matches)} order by ${by} limit ${limitParameter}`;
+    if (!mayBeMany) return `${select}${where(afterCursor)} order by ${by} offset 0`;
+    return `${select}${where(afterCursor, `(not are_many or ${matches})`)} order by ${by} limit case when are_many then ${limitParameter} end`;
   };
-  const each = (run: Run, own: string): string => inEach(run, { own, among: sorted }, sieves, parameters);
-  const gather = (run: Run): string => {
-    const mayBeMany = run.some(({ candidates }) => candidates > SORTED);
-    return each(run, sorted(candidatesOf(run, needs!, parameters), mayBeMany));
+  const each = (run: Run, own: string): string =>
+    forEachWindow(run, { scan: own, fromCandidates: sorted }, prefilters, parameters);
+  const bitmapScan = (run: Run): string => {
+    const mayBeMany = run.some(({ candidates }) => candidates > MAX_SORTED);
+    return each(run, sorted(candidatesOf(run, lookup!, parameters), mayBeMany));
   };
-  const walk = (run: Run): string => {
-    const check = isDeep(filter) ? compileHelping(filter!, parameters) : matches;
-    const [index, passing] =
-      run[0].way === "skewed"
+  const orderedScan = (run: Run): string => {
+    const check = needsPayload(filter) ? compileTermPrecheck(filter!, parameters) : matches;
+    const [index, indexConditions] =
+      run[0].scan === "skewed"
         ? [IS_SKEWED, [compileReceived({ filter, now }, parameters)]]
-        : [BY_PAGE_INDEX, compileKeys(filter, parameters)];
-    const indexed = [index, ...passing, compileStretch(run, parameters), isBeyond];
-    const isShort = run.reduce((sum, { candidates }) => sum + candidates, 0) <= SHORT_WALK;
+        : [PAGE_INDEX_PREDICATE, compilePageIndexConditions(filter, parameters)];
+    const indexed = [index, ...indexConditions, compileRunRange(run, parameters), afterCursor];
+    const isShort = run.reduce((sum, { candidates }) => sum + candidates, 0) <= SHORT_SCAN_ROWS;
     // What the index checks cannot be put off, so the windows are begun one by one.
-    if (areSifted(run) || (!isShort && passing.length > 0))
+    if (isPrefiltered(run) || (!isShort && indexConditions.length > 0))
       return each(
         run,
-        `select ${given} from events.event${where(IN_WINDOW, ...indexed, check)} order by ${by}`,
+        `select ${innerColumns} from events.event${where(IN_WINDOW, ...indexed, check)} order by ${by}`,
       );
     const ordered = `select * from events.event${where(...indexed, isShort && check)} order by ${by} offset 0`;
-    return `select ${given} from (${ordered}) as event${where(!isShort && check)}`;
+    return `select ${innerColumns} from (${ordered}) as event${where(!isShort && check)}`;
   };
   const all = runsOf(windows)
-    .map((run) => (run[0].way === "walk" || run[0].way === "skewed" ? walk(run) : gather(run)))
+    .map((run) => (run[0].scan === "walk" || run[0].scan === "skewed" ? orderedScan(run) : bitmapScan(run)))
     .join(" union all ");
-  const found = isDeep(filter) ? `select ${columns} from (${all} offset 0) as event${where(matches)}` : all;
-  return withSieves(`${found} limit ${most}`, plan, parameters);
+  const found = needsPayload(filter)
+    ? `select ${columns} from (${all} offset 0) as event${where(matches)}`
+    : all;
+  return withPrefilters(`${found} limit ${limitParameter}`, plan, parameters);
 }
 
 /** The bounds of receive_time, as a condition that event_skewed_idx checks by itself. */
-function compileReceived({ filter, now }: Question, parameters: Parameters): string {
-  return isWithin("receive_time", bindStretch(stretchOf(filter, now, "receive_time"), parameters));
+function compileReceived({ filter, now }: SearchQuery, parameters: Parameters): string {
+  return isWithin("receive_time", bindRange(timeRangeOf(filter, now, "receive_time"), parameters));
 }
 
 /** The time of some windows as a condition that event_page_idx serves. */
-function compileStretch(run: Run, parameters: Parameters): string {
-  return isWithin("occurred_at", bindStretch(spanOf(run), parameters));
+function compileRunRange(run: Run, parameters: Parameters): string {
+  return isWithin("occurred_at", bindRange(spanOf(run), parameters));
 }
 
 /** A query for the columns of some of the newest events that match, in their order. */
 export function selectNewest(
   columns: string,
-  { filter, now, limit }: Question & { readonly limit: number },
+  { filter, now, limit }: SearchQuery & { readonly limit: number },
   statistics: StoreStatistics,
   parameters: Parameters,
 ): string {
-  const selection: Selection = { filter, now, order: "time desc", after: undefined, limit };
-  return selectEvents(columns, selection, windowsFor(selection, statistics), parameters);
+  const pageQuery: PageQuery = { filter, now, order: "time desc", after: undefined, limit };
+  return selectEvents(columns, pageQuery, planSearch(pageQuery, statistics), parameters);
 }
 
 /** A query for the columns of all events that match, in no order. */
 export function selectAll(
   columns: string,
-  { filter, now }: Question,
+  { filter, now }: SearchQuery,
   statistics: StoreStatistics,
   parameters: Parameters,
 ): string {
-  const all: Selection = { filter, now, order: "time desc", after: undefined, limit: Infinity };
-  const plan = windowsFor(all, statistics);
+  const all: PageQuery = { filter, now, order: "time desc", after: undefined, limit: Infinity };
+  const plan = planSearch(all, statistics);
   const matches = filter && `(${compileFilter(filter, { parameters, now })}) is true`;
   const select = (...own: readonly string[]): string =>
     `select ${columns} from events.event${where(...own, matches)}`;
   const among = (candidates: string): string => `select ${columns} from ${candidates}${where(matches)}`;
-  const each = (run: Run, own: string): string => inEach(run, { own, among }, plan.sieves, parameters);
+  const each = (run: Run, own: string): string =>
+    forEachWindow(run, { scan: own, fromCandidates: among }, plan.prefilters, parameters);
   const parts = runsOf(plan.windows).map((run) => {
-    if (run[0].way === "skewed")
-      return select(compileStretch(run, parameters), IS_SKEWED, compileReceived(all, parameters));
-    if (run[0].way !== "walk") return each(run, among(candidatesOf(run, plan.needs!, parameters)));
-    const walked = [BY_PAGE_INDEX, compileStretch(run, parameters)];
-    return areSifted(run) ? each(run, select(IN_WINDOW, ...walked)) : select(...walked);
+    if (run[0].scan === "skewed")
+      return select(compileRunRange(run, parameters), IS_SKEWED, compileReceived(all, parameters));
+    if (run[0].scan !== "walk") return each(run, among(candidatesOf(run, plan.lookup!, parameters)));
+    const indexed = [PAGE_INDEX_PREDICATE, compileRunRange(run, parameters)];
+    return isPrefiltered(run) ? each(run, select(IN_WINDOW, ...indexed)) : select(...indexed);
   });
-  return withSieves(parts.join(" union all "), plan, parameters);
+  return withPrefilters(parts.join(" union all "), plan, parameters);
 }
 
 /** The event's terms, where it is worth while to look at them before the filter is asked; in a form that no index serves. */
-function compileHelping(filter: Filter, parameters: Parameters): string | undefined {
-  const needs = termNeeds(filter);
-  const check = needs && compileCheck(needs, parameters);
+function compileTermPrecheck(filter: Filter, parameters: Parameters): string | undefined {
+  const lookup = requiredTerms(filter);
+  const check = lookup && compileCheck(lookup, parameters);
   return check && `${check} is true`;
 }
 
@@ -151,22 +164,22 @@ function compileHelping(filter: Filter, parameters: Parameters): string | undefi
  */
 export function selectSome(
   columns: string,
-  { limit, ...question }: Question & { readonly limit: number },
+  { limit, ...query }: SearchQuery & { readonly limit: number },
   statistics: StoreStatistics,
   parameters: Parameters,
 ): string {
-  return estimateEvents(question, statistics) > MANY_TIMES * limit
-    ? selectNewest(columns, { ...question, limit }, statistics, parameters)
-    : `${selectAll(columns, question, statistics, parameters)} limit ${parameters.bind(limit, "int8")}`;
+  return estimateEvents(query, statistics) > ORDERED_SCAN_RATIO * limit
+    ? selectNewest(columns, { ...query, limit }, statistics, parameters)
+    : `${selectAll(columns, query, statistics, parameters)} limit ${parameters.bind(limit, "int8")}`;
 }
 
 /** To list an event by the index takes a quarter of the time that it takes to read it. */
-const MANY_TIMES = 4;
+const ORDERED_SCAN_RATIO = 4;
 
 /** {@link selectEvents} as a statement. */
-export function selectStatement(columns: string, selection: Selection, windows: Windows): pg.QueryConfig {
+export function selectStatement(columns: string, pageQuery: PageQuery, windows: SearchPlan): pg.QueryConfig {
   const parameters = createParameters();
-  const text = selectEvents(columns, selection, windows, parameters);
+  const text = selectEvents(columns, pageQuery, windows, parameters);
   return parameters.statement(text);
 }
 

@@ -4,11 +4,11 @@ import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { histogramFromRollups, type HistogramRow } from "../rollups/histogram.ts";
-import { sumsFor } from "../rollups/matches.ts";
-import { countFound, findSooner } from "./row-groups/search.ts";
-import { type Question } from "./planner/plan.ts";
+import { rollupFilterIfFaster } from "../rollups/matches.ts";
+import { countMatches, findInGroupsIfFaster } from "./row-groups/search.ts";
+import { type SearchQuery } from "./planner/plan.ts";
 import { selectAll } from "./sql.ts";
-import { storeStatistics } from "./planner/store-statistics.ts";
+import { storeStatistics } from "./planner/statistics.ts";
 
 /**
  * How many events match, counted up to `limit`: one statement. Where the sums by hour can tell, it is by these.
@@ -17,13 +17,13 @@ import { storeStatistics } from "./planner/store-statistics.ts";
  */
 export async function countEvents(
   db: Database,
-  { filter, now, limit }: Question & { readonly limit: number },
+  { filter, now, limit }: SearchQuery & { readonly limit: number },
   signal?: AbortSignal,
 ): Promise<number> {
   const statistics = await storeStatistics(db);
-  if (sumsFor({ filter, now }, statistics) === undefined) {
-    const [found] = (await findSooner(db, { sets: [{ filter, fields: [] }], now }, signal)) ?? [];
-    if (found !== undefined) return Math.min(countFound(found), limit);
+  if (rollupFilterIfFaster({ filter, now }, statistics) === undefined) {
+    const [found] = (await findInGroupsIfFaster(db, { sets: [{ filter, fields: [] }], now }, signal)) ?? [];
+    if (found !== undefined) return Math.min(countMatches(found), limit);
   }
   const parameters = createParameters();
   const count = compileCount({ filter, now, limit }, statistics, parameters);
@@ -94,14 +94,14 @@ from width, lateral (
  */
 export async function histogramEvents(
   db: Database,
-  question: Question,
+  request: SearchQuery,
   signal?: AbortSignal,
 ): Promise<Histogram | undefined> {
-  const ladder = { intervals: INTERVALS, maxBuckets: MAX_BUCKETS };
+  const scale = { intervals: INTERVALS, maxBuckets: MAX_BUCKETS };
   const rows =
-    (await histogramFromRollups(db, question, ladder, signal)) ??
-    (await countInGroups(db, question, signal)) ??
-    (await countByInterval(db, question, signal));
+    (await histogramFromRollups(db, request, scale, signal)) ??
+    (await countInGroups(db, request, signal)) ??
+    (await countByInterval(db, request, signal));
   const [first, last] = [rows[0], rows.at(-1)];
   if (first === undefined || last === undefined) return undefined;
   const interval = Number(first.interval);
@@ -122,19 +122,19 @@ export async function histogramEvents(
 /** By the row groups; undefined where these cannot tell. */
 async function countInGroups(
   db: Database,
-  { filter, now }: Question,
+  { filter, now }: SearchQuery,
   signal: AbortSignal | undefined,
 ): Promise<readonly HistogramRow[] | undefined> {
   const query = { sets: [{ filter, fields: ["severity"] }], isTimed: true, now } as const;
-  const [found] = (await findSooner(db, query, signal)) ?? [];
+  const [found] = (await findInGroupsIfFaster(db, query, signal)) ?? [];
   if (found === undefined) return undefined;
   // In loops, as this goes through all events of a day.
   let first = Infinity;
   let last = -Infinity;
-  for (const { group, places } of found) {
+  for (const { group, rows } of found) {
     const day = Number(group.day / 1_000_000n);
-    for (let at = 0; at < places.length; at += 1) {
-      const second = day + Math.floor(group.times[places[at]!]! / 1e6);
+    for (let at = 0; at < rows.length; at += 1) {
+      const second = day + Math.floor(group.times[rows[at]!]! / 1e6);
       if (second < first) first = second;
       if (second > last) last = second;
     }
@@ -144,34 +144,34 @@ async function countInGroups(
   const start = Math.floor(first / interval);
   // Of each bucket events without severity, and of each of the six ranges.
   const counts = new Uint32Array(MAX_BUCKETS * 7);
-  for (const { group, places } of found) {
+  for (const { group, rows } of found) {
     const day = Number(group.day / 1_000_000n);
     const { codes } = group.columns.get("severity")!;
-    for (let at = 0; at < places.length; at += 1) {
-      const place = places[at]!;
-      const second = day + Math.floor(group.times[place]! / 1e6);
-      counts[(Math.floor(second / interval) - start) * 7 + ((codes[place]! + 3) >> 2)]! += 1;
+    for (let at = 0; at < rows.length; at += 1) {
+      const index = rows[at]!;
+      const second = day + Math.floor(group.times[index]! / 1e6);
+      counts[(Math.floor(second / interval) - start) * 7 + ((codes[index]! + 3) >> 2)]! += 1;
     }
   }
   return [...counts.entries()]
     .filter(([, count]) => count > 0)
-    .map(([place, count]) => ({
+    .map(([index, count]) => ({
       interval: String(interval),
-      bucket: String(start + Math.floor(place / 7)),
-      severity: place % 7 === 0 ? null : (place % 7) * 4 - 3,
+      bucket: String(start + Math.floor(index / 7)),
+      severity: index % 7 === 0 ? null : (index % 7) * 4 - 3,
       count: String(count),
     }));
 }
 
 async function countByInterval(
   db: Database,
-  question: Question,
+  request: SearchQuery,
   signal: AbortSignal | undefined,
 ): Promise<readonly HistogramRow[]> {
   const parameters = createParameters();
   parameters.bind(INTERVALS, "int8[]");
   parameters.bind(MAX_BUCKETS, "int8");
-  const found = selectAll("occurred_at, severity", question, await storeStatistics(db), parameters);
+  const found = selectAll("occurred_at, severity", request, await storeStatistics(db), parameters);
   const text = `with found as materialized (${found}), ${HISTOGRAM}`;
   return read<HistogramRow>(db, parameters.statement(text), signal);
 }

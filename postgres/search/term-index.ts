@@ -1,7 +1,7 @@
 import { type Database } from "../db/pool.ts";
 
 /** What merging the pending lists of the term index came to. */
-export interface Merged {
+export interface MergeResult {
   /** Bytes of pending list that were merged; a search reads all of what is pending. */
   readonly bytes: number;
 }
@@ -19,7 +19,7 @@ select case when pg_try_advisory_xact_lock(hashtext('weir.terms')) then (
  * order on disk; what comes in meanwhile waits for the next call. undefined where another process is at it. Needs the owner's
  * rights. One that is broken off by the statement timeout has not worked in vain: what was merged stays merged.
  */
-export async function mergeTerms(db: Database): Promise<Merged | undefined> {
+export async function mergeTerms(db: Database): Promise<MergeResult | undefined> {
   const { rows } = await db.pool.query<{ pages: string | null }>({
     name: "terms.merge",
     text: MERGE,

@@ -1,6 +1,6 @@
 import { type JsonObject } from "@bufbuild/protobuf";
 import { type ServiceImpl } from "@connectrpc/connect";
-import { decodePageToken, encodePageToken, type PageQuestion } from "#core/search/page-token.ts";
+import { decodePageToken, encodePageToken, type PageTokenQuery } from "#core/search/page-token.ts";
 import { type AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
 import { type AuditEntry, listEntries } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -16,7 +16,7 @@ export interface AuditServiceOptions {
   readonly withPermit: AdminLimiter;
 }
 
-const PAGE_QUERY: PageQuestion = { filter: "", order: "audit entries, id desc" };
+const PAGE_QUERY: PageTokenQuery = { filter: "", order: "audit entries, id desc" };
 
 /** weir.admin.v1.AuditService over the entries that `auditWrites` makes. */
 export function createAuditService({

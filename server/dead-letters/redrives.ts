@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { quote } from "#core/violations.ts";
-import { decodePageToken, encodePageToken, type PageQuestion } from "#core/search/page-token.ts";
+import { decodePageToken, encodePageToken, type PageTokenQuery } from "#core/search/page-token.ts";
 import { type Violation } from "#core/reason.ts";
 import { planByIndex, type ReplayOwner } from "#core/dead-letters/replay.ts";
 import {
@@ -52,7 +52,7 @@ type RedriveMessage = MessageInitShape<typeof RedriveSchema>;
 
 const DEFAULT_RATE = 1_000;
 const MAX_RATE = 100_000;
-const PAGE_QUERY: PageQuestion = { filter: "", order: "redrives, started_at desc" };
+const PAGE_QUERY: PageTokenQuery = { filter: "", order: "redrives, started_at desc" };
 /** How many letters one statement counts. */
 const COUNTED_LETTERS = 5_000;
 

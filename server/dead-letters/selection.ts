@@ -1,7 +1,7 @@
 import { DEAD_LETTER_REASONS } from "#core/dead-letters/dead-letter.ts";
 import { type DeadLetterIdentity, parseDeadLetterName } from "#core/dead-letters/name.ts";
 import { quote } from "#core/violations.ts";
-import { decodePageToken, encodePageToken, faultsOfPageToken } from "#core/search/page-token.ts";
+import { decodePageToken, encodePageToken, pageTokenViolations } from "#core/search/page-token.ts";
 import { type Violation } from "#core/reason.ts";
 import {
   LETTER_FIELDS,
@@ -42,7 +42,7 @@ export function readSelection({
   const canonical = parsed.ok ? parsed.value.canonical : "";
   const query = { filter: canonical, order: `dead letters, ${order} first, ${reason}` };
   // Beside a filter that is none, a token may belong to any.
-  if (!parsed.ok && pageToken !== "") violations.push(...faultsOfPageToken(pageToken));
+  if (!parsed.ok && pageToken !== "") violations.push(...pageTokenViolations(pageToken));
   const after = parsed.ok && pageToken !== "" ? decodePageToken(pageToken, query) : undefined;
   if (after?.ok === false) violations.push(...after.violations);
   const token = after?.ok ? after.value : undefined;

@@ -60,8 +60,8 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
         histogram: toHistogramMessage(sums.histogram),
         types: toValueMessages(sums.types),
         sources: toValueMessages(sums.sources),
-        otherTypesCount: BigInt(sums.types.notApart),
-        otherSourcesCount: BigInt(sums.sources.notApart),
+        otherTypesCount: BigInt(sums.types.untracked),
+        otherSourcesCount: BigInt(sums.sources.untracked),
         alerts: alerts.map((event) => toEventMessage(event)),
         ...(sums.stalenessMs !== undefined && { staleness: toDuration(sums.stalenessMs) }),
       };

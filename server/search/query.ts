@@ -1,6 +1,6 @@
 import { type Filter } from "#core/filter/tree.ts";
 import { quote } from "#core/violations.ts";
-import { decodePageToken, encodePageToken, faultsOfPageToken } from "#core/search/page-token.ts";
+import { decodePageToken, encodePageToken, pageTokenViolations } from "#core/search/page-token.ts";
 import { type Violation, type Result } from "#core/reason.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { occurredAt } from "#postgres/persist/events.ts";
@@ -48,7 +48,7 @@ export function readQuestion(fields: QuestionFields): Result<Question> {
   }
   const { pageToken } = fields;
   if (!asked.ok || order === undefined) {
-    if (pageToken !== "") faults.push(...faultsOfPageToken(pageToken));
+    if (pageToken !== "") faults.push(...pageTokenViolations(pageToken));
     return { ok: false, violations: faults as [Violation, ...Violation[]] };
   }
   const pages = { filter: asked.value.canonical, order };

@@ -13,7 +13,7 @@ export interface PlanNode {
   readonly Plans?: readonly PlanNode[];
 }
 
-const TELL_PLANS = `
+const ENABLE_AUTO_EXPLAIN = `
 load 'auto_explain';
 set auto_explain.log_min_duration = 0;
 set auto_explain.log_analyze = on;
@@ -37,7 +37,7 @@ export async function plansOf(
   };
   const client = await db.pool.connect();
   try {
-    await client.query(TELL_PLANS);
+    await client.query(ENABLE_AUTO_EXPLAIN);
     client.on("notice", ({ message = "" }) => {
       visit((JSON.parse(message.slice(message.indexOf("{"))) as { readonly Plan: PlanNode }).Plan);
     });

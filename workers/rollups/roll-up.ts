@@ -26,9 +26,9 @@ export interface RollUp {
 }
 
 /** The pause after a round that failed, as a multiple of the usual one. */
-const FAILED_PAUSE = 5;
+const FAILED_PAUSE_FACTOR = 5;
 /** So many events are summed up before the pause is over: each summary of a search takes 10 ms to count them by itself. */
-const MANY = 4_000;
+const EARLY_ROLLUP_EVENTS = 4_000;
 
 /**
  * Sums up what was stored, step by step. Behind a backlog it works half of the time, so that readers and writers have the
@@ -36,17 +36,17 @@ const MANY = 4_000;
  */
 export function createRollUp(options: RollUpOptions): RollUp {
   const { db, telemetry, log, facetExtensions: extensions = [], intervalMs = 2_000 } = options;
-  const faults = new Map<string, string>([["summing up events", "nothing was summed up yet"]]);
+  const errors = new Map<string, string>([["summing up events", "nothing was summed up yet"]]);
   let lag: number | undefined;
 
   /** What a step came to; undefined where it failed, or another process is at it. */
   async function attempt<T>(what: string, step: () => Promise<T | undefined>): Promise<T | undefined> {
     try {
       const done = await step();
-      faults.delete(what);
+      errors.delete(what);
       return done;
     } catch (error) {
-      faults.set(what, `${what}: ${error instanceof Error ? error.message : String(error)}`);
+      errors.set(what, `${what}: ${error instanceof Error ? error.message : String(error)}`);
       log.warn("Events could not be summed up; it is tried again", { what, error });
       return undefined;
     }
@@ -54,31 +54,35 @@ export function createRollUp(options: RollUpOptions): RollUp {
 
   return {
     get fault() {
-      return faults.size === 0 ? undefined : [...faults.values()].join("; ");
+      return errors.size === 0 ? undefined : [...errors.values()].join("; ");
     },
     async run(signal) {
       // What is not known is not shown.
       using _lag = telemetry.observe("weir.store.rollups.lag", () => (lag === undefined ? [] : [[{}, lag]]));
-      let summedAt = -Infinity;
+      let rolledUpAt = -Infinity;
       let groupedAt = -Infinity;
-      let cameSince = 0;
+      let rowsSinceRollup = 0;
       while (!signal.aborted) {
         const startedAt = performance.now();
-        if ((lag ?? 0) > 0 || cameSince >= MANY || startedAt - summedAt >= intervalMs) {
+        if (
+          (lag ?? 0) > 0 ||
+          rowsSinceRollup >= EARLY_ROLLUP_EVENTS ||
+          startedAt - rolledUpAt >= intervalMs
+        ) {
           lag = (await attempt("summing up events", () => rollUp(db)))?.lag;
-          cameSince = 0;
-          summedAt = startedAt;
+          rowsSinceRollup = 0;
+          rolledUpAt = startedAt;
         }
         const grouped = await attempt("grouping events", () => groupRows(db, { extensions }));
         if (grouped !== undefined && grouped.rows > 0) {
-          cameSince += grouped.rows;
+          rowsSinceRollup += grouped.rows;
           groupedAt = startedAt;
         }
         const tookMs = performance.now() - startedAt;
         // Searches look at each event that is in no group, and under load thousands come in a second.
         let pauseMs = intervalMs / (startedAt - groupedAt < intervalMs ? 32 : 4);
         if ((lag ?? 0) + (grouped?.lag ?? 0) > 0) pauseMs = Math.min(intervalMs, tookMs);
-        if (faults.size > 0) pauseMs = intervalMs * FAILED_PAUSE;
+        if (errors.size > 0) pauseMs = intervalMs * FAILED_PAUSE_FACTOR;
         await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
       }
     },

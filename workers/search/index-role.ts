@@ -18,13 +18,13 @@ export interface IndexTermsOptions {
 }
 
 /** The pause after a round that failed, and after one that found much, as parts of the usual one. */
-const FAILED_PAUSE = 10;
-const BUSY_PAUSE = 1 / 8;
+const FAILED_PAUSE_FACTOR = 10;
+const BUSY_PAUSE_FACTOR = 1 / 8;
 /**
  * Of some 250 events. Each look into the index compares each pending event with each key that it asks for: under load a first page took
  * 23 ms at p95 with pauses of 400 ms, and 12 with 50. Less often merged, a row costs less.
  */
-const MUCH_BYTES = 256 * 1024;
+const BUSY_BYTES = 256 * 1024;
 
 /**
  * Merges some times a second, and more often under load, what inserts have left in the pending lists of the term index. Searches
@@ -55,11 +55,11 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 400 }: Index
         try {
           pending = (await mergeTerms(db))?.bytes;
           if (pending !== undefined && pending > 0) await analyzeNewMonths(db);
-          if (pending !== undefined && pending > MUCH_BYTES) pauseMs = intervalMs * BUSY_PAUSE;
+          if (pending !== undefined && pending > BUSY_BYTES) pauseMs = intervalMs * BUSY_PAUSE_FACTOR;
           fault = undefined;
         } catch (error) {
           pending = undefined;
-          pauseMs = intervalMs * FAILED_PAUSE;
+          pauseMs = intervalMs * FAILED_PAUSE_FACTOR;
           fault = error instanceof Error ? error.message : String(error);
           log.warn("The index of terms could not be merged; it is tried again", { error, inMs: pauseMs });
         }

@@ -2,7 +2,7 @@ import { conjunctsOf } from "#core/filter/conjuncts.ts";
 import { type Condition, type Filter, type Operator } from "#core/filter/tree.ts";
 
 import { type Parameters } from "../../db/parameters.ts";
-import { type StoreStatistics } from "./store-statistics.ts";
+import { type StoreStatistics } from "./statistics.ts";
 
 /** Whole numbers from one on, and below another. */
 interface Range {
@@ -11,7 +11,7 @@ interface Range {
 }
 
 /** Some offsets of some partitions. */
-export interface OffsetsOfPartitions {
+export interface LogRange {
   readonly partitions: Range;
   readonly offsets: Range;
   /** About how many events are stored there, or more. */
@@ -19,23 +19,20 @@ export interface OffsetsOfPartitions {
 }
 
 /** So many events are few enough to look at each, however rare what else is asked about. */
-const FEW = 10_000n;
+const MAX_EVENTS = 10_000n;
 const MAX_OFFSET = 2n ** 63n - 1n;
 
 /** The few places on the log that all events are of which a filter matches, as where it was copied from a receipt; undefined where it names none, or many. */
-export function logRange(
-  filter: Filter | undefined,
-  { logEnds }: StoreStatistics,
-): OffsetsOfPartitions | undefined {
+export function logRange(filter: Filter | undefined, { logEnds }: StoreStatistics): LogRange | undefined {
   const conditions = filter === undefined ? [] : conjunctsOf(filter);
-  const asked = conditions.flatMap((each) => (each.kind === "compare" && positionOf(each)) || []);
-  if (asked.length === 0) return undefined;
-  const partitions = rangeOf(asked.filter(({ name }) => name === "partition"));
-  const offsets = rangeOf(asked.filter(({ name }) => name === "offset"));
+  const bounds = conditions.flatMap((each) => (each.kind === "compare" && positionOf(each)) || []);
+  if (bounds.length === 0) return undefined;
+  const partitions = rangeOf(bounds.filter(({ name }) => name === "partition"));
+  const offsets = rangeOf(bounds.filter(({ name }) => name === "offset"));
   let events = logEnds.size === 0 ? lengthOf(partitions) * lengthOf(offsets) : 0n;
   for (const [partition, end] of logEnds)
     if (partition >= partitions.from && partition < partitions.before) events += lengthOf(offsets, end);
-  return events > FEW ? undefined : { partitions, offsets, events: Number(events) };
+  return events > MAX_EVENTS ? undefined : { partitions, offsets, events: Number(events) };
 }
 
 function rangeOf(bounds: readonly { readonly op: Operator; readonly value: bigint }[]): Range {
@@ -63,7 +60,7 @@ function positionOf({ field, op, value }: Extract<Condition, { readonly kind: "c
 }
 
 /** The same as a condition that event_log_idx serves, which skips from one partition to the next. */
-export function compileLogRange({ partitions, offsets }: OffsetsOfPartitions, { bind }: Parameters): string {
+export function compileLogRange({ partitions, offsets }: LogRange, { bind }: Parameters): string {
   const within = (column: string, { from, before }: Range): string =>
     `${column} >= ${bind(from, "int8")} and ${column} < ${bind(before, "int8")}`;
   return `${within("partition", partitions)} and ${within('"offset"', offsets)}`;

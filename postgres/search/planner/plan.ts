@@ -1,16 +1,16 @@
 import { costOf } from "#core/filter/cost.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
-import { estimateRows, rareNeeds } from "./estimates.ts";
-import { logRange, type OffsetsOfPartitions } from "./log-range.ts";
-import { keyedNeeds } from "./page-keys.ts";
+import { estimateRows, selectiveTerms } from "./estimates.ts";
+import { logRange, type LogRange } from "./log-range.ts";
+import { pageIndexTermsOf } from "./page-index.ts";
 import { chooseWindows, type Window, type WindowQuery } from "./windows.ts";
-import { type Sieve, sievesOf } from "./prefilter.ts";
-import { siftWindows } from "./prefiltered-windows.ts";
-import { areSkewedFewer, punctualPart, skewedWindows } from "./skew.ts";
-import { type StoreStatistics } from "./store-statistics.ts";
-import { millisOf, type Stretch, stretchOf } from "./time-range.ts";
-import { checksOf, type TermNeeds, termNeeds } from "./term-needs.ts";
+import { type Prefilter, prefiltersOf } from "./prefilter.ts";
+import { addPrefilters } from "./prefiltered-windows.ts";
+import { isSkewedScanCheaper, unskewedRange, skewedWindows } from "./skew.ts";
+import { type StoreStatistics } from "./statistics.ts";
+import { millisOf, type TimeRange, timeRangeOf } from "./time-range.ts";
+import { checksOf, type RequiredTerms, requiredTerms } from "./required-terms.ts";
 import { blockKinds, requiredValue } from "./time-blocks.ts";
 
 /** "time desc": the newest first; "time": the oldest first. Equal times go by (partition, offset), the same way round. */
@@ -25,7 +25,7 @@ export interface Cursor {
 }
 
 /** Which events are asked for. */
-export interface Question {
+export interface SearchQuery {
   /** undefined: all. */
   readonly filter: Filter | undefined;
   /** The moment from which relative times of the filter count, in milliseconds since 1970. */
@@ -33,7 +33,7 @@ export interface Question {
 }
 
 /** Events in an order, from a place on. */
-export interface Selection extends Question {
+export interface PageQuery extends SearchQuery {
   readonly order: EventOrder;
   /** The last event of the page before; undefined for the first page. */
   readonly after: Cursor | undefined;
@@ -45,75 +45,79 @@ export interface Selection extends Question {
  * Up to so many candidates are sorted first, where it takes their payload to see whether they match, and then looked at until enough do. They are
  * sorted as whole rows; more have no room in memory.
  */
-export const SORTED = 10_000;
+export const MAX_SORTED = 10_000;
 
 /** What an index is asked for. */
-export type Needs = TermNeeds | OffsetsOfPartitions;
+export type IndexLookup = RequiredTerms | LogRange;
 
 /** How the events are looked for. The answer is the same for any. */
-export interface Windows {
+export interface SearchPlan {
   /** In the order asked for; together they are all of the time that is asked about. */
   readonly windows: readonly Window[];
   /** What the index of terms is asked for, or that of the log. */
-  readonly needs: Needs | undefined;
+  readonly lookup: IndexLookup | undefined;
   /** Of the windows that may be sifted. */
-  readonly sieves: readonly Sieve[];
+  readonly prefilters: readonly Prefilter[];
 }
 
 /** The windows for a selection, whose limit may be Infinity; see {@link chooseWindows}. */
-export function windowsFor(selection: Selection, statistics: StoreStatistics): Windows {
-  const { filter, now, order, after } = selection;
+export function planSearch(query: PageQuery, statistics: StoreStatistics): SearchPlan {
+  const { filter, now, order, after } = query;
   const isNewestFirst = order === "time desc";
-  let { from, before } = stretchOf(filter, now);
+  let { from, before } = timeRangeOf(filter, now);
   if (after && isNewestFirst) before = Math.min(before, millisOf(after.occurredAt) + 1);
   else if (after) from = Math.max(from, millisOf(after.occurredAt));
   const all = { from, before };
-  const atOnce = [{ from, before, way: "gather", candidates: 0 }] as const;
-  const needs = filter && termNeeds(filter);
-  const asked = needs && rareNeeds(needs, statistics);
+  const singleLookup = [{ from, before, way: "gather", candidates: 0 }] as const;
+  const required = filter && requiredTerms(filter);
+  const lookup = required && selectiveTerms(required, statistics);
   // The statistics cannot know how rare an id is.
-  if (requiredValue(filter, "id") !== undefined) return { windows: atOnce, needs: asked, sieves: [] };
+  if (requiredValue(filter, "id") !== undefined) return { windows: singleLookup, lookup, prefilters: [] };
   const offsets = logRange(filter, statistics);
   if (
     offsets !== undefined &&
-    (needs === undefined || offsets.events <= estimateRows(all, statistics, needs))
+    (required === undefined || offsets.events <= estimateRows(all, statistics, required))
   )
-    return { windows: atOnce, needs: offsets, sieves: [] };
-  const own = areSkewedFewer(all, needs, statistics) ? punctualPart(all, filter, now) : all;
-  const unsifted = windowsWithin(own, selection, { needs, asked }, statistics);
-  const sieves = sievesOf(filter);
-  const most = Math.max(SORTED, selection.limit);
+    return { windows: singleLookup, lookup: offsets, prefilters: [] };
+  const unskewed = isSkewedScanCheaper(all, required, statistics) ? unskewedRange(all, filter, now) : all;
+  const unfiltered = windowsWithin(unskewed, query, { needs: required, asked: lookup }, statistics);
+  const prefilters = prefiltersOf(filter);
+  const maxRows = Math.max(MAX_SORTED, query.limit);
   const windows =
-    sieves.length === 0
-      ? unsifted
-      : siftWindows(unsifted, { isNewestFirst, keyed: keyedNeeds(filter), most }, statistics);
-  const earlier = skewedWindows({ from, before: own.from }, statistics);
-  const later = skewedWindows({ from: own.before, before }, statistics);
+    prefilters.length === 0
+      ? unfiltered
+      : addPrefilters(
+          unfiltered,
+          { isNewestFirst, pageIndexTerms: pageIndexTermsOf(filter), maxRows },
+          statistics,
+        );
+  const earlier = skewedWindows({ from, before: unskewed.from }, statistics);
+  const later = skewedWindows({ from: unskewed.before, before }, statistics);
   return {
     windows: isNewestFirst
       ? [...later.toReversed(), ...windows, ...earlier.toReversed()]
       : [...earlier, ...windows, ...later],
-    needs: asked,
-    sieves,
+    lookup,
+    prefilters,
   };
 }
 
 function windowsWithin(
-  stretch: Stretch,
-  { filter, order, limit }: Selection,
-  { needs, asked }: Readonly<Record<"needs" | "asked", TermNeeds | undefined>>,
+  range: TimeRange,
+  { filter, order, limit }: PageQuery,
+  { needs: required, asked: lookup }: Readonly<Record<"needs" | "asked", RequiredTerms | undefined>>,
   statistics: StoreStatistics,
 ): readonly Window[] {
   // For no time at all the index would give what a month has.
-  if (needs === undefined || asked === undefined || stretch.from >= stretch.before)
-    return [{ ...stretch, way: "walk", candidates: Infinity }];
-  const [kinds, depth] = [blockKinds(filter), depthOf(filter, needs)];
+  if (required === undefined || lookup === undefined || range.from >= range.before)
+    return [{ ...range, scan: "walk", candidates: Infinity }];
+  const [kinds, depth] = [blockKinds(filter), depthOf(filter, required)];
   return chooseWindows(
     {
-      ...stretch,
-      needs,
-      asked,
-      keyed: keyedNeeds(filter),
+      ...range,
+      required,
+      lookup,
+      pageIndexTerms: pageIndexTermsOf(filter),
       kinds,
       depth,
       isNewestFirst: order === "time desc",
@@ -123,23 +127,23 @@ function windowsWithin(
   );
 }
 
-function depthOf(filter: Filter | undefined, needs: TermNeeds): WindowQuery["depth"] {
-  if (!isDeep(filter)) return "attributes";
-  return checksOf(needs) === undefined ? "payload" : "terms";
+function depthOf(filter: Filter | undefined, required: RequiredTerms): WindowQuery["depth"] {
+  if (!needsPayload(filter)) return "attributes";
+  return checksOf(required) === undefined ? "payload" : "terms";
 }
 
 /** Whether it takes an event's terms or payload to see that it does not match. */
-export function isDeep(filter: Filter | undefined): boolean {
+export function needsPayload(filter: Filter | undefined): boolean {
   return filter !== undefined && costOf(filter) > 0;
 }
 
 /** About how many events match, as a rule more: by their terms and their times alone. */
-export function estimateEvents({ filter, now }: Question, statistics: StoreStatistics): number {
+export function estimateEvents({ filter, now }: SearchQuery, statistics: StoreStatistics): number {
   const range = logRange(filter, statistics);
   if (range !== undefined) return range.events;
   return estimateRows(
-    punctualPart(stretchOf(filter, now), filter, now),
+    unskewedRange(timeRangeOf(filter, now), filter, now),
     statistics,
-    filter && termNeeds(filter),
+    filter && requiredTerms(filter),
   );
 }

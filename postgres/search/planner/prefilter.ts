@@ -5,15 +5,15 @@ import { type Condition, type Filter } from "#core/filter/tree.ts";
 import { compileFilter } from "../../filter/compile.ts";
 import { isStorable } from "../../filter/values.ts";
 import { type Parameters } from "../../db/parameters.ts";
-import { isToldByShape, neededOfShape, UNKNOWN_SHAPE } from "./shape.ts";
-import { bindStretch, isWithin, occursWithin, type Stretch } from "./time-range.ts";
-import { termNeeds } from "./term-needs.ts";
+import { isDecidedByShape, impliedShapeCondition, UNKNOWN_SHAPE } from "./shape.ts";
+import { bindRange, isWithin, occursWithin, type TimeRange } from "./time-range.ts";
+import { requiredTerms } from "./required-terms.ts";
 
 // Ten million events have some hundred shapes (shape.ts), and as many sources. Where a condition is the same for all events of a shape or of a source,
 // one event of each is asked, and an index gives the events of those that passed (docs/decisions/search-sieves.md).
 
 /** What lets every event through that a filter matches, and decides by its shape or its source alone. */
-export interface Sieve {
+export interface Prefilter {
   readonly by: keyof typeof KEYS;
   readonly filter: Filter;
 }
@@ -25,16 +25,16 @@ const KEYS = {
 } as const;
 
 /** What a key says of a condition. */
-interface Knowledge {
+interface KeyRules {
   /** Whether it is true of all events with a key or of none. */
-  readonly tells: (condition: Condition) => boolean;
+  readonly decides: (condition: Condition) => boolean;
   /** Of another: what it tells, and each event fulfils of which that is true. */
-  readonly needed: (condition: Condition) => Condition | undefined;
+  readonly implied: (condition: Condition) => Condition | undefined;
 }
 
-const KNOWLEDGE: Readonly<Record<Sieve["by"], Knowledge>> = {
-  shape: { tells: isToldByShape, needed: neededOfShape },
-  source: { tells: isOnSource, needed: () => undefined },
+const KEY_RULES: Readonly<Record<Prefilter["by"], KeyRules>> = {
+  shape: { decides: isDecidedByShape, implied: impliedShapeCondition },
+  source: { decides: isOnSource, implied: () => undefined },
 };
 
 function isOnSource(condition: Condition): boolean {
@@ -43,42 +43,42 @@ function isOnSource(condition: Condition): boolean {
 }
 
 /** The sieves that may hold back more than the terms of a filter do; as a rule none. */
-export function sievesOf(filter: Filter | undefined): readonly Sieve[] {
+export function prefiltersOf(filter: Filter | undefined): readonly Prefilter[] {
   if (filter === undefined) return [];
-  const vague = conjunctsOf(filter).filter((each) => !isToldByTerms(each));
+  const inexact = conjunctsOf(filter).filter((each) => !isDecidedByTerms(each));
   return (["source", "shape"] as const).flatMap((by) =>
-    vague.some((each) => boundOf(each, "above", KNOWLEDGE[by]))
-      ? { by, filter: boundOf(filter, "above", KNOWLEDGE[by])! }
+    inexact.some((each) => approximate(each, "above", KEY_RULES[by]))
+      ? { by, filter: approximate(filter, "above", KEY_RULES[by])! }
       : [],
   );
 }
 
 /** A string of a payload or an extension may have the term of its word alone, which does not say where that stands. */
-function isToldByTerms(filter: Filter): boolean {
-  if (filter.kind === "and" || filter.kind === "or") return filter.of.every(isToldByTerms);
-  if (filter.kind !== "compare" || termNeeds(filter) === undefined) return false;
+function isDecidedByTerms(filter: Filter): boolean {
+  if (filter.kind === "and" || filter.kind === "or") return filter.of.every(isDecidedByTerms);
+  if (filter.kind !== "compare" || requiredTerms(filter) === undefined) return false;
   return (
     filter.value.kind !== "string" || (filter.field.kind !== "data" && filter.field.kind !== "extension")
   );
 }
 
 /** A filter that a key tells, and that matches all that this one does ("above") or nothing else ("below"); undefined: only all events, or none. */
-function boundOf(filter: Filter, side: "above" | "below", knowledge: Knowledge): Filter | undefined {
+function approximate(filter: Filter, side: "above" | "below", rules: KeyRules): Filter | undefined {
   switch (filter.kind) {
     case "and":
     case "or": {
-      const of = filter.of.flatMap((each) => boundOf(each, side, knowledge) ?? []);
+      const of = filter.of.flatMap((each) => approximate(each, side, rules) ?? []);
       const needsAll = (filter.kind === "or") === (side === "above");
       if (needsAll && of.length < filter.of.length) return undefined;
       return of.length > 1 ? { kind: filter.kind, of } : of[0];
     }
     case "not": {
-      const of = boundOf(filter.of, side === "above" ? "below" : "above", knowledge);
+      const of = approximate(filter.of, side === "above" ? "below" : "above", rules);
       return of && { kind: "not", of };
     }
     default:
-      if (knowledge.tells(filter)) return filter;
-      return side === "above" ? knowledge.needed(filter) : undefined;
+      if (rules.decides(filter)) return filter;
+      return side === "above" ? rules.implied(filter) : undefined;
   }
 }
 
@@ -89,25 +89,29 @@ export const MAX_KEYS = 5_000;
  * a share of what is left passes unasked, so that large ones leave some for the small.
  */
 const MAX_BYTES = 4 * 1024 * 1024;
-const SHARES = 16;
+const BUDGET_SHARES = 16;
 
 /**
- * SQL for a WITH: the keys that pass a sieve, of all that a finite stretch of time has, for {@link isSifted}. It is run where it is first needed,
+ * SQL for a WITH: the keys that pass a sieve, of all that a finite stretch of time has, for {@link passesPrefilter}. It is run where it is first needed,
  * and sees the events that the rest of its statement sees.
  */
-export function compileSieve({ by, filter }: Sieve, stretch: Stretch, parameters: Parameters): string {
+export function compilePrefilter(
+  { by, filter }: Prefilter,
+  range: TimeRange,
+  parameters: Parameters,
+): string {
   const { key, type, collate, next } = KEYS[by];
   const first = parameters.bind(by === "source" ? prefixOf(filter) : -(2n ** 63n), type);
   // Of whole months: else all events of a key would be read on the way to one of the stretch.
-  const months = occursWithin(bindStretch(wholeMonths(stretch), parameters));
+  const months = occursWithin(bindRange(wholeMonths(range), parameters));
   const bytes = costOf(filter) > 0 ? "data_size" : "0";
-  const isAsked = `${bytes} <= bytes_left / ${SHARES}`;
-  const passes = `case when ${isAsked} then ${compileFilter(filter, { parameters, now: 0 })} else true end`;
+  const isEvaluated = `${bytes} <= bytes_left / ${BUDGET_SHARES}`;
+  const passes = `case when ${isEvaluated} then ${compileFilter(filter, { parameters, now: 0 })} else true end`;
   return `passed_${by} (keys) as materialized (
 with recursive seen (key, next, passes, bytes_left) as (
   select null::${type}${collate}, ${first}${collate}, false, ${MAX_BYTES}
   union all
-  select ${key}, ${next}, ${passes}, bytes_left - case when ${isAsked} then ${bytes} else 0 end from seen, lateral (
+  select ${key}, ${next}, ${passes}, bytes_left - case when ${isEvaluated} then ${bytes} else 0 end from seen, lateral (
     select * from events.event where ${months} and ${key} >= seen.next order by ${key} limit 1
   ) as event${by === "source" ? ` where starts_with(source, ${first})` : ""}
 )
@@ -121,7 +125,7 @@ function prefixOf(filter: Filter): string {
   return prefixes.filter(isStorable).reduce((a, b) => (b.length > a.length ? b : a), "");
 }
 
-function wholeMonths({ from, before }: Stretch): Stretch {
+function wholeMonths({ from, before }: TimeRange): TimeRange {
   const startOf = (moment: number, months: number): number => {
     const day = new Date(new Date(moment).setUTCHours(0, 0, 0, 0));
     return day.setUTCMonth(day.getUTCMonth() + months, 1);
@@ -129,15 +133,15 @@ function wholeMonths({ from, before }: Stretch): Stretch {
   return { from: startOf(from, 0), before: startOf(before - 1, 1) };
 }
 
-const passedOf = (by: Sieve["by"]): string => `(select keys from passed_${by})::${KEYS[by].type}[]`;
+const passedOf = (by: Prefilter["by"]): string => `(select keys from passed_${by})::${KEYS[by].type}[]`;
 
 /** SQL: whether an event of some whole days passes a sieve, as a condition that its index serves. */
-export function isSifted({ by }: Sieve, days: readonly [string, string]): string {
+export function passesPrefilter({ by }: Prefilter, days: readonly [string, string]): string {
   return `${KEYS[by].key} = any (${passedOf(by)}) and ${isWithin("events.day_of(occurred_at)", days)}`;
 }
 
-/** SQL: whether a sieve is of use, and no more than so many events fulfil a condition with its {@link isSifted}. No further ones are read. */
-export function areFewSifted({ by }: Sieve, condition: string, most: string): string {
-  const some = `select from events.event where ${condition} order by ${KEYS[by].key} limit ${most} + 1`;
-  return `${passedOf(by)} is not null and (select count(*) from (${some}) as event) <= ${most}`;
+/** SQL: whether a sieve is of use, and no more than so many events fulfil a condition with its {@link passesPrefilter}. No further ones are read. */
+export function isPrefilterSelective({ by }: Prefilter, condition: string, limit: string): string {
+  const some = `select from events.event where ${condition} order by ${KEYS[by].key} limit ${limit} + 1`;
+  return `${passedOf(by)} is not null and (select count(*) from (${some}) as event) <= ${limit}`;
 }

@@ -1,56 +1,59 @@
 import { estimateRows, frequencyOf } from "./estimates.ts";
 import { type Window } from "./windows.ts";
-import { type StoreStatistics } from "./store-statistics.ts";
-import { between, common, overlap, spanOf, type Stretch } from "./time-range.ts";
-import { type TermNeeds } from "./term-needs.ts";
+import { type StoreStatistics } from "./statistics.ts";
+import { between, intersect, overlaps, spanOf, type TimeRange } from "./time-range.ts";
+import { type RequiredTerms } from "./required-terms.ts";
 import { DAY, wholeDays } from "./time-blocks.ts";
-import { reach } from "./timeline.ts";
+import { advanceBy } from "./timeline.ts";
 
 /** What windows are sifted for. */
-export interface SiftQuery {
+export interface PrefilterQuery {
   readonly isNewestFirst: boolean;
   /** What those have that a walk reads (`keyedNeeds`). */
-  readonly keyed: TermNeeds | undefined;
+  readonly pageIndexTerms: RequiredTerms | undefined;
   /** Events at most that a sieve is to give of one window. */
-  readonly most: number;
+  readonly maxRows: number;
 }
 
 /** So many events are read before a sieve is made, which takes about as long; and none is made for fewer than so many more. */
-const UNSIFTED = 10_000;
+const UNFILTERED_ROWS = 10_000;
 /** A window is gone through by a sieve where that leaves one of so many of its events, or fewer: each is counted, then read and sorted. */
-const SPARED = 4;
+const MIN_REDUCTION = 4;
 /** So many do no harm, however few a window is thought to have. */
-const FEW = 100;
+const MIN_LIMIT = 100;
 
 /**
  * Windows for the same time in the same order, of which those after the first thousands of events may be gone through by a sieve (sieve.ts). Their
  * walks are parted into days: so what was frequent once, and is sent no more, is walked to from its last day on.
  */
-export function siftWindows(
+export function addPrefilters(
   windows: readonly Window[],
-  query: SiftQuery,
+  query: PrefilterQuery,
   statistics: StoreStatistics,
 ): readonly Window[] {
-  const { isNewestFirst, keyed, most } = query;
+  const { isNewestFirst, pageIndexTerms, maxRows } = query;
   const readIn = (window: Window): number =>
-    window.way === "walk" ? estimateRows(window, statistics, keyed) : window.candidates;
-  if (windows.reduce((sum, window) => sum + readIn(window), 0) <= 2 * UNSIFTED) return windows;
-  const known = unbrokenMonths(spanOf(windows), statistics);
-  let left = UNSIFTED;
+    window.scan === "walk" ? estimateRows(window, statistics, pageIndexTerms) : window.candidates;
+  if (windows.reduce((sum, window) => sum + readIn(window), 0) <= 2 * UNFILTERED_ROWS) return windows;
+  const known = contiguousMonths(spanOf(windows), statistics);
+  let left = UNFILTERED_ROWS;
   return windows.flatMap((window) => {
     const read = readIn(window);
     const head = left;
     left -= read;
     if (left >= 0) return window;
-    const rest = common(window.way === "walk" ? beyond(window, head, query, statistics) : window, known);
-    if (!overlap(rest, rest)) return window;
-    const parts = window.way === "walk" ? byDays(rest, statistics) : [rest];
+    const rest = intersect(
+      window.scan === "walk" ? remainderAfter(window, head, query, statistics) : window,
+      known,
+    );
+    if (!overlaps(rest, rest)) return window;
+    const parts = window.scan === "walk" ? byDays(rest, statistics) : [rest];
     const all = [
       ...partOf(window, { from: window.from, before: rest.from }),
-      ...parts.flatMap((stretch) =>
-        partOf(window, stretch).map((part) => ({
+      ...parts.flatMap((range) =>
+        partOf(window, range).map((part) => ({
           ...part,
-          sifted: Math.min(most, Math.max(FEW, Math.floor(readIn(part) / SPARED))),
+          sifted: Math.min(maxRows, Math.max(MIN_LIMIT, Math.floor(readIn(part) / MIN_REDUCTION))),
         })),
       ),
       ...partOf(window, { from: rest.before, before: window.before }),
@@ -58,11 +61,11 @@ export function siftWindows(
     return isNewestFirst ? all.toReversed() : all;
   });
 
-  function partOf(window: Window, stretch: Stretch): readonly Window[] {
-    if (stretch.from >= stretch.before) return [];
-    const rows = estimateRows(stretch, statistics);
+  function partOf(window: Window, range: TimeRange): readonly Window[] {
+    if (range.from >= range.before) return [];
+    const rows = estimateRows(range, statistics);
     return [
-      { ...window, ...stretch, candidates: window.way === "walk" ? rows : Math.min(rows, window.candidates) },
+      { ...window, ...range, candidates: window.scan === "walk" ? rows : Math.min(rows, window.candidates) },
     ];
   }
 }
@@ -71,38 +74,38 @@ export function siftWindows(
  * Of the months with events those that follow each other and have most of a stretch. Where one is missing, PostgreSQL cannot leave the default
  * partition out, and a sieve would go through all of that for each key.
  */
-function unbrokenMonths(stretch: Stretch, statistics: StoreStatistics): Stretch {
-  const runs: Stretch[] = [];
+function contiguousMonths(range: TimeRange, statistics: StoreStatistics): TimeRange {
+  const runs: TimeRange[] = [];
   for (const { from, before } of statistics.months)
     runs.push({ from: runs.at(-1)?.before === from ? runs.pop()!.from : from, before });
-  const rowsOf = (run: Stretch): number => estimateRows(common(run, stretch), statistics);
+  const rowsOf = (run: TimeRange): number => estimateRows(intersect(run, range), statistics);
   return runs.reduce((a, b) => (rowsOf(b) > rowsOf(a) ? b : a));
 }
 
 /** What is left of a stretch when a walk has read so many events. */
-function beyond(
-  stretch: Stretch,
+function remainderAfter(
+  range: TimeRange,
   reads: number,
-  { isNewestFirst, keyed }: SiftQuery,
+  { isNewestFirst, pageIndexTerms }: PrefilterQuery,
   { months }: StoreStatistics,
-): Stretch {
-  if (reads <= 0 || stretch.from >= stretch.before) return stretch;
-  const [start, stop] = isNewestFirst ? [stretch.before, stretch.from] : [stretch.from, stretch.before];
-  const course = { months: isNewestFirst ? months.toReversed() : months, stop, isNewestFirst };
+): TimeRange {
+  if (reads <= 0 || range.from >= range.before) return range;
+  const [start, stop] = isNewestFirst ? [range.before, range.from] : [range.from, range.before];
+  const direction = { months: isNewestFirst ? months.toReversed() : months, stop, isNewestFirst };
   return between(
-    reach(course, start, reads, (month) => (keyed ? frequencyOf(keyed, month) : 1)),
+    advanceBy(direction, start, reads, (month) => (pageIndexTerms ? frequencyOf(pageIndexTerms, month) : 1)),
     stop,
   );
 }
 
 /** A finite stretch in parts that end with a day, oldest first; days of few events go together. */
-function byDays(stretch: Stretch, statistics: StoreStatistics): readonly Stretch[] {
-  const parts: Stretch[] = [];
-  let from = stretch.from;
-  for (let before = wholeDays(stretch).from + DAY; before < stretch.before; before += DAY) {
-    if (estimateRows({ from, before }, statistics) < UNSIFTED) continue;
+function byDays(range: TimeRange, statistics: StoreStatistics): readonly TimeRange[] {
+  const parts: TimeRange[] = [];
+  let from = range.from;
+  for (let before = wholeDays(range).from + DAY; before < range.before; before += DAY) {
+    if (estimateRows({ from, before }, statistics) < UNFILTERED_ROWS) continue;
     parts.push({ from, before });
     from = before;
   }
-  return [...parts, { from, before: stretch.before }];
+  return [...parts, { from, before: range.before }];
 }

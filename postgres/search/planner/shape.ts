@@ -11,7 +11,7 @@ import { ANY_ELEMENT, MAX_PATH, MAX_TERMS_BYTES } from "#core/search/terms.ts";
 export const UNKNOWN_SHAPE = 0n;
 
 /** The attributes whose values are part of the shape. */
-const KINDS = ["type", "dataschema", "datacontenttype"] as const;
+const SHAPE_ATTRIBUTES = ["type", "dataschema", "datacontenttype"] as const;
 
 /**
  * What an event is without its values: its type, schema and media type, which attributes it has, and which paths its payload has, up to {@link MAX_PATH}
@@ -27,19 +27,19 @@ export function shapeOf(event: CloudEvent, payload: SearchablePayload | undefine
   // A megabyte of names took a quarter of a second.
   if (payload?.form === "json" && event.data!.bytes.byteLength > MAX_TERMS_BYTES) return UNKNOWN_SHAPE;
   let text = "";
-  for (const name of KINDS) text += event[name] === undefined ? "-" : framed(event[name]);
+  for (const name of SHAPE_ATTRIBUTES) text += event[name] === undefined ? "-" : lengthPrefixed(event[name]);
   for (const value of [subject, time, severityOf(event), tagsOf(event)[0]])
     text += value === undefined ? "-" : "+";
-  for (const name of [...extensions.keys()].toSorted()) text += framed(name);
+  for (const name of [...extensions.keys()].toSorted()) text += lengthPrefixed(name);
   if (payload?.form === "json") text += `(${pathsOf([payload.root], MAX_PATH)})`;
   return BigInt.asIntN(64, BigInt(`0x${hash("sha256", text).slice(0, 16)}`));
 }
 
 /** Whether a condition is true of all events of a shape or of none, and not of every shape alike. */
-export function isToldByShape(condition: Condition): boolean {
+export function isDecidedByShape(condition: Condition): boolean {
   if (condition.kind === "text") return false;
   const { field } = condition;
-  if (field.kind === "string" && KINDS.some((name) => name === field.name)) return true;
+  if (field.kind === "string" && SHAPE_ATTRIBUTES.some((name) => name === field.name)) return true;
   if (condition.kind !== "present") return false;
   switch (field.kind) {
     case "data":
@@ -57,7 +57,7 @@ export function isToldByShape(condition: Condition): boolean {
 }
 
 /** A condition that the shape tells, and that every event fulfils of which this one is true: it has the field, or what that lies in. */
-export function neededOfShape(condition: Condition): Condition | undefined {
+export function impliedShapeCondition(condition: Condition): Condition | undefined {
   if (condition.kind === "text") return undefined;
   const { field } = condition;
   if (field.kind === "data") {
@@ -69,7 +69,7 @@ export function neededOfShape(condition: Condition): Condition | undefined {
   }
   // An event without a time is compared by when it was received.
   const present = { kind: "present", field } as const;
-  return field.kind !== "time" && isToldByShape(present) ? present : undefined;
+  return field.kind !== "time" && isDecidedByShape(present) ? present : undefined;
 }
 
 function isInShape(segment: Segment): boolean {
@@ -84,7 +84,7 @@ function isFieldName(name: string): boolean {
   return !MAP_KEY.test(name);
 }
 
-function framed(text: string): string {
+function lengthPrefixed(text: string): string {
   return `${text.length}:${text}`;
 }
 
@@ -105,7 +105,7 @@ function pathsOf(values: readonly unknown[], depth: number): string {
   }
   let text = elements.length > 0 ? `[${pathsOf(elements, depth - 1)}]` : "";
   for (const name of [...members.keys()].toSorted())
-    text += `${framed(name)}${pathsOf(members.get(name)!, depth - 1)};`;
+    text += `${lengthPrefixed(name)}${pathsOf(members.get(name)!, depth - 1)};`;
   return text;
 }
 

@@ -1,10 +1,10 @@
-import { between, type Stretch } from "./time-range.ts";
+import { between, type TimeRange } from "./time-range.ts";
 
 /** About how many events of a month there are before some moments (milliseconds since 1970), both never falling. Between two they are evenly spread. */
 export type Timeline = readonly { readonly time: number; readonly rows: number }[];
 
 /** What is known of when the events of a month happened. */
-export interface MonthSample extends Stretch {
+export interface MonthSample extends TimeRange {
   readonly rows: number;
   /** How many of them came after ANALYZE. */
   readonly added: number;
@@ -66,12 +66,12 @@ function interpolate(timeline: Timeline, given: Axis, value: number, wanted: Axi
 }
 
 /** About how many events there are in a stretch of time. */
-export function rowsIn(timeline: Timeline, { from, before }: Stretch): number {
+export function rowsIn(timeline: Timeline, { from, before }: TimeRange): number {
   return Math.max(0, rowsBefore(timeline, before) - rowsBefore(timeline, from));
 }
 
 /** A way through the time. */
-export interface Course<M> {
+export interface ScanDirection<M> {
   /** In the order in which it comes to them. */
   readonly months: readonly M[];
   /** Where it ends. */
@@ -80,8 +80,8 @@ export interface Course<M> {
 }
 
 /** The moment beyond `at` until which there are so many events, each counted by a weight; `stop` where there are fewer. */
-export function reach<M extends { readonly timeline: Timeline }>(
-  { months, stop, isNewestFirst }: Course<M>,
+export function advanceBy<M extends { readonly timeline: Timeline }>(
+  { months, stop, isNewestFirst }: ScanDirection<M>,
   at: number,
   count: number,
   weightOf: (month: M) => number,

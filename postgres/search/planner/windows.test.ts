@@ -3,10 +3,10 @@ import { expect, test } from "vitest";
 
 import { filterOf } from "#core/testing/event-sketch.ts";
 
-import { rareNeeds } from "./estimates.ts";
+import { selectiveTerms } from "./estimates.ts";
 import { chooseWindows, MAX_WINDOWS, type Window, type WindowQuery } from "./windows.ts";
-import { type MonthStatistics, type StoreStatistics } from "./store-statistics.ts";
-import { type TermNeeds } from "./term-needs.ts";
+import { type MonthStatistics, type StoreStatistics } from "./statistics.ts";
+import { type RequiredTerms } from "./required-terms.ts";
 import { blockKinds } from "./time-blocks.ts";
 import { type MonthSample, timelineOf } from "./timeline.ts";
 
@@ -17,7 +17,7 @@ const MONTH = 30 * DAY;
 function month(
   index: number,
   rows: number,
-  sketch: Partial<MonthSample & MonthStatistics> = {},
+  overrides: Partial<MonthSample & MonthStatistics> = {},
 ): MonthStatistics {
   const from = index * MONTH;
   const before = from + MONTH;
@@ -29,7 +29,7 @@ function month(
     head: undefined,
     times: [from, before - 2],
     peaks: [],
-    ...sketch,
+    ...overrides,
   };
   return { frequencyOf: (term) => 0.5 / 10 ** term, ...sample, timeline: timelineOf(sample) };
 }
@@ -41,25 +41,25 @@ const storeOf = (...months: MonthStatistics[]): StoreStatistics => ({
   end: (months.at(-1)?.timeline.at(-1)?.time ?? Infinity) + 1,
 });
 const MILLION = storeOf(...[0, 1, 2].map((index) => month(index, 1_000_000)));
-const terms = (...all: number[]): TermNeeds => ({ kind: "terms", all });
-const query = (needs: TermNeeds, sketch: Partial<WindowQuery> = {}): WindowQuery => ({
-  needs,
-  asked: needs,
-  keyed: undefined,
+const terms = (...all: number[]): RequiredTerms => ({ kind: "terms", all });
+const query = (required: RequiredTerms, overrides: Partial<WindowQuery> = {}): WindowQuery => ({
+  required,
+  lookup: required,
+  pageIndexTerms: undefined,
   kinds: blockKinds(undefined),
   depth: "attributes",
   isNewestFirst: true,
   from: -Infinity,
   before: Infinity,
   limit: 51,
-  ...sketch,
+  ...overrides,
 });
 /** The windows in which events are expected. */
-const choose = (asked: WindowQuery, statistics = MILLION): readonly Window[] =>
-  chooseWindows(asked, statistics).filter(({ candidates }) => candidates > 0);
+const choose = (request: WindowQuery, statistics = MILLION): readonly Window[] =>
+  chooseWindows(request, statistics).filter(({ candidates }) => candidates > 0);
 /** Each way once for as long as it lasts. */
-const waysOf = (windows: readonly Window[]): string =>
-  windows.flatMap(({ way }, index) => (way === windows[index - 1]?.way ? [] : way)).join(" ");
+const scansOf = (windows: readonly Window[]): string =>
+  windows.flatMap(({ scan: way }, index) => (way === windows[index - 1]?.scan ? [] : way)).join(" ");
 
 test("what is rare is gathered at once, over all months", () => {
   expect(chooseWindows(query(terms(6)), MILLION)).toMatchObject([
@@ -68,18 +68,18 @@ test("what is rare is gathered at once, over all months", () => {
 });
 
 test("what is frequent is walked over", () => {
-  expect(waysOf(choose(query(terms(0))))).toBe("walk");
+  expect(scansOf(choose(query(terms(0))))).toBe("walk");
 });
 
 test("what is walked over has an end, where it costs less to gather the rest than to walk over all of it in vain", () => {
   const windows = choose(query(terms(1)));
-  expect(waysOf(windows)).toBe("walk blocks gather");
+  expect(scansOf(windows)).toBe("walk blocks gather");
   expect(windows[0]!.from).toBeGreaterThan(3 * MONTH - 2 * DAY);
 });
 
 test("what is in between is gathered from a short stretch first, then from longer ones, then month by month", () => {
   const windows = choose(query(terms(2)));
-  expect(waysOf(windows)).toBe("blocks gather");
+  expect(scansOf(windows)).toBe("blocks gather");
   expect(windows[0]!.candidates).toBeGreaterThan(51);
   expect(windows[0]!.candidates).toBeLessThan(4 * 51);
   expect(windows.slice(-2)).toMatchObject([
@@ -92,7 +92,7 @@ test("of a few days not all is gathered where the newest of it are enough", () =
   // One event in 500 of 5.5 million.
   const large = storeOf(month(0, 5_500_000, { frequencyOf: () => 0.002 }));
   const windows = choose(query(terms(0), { from: 20 * DAY, before: 25 * DAY }), large);
-  expect(waysOf(windows)).toBe("blocks");
+  expect(scansOf(windows)).toBe("blocks");
   expect(windows[0]!.from).toBeGreaterThan(24 * DAY);
 });
 
@@ -135,25 +135,25 @@ test("of what is sent no more, not all of its last month is gathered", () => {
 
 test("what has only begun to be sent is not walked to through the months before", () => {
   const store = storeOf(month(0, 200_000, { frequencyOf: () => 1e-6 }), month(1, 5_000));
-  const [first] = choose(query(terms(0), { keyed: terms(0), isNewestFirst: false }), store);
-  expect(first!.way).not.toBe("walk");
+  const [first] = choose(query(terms(0), { pageIndexTerms: terms(0), isNewestFirst: false }), store);
+  expect(first!.scan).not.toBe("walk");
 });
 
 test("for what is later than anything known of, its month is gathered only where it is rare", () => {
   const store = storeOf(month(0, 1_000_000, { times: [0, 10 * DAY] }));
-  expect(waysOf(chooseWindows(query(terms(6), { from: 11 * DAY }), store))).toBe("gather");
-  expect(waysOf(chooseWindows(query(terms(1), { from: 11 * DAY }), store))).toBe("walk");
+  expect(scansOf(chooseWindows(query(terms(6), { from: 11 * DAY }), store))).toBe("gather");
+  expect(scansOf(chooseWindows(query(terms(1), { from: 11 * DAY }), store))).toBe("walk");
   const onward = query(terms(2), { from: 9.9 * DAY, isNewestFirst: false });
-  expect(waysOf(chooseWindows(onward, store))).toBe("blocks walk");
+  expect(scansOf(chooseWindows(onward, store))).toBe("blocks walk");
 });
 
 test("without statistics it gathers", () => {
-  expect(waysOf(chooseWindows(query(terms(0)), storeOf()))).toBe("gather");
+  expect(scansOf(chooseWindows(query(terms(0)), storeOf()))).toBe("gather");
 });
 
 test("whatever the statistics say, the windows are all of the time that is asked about, once, in order", () => {
   const moment = (none: number) => fc.option(fc.integer({ min: -MONTH, max: 5 * MONTH }), { nil: none });
-  const needs = fc.constantFrom<TermNeeds>(
+  const required = fc.constantFrom<RequiredTerms>(
     ...[0, 1, 2, 3, 4, 9].map((term) => ({ kind: "terms" as const, all: [term] })),
     {
       kind: "and",
@@ -169,8 +169,8 @@ test("whatever the statistics say, the windows are all of the time that is asked
       ],
     },
   );
-  const asked = fc.record({
-    needs,
+  const request = fc.record({
+    needs: required,
     depth: fc.constantFrom("attributes", "terms", "payload"),
     kinds: fc.constantFrom("word", "source = /a", "subject = a").map((text) => blockKinds(filterOf(text))),
     isNewestFirst: fc.boolean(),
@@ -190,8 +190,8 @@ test("whatever the statistics say, the windows are all of the time that is asked
       }),
       { maxLength: 8 },
     )
-    .map((sketches) =>
-      sketches.map(({ rows, added, peak, isKnown, pace, rarity }, index) =>
+    .map((samples) =>
+      samples.map(({ rows, added, peak, isKnown, pace, rarity }, index) =>
         month(index, rows + added, {
           added,
           peaks: peak === 0 ? [] : [{ time: index * MONTH + DAY / 3, share: peak }],
@@ -201,7 +201,7 @@ test("whatever the statistics say, the windows are all of the time that is asked
       ),
     );
   fc.assert(
-    fc.property(asked, months, (each, statistics) => {
+    fc.property(request, months, (each, statistics) => {
       const windows = chooseWindows(query(each.needs, each), storeOf(...statistics));
       const oldestFirst = each.isNewestFirst ? windows.toReversed() : windows;
       expect(oldestFirst[0]!.from).toBe(each.from);
@@ -216,12 +216,12 @@ test("whatever the statistics say, the windows are all of the time that is asked
 });
 
 test("the index is not asked for a frequent term beside a rare one", () => {
-  const either = (...of: TermNeeds[]): TermNeeds => ({ kind: "or", of });
-  expect(rareNeeds(terms(0, 4), MILLION)).toEqual(terms(4));
-  expect(rareNeeds(terms(0, 1, 2), MILLION)).toEqual(terms(2, 1));
-  expect(rareNeeds({ kind: "and", of: [terms(0), either(terms(4), terms(5))] }, MILLION)).toEqual(
+  const either = (...of: RequiredTerms[]): RequiredTerms => ({ kind: "or", of });
+  expect(selectiveTerms(terms(0, 4), MILLION)).toEqual(terms(4));
+  expect(selectiveTerms(terms(0, 1, 2), MILLION)).toEqual(terms(2, 1));
+  expect(selectiveTerms({ kind: "and", of: [terms(0), either(terms(4), terms(5))] }, MILLION)).toEqual(
     either(terms(4), terms(5)),
   );
-  expect(rareNeeds(either(terms(0, 4), terms(1)), MILLION)).toEqual(either(terms(4), terms(1)));
-  expect(rareNeeds(terms(0, 4), storeOf())).toEqual(terms(0, 4));
+  expect(selectiveTerms(either(terms(0, 4), terms(1)), MILLION)).toEqual(either(terms(4), terms(1)));
+  expect(selectiveTerms(terms(0, 4), storeOf())).toEqual(terms(0, 4));
 });

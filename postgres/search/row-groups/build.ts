@@ -5,18 +5,18 @@ import { floorMicros } from "#core/encoding/timestamp.ts";
 
 import { encodeArray, encodeTimestamptz } from "../../db/binary-format.ts";
 import {
-  offsetsBehind,
-  ROWS_OF_STRETCH,
-  STRETCH,
-  stretchesBehind,
-  stretchValues,
+  countPendingOffsets,
+  ROWS_OF_RANGE,
+  RANGES,
+  lockPendingRanges,
+  rangeValues,
 } from "../../log/segments.ts";
 import { type Database } from "../../db/pool.ts";
 import { transaction, type Tx } from "../../db/tx.ts";
 import { boundedText, bytesOf, createColumn, encodeColumn, MAX_EVENTS, TAGS_TEXT } from "./columns.ts";
 
 /** What one step came to. */
-export interface Grouped {
+export interface GroupRowsResult {
   /** Rows that are in groups now. */
   readonly rows: number;
   /** Offsets that it left to the next step. */
@@ -28,21 +28,21 @@ export interface GroupRowsOptions {
   /** The extension attributes that get columns. */
   readonly extensions: readonly string[];
   /** With fewer offsets to come to it waits for more. Default 2,048: searches look at the rest by themselves, 3 µs each. */
-  readonly least?: number;
+  readonly minOffsets?: number;
 }
 
-const LEAST = 2_048;
+const DEFAULT_MIN_OFFSETS = 2_048;
 /**
  * Terms that fewer than one in so many of the events have are left out: with all, a group would take 250 B an event. Of a small group, as of
  * those that came late, all are kept, or it would seldom be known of one how rare it is there.
  */
-export const RARE = 512;
-const SMALL = 1_024;
+export const RARE_TERM_RATIO = 512;
+const SMALL_GROUP_ROWS = 1_024;
 
 const MICROS_PER_DAY = 86_400_000_000n;
 
 /** What is read of a row, in this order; then come the extension attributes. Texts, as PostgreSQL writes them. */
-const [MOMENT, SEVERITY, TYPE, SOURCE, SUBJECT, TAGS, TERMS, EXTENSIONS] = [0, 1, 2, 3, 4, 5, 6, 7] as const;
+const [TIME, SEVERITY, TYPE, SOURCE, SUBJECT, TAGS, TERMS, EXTENSIONS] = [0, 1, 2, 3, 4, 5, 6, 7] as const;
 
 type Row = readonly (string | null)[];
 
@@ -51,7 +51,7 @@ const MAX_TERMS = 1_024;
 const MAX_ALL_TERMS = 2_000_000;
 
 const ROWS = `
-with ${STRETCH}
+with ${RANGES}
 select stored.* from stretch cross join lateral (
   select (extract(epoch from occurred_at) * 1000000)::numeric(24, 0), severity, ${["type", "source", "subject", TAGS_TEXT].map(boundedText).join(", ")},
     case when cardinality(terms) <= ${MAX_TERMS} then terms::text end`;
@@ -60,22 +60,25 @@ select stored.* from stretch cross join lateral (
  * Puts what was stored since into groups, or a portion of that, and moves the positions past it, in one transaction: however it ends, each row is
  * in one group or is still to come. undefined where another process is at it.
  */
-export async function groupRows(db: Database, options: GroupRowsOptions): Promise<Grouped | undefined> {
-  const { extensions, least = LEAST } = options;
-  if ((await offsetsBehind(db, "grouped_offset")) < Math.max(least, 1)) return { rows: 0, lag: 0 };
+export async function groupRows(
+  db: Database,
+  options: GroupRowsOptions,
+): Promise<GroupRowsResult | undefined> {
+  const { extensions, minOffsets: least = DEFAULT_MIN_OFFSETS } = options;
+  if ((await countPendingOffsets(db, "grouped_offset")) < Math.max(least, 1)) return { rows: 0, lag: 0 };
   return transaction(db, async (tx) => {
     const lock = await tx.query<{ held: boolean }>({
       text: "select pg_try_advisory_xact_lock(hashtext('weir.row-groups')) as held",
     });
     if (!lock.rows[0]!.held) return undefined;
-    const stretches = await stretchesBehind(tx, "grouped_offset", MAX_EVENTS);
+    const ranges = await lockPendingRanges(tx, "grouped_offset", MAX_EVENTS);
     // `offset 0` has PostgreSQL look the rows of each stretch up, and not join them with all events.
     const statement: pg.QueryArrayConfig = {
       text: `${ROWS}${extensions.map((_, index) => `, ${boundedText(`extensions ->> $${9 + index}`)}`).join("")}
-    ${ROWS_OF_STRETCH}
+    ${ROWS_OF_RANGE}
     offset 0
 ) as stored`,
-      values: [...stretchValues(stretches), ...extensions],
+      values: [...rangeValues(ranges), ...extensions],
       rowMode: "array",
       types: { getTypeParser: () => String },
     };
@@ -90,9 +93,9 @@ export async function groupRows(db: Database, options: GroupRowsOptions): Promis
         from unnest($1::int8[], $2::int8[], $3::int8[]) as reached (era, to_offset, bound) where held.era = reached.era
         returning bound - grouped_offset as lag`,
       values: [
-        stretches.map(({ era }) => era),
-        stretches.map(({ to }) => to),
-        stretches.map(({ bound }) => bound),
+        ranges.map(({ segment: era }) => era),
+        ranges.map(({ to }) => to),
+        ranges.map(({ end: bound }) => bound),
       ],
     });
     const lag = reached.rows.reduce((sum, each) => sum + Number(each.lag), 0);
@@ -104,7 +107,7 @@ export async function groupRows(db: Database, options: GroupRowsOptions): Promis
 function byDay(rows: readonly Row[]): ReadonlyMap<bigint, readonly Row[]> {
   const days = new Map<bigint, Row[]>();
   for (const row of rows) {
-    const day = floorMicros(BigInt(row[MOMENT]!), MICROS_PER_DAY);
+    const day = floorMicros(BigInt(row[TIME]!), MICROS_PER_DAY);
     const own = days.get(day);
     if (own === undefined) days.set(day, [row]);
     else own.push(row);
@@ -124,12 +127,12 @@ async function insertGroup(
   extensions: readonly string[],
 ): Promise<void> {
   // Microseconds of one day are exact as doubles.
-  const times = Float64Array.from(rows, (row) => Number(BigInt(row[MOMENT]!) - day));
+  const times = Float64Array.from(rows, (row) => Number(BigInt(row[TIME]!) - day));
   const bound = (of: (a: number, b: number) => number): Buffer =>
     encodeTimestamptz(day + BigInt(times.reduce((a, b) => of(a, b))));
   const column = (at: number): Buffer | undefined => {
-    const made = createColumn(rows.map((row) => row[at]!));
-    return made && encodeColumn(made);
+    const created = createColumn(rows.map((row) => row[at]!));
+    return created && encodeColumn(created);
   };
   const terms = collectTerms(rows.map((row) => row[TERMS]!));
   await tx.query({
@@ -148,20 +151,20 @@ async function insertGroup(
         "bytea",
         extensions.map((_, index) => column(EXTENSIONS + index)),
       ),
-      terms?.least ?? null,
+      terms?.minEvents ?? null,
       terms && encodeArray("int4", terms.terms),
       terms && encodeArray("int4", terms.ends),
-      terms && bytesOf(terms.places),
+      terms && bytesOf(terms.rowIndexes),
     ],
   });
 }
 
 /** The terms that are kept, and the places of the events that have each, one list after another. */
 interface Terms {
-  readonly least: number;
+  readonly minEvents: number;
   readonly terms: readonly number[];
   readonly ends: readonly number[];
-  readonly places: Uint16Array;
+  readonly rowIndexes: Uint16Array;
 }
 
 /** undefined where an event has not all of its terms, or too many. */
@@ -177,7 +180,7 @@ function collectTerms(texts: readonly (string | null)[]): Terms | undefined {
     events.push(own);
   }
   if (counts.has(INCOMPLETE_TERM)) return undefined;
-  const least = texts.length <= SMALL ? 1 : Math.ceil(texts.length / RARE);
+  const least = texts.length <= SMALL_GROUP_ROWS ? 1 : Math.ceil(texts.length / RARE_TERM_RATIO);
   const terms: number[] = [];
   const ends: number[] = [];
   const next = new Map<number, number>();
@@ -188,16 +191,16 @@ function collectTerms(texts: readonly (string | null)[]): Terms | undefined {
     terms.push(term);
     ends.push((end += count));
   }
-  const places = new Uint16Array(end);
-  for (const [place, own] of events.entries()) {
+  const rowIndexes = new Uint16Array(end);
+  for (const [rowIndex, own] of events.entries()) {
     for (const term of own) {
       const at = next.get(term);
       if (at === undefined) continue;
-      places[at] = place;
+      rowIndexes[at] = rowIndex;
       next.set(term, at + 1);
     }
   }
-  return { least, terms, ends, places };
+  return { minEvents: least, terms, ends, rowIndexes };
 }
 
 /** An array of PostgreSQL as it writes it, `{1,-2}`: several times as fast as splitting it, and most of what a step takes. */

@@ -1,22 +1,22 @@
 import { createParameters } from "../../db/parameters.ts";
-import { type Places } from "./row-indexes.ts";
+import { type RowIndexes } from "./row-indexes.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { decodeColumn, type StoredColumn, toFloat64s, toUint16s } from "./columns.ts";
 import { type Column, type ColumnName, type Part, type RowGroup } from "./filter.ts";
 
 /** What a process keeps of the groups of a database: a group never changes, and people ask about the last days again and again. */
-export interface Held {
+export interface GroupCache {
   /** By their ids, as far as they were read. */
-  readonly groups: Map<string, HeldGroup>;
+  readonly groups: Map<string, CachedGroup>;
   /** Of each column the values of all groups, so that these are counted by their codes alone: by their texts it took a third of the time. */
   readonly dictionaries: Map<ColumnName, Dictionary>;
   bytes: number;
 }
 
-interface HeldGroup extends RowGroup {
+interface CachedGroup extends RowGroup {
   readonly columns: Map<ColumnName, Column | undefined>;
-  readonly terms: Map<number, Places | undefined>;
+  readonly terms: Map<number, RowIndexes | undefined>;
 }
 
 interface Dictionary {
@@ -25,67 +25,67 @@ interface Dictionary {
 }
 
 /** With more bytes it begins anew, as no value can leave a dictionary. A million events with seven facets take some 70 MiB. */
-const MAX_HELD_BYTES = 128 * 1024 * 1024;
+const MAX_CACHE_BYTES = 128 * 1024 * 1024;
 /** What a group or a part of it, and a value, take beside their contents. */
 const PART_BYTES = 300;
 const VALUE_BYTES = 70;
 
-const heldBy = new WeakMap<Database, Held>();
+const caches = new WeakMap<Database, GroupCache>();
 
 /** What is kept of a database. A question stays with the one that it was given, whose codes are its own. */
-export function heldOf(db: Database): Held {
-  const held = heldBy.get(db);
-  if (held !== undefined && held.bytes <= MAX_HELD_BYTES) return held;
-  const fresh: Held = { groups: new Map(), dictionaries: new Map(), bytes: 0 };
-  heldBy.set(db, fresh);
+export function cacheOf(db: Database): GroupCache {
+  const cache = caches.get(db);
+  if (cache !== undefined && cache.bytes <= MAX_CACHE_BYTES) return cache;
+  const fresh: GroupCache = { groups: new Map(), dictionaries: new Map(), bytes: 0 };
+  caches.set(db, fresh);
   return fresh;
 }
 
 /** Groups that one statement reads: while they are taken in, the process does nothing else. */
-const PORTION = 16;
+const BATCH_SIZE = 16;
 
 /** The groups with these parts; undefined where one is gone, as with a month that retention took out, or does not tell of one. */
-export async function holdGroups(
+export async function loadGroups(
   db: Database,
-  held: Held,
+  cache: GroupCache,
   { ids, parts }: { readonly ids: readonly string[]; readonly parts: readonly Part[] },
   signal: AbortSignal | undefined,
 ): Promise<readonly RowGroup[] | undefined> {
-  const { groups } = held;
-  const lacks = (id: string, part: Part): boolean => holding(groups.get(id), part)?.has(part) !== true;
-  const tells = (id: string): boolean =>
-    groups.has(id) && parts.every((part) => holding(groups.get(id), part)!.get(part) !== undefined);
-  const open = ids.filter((id) => !tells(id));
-  for (let at = 0; at < open.length; at += PORTION) {
-    const portion = open.slice(at, at + PORTION);
-    const unknown = portion.filter((id) => !groups.has(id));
-    const lacking = parts.filter((part) => portion.some((id) => lacks(id, part)));
-    if (unknown.length + lacking.length > 0)
-      for (const stored of await readParts(db, { ids: portion, unknown, parts: lacking }, signal))
-        hold(held, stored, lacking);
-    if (!portion.every(tells)) return undefined;
+  const { groups } = cache;
+  const lacks = (id: string, part: Part): boolean => partsOf(groups.get(id), part)?.has(part) !== true;
+  const isComplete = (id: string): boolean =>
+    groups.has(id) && parts.every((part) => partsOf(groups.get(id), part)!.get(part) !== undefined);
+  const incomplete = ids.filter((id) => !isComplete(id));
+  for (let at = 0; at < incomplete.length; at += BATCH_SIZE) {
+    const batch = incomplete.slice(at, at + BATCH_SIZE);
+    const unknown = batch.filter((id) => !groups.has(id));
+    const missing = parts.filter((part) => batch.some((id) => lacks(id, part)));
+    if (unknown.length + missing.length > 0)
+      for (const stored of await readParts(db, { ids: batch, unknown, parts: missing }, signal))
+        addParts(cache, stored, missing);
+    if (!batch.every(isComplete)) return undefined;
   }
   return ids.map((id) => groups.get(id)!);
 }
 
-function holding(group: RowGroup | undefined, part: Part): ReadonlyMap<Part, unknown> | undefined {
+function partsOf(group: RowGroup | undefined, part: Part): ReadonlyMap<Part, unknown> | undefined {
   return typeof part === "number" ? group?.terms : group?.columns;
 }
 
-function hold(held: Held, stored: StoredGroup, parts: readonly Part[]): void {
-  const group = held.groups.get(stored.id) ?? addGroup(held, stored);
+function addParts(cache: GroupCache, stored: StoredGroup, parts: readonly Part[]): void {
+  const group = cache.groups.get(stored.id) ?? addGroup(cache, stored);
   for (const [index, part] of parts.entries()) {
-    if (holding(group, part)!.has(part)) continue;
+    if (partsOf(group, part)!.has(part)) continue;
     const bytes = stored[`c${index}`] ?? undefined;
     if (typeof part === "number") group.terms.set(part, bytes && toUint16s(bytes));
     else if (part === "severity") group.columns.set(part, severityColumn(bytes!));
-    else group.columns.set(part, bytes && shareValues(held, part, decodeColumn(bytes, group.events)));
-    held.bytes += PART_BYTES + (typeof part === "number" ? (bytes?.length ?? 0) : 4 * group.events);
+    else group.columns.set(part, bytes && shareValues(cache, part, decodeColumn(bytes, group.events)));
+    cache.bytes += PART_BYTES + (typeof part === "number" ? (bytes?.length ?? 0) : 4 * group.events);
   }
 }
 
-function addGroup(held: Held, { id, day, events, first, last, times }: StoredGroup): HeldGroup {
-  const group: HeldGroup = {
+function addGroup(cache: GroupCache, { id, day, events, first, last, times }: StoredGroup): CachedGroup {
+  const group: CachedGroup = {
     events,
     day: BigInt(day),
     first,
@@ -94,8 +94,8 @@ function addGroup(held: Held, { id, day, events, first, last, times }: StoredGro
     columns: new Map(),
     terms: new Map(),
   };
-  held.groups.set(id, group);
-  held.bytes += 3 * PART_BYTES + times!.length;
+  cache.groups.set(id, group);
+  cache.bytes += 3 * PART_BYTES + times!.length;
   return group;
 }
 
@@ -107,9 +107,9 @@ export function severityColumn(numbers: ArrayLike<number>): Column {
 }
 
 /** A column by the codes that its values have in all groups. */
-export function shareValues(held: Held, name: ColumnName, stored: StoredColumn): Column {
-  const dictionary: Dictionary = held.dictionaries.get(name) ?? { values: [], codes: new Map() };
-  held.dictionaries.set(name, dictionary);
+export function shareValues(cache: GroupCache, name: ColumnName, stored: StoredColumn): Column {
+  const dictionary: Dictionary = cache.dictionaries.get(name) ?? { values: [], codes: new Map() };
+  cache.dictionaries.set(name, dictionary);
   const { values } = dictionary;
   const known = values.length;
   const shared = new Uint32Array(stored.values.length + 1);
@@ -121,7 +121,7 @@ export function shareValues(held: Held, name: ColumnName, stored: StoredColumn):
     characters += value.length;
   }
   // One value keeps all of the text that it was cut out of.
-  if (values.length > known) held.bytes += (values.length - known) * VALUE_BYTES + 2 * characters;
+  if (values.length > known) cache.bytes += (values.length - known) * VALUE_BYTES + 2 * characters;
   const codes = new Uint32Array(stored.codes.length);
   for (let at = 0; at < codes.length; at += 1) codes[at] = shared[stored.codes[at]!]!;
   return { codes, values };

@@ -28,14 +28,14 @@ export interface StoredColumn {
 export function createColumn(values: readonly (string | null)[]): StoredColumn | undefined {
   if (values.some((value) => value !== null && value.length > MAX_LENGTH)) return undefined;
   const codes = new Uint16Array(values.length);
-  const places = new Map<string, number>();
+  const codeByValue = new Map<string, number>();
   for (const [index, value] of values.entries()) {
     if (value === null) continue;
-    let code = places.get(value);
-    if (code === undefined) places.set(value, (code = places.size + 1));
+    let code = codeByValue.get(value);
+    if (code === undefined) codeByValue.set(value, (code = codeByValue.size + 1));
     codes[index] = code;
   }
-  return { codes, values: [...places.keys()] };
+  return { codes, values: [...codeByValue.keys()] };
 }
 
 /** A column as it is stored. */

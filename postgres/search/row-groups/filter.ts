@@ -4,7 +4,7 @@ import { fullTextOf } from "#core/filter/full-text.ts";
 import { microsOf } from "#core/filter/time-bounds.ts";
 import { type Condition, type Filter, type Operator, type TimeValue } from "#core/filter/tree.ts";
 
-import { allPlaces, answered, type Places, within, without } from "./row-indexes.ts";
+import { allRows, filterByCode, type RowIndexes, within, without } from "./row-indexes.ts";
 
 /** An attribute that groups have a column of. */
 export type ColumnName = "type" | "source" | "subject" | "severity" | "tags" | `ext.${string}`;
@@ -30,7 +30,7 @@ export interface RowGroup {
   readonly last: number;
   /** Its parts, as far as they were read; undefined where it does not tell. */
   readonly columns: ReadonlyMap<ColumnName, Column | undefined>;
-  readonly terms: ReadonlyMap<number, Places | undefined>;
+  readonly terms: ReadonlyMap<number, RowIndexes | undefined>;
 }
 
 /** A filter that the groups of one question can be asked. */
@@ -38,7 +38,7 @@ export interface GroupFilter {
   /** What it looks at: a group must tell of all these. */
   readonly parts: readonly Part[];
   /** Those of some events that match. */
-  match(group: RowGroup, among: Places): Places;
+  match(group: RowGroup, among: RowIndexes): RowIndexes;
 }
 
 /**
@@ -114,17 +114,17 @@ function termFilter(term: number): GroupFilter {
   };
 }
 
-function timeFilter(op: Operator, asked: bigint): GroupFilter {
+function timeFilter(op: Operator, micros: bigint): GroupFilter {
   return {
     parts: [],
     match({ day, times, first, last }, among) {
       // Whole microseconds. Beyond a day it is before all of them, or after, also where a double does not hold it.
-      const moment = Number(asked - day);
-      const least = op === "<" || op === "<=" ? -Infinity : op === ">" ? moment + 1 : moment;
-      const most = op === ">" || op === ">=" ? Infinity : op === "<" ? moment - 1 : moment;
-      if (first >= least && last <= most) return among;
-      if (last < least || first > most) return allPlaces(0);
-      return among.filter((place) => times[place]! >= least && times[place]! <= most);
+      const moment = Number(micros - day);
+      const min = op === "<" || op === "<=" ? -Infinity : op === ">" ? moment + 1 : moment;
+      const max = op === ">" || op === ">=" ? Infinity : op === "<" ? moment - 1 : moment;
+      if (first >= min && last <= max) return among;
+      if (last < min || first > max) return allRows(0);
+      return among.filter((row) => times[row]! >= min && times[row]! <= max);
     },
   };
 }
@@ -135,19 +135,19 @@ function columnFilter(
   matches: (value: string | undefined, code: number) => boolean,
 ): GroupFilter {
   // Of each code 1 or 0; -1 until it is asked. All groups are read before the first is matched, so none has a code beyond.
-  let answers: Int8Array | undefined;
+  let results: Int8Array | undefined;
   return {
     parts: [name],
     match({ columns }, among) {
       const { codes, values } = columns.get(name)!;
-      answers ??= new Int8Array(values.length + 1).fill(-1);
-      const known = answered(among, codes, answers);
+      results ??= new Int8Array(values.length + 1).fill(-1);
+      const known = filterByCode(among, codes, results);
       if (known !== undefined) return known;
       for (let at = 0; at < among.length; at += 1) {
         const code = codes[among[at]!]!;
-        if (answers[code]! < 0) answers[code] = matches(values[code - 1], code) ? 1 : 0;
+        if (results[code]! < 0) results[code] = matches(values[code - 1], code) ? 1 : 0;
       }
-      return answered(among, codes, answers)!;
+      return filterByCode(among, codes, results)!;
     },
   };
 }

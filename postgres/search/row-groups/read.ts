@@ -2,11 +2,11 @@ import { timeBounds } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
 import { encodeTimestamptz } from "../../db/binary-format.ts";
-import { eraBehind, rowsBehind } from "../../log/segments.ts";
+import { pendingSegments, pendingRows } from "../../log/segments.ts";
 import { compileFilter } from "../../filter/compile.ts";
-import { type Held, heldOf, holdGroups, severityColumn, shareValues, storedIn } from "./cache.ts";
+import { type GroupCache, cacheOf, loadGroups, severityColumn, shareValues, storedIn } from "./cache.ts";
 import { createParameters, type Parameters } from "../../db/parameters.ts";
-import { allPlaces, type Places } from "./row-indexes.ts";
+import { allRows, type RowIndexes } from "./row-indexes.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { boundedText, createColumn, TAGS_TEXT } from "./columns.ts";
@@ -22,13 +22,13 @@ export interface GroupQuery {
 }
 
 /** Some events that match, with what is wanted of them. */
-export interface Found {
+export interface GroupMatches {
   readonly group: Pick<RowGroup, "day" | "times" | "columns">;
-  readonly places: Places;
+  readonly rows: RowIndexes;
 }
 
 /** More offsets without a group than these take longer to look at than the groups spare. */
-const MAX_RECENT = 16_384;
+const MAX_UNGROUPED_OFFSETS = 16_384;
 /** Groups, their events, and bytes of what these have, that one question may read; with more PostgreSQL looks at the events itself. */
 const MAX_GROUPS = 2_000;
 const MAX_GROUPED = 1_200_000;
@@ -46,15 +46,15 @@ export async function readGroups(
   query: GroupQuery,
   matched: readonly Part[],
   signal?: AbortSignal,
-): Promise<{ readonly groups: readonly RowGroup[]; readonly recent: readonly Found[] } | undefined> {
+): Promise<{ readonly groups: readonly RowGroup[]; readonly recent: readonly GroupMatches[] } | undefined> {
   const parts = [...new Set([...query.sets.flatMap(({ fields }) => fields), ...matched])];
   const parameters = createParameters();
   const [row] = await read<Row>(db, parameters.statement(compileGroups(query, parts, parameters)), signal);
   if (row === undefined) return undefined;
-  const held = heldOf(db);
-  const recent = query.sets.map(({ fields }, set) => toFound(row, set, fields, held));
+  const cache = cacheOf(db);
+  const recent = query.sets.map(({ fields }, set) => toMatches(row, set, fields, cache));
   if (!recent.every((each) => each !== undefined)) return undefined;
-  const groups = await holdGroups(db, held, { ids: row.ids ?? [], parts }, signal);
+  const groups = await loadGroups(db, cache, { ids: row.ids ?? [], parts }, signal);
   return groups && { groups, recent };
 }
 
@@ -66,7 +66,12 @@ interface Row {
   readonly [values: `v${number}_${number}`]: readonly (string | null)[] | null;
 }
 
-function toFound(row: Row, set: number, fields: readonly ColumnName[], held: Held): Found | undefined {
+function toMatches(
+  row: Row,
+  set: number,
+  fields: readonly ColumnName[],
+  cache: GroupCache,
+): GroupMatches | undefined {
   const columns = new Map<ColumnName, Column>();
   for (const [index, name] of fields.entries()) {
     const values = row[`v${set}_${index}`] ?? [];
@@ -76,11 +81,11 @@ function toFound(row: Row, set: number, fields: readonly ColumnName[], held: Hel
     }
     const column = createColumn(values);
     if (column === undefined) return undefined;
-    columns.set(name, shareValues(held, name, column));
+    columns.set(name, shareValues(cache, name, column));
   }
   // Whole seconds: as microseconds doubles hold them exactly until long after the year 9999.
   const times = new Float64Array((row[`t${set}`] ?? []).map((second) => second * 1e6));
-  return { group: { day: 0n, times, columns }, places: allPlaces(row[`n${set}`]!) };
+  return { group: { day: 0n, times, columns }, rows: allRows(row[`n${set}`]!) };
 }
 
 /** A query for one {@link Row}, or none. Thousands of rows are in no group under load: a list for each field is read far sooner than a row for each. */
@@ -91,9 +96,9 @@ function compileGroups(
 ): string {
   const { bind } = parameters;
   const { from, before } = sets[0]?.filter ? timeBounds(sets[0].filter, now) : {};
-  const moment = (at: bigint | undefined, none: string): string =>
+  const timestamp = (at: bigint | undefined, none: string): string =>
     at === undefined ? `timestamptz '${none}'` : bind(encodeTimestamptz(at), "timestamptz");
-  const [first, end] = [moment(from, "-infinity"), moment(before, "infinity")];
+  const [first, end] = [timestamp(from, "-infinity"), timestamp(before, "infinity")];
   const matches = sets.map(
     ({ filter }, set) => `${filter ? compileFilter(filter, { parameters, now }) : "true"} as is${set}`,
   );
@@ -108,21 +113,21 @@ function compileGroups(
   const names = parts.filter((part) => typeof part === "string");
   const terms = parts.length - names.length;
   const extensions = names.filter((name) => name.startsWith("ext.")).map((name) => name.slice("ext.".length));
-  const isTelling = `extensions @> ${bind(extensions, "text[]")}${terms > 0 ? " and least_events is not null" : ""}`;
+  const isUsable = `extensions @> ${bind(extensions, "text[]")}${terms > 0 ? " and least_events is not null" : ""}`;
   const sizes = new Set(names.map((name) => `coalesce(pg_column_size(${storedIn(name)}), 0)`));
   return `
-with ${eraBehind("grouped_offset")}, about as materialized (
-  select exists (select from events.rollup_era) and (select coalesce(sum(bound - from_offset), 0) from era) <= ${MAX_RECENT}
+with ${pendingSegments("grouped_offset")}, about as materialized (
+  select exists (select from events.rollup_era) and (select coalesce(sum(bound - from_offset), 0) from era) <= ${MAX_UNGROUPED_OFFSETS}
       and count(*) <= ${MAX_GROUPS} and coalesce(sum(events), 0) <= ${MAX_GROUPED} and coalesce(sum(bytes), 0) <= ${MAX_BYTES}
       and coalesce(bool_and(is_telling), true) as is_known, json_agg(id) as ids
   from (
-    select id, events, ${[`${2 * terms} * events`, ...sizes].join(" + ")} as bytes, ${isTelling} as is_telling from events.row_group
+    select id, events, ${[`${2 * terms} * events`, ...sizes].join(" + ")} as bytes, ${isUsable} as is_telling from events.row_group
     where day > ${first} - interval '24 hours' and day < ${end} and last_time >= ${first} and first_time < ${end}
     limit ${MAX_GROUPS + 1}
   ) as chosen
 )
 select ids, recent.* from about, (
-  select ${lists.join(", ")} from ${rowsBehind(`*, ${matches.join(", ")}`, "select era.* from era, about where is_known", { first, end })}
+  select ${lists.join(", ")} from ${pendingRows(`*, ${matches.join(", ")}`, "select era.* from era, about where is_known", { first, end })}
 ) as recent where is_known`;
 }
 

@@ -3,53 +3,53 @@ import { setImmediate } from "node:timers/promises";
 import { compareStrings } from "#core/filter/strings.ts";
 
 import { estimateRows } from "../planner/estimates.ts";
-import { RARE } from "./build.ts";
-import { allPlaces } from "./row-indexes.ts";
+import { RARE_TERM_RATIO } from "./build.ts";
+import { allRows } from "./row-indexes.ts";
 import { type Database } from "../../db/pool.ts";
 import { type ColumnName, createGroupFilter } from "./filter.ts";
-import { type Found, type GroupQuery, readGroups } from "./read.ts";
+import { type GroupMatches, type GroupQuery, readGroups } from "./read.ts";
 import { estimateEvents } from "../planner/plan.ts";
-import { storeStatistics } from "../planner/store-statistics.ts";
-import { stretchOf } from "../planner/time-range.ts";
+import { storeStatistics } from "../planner/statistics.ts";
+import { timeRangeOf } from "../planner/time-range.ts";
 
 // In µs: what it takes to go through one event of the groups, with a share of reading it once; PostgreSQL to find one that matches and look at it; and to
 // begin with the groups.
-const PASS = 0.01;
-const FIND = 4;
-const BEGIN = 3_000;
+const GROUP_ROW_COST = 0.01;
+const SQL_MATCH_COST = 4;
+const STARTUP_COST = 3_000;
 const MAX_BUSY_MS = 10;
 /** More events are not gone through, as it takes half a microsecond to read each. Those of the last days are asked about again and again, and read once. */
 const MAX_SEARCHED = 300_000;
-const MAX_SEARCHED_LATELY = 1_000_000;
-const LATELY_MS = 2 * 86_400_000;
+const MAX_SEARCHED_RECENT = 1_000_000;
+const RECENT_MS = 2 * 86_400_000;
 /** Conditions on columns, of all filters together: each is asked of all values that there are. */
 const MAX_CONDITIONS = 32;
 
 /** Of each set of a query the events that match. */
-export type FoundSets = readonly (readonly Found[])[];
+export type MatchesBySet = readonly (readonly GroupMatches[])[];
 
 /**
  * As {@link findInGroups}, where that takes less than to have PostgreSQL look for the events; else undefined.
  *
  * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
  */
-export async function findSooner(
+export async function findInGroupsIfFaster(
   db: Database,
   query: GroupQuery,
   signal?: AbortSignal,
-): Promise<FoundSets | undefined> {
+): Promise<MatchesBySet | undefined> {
   const { sets, now } = query;
   const statistics = await storeStatistics(db);
-  const stretch = stretchOf(sets[0]?.filter, now);
-  const events = estimateRows(stretch, statistics);
+  const range = timeRangeOf(sets[0]?.filter, now);
+  const events = estimateRows(range, statistics);
   const matching = Math.max(...sets.map(({ filter }) => estimateEvents({ filter, now }, statistics)));
-  const most = stretch.from >= now - LATELY_MS ? MAX_SEARCHED_LATELY : MAX_SEARCHED;
-  if (events > most || events * PASS + BEGIN >= matching * FIND) return undefined;
+  const limit = range.from >= now - RECENT_MS ? MAX_SEARCHED_RECENT : MAX_SEARCHED;
+  if (events > limit || events * GROUP_ROW_COST + STARTUP_COST >= matching * SQL_MATCH_COST) return undefined;
   // Of a word that is hardly more frequent than those that are left out, some group has too few by chance.
   const hasRareWord = createGroupFilter(sets[0]?.filter, now)?.parts.some(
     (part) =>
       typeof part === "number" &&
-      estimateRows(stretch, statistics, { kind: "terms", all: [part] }) < (2 * events) / RARE,
+      estimateRows(range, statistics, { kind: "terms", all: [part] }) < (2 * events) / RARE_TERM_RATIO,
   );
   return hasRareWord === true ? undefined : findInGroups(db, query, signal);
 }
@@ -63,7 +63,7 @@ export async function findInGroups(
   db: Database,
   query: GroupQuery,
   signal?: AbortSignal,
-): Promise<FoundSets | undefined> {
+): Promise<MatchesBySet | undefined> {
   const matchers = query.sets.map(({ filter }) => createGroupFilter(filter, query.now));
   if (!matchers.every((each) => each !== undefined)) return undefined;
   const matched = matchers.flatMap(({ parts }) => parts);
@@ -80,7 +80,7 @@ export async function findInGroups(
       since = performance.now();
     }
     for (const [set, matcher] of matchers.entries())
-      found[set]!.push({ group, places: matcher.match(group, allPlaces(group.events)) });
+      found[set]!.push({ group, rows: matcher.match(group, allRows(group.events)) });
   }
   return found;
 }
@@ -89,12 +89,12 @@ export async function findInGroups(
 export type Counts = Iterable<readonly [value: string, count: number]>;
 
 /** How often the events of a set have each value of one of its fields. */
-export function tally(found: readonly Found[], name: ColumnName): Counts {
+export function tally(found: readonly GroupMatches[], name: ColumnName): Counts {
   const { values } = found[0]!.group.columns.get(name)!;
   const counts = new Uint32Array(values.length + 1);
-  for (const { group, places } of found) {
+  for (const { group, rows } of found) {
     const { codes } = group.columns.get(name)!;
-    for (let at = 0; at < places.length; at += 1) counts[codes[places[at]!]!]! += 1;
+    for (let at = 0; at < rows.length; at += 1) counts[codes[rows[at]!]!]! += 1;
   }
   const all: [string, number][] = [];
   for (let code = 1; code < counts.length; code += 1)
@@ -105,12 +105,12 @@ export function tally(found: readonly Found[], name: ColumnName): Counts {
 /** The most frequent, most frequent first, equally frequent ones by value. */
 export function mostFrequent(
   counts: Counts,
-  most: number,
+  limit: number,
   compare: (a: string, b: string) => number = compareStrings,
 ): readonly { readonly value: string; readonly count: number }[] {
   const top: { readonly value: string; readonly count: number }[] = [];
   for (const [value, count] of counts) {
-    const last = top[most - 1];
+    const last = top[limit - 1];
     if (
       last !== undefined &&
       (count < last.count || (count === last.count && compare(value, last.value) > 0))
@@ -120,12 +120,12 @@ export function mostFrequent(
       (each) => each.count < count || (each.count === count && compare(value, each.value) < 0),
     );
     top.splice(at < 0 ? top.length : at, 0, { value, count });
-    if (top.length > most) top.pop();
+    if (top.length > limit) top.pop();
   }
   return top;
 }
 
 /** How many events match. */
-export function countFound(found: readonly Found[]): number {
-  return found.reduce((sum, { places }) => sum + places.length, 0);
+export function countMatches(found: readonly GroupMatches[]): number {
+  return found.reduce((sum, { rows }) => sum + rows.length, 0);
 }

@@ -9,7 +9,11 @@ import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { insertEvents } from "#postgres/persist/events.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
-import { compileNeeds, type TermNeeds, termNeeds } from "#postgres/search/planner/term-needs.ts";
+import {
+  compileTermLookup,
+  type RequiredTerms,
+  requiredTerms,
+} from "#postgres/search/planner/required-terms.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { filters, storedEvents } from "./filter-cases.ts";
@@ -90,30 +94,30 @@ test.each([
   expect(rows).toEqual([{ more: true, less: false }]);
 });
 
-function fulfils(terms: ReadonlySet<number>, needs: TermNeeds): boolean {
-  if (needs.kind === "terms") return needs.all.every((term) => terms.has(term));
-  return needs.of[needs.kind === "and" ? "every" : "some"]((each) => fulfils(terms, each));
+function fulfils(terms: ReadonlySet<number>, required: RequiredTerms): boolean {
+  if (required.kind === "terms") return required.all.every((term) => terms.has(term));
+  return required.of[required.kind === "and" ? "every" : "some"]((each) => fulfils(terms, each));
 }
 
 test("an event that a filter matches has the terms that the filter needs, and SQL finds all that have them", async () => {
-  let [narrowing, sharp] = [0, 0];
+  let [narrowing, selective] = [0, 0];
   await fc.assert(
     fc.asyncProperty(filters, async (filter) => {
-      const needs = termNeeds(filter);
-      if (needs === undefined) return;
+      const required = requiredTerms(filter);
+      if (required === undefined) return;
       const matches = createEvaluator(filter);
       const candidates = matching((event) => {
         const terms = event.terms();
-        const isCandidate = terms.has(INCOMPLETE_TERM) || fulfils(terms, needs);
+        const isCandidate = terms.has(INCOMPLETE_TERM) || fulfils(terms, required);
         expect(isCandidate || !matches(event, NOW)).toBe(true);
         return isCandidate;
       });
-      expect(await selected((parameters) => compileNeeds(needs, parameters))).toEqual(candidates);
+      expect(await selected((parameters) => compileTermLookup(required, parameters))).toEqual(candidates);
       narrowing += 1;
-      if (candidates.length < stored.length / 2) sharp += 1;
+      if (candidates.length < stored.length / 2) selective += 1;
     }),
     { numRuns: RUNS },
   );
   expect(narrowing).toBeGreaterThan(RUNS / 4);
-  expect(sharp).toBeGreaterThan(narrowing / 2);
+  expect(selective).toBeGreaterThan(narrowing / 2);
 }, 120_000);

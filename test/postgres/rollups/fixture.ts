@@ -12,7 +12,7 @@ import { createTestDatabase } from "../../support/database.ts";
 import { type EventSketch, openDatabase, sketchEvent } from "../fixture.ts";
 
 /** A database for the sums of one test. */
-export interface Bench {
+export interface RollupDatabase {
   readonly url: string;
   readonly db: Database;
 }
@@ -23,7 +23,7 @@ afterEach(async () => {
 });
 
 /** A migrated database, until the test has ended. */
-export async function openBench(): Promise<Bench> {
+export async function openRollupDatabase(): Promise<RollupDatabase> {
   const database = await createTestDatabase();
   opened.push(database);
   const db = openDatabase(database.url);
@@ -38,11 +38,11 @@ export const claim = (db: Database, partition = 0, group = "persist"): Promise<C
 /** Stores events as the persist role does, up to an offset. */
 export async function store(
   db: Database,
-  held: Claim,
+  claimed: Claim,
   events: readonly StoredEvent[],
   nextOffset: bigint,
 ): Promise<void> {
-  const result = await persistBatch(db, held, { events, deadLetters: [], skips: [], nextOffset });
+  const result = await persistBatch(db, claimed, { events, deadLetters: [], skips: [], nextOffset });
   expect(result.outcome).toBe("stored");
 }
 
@@ -70,19 +70,19 @@ const ROWS = `select kind, date_trunc(unit, occurred_at, 'UTC') as hour, value,
   case when severity is null then 0 else ceil(severity / 4.0)::int end as severity, count(*) as count
   from events.event cross join lateral (values (0, 'hour', ''), (1, 'hour', type), (2, 'hour', source), (3, 'day', ''), (4, 'day', type), (5, 'day', source)) as one (kind, unit, value) group by 1, 2, 3, 4`;
 // Days as kinds of their own.
-const SUMS = `select kind, hour, value, severity, count from events.rollup
+const ROLLUPS = `select kind, hour, value, severity, count from events.rollup
   union all select kind + 3, day, value, severity, count from events.rollup_day`;
 
 /** What is in one and not in the other, of what the table has and what the sums say. */
 export async function differences(db: Database): Promise<unknown[]> {
   const { rows } = await db.pool.query(
-    `(${ROWS} except (${SUMS})) union all ((${SUMS}) except ${ROWS}) order by 1 limit 10`,
+    `(${ROWS} except (${ROLLUPS})) union all ((${ROLLUPS}) except ${ROWS}) order by 1 limit 10`,
   );
   return rows;
 }
 
 /** How many rows the sums tell of. */
-export async function countSums(db: Database): Promise<number> {
+export async function countRolledUp(db: Database): Promise<number> {
   const { rows } = await db.pool.query<{ count: number }>(
     "select coalesce(sum(count), 0)::int as count from events.rollup where kind = 0",
   );

@@ -13,11 +13,20 @@ import { transaction } from "#postgres/db/tx.ts";
 import { createDatabaseBefore } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createProxy, openDatabase } from "../fixture.ts";
-import { claim, countSums, differences, openBench, restart, rollUpAll, sketches, store } from "./fixture.ts";
+import {
+  claim,
+  countRolledUp,
+  differences,
+  openRollupDatabase,
+  restart,
+  rollUpAll,
+  sketches,
+  store,
+} from "./fixture.ts";
 
 test("the sums are those of the rows, by hour, type, source and range of severity, however late an event is", async () => {
-  const { db } = await openBench();
-  const held = [await claim(db, 0), await claim(db, 1)];
+  const { db } = await openRollupDatabase();
+  const claimed = [await claim(db, 0), await claim(db, 1)];
   const hours = [0, 0, 1, 24 * 30, 24 * 85, 24 * 4_000];
   const events = (partition: number, from: number): StoredEvent[] =>
     sketches(from, from + 240, (index) => ({
@@ -31,13 +40,13 @@ test("the sums are those of the rows, by hour, type, source and range of severit
       extensions: new Map(index % 25 === 0 ? [] : [["severitynumber", String(index % 25)]]),
     }));
   for (const from of [0, 240, 480]) {
-    for (const [partition, each] of held.entries())
+    for (const [partition, each] of claimed.entries())
       await store(db, each, events(partition, from), BigInt(from + 240));
     expect(await differences(db)).not.toEqual([]);
     expect(await rollUpAll(db)).toEqual([480]);
     expect(await differences(db)).toEqual([]);
   }
-  expect(await countSums(db)).toBe(1_440);
+  expect(await countRolledUp(db)).toBe(1_440);
   expect(await rollUpAll(db)).toEqual([0]);
   const bySeverity = await db.pool.query<{ severity: number }>(
     "select distinct severity from events.rollup order by 1",
@@ -46,7 +55,7 @@ test("the sums are those of the rows, by hour, type, source and range of severit
 });
 
 test("the sums follow a group that is sent back over what it had passed, and one whose checkpoints are cleared", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   const events = sketches(0, 50);
   await store(db, await claim(db), events.slice(0, 10), 10n);
   await restart(db, 20);
@@ -62,15 +71,15 @@ test("the sums follow a group that is sent back over what it had passed, and one
 });
 
 test("repeats and records that are read again add nothing, nor does what is not committed", async () => {
-  const { db } = await openBench();
-  const held = await claim(db);
+  const { db } = await openRollupDatabase();
+  const claimed = await claim(db);
   const events = sketches(0, 10);
-  await store(db, held, events, 10n);
+  await store(db, claimed, events, 10n);
   await rollUpAll(db);
-  await store(db, held, events, 10n);
+  await store(db, claimed, events, 10n);
   await store(
     db,
-    held,
+    claimed,
     events.map((each, index) => ({ ...each, position: { ...each.position, offset: BigInt(10 + index) } })),
     20n,
   );
@@ -92,20 +101,20 @@ test("repeats and records that are read again add nothing, nor does what is not 
 test.each(["before", "after"] as const)(
   "a roller whose connection breaks %s its COMMIT has added each row once",
   async (when) => {
-    const { url, db } = await openBench();
+    const { url, db } = await openRollupDatabase();
     await store(db, await claim(db), sketches(0, 100), 100n);
     await using proxy = await createProxy(url);
     await using proxied = openDatabase(proxy.url);
     proxy.breakAt("commit", when);
     await expect(rollUp(proxied)).rejects.toThrow(/connection/i);
-    expect(await countSums(db)).toBe(when === "before" ? 0 : 100);
+    expect(await countRolledUp(db)).toBe(when === "before" ? 0 : 100);
     await expect.poll(() => rollUp(db)).toEqual({ rows: when === "before" ? 100 : 0, lag: 0 });
     expect(await differences(db)).toEqual([]);
   },
 );
 
 test("a roller that is killed in the middle of a step leaves nothing of it", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   await store(db, await claim(db), sketches(0, 100), 100n);
   const other = await db.pool.connect();
   await other.query("begin; lock table events.rollup in exclusive mode");
@@ -121,7 +130,7 @@ test("a roller that is killed in the middle of a step leaves nothing of it", asy
   expect(await broken).toBe("broken");
   await other.query("commit");
   other.release();
-  expect(await countSums(db)).toBe(0);
+  expect(await countRolledUp(db)).toBe(0);
   expect(await rollUpAll(db)).toEqual([100]);
   expect(await differences(db)).toEqual([]);
 });
@@ -143,7 +152,7 @@ async function fill(db: Database, partition: number, rows: number, first = 0): P
 }
 
 test("a backlog is summed up in bounded steps, by several rollers at once, while rows come in", async () => {
-  const { url, db } = await openBench();
+  const { url, db } = await openRollupDatabase();
   await fill(db, 0, 70_000);
   await fill(db, 1, 5_000);
   const first = (await rollUp(db))!;
@@ -151,29 +160,29 @@ test("a backlog is summed up in bounded steps, by several rollers at once, while
   expect(first.rows).toBe(5_000 + Math.ceil(50_000 / 3));
   expect(first.lag).toBe(70_000 * 3 - 50_000);
   await using another = openDatabase(url);
-  const held = await claim(db, 2);
+  const claimed = await claim(db, 2);
   let done = false;
   const roll = async (own: Database): Promise<void> => {
     while (!done) if ((await rollUp(own))?.lag === 0) await sleep(1);
   };
-  const rollers = [roll(db), roll(another), roll(another)];
+  const workers = [roll(db), roll(another), roll(another)];
   for (let from = 0; from < 1_000; from += 50) {
     await store(
       db,
-      held,
+      claimed,
       sketches(from, from + 50, () => ({ partition: 2 })),
       BigInt(from + 50),
     );
   }
   done = true;
-  await Promise.all(rollers);
+  await Promise.all(workers);
   await rollUpAll(db);
   expect(await differences(db)).toEqual([]);
-  expect(await countSums(db)).toBe(76_000);
+  expect(await countRolledUp(db)).toBe(76_000);
 }, 60_000);
 
 test("a group that goes back, also over and over, brings rows below: each is added once", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   const store3 = async (from: number, to: number, next: number): Promise<void> =>
     store(db, await claim(db), sketches(from, to), BigInt(next));
   // The even hundreds are stored at first; what lies between them is passed over.
@@ -191,11 +200,11 @@ test("a group that goes back, also over and over, brings rows below: each is add
   await store3(300, 400, 460);
   await rollUpAll(db);
   expect(await differences(db)).toEqual([]);
-  expect(await countSums(db)).toBe(450);
+  expect(await countRolledUp(db)).toBe(450);
 });
 
 test("a log that was made anew has other rows at the same offsets, which are added too", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   await store(db, await claim(db), sketches(0, 100), 100n);
   expect((await rollUp(db))!.rows).toBe(100);
   await store(db, await claim(db), sketches(100, 120), 120n);
@@ -215,7 +224,7 @@ test("a log that was made anew has other rows at the same offsets, which are add
   await store(db, await claim(db, 0, "another"), sketches(30, 40), 40n);
   await rollUpAll(db);
   expect(await differences(db)).toEqual([]);
-  expect(await countSums(db)).toBe(210);
+  expect(await countRolledUp(db)).toBe(210);
 });
 
 test("where two groups had stored a topic, the one that still does stays, and the sums have what they missed", async () => {
@@ -228,7 +237,7 @@ test("where two groups had stored a topic, the one that still does stays, and th
   await fill(db, 0, 50, 100);
   await fill(db, 1, 20);
   await rollUpAll(db);
-  expect(await countSums(db)).toBe(120);
+  expect(await countRolledUp(db)).toBe(120);
 
   await migrate({ url: database.url, logger: silentLogger });
   const { rows } = await db.pool.query("select distinct group_id from consumer.checkpoint");
@@ -237,11 +246,11 @@ test("where two groups had stored a topic, the one that still does stays, and th
   await fill(db, 0, 10, 150);
   await rollUpAll(db);
   expect(await differences(db)).toEqual([]);
-  expect(await countSums(db)).toBe(180);
+  expect(await countRolledUp(db)).toBe(180);
 });
 
 test("the sums can be made anew by two statements", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   await store(db, await claim(db), sketches(0, 100), 100n);
   await rollUpAll(db);
   await restart(db, 0);
@@ -255,25 +264,25 @@ test("the sums can be made anew by two statements", async () => {
 });
 
 test("an hour keeps so many types and sources apart, the most frequent first, and counts the rest", async () => {
-  const { db } = await openBench();
-  const held = await claim(db);
+  const { db } = await openRollupDatabase();
+  const claimed = await claim(db);
   const hour = (index: number): string => new Date(Date.UTC(2026, 10, 20, index, 30)).toISOString();
   const scattered = (from: number, to: number): StoredEvent[] =>
     sketches(from, to, (index) => ({ time: hour(5), type: `t${index % 2}`, source: `/${index}` }));
   const often = (from: number, to: number): StoredEvent[] =>
     sketches(from, to, () => ({ time: hour(5), type: "often", source: "/often" }));
-  await store(db, held, [...scattered(0, MAX_VALUES - 100), ...often(600, 603)], 1_000n);
+  await store(db, claimed, [...scattered(0, MAX_VALUES - 100), ...often(600, 603)], 1_000n);
   await rollUpAll(db);
-  await store(db, held, [...scattered(1_000, 1_150), ...often(1_200, 1_205)], 2_000n);
+  await store(db, claimed, [...scattered(1_000, 1_150), ...often(1_200, 1_205)], 2_000n);
   const long = { type: "x".repeat(1_025), source: "y".repeat(1_025) };
   await store(
     db,
-    held,
+    claimed,
     sketches(2_000, 2_002, (index) => ({ ...long, time: hour(index - 1_996) })),
     2_002n,
   );
   await rollUpAll(db);
-  await store(db, held, [...often(2_002, 2_004), ...scattered(2_004, 2_014)], 2_014n);
+  await store(db, claimed, [...often(2_002, 2_004), ...scattered(2_004, 2_014)], 2_014n);
   await rollUpAll(db);
   const { rows } = await db.pool.query<{ kind: number; hour: number; value: string; count: number }>(
     "select kind, extract(hour from hour at time zone 'UTC')::int as hour, value, sum(count)::int as count from events.rollup group by 1, 2, 3",
@@ -282,22 +291,22 @@ test("an hour keeps so many types and sources apart, the most frequent first, an
     rows.find((row) => row.kind === kind && row.hour === at && row.value === value)?.count;
   const total = MAX_VALUES - 100 + 3 + 150 + 5 + 1 + 2 + 10;
   expect(count(0, 5, "")).toBe(total);
-  const apart = rows.filter(({ kind, hour: at, value }) => kind === 2 && at === 5 && value !== "");
-  expect(apart).toHaveLength(MAX_VALUES);
+  const tracked = rows.filter(({ kind, hour: at, value }) => kind === 2 && at === 5 && value !== "");
+  expect(tracked).toHaveLength(MAX_VALUES);
   expect(count(2, 5, "/often")).toBe(10);
   // 99 of the 150 found room, and neither the long one nor the last ten.
   expect(count(2, 5, "")).toBe(51 + 1 + 10);
   expect(count(1, 5, "often")).toBe(10);
   expect(count(1, 5, "")).toBe(1);
   expect([count(1, 4, ""), count(2, 4, "")]).toEqual([1, 1]);
-  expect(await countSums(db)).toBe(total + 1);
+  expect(await countRolledUp(db)).toBe(total + 1);
 });
 
 test("with a month that leaves the table its sums go, and what is behind adds nothing of it", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   await ensureMonth(db, "2020-01");
   await ensureMonth(db, "2020-02");
-  const held = await claim(db);
+  const claimed = await claim(db);
   const times = [
     "2020-01-31T23:59:59Z",
     "2020-02-01T00:00:00Z",
@@ -307,14 +316,14 @@ test("with a month that leaves the table its sums go, and what is behind adds no
   const old = { acceptTime: Date.parse("2020-03-02T00:00:00Z") };
   await store(
     db,
-    held,
+    claimed,
     sketches(0, 40, (index) => ({ ...old, time: times[index % 4] })),
     40n,
   );
   await rollUpAll(db);
   await store(
     db,
-    held,
+    claimed,
     sketches(40, 80, (index) => ({ ...old, time: times[index % 4] })),
     80n,
   );
@@ -327,11 +336,11 @@ test("with a month that leaves the table its sums go, and what is behind adds no
   expect(await differences(db)).not.toEqual([]);
   await rollUpAll(db);
   expect(await differences(db)).toEqual([]);
-  expect(await countSums(db)).toBe(20);
+  expect(await countRolledUp(db)).toBe(20);
 });
 
 test("where no batch was ever stored there is nothing to do", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   expect(await rollUp(db)).toEqual({ rows: 0, lag: 0 });
   await claim(db);
   expect(await rollUp(db)).toEqual({ rows: 0, lag: 0 });

@@ -8,13 +8,13 @@ import { createParameters } from "#postgres/db/parameters.ts";
 import { ensureMonth } from "#postgres/schema/partitions.ts";
 import { MAX_VALUES, rollUp } from "#postgres/rollups/roll-up.ts";
 import { MAX_TAIL } from "#postgres/rollups/counts.ts";
-import { histogramFromRollups, type HistogramRow, type Ladder } from "#postgres/rollups/histogram.ts";
+import { histogramFromRollups, type HistogramRow, type IntervalScale } from "#postgres/rollups/histogram.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 const DAY = 86_400;
-const LADDER: Ladder = {
+const SCALE: IntervalScale = {
   intervals: [1_800, 3_600, 10_800, 21_600, 43_200, DAY, 7 * DAY, 30 * DAY],
   maxBuckets: 120,
 };
@@ -42,8 +42,8 @@ async function store(count: number, days = 30): Promise<void> {
   await persistBatch(suite.db, claim, { events, deadLetters: [], skips: [], nextOffset: BigInt(next) });
 }
 
-const ask = (text: string, db = suite.db): Promise<readonly HistogramRow[] | undefined> =>
-  histogramFromRollups(db, { filter: filterOf(text), now: NOW }, LADDER);
+const fromRollups = (text: string, db = suite.db): Promise<readonly HistogramRow[] | undefined> =>
+  histogramFromRollups(db, { filter: filterOf(text), now: NOW }, SCALE);
 
 /** The same, counted from the events: interval, bucket, severity (0: none), count. */
 async function count(text: string): Promise<number[][]> {
@@ -56,7 +56,7 @@ async function count(text: string): Promise<number[][]> {
   );
   const times = rows.map(({ at }) => at);
   const [first, last] = [Math.min(...times), Math.max(...times)];
-  const interval = LADDER.intervals.find((each) => Math.floor(last / each) - Math.floor(first / each) < 120)!;
+  const interval = SCALE.intervals.find((each) => Math.floor(last / each) - Math.floor(first / each) < 120)!;
   const counts = new Map<string, number>();
   for (const { at, severity } of rows) {
     const key = `${interval} ${Math.floor(at / interval)} ${severity === null ? 0 : severity - ((severity - 1) % 4)}`;
@@ -72,7 +72,7 @@ const sorted = (rows: readonly HistogramRow[]): number[][] =>
     .map(({ interval, bucket, severity, count: events }) => [interval, bucket, severity, events].map(Number))
     .toSorted((a, b) => a[1]! - b[1]! || a[2]! - b[2]!);
 
-const ANSWERED: readonly string[] = [
+const SUPPORTED: readonly string[] = [
   "",
   "type = t.1",
   'type = "t.*" AND NOT type = t.2',
@@ -100,8 +100,8 @@ describe.each([
     if (rolled === 1) await store(300);
   });
 
-  test.each(ANSWERED)("%j is answered as by counting the events", async (filter) => {
-    expect(sorted((await ask(filter))!)).toEqual(await count(filter));
+  test.each(SUPPORTED)("%j is answered as by counting the events", async (filter) => {
+    expect(sorted((await fromRollups(filter))!)).toEqual(await count(filter));
   });
 
   test.each([
@@ -120,7 +120,7 @@ describe.each([
     "time >= now-7d time < now-5d",
     "time:*",
   ])("%j is left to the events", async (filter) => {
-    expect(await ask(filter)).toBeUndefined();
+    expect(await fromRollups(filter)).toBeUndefined();
   });
 });
 
@@ -133,10 +133,10 @@ test("an hour of which a part is asked about, and which has many events, is left
       [rows],
     );
   await insert(19_000);
-  expect(await ask("time >= 2026-11-18T10:30:00Z")).toBeDefined();
+  expect(await fromRollups("time >= 2026-11-18T10:30:00Z")).toBeDefined();
   await insert(21_000);
-  expect(await ask("time >= 2026-11-18T10:30:00Z")).toBeUndefined();
-  expect(await ask("time >= 2026-11-18T11:00:00Z")).toBeDefined();
+  expect(await fromRollups("time >= 2026-11-18T10:30:00Z")).toBeUndefined();
+  expect(await fromRollups("time >= 2026-11-18T11:00:00Z")).toBeDefined();
   await suite.db.pool.query("delete from events.event where source = '/edge'");
 });
 
@@ -147,30 +147,30 @@ test("where sources are not kept apart, what asks about them is left to the even
   );
   next += events.length;
   await persistBatch(suite.db, claim, { events, deadLetters: [], skips: [], nextOffset: BigInt(next) });
-  expect(await ask("source = /s/1")).toBeDefined();
+  expect(await fromRollups("source = /s/1")).toBeDefined();
   await rollUp(suite.db);
-  expect(await ask("source = /s/1")).toBeUndefined();
-  expect(await ask("source = /s/1 time > 2026-11-10T11:00:00Z")).toBeDefined();
-  const answer = await ask("type = many OR type = t.1");
-  expect(sorted(answer!)).toEqual(await count("type = many OR type = t.1"));
+  expect(await fromRollups("source = /s/1")).toBeUndefined();
+  expect(await fromRollups("source = /s/1 time > 2026-11-10T11:00:00Z")).toBeDefined();
+  const rows = await fromRollups("type = many OR type = t.1");
+  expect(sorted(rows!)).toEqual(await count("type = many OR type = t.1"));
 });
 
 test("behind a backlog they are left to the events, until it is summed up", async () => {
-  const held = await takeOver(suite.db, { group: "g", topic: "events", partition: 5, owner: "test" });
+  const claimed = await takeOver(suite.db, { group: "g", topic: "events", partition: 5, owner: "test" });
   const event = sketchEvent({ offset: 0n, partition: 5, time: new Date(NOW).toISOString() });
   const store1 = (nextOffset: number): Promise<unknown> =>
-    persistBatch(suite.db, held, {
+    persistBatch(suite.db, claimed, {
       events: [event],
       deadLetters: [],
       skips: [],
       nextOffset: BigInt(nextOffset),
     });
   await store1(MAX_TAIL);
-  expect(await ask("")).toBeDefined();
+  expect(await fromRollups("")).toBeDefined();
   await store1(MAX_TAIL + 1);
-  expect(await ask("")).toBeUndefined();
+  expect(await fromRollups("")).toBeUndefined();
   while ((await rollUp(suite.db))!.lag > 0) continue;
-  expect(sorted((await ask(""))!)).toEqual(await count(""));
+  expect(sorted((await fromRollups(""))!)).toEqual(await count(""));
 });
 
 test("of many months the sums by day answer as the events do, with what is not summed up yet", async () => {
@@ -182,13 +182,13 @@ test("of many months the sums by day answer as the events do, with what is not s
   // One that has not read the statistics yet.
   await using db = openDatabase(suite.url);
   for (const filter of ["", "severity >= WARN", "type = t.1", "time >= 2026-06-10T07:30:00Z"])
-    expect(sorted((await ask(filter, db))!)).toEqual(await count(filter));
+    expect(sorted((await fromRollups(filter, db))!)).toEqual(await count(filter));
   await suite.db.pool.query("update events.rollup_day set count = count + 1");
-  expect(sorted((await ask("", db))!)).not.toEqual(await count(""));
+  expect(sorted((await fromRollups("", db))!)).not.toEqual(await count(""));
   await suite.db.pool.query("update events.rollup_day set count = count - 1");
 });
 
 test("a store to which no worker ever came is not asked", async () => {
   await suite.db.pool.query("truncate events.event, events.rollup, events.rollup_era, consumer.checkpoint");
-  expect(await ask("")).toBeUndefined();
+  expect(await fromRollups("")).toBeUndefined();
 });

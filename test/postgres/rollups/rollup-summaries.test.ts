@@ -38,7 +38,7 @@ beforeAll(async () => {
   await suite.db.pool.query("analyze events.event");
 }, 60_000);
 
-const ask = (text: string): ReturnType<typeof facetEvents> =>
+const facetsOf = (text: string): ReturnType<typeof facetEvents> =>
   facetEvents(suite.db, {
     filter: filterOf(text),
     now: NOW,
@@ -73,9 +73,9 @@ async function total(text: string): Promise<number> {
   return rows[0]!.count;
 }
 
-describe.each(["nothing", "everything"])("where %s is summed up", (summed) => {
+describe.each(["nothing", "everything"])("where %s is summed up", (rolledUp) => {
   beforeAll(async () => {
-    if (summed === "everything") while ((await rollUp(suite.db))!.lag > 0) continue;
+    if (rolledUp === "everything") while ((await rollUp(suite.db))!.lag > 0) continue;
   });
 
   test.each([
@@ -86,7 +86,7 @@ describe.each(["nothing", "everything"])("where %s is summed up", (summed) => {
   ])("facets and total of %j are of all events", async (text) => {
     // Sums tell of types or of sources, not of both together.
     const other = text.includes("type =") ? "source" : text.includes("source =") ? "type" : undefined;
-    const facets = await ask(text);
+    const facets = await facetsOf(text);
     expect(facets.filter(({ capped }) => capped).map(({ field }) => field)).toEqual(
       FIELDS.filter((field) => field === other),
     );
@@ -108,7 +108,7 @@ describe.each(["nothing", "everything"])("where %s is summed up", (summed) => {
       expect(await countEvents(suite.db, { filter: filterOf(text), now: NOW, limit: 100_000 })).toBe(
         await total(text),
       );
-      const severities = (await ask(text)).find(({ field }) => field === "severity")!;
+      const severities = (await facetsOf(text)).find(({ field }) => field === "severity")!;
       expect(severities).toEqual({
         field: "severity",
         values: await count(text, "severity"),
@@ -123,7 +123,7 @@ test("where sources are not kept apart, their facet is of the newest events", as
   await suite.db.pool.query(
     "insert into events.rollup (kind, hour, value, severity, count) values (2, '2026-11-27T10:00:00Z', '', 1, 7)",
   );
-  const facets = await ask("time >= now-3d");
+  const facets = await facetsOf("time >= now-3d");
   expect(facets.map(({ field, capped }) => [field, capped])).toEqual([
     ["type", false],
     ["source", true],

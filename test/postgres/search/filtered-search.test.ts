@@ -19,9 +19,9 @@ import {
 } from "#postgres/search/search.ts";
 import { selectStatement } from "#postgres/search/sql.ts";
 import { type Window } from "#postgres/search/planner/windows.ts";
-import { sievesOf } from "#postgres/search/planner/prefilter.ts";
+import { prefiltersOf } from "#postgres/search/planner/prefilter.ts";
 import { countEvents, histogramEvents, MAX_BUCKETS } from "#postgres/search/summaries.ts";
-import { termNeeds } from "#postgres/search/planner/term-needs.ts";
+import { requiredTerms } from "#postgres/search/planner/required-terms.ts";
 import { blockKinds } from "#postgres/search/planner/time-blocks.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
@@ -72,13 +72,13 @@ const optionalFilter = fc.option(filters, { nil: undefined, freq: 10 });
 test("a page is what the filter matches from the cursor on, in order, whichever way it is looked for", async () => {
   const millis = MOMENTS.flatMap((text) => [-40_000, 0, 1].map((more) => Date.parse(text) + more));
   const cuts = fc.uniqueArray(fc.constantFrom(...millis), { maxLength: 3 });
-  const ways = fc.array(fc.constantFrom("walk" as const, "gather" as const, 0, 1, 2, 3, 4), {
+  const scans = fc.array(fc.constantFrom("walk" as const, "gather" as const, 0, 1, 2, 3, 4), {
     minLength: 4,
     maxLength: 4,
   });
-  const asked = fc.tuple(optionalFilter, order, fc.integer({ min: 1, max: 60 }), fc.nat(300), cuts, ways);
+  const inputs = fc.tuple(optionalFilter, order, fc.integer({ min: 1, max: 60 }), fc.nat(300), cuts, scans);
   await fc.assert(
-    fc.asyncProperty(asked, async ([filter, by, limit, from, cut, way]) => {
+    fc.asyncProperty(inputs, async ([filter, by, limit, from, cut, chosenScans]) => {
       const start = inOrder(examined, by)[from]?.stored;
       const all = inOrder(matching(filter), by);
       const expected = offsetsOf(
@@ -87,30 +87,31 @@ test("a page is what the filter matches from the cursor on, in order, whichever 
           : all.filter((each) => (by === "time" ? compare(each, start) : compare(start, each)) > 0)
         ).slice(0, limit),
       );
-      const selection = { filter, now: NOW, order: by, after: start && cursorOf(start), limit };
-      expect(offsetsOf(await searchEvents(suite.db, selection))).toEqual(expected);
+      const pageQuery = { filter, now: NOW, order: by, after: start && cursorOf(start), limit };
+      expect(offsetsOf(await searchEvents(suite.db, pageQuery))).toEqual(expected);
       // Windows as no statistics would ever have it.
       const edges = inOrder([-Infinity, ...cut.toSorted((a, b) => a - b), Infinity], by);
-      const needs = filter && termNeeds(filter);
-      const sieves = sievesOf(filter);
+      const lookup = filter && requiredTerms(filter);
+      const prefilters = prefiltersOf(filter);
       const windows = edges.slice(1).map((edge, index): Window => {
         const [first, before] = [Math.min(edge, edges[index]!), Math.max(edge, edges[index]!)];
-        const isSifted = sieves.length > 0 && Number.isFinite(before - first) && (index + from) % 3 > 0;
+        const isPrefiltered =
+          prefilters.length > 0 && Number.isFinite(before - first) && (index + from) % 3 > 0;
         const window = {
           from: first,
           before,
           candidates: (index + limit) % 2 === 0 ? 10 : 1_000_000,
-          ...(isSifted && { sifted: limit % 3 === 0 ? 2 : 1_000 }),
+          ...(isPrefiltered && { sifted: limit % 3 === 0 ? 2 : 1_000 }),
         };
-        const own = needs === undefined ? "walk" : way[index]!;
-        if (typeof own === "string") return { ...window, way: own };
-        const blocks = blockKinds(filter)[own];
+        const chosen = lookup === undefined ? "walk" : chosenScans[index]!;
+        if (typeof chosen === "string") return { ...window, scan: chosen };
+        const blocks = blockKinds(filter)[chosen];
         return blocks && before - first < 300 * blocks.length
-          ? { ...window, way: "blocks", blocks }
-          : { ...window, way: "gather" };
+          ? { ...window, scan: "blocks", blocks }
+          : { ...window, scan: "gather" };
       });
       const { rows } = await suite.db.pool.query<{ offset: string }>(
-        selectStatement(`"offset"`, selection, { windows, needs, sieves }),
+        selectStatement(`"offset"`, pageQuery, { windows, lookup, prefilters }),
       );
       expect(rows.map(({ offset }) => BigInt(offset))).toEqual(expected);
     }),
@@ -127,8 +128,8 @@ test("an export is all that matches, with payloads, from the cursor on", async (
         (each) => start === undefined || (by === "time" ? compare(each, start) : compare(start, each)) > 0,
       );
       const found: StoredEvent[] = [];
-      const selection = { filter, now: NOW, order: by, after: start && cursorOf(start) };
-      for await (const events of exportEvents(suite.db, selection)) found.push(...events);
+      const pageQuery = { filter, now: NOW, order: by, after: start && cursorOf(start) };
+      for await (const events of exportEvents(suite.db, pageQuery)) found.push(...events);
       expect(found).toEqual(expected);
     }),
     { numRuns: 100 },
@@ -149,26 +150,26 @@ test("facets count the values of the newest events that match but for what the f
   const fields = ["type", "source", "subject", "severity", "tags", "ext.tenant", "ext.n"] as const;
   const candidates = fc.constantFrom(5, 50, 1_000);
   await fc.assert(
-    fc.asyncProperty(optionalFilter, candidates, async (filter, most) => {
-      const sample = Math.ceil(most / 3);
-      const query = { filter, now: NOW, fields, candidates: most, sample, values: 20 };
+    fc.asyncProperty(optionalFilter, candidates, async (filter, max) => {
+      const sample = Math.ceil(max / 3);
+      const query = { filter, now: NOW, fields, candidates: max, sample, values: 20 };
       const facets = await facetEvents(suite.db, query);
       expect(facets.map(({ field }) => field)).toEqual(fields);
       for (const { field, values, capped } of facets) {
-        const own = fieldOf(field);
-        const all = matching(withoutField(filter, own)).toReversed();
-        expect(capped).toBe(all.length > most);
+        const chosen = fieldOf(field);
+        const all = matching(withoutField(filter, chosen)).toReversed();
+        expect(capped).toBe(all.length > max);
         const counts = new Map<string, number>();
-        for (const event of all.slice(0, capped ? sample : most).map((each) => examine(each))) {
+        for (const event of all.slice(0, capped ? sample : max).map((each) => examine(each))) {
           const severity = event.severity();
           const each =
-            own.kind === "severity"
+            chosen.kind === "severity"
               ? [severity === undefined ? undefined : String(rangeOf(severity))]
-              : own.kind === "tags"
+              : chosen.kind === "tags"
                 ? new Set(event.tags())
-                : own.kind === "string"
-                  ? [event.stored.event[own.name]]
-                  : [event.stored.event.extensions.get(own.name)];
+                : chosen.kind === "string"
+                  ? [event.stored.event[chosen.name]]
+                  : [event.stored.event.extensions.get(chosen.name)];
           for (const value of each) if (value !== undefined) counts.set(value, (counts.get(value) ?? 0) + 1);
         }
         const ranked = [...counts].toSorted(
@@ -240,11 +241,11 @@ test("a page is one statement, and the first of a process waits for three more, 
   await using db = openDatabase(suite.url, { settings: SEARCH_SETTINGS, readOnly: true });
   const statements: string[] = [];
   const counted = countStatements(db, (text) => statements.push(text));
-  const selection = { filter: undefined, now: 0, order: "time desc", after: undefined, limit: 1 } as const;
-  const [first] = await searchEvents(counted, selection);
+  const pageQuery = { filter: undefined, now: 0, order: "time desc", after: undefined, limit: 1 } as const;
+  const [first] = await searchEvents(counted, pageQuery);
   expect(statements).toHaveLength(4);
   await searchEvents(counted, {
-    ...selection,
+    ...pageQuery,
     after: { ...first!.position, occurredAt: occurredAt(first!) },
   });
   expect(statements).toHaveLength(5);
@@ -258,37 +259,37 @@ test("a connection keeps the plans of what it was asked, of so much and of nothi
     );
     return rows.map(({ length }) => length);
   };
-  const ask = (conditions: number, order: EventOrder = "time"): Promise<unknown> => {
+  const search = (conditions: number, order: EventOrder = "time"): Promise<unknown> => {
     const each: Filter = { kind: "text", text: "word" };
     const filter: Filter = { kind: "or", of: Array.from({ length: conditions }, () => each) };
     return searchEvents(db, { filter, now: 0, order, after: undefined, limit: 1 });
   };
-  await ask(2);
+  await search(2);
   const once = await lengthsKept();
-  await ask(2);
+  await search(2);
   expect(await lengthsKept()).toEqual(once);
-  const most = { together: 0, each: 0 };
+  const max = { together: 0, each: 0 };
   for (let conditions = 3; conditions <= 60; conditions++) {
-    await ask(conditions);
-    await ask(conditions, "time desc");
+    await search(conditions);
+    await search(conditions, "time desc");
     const lengths = await lengthsKept();
-    most.together = Math.max(
-      most.together,
+    max.together = Math.max(
+      max.together,
       lengths.reduce((sum, length) => sum + length, 0),
     );
-    most.each = Math.max(most.each, ...lengths);
+    max.each = Math.max(max.each, ...lengths);
   }
-  expect(most.together).toBeGreaterThan(15_000);
-  expect(most.together).toBeLessThanOrEqual(150_000);
-  expect(most.each).toBeLessThanOrEqual(15_000);
+  expect(max.together).toBeGreaterThan(15_000);
+  expect(max.together).toBeLessThanOrEqual(150_000);
+  expect(max.each).toBeLessThanOrEqual(15_000);
 });
 
 /** The same database, whose statements are told of. */
-function countStatements(db: Database, tell: (text: string) => void): Database {
+function countStatements(db: Database, onStatement: (text: string) => void): Database {
   db.pool.on("acquire", (client) => {
     const query = client.query.bind(client) as (...all: unknown[]) => unknown;
     client.query = ((statement: { text: string }, ...rest: unknown[]) => {
-      tell(statement.text);
+      onStatement(statement.text);
       client.query = query as typeof client.query;
       return query(statement, ...rest);
     }) as typeof client.query;
@@ -302,8 +303,8 @@ test("a read that nobody waits for any more is stopped in PostgreSQL, and its co
   await holder.query("begin");
   await holder.query("lock table events.event in access exclusive mode");
   const controller = new AbortController();
-  const selection = { filter: undefined, now: 0, order: "time", after: undefined, limit: 1 } as const;
-  const search = searchEvents(db, selection, controller.signal);
+  const pageQuery = { filter: undefined, now: 0, order: "time", after: undefined, limit: 1 } as const;
+  const search = searchEvents(db, pageQuery, controller.signal);
   const waiting = async (): Promise<number> => {
     const { rows } = await suite.db.pool.query<{ count: number }>(
       "select count(*)::int as count from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'",
@@ -316,7 +317,7 @@ test("a read that nobody waits for any more is stopped in PostgreSQL, and its co
   expect(await waiting()).toBe(0);
   await holder.query("rollback");
   holder.release();
-  expect(await searchEvents(db, selection)).toHaveLength(1);
+  expect(await searchEvents(db, pageQuery)).toHaveLength(1);
 });
 
 test("while one month is locked, what lies in others is found, and a read that needs it says what it waited for", async () => {

@@ -84,10 +84,10 @@ test.each([
   "ext.tenant = x1* -tags:b time >= now-1d",
   "heron (severity < 9 OR tags:*) time >= now-1d",
 ])("facets, histogram and total of %j are those of all events", async (text) => {
-  const question = { filter: filterOf(text), now: NOW };
+  const query = { filter: filterOf(text), now: NOW };
   const db = recordStatements(suite.db);
   const facets = await facetEvents(db, {
-    ...question,
+    ...query,
     fields: FIELDS,
     candidates: 100,
     sample: 10,
@@ -99,7 +99,7 @@ test.each([
     capped: false,
   }));
   expect(facets).toEqual(await Promise.all(expected));
-  const histogram = (await histogramEvents(db, question))!;
+  const histogram = (await histogramEvents(db, query))!;
   const bySeverity = histogram.buckets.flatMap(({ start, bySeverity: counts }) =>
     Array.from(counts, ([severity, count]) => ({ start: String(start), severity: severity ?? null, count })),
   );
@@ -112,17 +112,17 @@ test.each([
     await select(
       `select (extract(epoch from date_bin(${interval}, occurred_at, '1970-01-01Z')) * 1000000)::int8::text as start,
         (severity - 1) / 4 * 4 + 1 as severity, count(*)::int as count from found group by 1, 2 order by 1, coalesce((severity - 1) / 4 * 4 + 1, 0)`,
-      question.filter,
+      query.filter,
     ),
   );
   const [{ count } = { count: 0 }] = (await select(
     "select count(*)::int as count from found",
-    question.filter,
+    query.filter,
   )) as {
     count: number;
   }[];
-  expect(await countEvents(db, { ...question, limit: 100_000 })).toBe(count);
-  expect(await countEvents(db, { ...question, limit: 11 })).toBe(11);
+  expect(await countEvents(db, { ...query, limit: 100_000 })).toBe(count);
+  expect(await countEvents(db, { ...query, limit: 11 })).toBe(11);
   // Nothing but the few rows that are in no group yet was looked for among the events.
   for (const statement of db.statements) expect(statement.text).toMatch(/row_group|rollup_era/);
 });

@@ -12,14 +12,14 @@ import { groupRows } from "#postgres/search/row-groups/build.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { retirePartitions } from "#postgres/schema/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { countFound, findInGroups, tally } from "#postgres/search/row-groups/search.ts";
+import { countMatches, findInGroups, tally } from "#postgres/search/row-groups/search.ts";
 import { type ColumnName } from "#postgres/search/row-groups/filter.ts";
 
 import { recordStatements } from "../../support/recorded-statements.ts";
 import { filters, storedEvents } from "../filter/filter-cases.ts";
 import { NOW } from "../filter/filter-values.ts";
 import { openDatabase, useDatabase } from "../fixture.ts";
-import { claim, openBench, restart, sketches, store } from "../rollups/fixture.ts";
+import { claim, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
 
 const suite = useDatabase();
 const EVENTS = 300;
@@ -48,15 +48,15 @@ beforeAll(async () => {
     events.filter(({ position }) => position.offset < middle),
     Number(middle),
   );
-  await groupRows(suite.db, { extensions: ["tenant", "n"], least: 1 });
+  await groupRows(suite.db, { extensions: ["tenant", "n"], minOffsets: 1 });
   await storeAll(
     events.filter(({ position }) => position.offset >= middle),
     2 * EVENTS,
   );
   const { rows } = await suite.db.pool.query<{ offset: string }>('select "offset" from events.event');
-  const places = new Set(rows.map(({ offset }) => Number(offset)));
+  const offsets = new Set(rows.map(({ offset }) => Number(offset)));
   // Some share their key, and the first is stored.
-  stored = events.filter(({ position }) => places.has(Number(position.offset))).map((each) => examine(each));
+  stored = events.filter(({ position }) => offsets.has(Number(position.offset))).map((each) => examine(each));
 });
 
 function valueOf(event: ExaminedEvent, name: ColumnName): string | undefined {
@@ -82,7 +82,7 @@ function expected(filter: Filter | undefined): readonly ReadonlyMap<string, numb
 
 test("groups and the rows that are in none yet tell of exactly the events that a filter matches", async () => {
   expect(stored.length).toBeGreaterThan(EVENTS / 2);
-  let [told, some] = [0, 0];
+  let [supported, some] = [0, 0];
   await fc.assert(
     fc.asyncProperty(fc.option(filters, { nil: undefined, freq: 20 }), async (filter) => {
       const [found] = (await findInGroups(suite.db, { sets: [{ filter, fields: COLUMNS }], now: NOW })) ?? [];
@@ -91,13 +91,13 @@ test("groups and the rows that are in none yet tell of exactly the events that a
       expect(COLUMNS.map((name) => new Map(tally(found, name)))).toEqual(counts);
       const matches = createEvaluator(filter);
       const total = stored.filter((each) => matches(each, NOW)).length;
-      expect(countFound(found)).toBe(total);
-      told += 1;
+      expect(countMatches(found)).toBe(total);
+      supported += 1;
       if (total > 0 && total < stored.length) some += 1;
     }),
     { numRuns: 1_500 },
   );
-  expect(told).toBeGreaterThan(300);
+  expect(supported).toBeGreaterThan(300);
   expect(some).toBeGreaterThan(100);
 }, 120_000);
 
@@ -106,7 +106,7 @@ const GROUPING = { extensions: ["tenant"], least: 1 };
 /** How many events match, by the groups and what is in none yet; undefined where these do not tell. */
 async function total(db: Database, text = ""): Promise<number | undefined> {
   const found = await findInGroups(db, { sets: [{ filter: filterOf(text), fields: [] }], now: Date.now() });
-  return found && countFound(found[0]!);
+  return found && countMatches(found[0]!);
 }
 
 async function countRows(db: Database): Promise<number> {
@@ -115,7 +115,7 @@ async function countRows(db: Database): Promise<number> {
 }
 
 test("each row is told of once, also where a group is sent back, or its checkpoints are cleared", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   const events = sketches(0, 60);
   const steps: [number, number, (() => Promise<unknown>)?][] = [
     [0, 10],
@@ -137,9 +137,9 @@ test("each row is told of once, also where a group is sent back, or its checkpoi
 });
 
 test("few rows wait for more; a step that fails leaves them all to the next", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   await store(db, await claim(db), sketches(0, 50), 50n);
-  expect(await groupRows(db, { ...GROUPING, least: 51 })).toEqual({ rows: 0, lag: 0 });
+  expect(await groupRows(db, { ...GROUPING, minOffsets: 51 })).toEqual({ rows: 0, lag: 0 });
   await db.pool.query("alter table events.row_group add constraint none check (events < 50)");
   await expect(groupRows(db, GROUPING)).rejects.toThrow(/none/);
   expect(await total(db)).toBe(50);
@@ -149,7 +149,7 @@ test("few rows wait for more; a step that fails leaves them all to the next", as
 });
 
 test("the groups of a month go with it", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   const old = new Date();
   old.setUTCMonth(old.getUTCMonth() - 3, 1);
   const events = sketches(0, 20, (index) => ({
@@ -166,7 +166,7 @@ test("the groups of a month go with it", async () => {
 });
 
 test("what a group leaves out is not told: long values, unknown extensions, and words of events that lack terms", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   const json = (value: unknown) => ({
     datacontenttype: "application/json",
     data: Buffer.from(JSON.stringify(value)),
@@ -182,8 +182,8 @@ test("what a group leaves out is not told: long values, unknown extensions, and 
   expect(await total(db, "type = a.b zeppelin")).toBe(10);
   expect(await total(db, "type = a.b nobodysaidthis")).toBe(0);
   expect(await total(db, "ext.tenant = x")).toBe(0);
-  for (const untold of ["subject = short", "ext.region = eu", "data.note = zeppelin", '"a zeppelin"'])
-    expect([untold, await total(db, untold)]).toEqual([untold, undefined]);
+  for (const unsupported of ["subject = short", "ext.region = eu", "data.note = zeppelin", '"a zeppelin"'])
+    expect([unsupported, await total(db, unsupported)]).toEqual([unsupported, undefined]);
   const many = sketches(10, 11, () => json(Array.from({ length: 1_100 }, (_, index) => `w${index}`)));
   await store(db, await claim(db), many, 11n);
   await groupRows(db, GROUPING);
@@ -192,7 +192,7 @@ test("what a group leaves out is not told: long values, unknown extensions, and 
 });
 
 test("the groups can be made anew, and pass over what is not there any more", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   await store(db, await claim(db), sketches(0, 50), 50n);
   await store(db, await claim(db), sketches(30_000, 30_010), 30_010n);
   await groupRows(db, GROUPING);
@@ -212,7 +212,7 @@ test("the groups can be made anew, and pass over what is not there any more", as
 });
 
 test("a day has its groups whatever the time zone of the session, also on the night when clocks change", async () => {
-  const { db, url } = await openBench();
+  const { db, url } = await openRollupDatabase();
   await store(
     db,
     await claim(db),
@@ -225,7 +225,7 @@ test("a day has its groups whatever the time zone of the session, also on the ni
 });
 
 test("many groups are read some at a time and once, and questions side by side count their values together", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   // A group for each of 40 days.
   const events = sketches(0, 120, (index) => ({
     time: new Date(NOW - (index % 40) * 86_400_000).toISOString(),

@@ -39,18 +39,18 @@ test("pages in either order are the whole list, each event once, equal times by 
     "2026-10-31T23:59:59.999999Z",
     "1980-01-01T00:00:00Z",
   ];
-  const place = fc.record({
+  const position = fc.record({
     time: fc.constantFrom(...moments, undefined),
     acceptTime: fc.constantFrom(1_796_000_000_000, 1_796_000_000_001),
     partition: fc.integer({ min: 0, max: 3 }),
     offset: fc.bigInt({ min: 0n, max: 30n }),
   });
-  const places = fc.uniqueArray(place, {
+  const positions = fc.uniqueArray(position, {
     maxLength: 60,
     selector: ({ partition, offset }) => `${partition} ${offset}`,
   });
   await fc.assert(
-    fc.asyncProperty(places, fc.integer({ min: 1, max: 20 }), async (sketches, limit) => {
+    fc.asyncProperty(positions, fc.integer({ min: 1, max: 20 }), async (sketches, limit) => {
       await suite.db.pool.query("truncate events.event");
       const events = sketches.map(sketchEvent);
       await insert(events);

@@ -8,7 +8,7 @@ import { examine } from "#core/filter/examine.ts";
 import { insertEvents, occurredAt } from "#postgres/persist/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type EventOrder, SEARCH_SETTINGS, searchEvents } from "#postgres/search/search.ts";
-import { storeStatistics } from "#postgres/search/planner/store-statistics.ts";
+import { storeStatistics } from "#postgres/search/planner/statistics.ts";
 import { countEvents } from "#postgres/search/summaries.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
@@ -78,20 +78,20 @@ test("by when they were received all events are found, in the order of their tim
   const examined = EVENTS.map((each) => examine(each));
   const orders = fc.constantFrom<EventOrder[]>("time", "time desc");
   await fc.assert(
-    fc.asyncProperty(texts, orders, fc.nat(), async (text, order, place) => {
-      const question = { filter: filterOf(text), now: NOW };
-      const matches = createEvaluator(question.filter);
+    fc.asyncProperty(texts, orders, fc.nat(), async (text, order, position) => {
+      const query = { filter: filterOf(text), now: NOW };
+      const matches = createEvaluator(query.filter);
       const all = examined.filter((each) => matches(each, NOW)).map(({ stored }) => stored);
       if (order === "time desc") all.reverse();
-      for (const skipped of [0, place % (all.length + 1)]) {
+      for (const skipped of [0, position % (all.length + 1)]) {
         const last = all[skipped - 1];
         const after = last && { ...last.position, occurredAt: occurredAt(last) };
-        const page = await searchEvents(db, { ...question, order, after, limit: 100 });
+        const page = await searchEvents(db, { ...query, order, after, limit: 100 });
         expect(page.map(({ event }) => event.id)).toEqual(
           all.slice(skipped, skipped + 100).map(({ event }) => event.id),
         );
       }
-      expect(await countEvents(db, { ...question, limit: 10_001 })).toBe(all.length);
+      expect(await countEvents(db, { ...query, limit: 10_001 })).toBe(all.length);
     }),
     { numRuns: 200 },
   );
@@ -99,10 +99,10 @@ test("by when they were received all events are found, in the order of their tim
 
 /** How many events are read for a page and a total. */
 async function readFor(text: string): Promise<number> {
-  const question = { filter: filterOf(text), now: NOW };
+  const query = { filter: filterOf(text), now: NOW };
   const recorded = recordStatements(db);
-  await searchEvents(recorded, { ...question, order: "time desc", after: undefined, limit: 51 });
-  await countEvents(recorded, { ...question, limit: 10_001 });
+  await searchEvents(recorded, { ...query, order: "time desc", after: undefined, limit: 51 });
+  await countEvents(recorded, { ...query, limit: 10_001 });
   return rowsRead(await plansOf(db, recorded.statements));
 }
 
@@ -112,8 +112,8 @@ test.each([
   ["receive_time >= now-241h receive_time < now-240h time >= now-5d hay", 200],
   ["receive_time > now+119h data.n:*", 200],
   ["receive_time >= now-50d needle", 10],
-])("for the few of %s fewer than %i events are read", async (text, most) => {
-  expect(await readFor(text)).toBeLessThan(most);
+])("for the few of %s fewer than %i events are read", async (text, limit) => {
+  expect(await readFor(text)).toBeLessThan(limit);
 });
 
 test("events that came in time are not taken for skewed until they are analyzed", async () => {

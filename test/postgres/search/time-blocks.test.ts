@@ -4,7 +4,7 @@ import { filterOf } from "#core/testing/event-sketch.ts";
 import { insertEvents } from "#postgres/persist/events.ts";
 import { SEARCH_SETTINGS } from "#postgres/search/search.ts";
 import { selectStatement } from "#postgres/search/sql.ts";
-import { termNeeds } from "#postgres/search/planner/term-needs.ts";
+import { requiredTerms } from "#postgres/search/planner/required-terms.ts";
 import { blockKinds } from "#postgres/search/planner/time-blocks.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
@@ -52,21 +52,23 @@ test.each(["type = a.b", "source = /a", `subject = ${JSON.stringify(ODD)}`])(
       settings: { ...SEARCH_SETTINGS, timezone: "Asia/Kathmandu" },
     });
     const filter = filterOf(`${text} ext.tenant = acme`)!;
-    const selection = { filter, now: 0, order: "time", after: undefined, limit: 500 } as const;
+    const query = { filter, now: 0, order: "time", after: undefined, limit: 500 } as const;
     expect(blockKinds(filter)).toHaveLength(LENGTHS.length + 1);
     for (const blocks of blockKinds(filter))
       for (const from of DAYS.map((day) => Date.parse(day))) {
         const before = from + 2 * blocks.length;
         const windows = [{ from, before, way: "blocks", blocks, candidates: 0 }] as const;
-        const statement = selectStatement(`"offset"`, selection, {
+        const statement = selectStatement(`"offset"`, query, {
           windows,
-          needs: termNeeds(filter),
-          sieves: [],
+          lookup: requiredTerms(filter),
+          prefilters: [],
         });
         const expected = offsetsBetween(from, before);
         expect((await db.pool.query(statement)).rows).toEqual(expected);
-        const looks = (await plansOf(db, [statement])).filter((node) => node["Index Name"] !== undefined);
-        expect(looks.reduce((sum, node) => sum + node["Actual Rows"], 0)).toBe(expected.length);
+        const indexScans = (await plansOf(db, [statement])).filter(
+          (node) => node["Index Name"] !== undefined,
+        );
+        expect(indexScans.reduce((sum, node) => sum + node["Actual Rows"], 0)).toBe(expected.length);
       }
   },
 );
@@ -83,9 +85,9 @@ test.each(["force_generic_plan", "force_custom_plan"])(
       return { from, before: from + blocks.length, way: "blocks", blocks, candidates: 0 } as const;
     });
     for (const filter of [filterOf("type = a.b")!, filterOf("type = a.b acme")!]) {
-      const selection = { filter, now: 0, order: "time", after: undefined, limit: 500 } as const;
+      const query = { filter, now: 0, order: "time", after: undefined, limit: 500 } as const;
       const { rows } = await db.pool.query(
-        selectStatement(`"offset"`, selection, { windows, needs: termNeeds(filter), sieves: [] }),
+        selectStatement(`"offset"`, query, { windows, lookup: requiredTerms(filter), prefilters: [] }),
       );
       expect(rows).toEqual(offsetsBetween(start, windows.at(-1)!.before));
     }

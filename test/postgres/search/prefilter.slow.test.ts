@@ -60,16 +60,16 @@ let db: Database;
 
 beforeAll(async () => {
   // A busy machine takes its time for these.
-  await using patient = openDatabase(suite.url, { statementTimeoutMs: 50_000 });
-  await transaction(patient, (tx) => insertEvents(tx, EVENTS));
-  await mergeTerms(patient);
-  await patient.pool.query("select pg_stat_force_next_flush()");
-  await patient.pool.query("analyze events.event");
+  await using loader = openDatabase(suite.url, { statementTimeoutMs: 50_000 });
+  await transaction(loader, (tx) => insertEvents(tx, EVENTS));
+  await mergeTerms(loader);
+  await loader.pool.query("select pg_stat_force_next_flush()");
+  await loader.pool.query("analyze events.event");
   db = openDatabase(suite.url, { settings: SEARCH_SETTINGS });
   return () => db[Symbol.asyncDispose]();
 }, 120_000);
 
-const questionOf = (text: string) => ({ filter: filterOf(text), now: NOW });
+const queryOf = (text: string) => ({ filter: filterOf(text), now: NOW });
 const idsOf = (events: readonly { readonly event: { readonly id: string } }[]): readonly string[] =>
   events.map(({ event }) => event.id);
 
@@ -82,7 +82,7 @@ function matching(text: string, order: EventOrder): readonly StoredEvent[] {
 /** Asks for the first page, which must be right, in one statement; answers how many events were read. */
 async function readForPage(text: string, order: EventOrder = "time desc"): Promise<number> {
   const recorded = recordStatements(db);
-  const page = await searchEvents(recorded, { ...questionOf(text), order, after: undefined, limit: 101 });
+  const page = await searchEvents(recorded, { ...queryOf(text), order, after: undefined, limit: 101 });
   expect(idsOf(page)).toEqual(idsOf(matching(text, order).slice(0, 101)));
   expect(recorded.statements).toHaveLength(1);
   return rowsRead(await plansOf(db, recorded.statements));
@@ -120,13 +120,13 @@ test("no sieve is made for what is frequent", async () => {
 });
 
 test("total, histogram and facets of what is rare are of all its events, and read few others", async () => {
-  const question = questionOf("data.audit.level:*");
+  const query = queryOf("data.audit.level:*");
   const recorded = recordStatements(db);
-  expect(await countEvents(recorded, { ...question, limit: 10_001 })).toBe(62);
-  const { buckets } = (await histogramEvents(recorded, question))!;
+  expect(await countEvents(recorded, { ...query, limit: 10_001 })).toBe(62);
+  const { buckets } = (await histogramEvents(recorded, query))!;
   expect(buckets.reduce((sum, { count }) => sum + count, 0)).toBe(62);
   const facets = { fields: ["type"], candidates: 100_000, sample: 3_000, values: 20 } as const;
-  expect(await facetEvents(recorded, { ...question, ...facets })).toEqual([
+  expect(await facetEvents(recorded, { ...query, ...facets })).toEqual([
     { field: "type", capped: false, values: [{ value: "com.acme.order3", count: 62 }] },
   ]);
   expect(rowsRead(await plansOf(db, recorded.statements))).toBeLessThan(3 * 11_000);
@@ -143,14 +143,14 @@ test("every page of sifted events is what the filter matches, whatever the order
     .map((parts) => parts.flat(2).join(" "));
   const orders = fc.constantFrom<EventOrder[]>("time", "time desc");
   await fc.assert(
-    fc.asyncProperty(texts, orders, fc.nat(), async (text, order, place) => {
+    fc.asyncProperty(texts, orders, fc.nat(), async (text, order, position) => {
       const all = matching(text, order);
-      const skipped = place % (all.length + 1);
+      const skipped = position % (all.length + 1);
       const last = all[skipped - 1];
       const after = last && { ...last.position, occurredAt: occurredAt(last) };
-      const page = await searchEvents(db, { ...questionOf(text), order, after, limit: 100 });
+      const page = await searchEvents(db, { ...queryOf(text), order, after, limit: 100 });
       expect(idsOf(page)).toEqual(idsOf(all.slice(skipped, skipped + 100)));
-      expect(await countEvents(db, { ...questionOf(text), limit: 100_000 })).toBe(all.length);
+      expect(await countEvents(db, { ...queryOf(text), limit: 100_000 })).toBe(all.length);
     }),
     { numRuns: 60 },
   );
@@ -192,9 +192,9 @@ test("events of no month are not gone through for each key, also where a month l
   await suite.db.pool.query("analyze events.event");
   await using fresh = openDatabase(suite.url, { settings: SEARCH_SETTINGS });
   const recorded = recordStatements(fresh);
-  const question = questionOf('source = "/shops/bas*" time >= "2020-01-01T00:00:00Z"');
+  const query = queryOf('source = "/shops/bas*" time >= "2020-01-01T00:00:00Z"');
   expect(
-    await searchEvents(recorded, { ...question, order: "time desc", after: undefined, limit: 51 }),
+    await searchEvents(recorded, { ...query, order: "time desc", after: undefined, limit: 51 }),
   ).toHaveLength(30);
   const nodes = await plansOf(fresh, recorded.statements);
   expect(rowsRead(nodes.filter((node) => node["Relation Name"] === "event_default"))).toBeLessThan(10);

@@ -29,82 +29,82 @@ import {
 import { type Parameters } from "../../db/parameters.ts";
 
 /** The terms that an event must have, unless it has the INCOMPLETE_TERM: all of some, or what is put together of such. */
-export type TermNeeds =
+export type RequiredTerms =
   | { readonly kind: "terms"; /** One or more. */ readonly all: readonly number[] }
   | {
       readonly kind: "and" | "or";
-      /** Two or more; of "and", the terms that all are needed come first. */ readonly of: readonly TermNeeds[];
+      /** Two or more; of "and", the terms that all are needed come first. */ readonly of: readonly RequiredTerms[];
     };
 
 /** What every event needs that the filter matches; undefined where that is no term, so that the index has no say. */
-export function termNeeds(filter: Filter): TermNeeds | undefined {
+export function requiredTerms(filter: Filter): RequiredTerms | undefined {
   switch (filter.kind) {
     case "and": {
-      const needs = filter.of.map(termNeeds).filter((each) => each !== undefined);
-      const all = needs.flatMap((each) => (each.kind === "terms" ? each.all : []));
-      const others = needs.filter(({ kind }) => kind !== "terms");
-      const parts = [...(all.length > 0 ? [needAll(all)!] : []), ...others];
+      const required = filter.of.map(requiredTerms).filter((each) => each !== undefined);
+      const all = required.flatMap((each) => (each.kind === "terms" ? each.all : []));
+      const others = required.filter(({ kind }) => kind !== "terms");
+      const parts = [...(all.length > 0 ? [requireAll(all)!] : []), ...others];
       return parts.length > 1 ? { kind: "and", of: parts } : parts[0];
     }
     case "or": {
-      const needs = filter.of.map(termNeeds).filter((each) => each !== undefined);
-      return needs.length < filter.of.length ? undefined : { kind: "or", of: needs };
+      const required = filter.of.map(requiredTerms).filter((each) => each !== undefined);
+      return required.length < filter.of.length ? undefined : { kind: "or", of: required };
     }
     case "not":
       return undefined;
     default:
-      return needsOfCondition(filter);
+      return termsOfCondition(filter);
   }
 }
 
-function needAll(terms: readonly number[]): TermNeeds | undefined {
+function requireAll(terms: readonly number[]): RequiredTerms | undefined {
   return terms.length === 0 ? undefined : { kind: "terms", all: [...new Set(terms)] };
 }
 
-function needAny(terms: readonly number[]): TermNeeds | undefined {
-  return terms.length > 1 ? { kind: "or", of: terms.map((term) => needAll([term])!) } : needAll(terms);
+function requireAny(terms: readonly number[]): RequiredTerms | undefined {
+  return terms.length > 1 ? { kind: "or", of: terms.map((term) => requireAll([term])!) } : requireAll(terms);
 }
 
-function needsOfCondition(condition: Condition): TermNeeds | undefined {
+function termsOfCondition(condition: Condition): RequiredTerms | undefined {
   switch (condition.kind) {
     case "text":
-      return needAll(wordTerms(condition.text));
+      return requireAll(wordTerms(condition.text));
     case "glob":
-      return needAll(termsOfGlob(condition));
+      return requireAll(termsOfGlob(condition));
     case "present":
       return undefined;
     case "compare":
-      return needsOfComparison(condition);
+      return termsOfComparison(condition);
   }
 }
 
-function needsOfComparison({ field, op, value }: Comparison): TermNeeds | undefined {
+function termsOfComparison({ field, op, value }: Comparison): RequiredTerms | undefined {
   if (value.kind === "severity") {
     const [low, high] = severitiesOf(op, value);
-    return needAny(Array.from({ length: high - low + 1 }, (_, more) => severityTerm(low + more)));
+    return requireAny(Array.from({ length: high - low + 1 }, (_, more) => severityTerm(low + more)));
   }
   if (op !== "=" && field.kind === "data" && value.kind === "number") {
     const number = Number(value.decimal);
     const [from, to] = op === "<" || op === "<=" ? [-Infinity, number] : [number, Infinity];
-    return needAny(numberTerms(field.path.map(termSegment), from, to));
+    return requireAny(numberTerms(field.path.map(termSegment), from, to));
   }
   if (op !== "=" || value.kind === "time" || value.kind === "now") return undefined;
   const scalar = scalarOf(value);
   switch (field.kind) {
     case "data":
-      return needAll(dataTerms(field.path.map(termSegment), scalar));
+      return requireAll(dataTerms(field.path.map(termSegment), scalar));
     case "extension":
-      return needAll(
+      return requireAll(
         value.kind === "number"
           ? extensionNumberTerms(field.name, value.decimal)
           : extensionTerms(field.name, String(scalar)),
       );
     case "string":
-      return needAll(
+      return requireAll(
         field.name === "id" ? [idTerm(String(scalar))] : attributeTerms(field.name, String(scalar)),
       );
     case "tags":
-      return needAll([tagTerm(String(scalar))]);
+      return requireAll([tagTerm(String(scalar))]);
     default:
       return undefined;
   }
@@ -139,14 +139,14 @@ function termSegment(segment: Segment): TermSegment {
 
 /** Of the words that stand whole in the glob, where the words of the field's values have terms. */
 function termsOfGlob({ field, runs }: Glob): readonly number[] {
-  if (field.kind === "string" && !WORDED.has(field.name)) return [];
+  if (field.kind === "string" && !TOKENIZED_ATTRIBUTES.has(field.name)) return [];
   return runs.flatMap((run, index) =>
     wholeWords(run, index === 0, index === runs.length - 1).flatMap(wordTerms),
   );
 }
 
 /** The attributes whose words have terms. */
-const WORDED: ReadonlySet<string> = new Set(["type", "source", "subject"]);
+const TOKENIZED_ATTRIBUTES: ReadonlySet<string> = new Set(["type", "source", "subject"]);
 
 // What is at an end of a run may go on beyond it, unless that is an end of the whole. Nor does it show what the hyphens beside
 // hexadecimal digits belong to: a UUID is one word with them.
@@ -177,23 +177,27 @@ const MAX_LISTS = 4;
  * one look, as each reads all that is not merged yet. Where it takes several, each way to have the terms names the time by itself: PostgreSQL would
  * look for all events of that time, and for all that have the terms, and compare.
  */
-export function compileNeeds(needs: TermNeeds, parameters: Parameters, within?: string): string {
-  const lists = listsOf(needs);
+export function compileTermLookup(required: RequiredTerms, parameters: Parameters, within?: string): string {
+  const lists = listsOf(required);
   if (lists.length <= MAX_LISTS && lists.every((list) => list !== undefined)) {
     const all = lists.map((list) => `terms && ${parameters.bind([...list, INCOMPLETE_TERM], "int4[]")}`);
     return `(${(within === undefined ? all : [...all, within]).join(" and ")})`;
   }
-  const ways = compileWays(needs.kind === "or" ? needs.of : [needs], [INCOMPLETE_TERM], parameters);
-  if (within === undefined) return anyOf(ways);
-  return anyOf(ways.map((way) => `(${way} and ${within})`));
+  const alternatives = compileAlternatives(
+    required.kind === "or" ? required.of : [required],
+    [INCOMPLETE_TERM],
+    parameters,
+  );
+  if (within === undefined) return anyOf(alternatives);
+  return anyOf(alternatives.map((alternative) => `(${alternative} and ${within})`));
 }
 
 /** The needs as lists, of each of which an event has a term; undefined for what is no such list. */
-function listsOf(needs: TermNeeds): readonly (readonly number[] | undefined)[] {
-  if (needs.kind === "terms") return needs.all.map((term) => [term]);
-  const lists = needs.of.flatMap(listsOf);
-  if (needs.kind === "and") return lists;
-  const isOne = lists.length === needs.of.length && lists.every((list) => list !== undefined);
+function listsOf(required: RequiredTerms): readonly (readonly number[] | undefined)[] {
+  if (required.kind === "terms") return required.all.map((term) => [term]);
+  const lists = required.of.flatMap(listsOf);
+  if (required.kind === "and") return lists;
+  const isOne = lists.length === required.of.length && lists.every((list) => list !== undefined);
   return [isOne ? lists.flat() : undefined];
 }
 
@@ -204,36 +208,38 @@ const MAX_CHECKS = 4;
  * The needs as a condition on a row that is there, true of each that has them; undefined where that takes longer than it may spare.
  * `&&`, which the index is asked with, takes ten times as long on a row as `@>`.
  */
-export function compileCheck(needs: TermNeeds, parameters: Parameters): string | undefined {
-  const checks = checksOf(needs);
+export function compileCheck(required: RequiredTerms, parameters: Parameters): string | undefined {
+  const checks = checksOf(required);
   return (
     checks && anyOf([...checks, [INCOMPLETE_TERM]].map((all) => `terms @> ${parameters.bind(all, "int4[]")}`))
   );
 }
 
 /** The ways to have the terms that {@link compileCheck} looks for; undefined where it makes no condition. */
-export function checksOf(needs: TermNeeds): readonly (readonly number[])[] | undefined {
-  if (needs.kind === "and") return checksOf(needs.of[0]!);
-  const ways = needs.kind === "or" ? needs.of : [needs];
-  const terms = ways.flatMap((way) => (way.kind === "terms" ? [way.all] : []));
-  return terms.length < ways.length || terms.length > MAX_CHECKS ? undefined : terms;
+export function checksOf(required: RequiredTerms): readonly (readonly number[])[] | undefined {
+  if (required.kind === "and") return checksOf(required.of[0]!);
+  const alternatives = required.kind === "or" ? required.of : [required];
+  const terms = alternatives.flatMap((alternative) =>
+    alternative.kind === "terms" ? [alternative.all] : [],
+  );
+  return terms.length < alternatives.length || terms.length > MAX_CHECKS ? undefined : terms;
 }
 
-function compileEach(needs: TermNeeds, parameters: Parameters): string {
-  if (needs.kind === "terms") return `terms @> ${parameters.bind(needs.all, "int4[]")}`;
-  if (needs.kind === "or") return anyOf(compileWays(needs.of, [], parameters));
-  return `(${needs.of.map((each) => compileEach(each, parameters)).join(" and ")})`;
+function compileEach(required: RequiredTerms, parameters: Parameters): string {
+  if (required.kind === "terms") return `terms @> ${parameters.bind(required.all, "int4[]")}`;
+  if (required.kind === "or") return anyOf(compileAlternatives(required.of, [], parameters));
+  return `(${required.of.map((each) => compileEach(each, parameters)).join(" and ")})`;
 }
 
 /** Any of the needs, or any of the terms: those that are single terms are one look into the index. */
-function compileWays(
-  needs: readonly TermNeeds[],
+function compileAlternatives(
+  required: readonly RequiredTerms[],
   terms: readonly number[],
   parameters: Parameters,
 ): readonly string[] {
-  const isSingle = (each: TermNeeds): boolean => each.kind === "terms" && each.all.length === 1;
-  const single = needs.filter(isSingle).flatMap((each) => (each.kind === "terms" ? each.all : []));
-  const parts = needs.filter((each) => !isSingle(each)).map((each) => compileEach(each, parameters));
+  const isSingle = (each: RequiredTerms): boolean => each.kind === "terms" && each.all.length === 1;
+  const single = required.filter(isSingle).flatMap((each) => (each.kind === "terms" ? each.all : []));
+  const parts = required.filter((each) => !isSingle(each)).map((each) => compileEach(each, parameters));
   const any = [...single, ...terms];
   if (any.length > 0) parts.push(`terms && ${parameters.bind(any, "int4[]")}`);
   return parts;

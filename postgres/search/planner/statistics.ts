@@ -1,14 +1,14 @@
 import { attributeTerms } from "#core/search/terms.ts";
 
-import { BY_PAGE_INDEX } from "./page-keys.ts";
+import { PAGE_INDEX_PREDICATE } from "./page-index.ts";
 import { MONTHS } from "../../schema/partitions.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
-import { type Stretch } from "./time-range.ts";
+import { type TimeRange } from "./time-range.ts";
 import { type MonthSample, type Timeline, timelineOf } from "./timeline.ts";
 
 /** What PostgreSQL has estimated of the rows of a month (ANALYZE), and what came since. */
-export interface MonthStatistics extends Stretch {
+export interface MonthStatistics extends TimeRange {
   readonly rows: number;
   readonly timeline: Timeline;
   /** How many of the rows have a term, of 0 to 1. */
@@ -28,21 +28,21 @@ export interface StoreStatistics {
 }
 
 /** So many events may have a time that lies ahead of the others', as by a wrong clock. */
-const AHEAD = 1_000;
+const FUTURE_OUTLIERS = 1_000;
 /** So many before these tell at what pace events come. */
-const PACED = 2_000;
+const PACE_SAMPLE = 2_000;
 
 /** How long a look at the events may take, which waits where somebody has locked them. */
 const MAX_WAIT_MS = 500;
 
 /** How long the counts of rows are used before they are read anew: with those of a minute ago, pages under load took 200 ms. */
-const COUNTS_MS = 2_000;
+const COUNTS_TTL_MS = 2_000;
 /** The same of all else, which is also read where the counts say that it has changed. Those of a replica say nothing. */
-const REST_MS = 60_000;
+const ANALYSES_TTL_MS = 60_000;
 /** How often they are read while nobody asks: the first search after a minute of full load took six times as long as the second. */
-const UNASKED_MS = 10_000;
+const IDLE_REFRESH_MS = 10_000;
 
-interface Reading {
+interface Snapshot {
   readonly statistics: StoreStatistics;
   /** When the newest events were looked at, by performance.now(). */
   readonly headsAt: number;
@@ -52,7 +52,7 @@ interface Reading {
   readonly analysesAt: number;
 }
 
-const NOTHING_READ: Reading = {
+const EMPTY_SNAPSHOT: Snapshot = {
   statistics: { months: [], end: Infinity, logEnds: new Map(), skewed: Infinity },
   headsAt: 0,
   counts: [],
@@ -60,15 +60,15 @@ const NOTHING_READ: Reading = {
   analysesAt: -Infinity,
 };
 
-interface Kept {
-  last: Reading;
+interface CacheEntry {
+  last: Snapshot;
   /** By performance.now(); -Infinity until the first came. */
   readAt: number;
   reading: Promise<void> | undefined;
   timer?: NodeJS.Timeout;
 }
 
-const kept = new WeakMap<Database, Kept>();
+const cache = new WeakMap<Database, CacheEntry>();
 
 /**
  * The statistics, as this process has read them last. The first call reads them; later ones take what is there and have it read
@@ -76,9 +76,9 @@ const kept = new WeakMap<Database, Kept>();
  * Without any (a failure to read them is none of the caller's) they know of no month.
  */
 export async function storeStatistics(db: Database): Promise<StoreStatistics> {
-  const entry = kept.get(db) ?? { last: NOTHING_READ, readAt: -Infinity, reading: undefined };
-  kept.set(db, entry);
-  if (performance.now() - entry.readAt > COUNTS_MS) entry.reading ??= refresh(db, entry);
+  const entry = cache.get(db) ?? { last: EMPTY_SNAPSHOT, readAt: -Infinity, reading: undefined };
+  cache.set(db, entry);
+  if (performance.now() - entry.readAt > COUNTS_TTL_MS) entry.reading ??= refresh(db, entry);
   if (entry.readAt === -Infinity) await entry.reading;
   const { statistics, headsAt } = entry.last;
   // Events have gone on coming.
@@ -86,7 +86,7 @@ export async function storeStatistics(db: Database): Promise<StoreStatistics> {
   return { ...statistics, end };
 }
 
-async function refresh(db: Database, entry: Kept): Promise<void> {
+async function refresh(db: Database, entry: CacheEntry): Promise<void> {
   try {
     entry.last = await readChanges(db, entry.last);
   } catch {
@@ -95,16 +95,16 @@ async function refresh(db: Database, entry: Kept): Promise<void> {
   entry.readAt = performance.now();
   entry.reading = undefined;
   clearTimeout(entry.timer);
-  if (!db.pool.ending) entry.timer = setTimeout(() => void storeStatistics(db), UNASKED_MS).unref();
+  if (!db.pool.ending) entry.timer = setTimeout(() => void storeStatistics(db), IDLE_REFRESH_MS).unref();
 }
 
-async function readChanges(db: Database, last: Reading): Promise<Reading> {
+async function readChanges(db: Database, last: Snapshot): Promise<Snapshot> {
   const counts = await read<Counts>(db, { name: "statistics.counts", text: COUNTS });
   const isSame = (key: keyof Counts): boolean =>
     counts.length === last.counts.length && counts.every((each, at) => each[key] === last.counts[at]![key]);
-  const areGood = isSame("analyses") && performance.now() - last.analysesAt < REST_MS;
-  if (areGood && isSame("rows")) return last;
-  const { analyses, analysesAt } = areGood
+  const areAnalysesFresh = isSame("analyses") && performance.now() - last.analysesAt < ANALYSES_TTL_MS;
+  if (areAnalysesFresh && isSame("rows")) return last;
+  const { analyses, analysesAt } = areAnalysesFresh
     ? last
     : { analyses: await readAnalyses(db), analysesAt: performance.now() };
   const statistics = combine(counts, analyses, await readHeads(db, last.statistics));
@@ -121,7 +121,7 @@ function combine(
   for (const { name, from, before, rows: counted, added } of counts) {
     const head = heads.get(name);
     // The counters are some seconds behind.
-    const rows = Math.max(counted, head === undefined ? 0 : AHEAD);
+    const rows = Math.max(counted, head === undefined ? 0 : FUTURE_OUTLIERS);
     if (rows === 0) continue;
     // Until PostgreSQL has looked at the terms of a new month, they are as in the one before.
     const {
@@ -131,8 +131,8 @@ function combine(
     } = analyses.get(name) ?? {};
     const timeline = timelineOf({ from, before, rows, added, times, peaks, head });
     months.push({ from, before, rows, timeline, frequencyOf });
-    if (head !== undefined) end = head.time + 2 * AHEAD * head.pace + 1;
-    else if (rows > AHEAD) end = before;
+    if (head !== undefined) end = head.time + 2 * FUTURE_OUTLIERS * head.pace + 1;
+    else if (rows > FUTURE_OUTLIERS) end = before;
   }
   return { months, end, logEnds, skewed };
 }
@@ -165,8 +165,8 @@ select name, ${millis("latest")} as time, date_part('epoch', latest - earliest) 
 from month, lateral (
   select max(occurred_at) as latest, min(occurred_at) as earliest, count(*) as events from (
     select occurred_at from events.event
-    where ${BY_PAGE_INDEX} and occurred_at >= first at time zone 'UTC' and occurred_at < (first + interval '1 month') at time zone 'UTC'
-    order by occurred_at desc, partition desc, "offset" desc offset ${AHEAD} limit ${PACED}
+    where ${PAGE_INDEX_PREDICATE} and occurred_at >= first at time zone 'UTC' and occurred_at < (first + interval '1 month') at time zone 'UTC'
+    order by occurred_at desc, partition desc, "offset" desc offset ${FUTURE_OUTLIERS} limit ${PACE_SAMPLE}
   ) as newest
 ) as head
 where events > 0`;
@@ -197,7 +197,7 @@ interface HeadsRow {
 }
 
 interface Heads extends Pick<StoreStatistics, "logEnds" | "skewed"> {
-  /** When the newest events of each month happened, but for {@link AHEAD}. */
+  /** When the newest events of each month happened, but for {@link FUTURE_OUTLIERS}. */
   readonly heads: ReadonlyMap<string, MonthSample["head"]>;
 }
 

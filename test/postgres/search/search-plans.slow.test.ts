@@ -74,19 +74,19 @@ beforeAll(async () => {
   const columns = rows.map(({ name }) => `"${name}"`).join(", ");
   const values = rows.map(({ name }) => again.get(name) ?? `"${name}"`).join(", ");
   // A busy machine takes its time for these.
-  await using patient = openDatabase(suite.url, { statementTimeoutMs: 50_000 });
-  await patient.pool.query(
+  await using loader = openDatabase(suite.url, { statementTimeoutMs: 50_000 });
+  await loader.pool.query(
     `insert into events.event (${columns}) select ${values} from events.event, generate_series(1, ${COPIES - 1}) as copy`,
   );
-  await mergeTerms(patient);
-  await patient.pool.query("analyze events.event");
+  await mergeTerms(loader);
+  await loader.pool.query("analyze events.event");
   return () => db[Symbol.asyncDispose]();
 }, 60_000);
 
 /** What ran of the plans of the statements that something sends. */
-async function nodesOf(asking: (db: Database) => Promise<unknown>): Promise<readonly PlanNode[]> {
+async function nodesOf(run: (db: Database) => Promise<unknown>): Promise<readonly PlanNode[]> {
   const recorded = recordStatements(db);
-  await asking(recorded);
+  await run(recorded);
   const nodes = await plansOf(db, recorded.statements);
   expect(nodes.length).toBeGreaterThan(0);
   return nodes;
@@ -122,12 +122,12 @@ function monthsOf(days = 90): readonly string[] {
 }
 
 /** The months of events that are looked into, newest first. */
-function looked(nodes: readonly PlanNode[]): readonly string[] {
+function scannedMonths(nodes: readonly PlanNode[]): readonly string[] {
   const names = nodes.flatMap((node) => node["Relation Name"] ?? []);
   return monthsOf().filter((month) => names.includes(`event_${month}`));
 }
 
-function question(filter: string): Question {
+function queryOf(filter: string): Question {
   const parsed = parseFilter(filter);
   if (!parsed.ok) throw new Error(JSON.stringify(parsed.violations));
   return { filter: parsed.value, now: NOW };
@@ -140,7 +140,7 @@ const page =
       days === undefined
         ? undefined
         : { occurredAt: BigInt(NOW - days * DAY_MS) * 1_000n, partition: 0, offset: 0n };
-    return searchEvents(at, { ...question(filter), order: "time desc", after, limit: 51 });
+    return searchEvents(at, { ...queryOf(filter), order: "time desc", after, limit: 51 });
   };
 
 const FIELDS: readonly FacetField[] = ["type", "source", "subject", "severity", "tags", "ext.tenant"];
@@ -202,19 +202,19 @@ test.each([
 ])("events by their place on the log are looked up there: %s", async (filter, offsets) => {
   const found = [
     page(filter),
-    (at: Database) => countEvents(at, { ...question(filter), limit: 10_001 }),
-    (at: Database) => histogramEvents(at, question(filter)),
+    (at: Database) => countEvents(at, { ...queryOf(filter), limit: 10_001 }),
+    (at: Database) => histogramEvents(at, queryOf(filter)),
     (at: Database) =>
       facetEvents(at, {
-        ...question(filter),
+        ...queryOf(filter),
         fields: FIELDS,
         candidates: 50_000,
         sample: 10_000,
         values: 20,
       }),
   ];
-  for (const asking of found) {
-    const nodes = await nodesOf(asking);
+  for (const run of found) {
+    const nodes = await nodesOf(run);
     expect(await indexesOf(nodes)).toEqual(["event_log_idx"]);
     // A facet of the severity is of all.
     expect(rowsRead(nodes)).toBeLessThanOrEqual(2 * offsets + MONTHS);
@@ -222,7 +222,7 @@ test.each([
 });
 
 test("an export that goes on weeks after its first page looks up what it asks for all the same", async () => {
-  const first = { ...question('ext.tenant = "t7"'), now: NOW - 20 * DAY_MS };
+  const first = { ...queryOf('ext.tenant = "t7"'), now: NOW - 20 * DAY_MS };
   const after = { occurredAt: BigInt(NOW - 7 * DAY_MS) * 1_000n, partition: 0, offset: 0n };
   const nodes = await nodesOf(async (at) => {
     let count = 0;
@@ -236,9 +236,9 @@ test("an export that goes on weeks after its first page looks up what it asks fo
 
 test("a page goes on where the stretch of time that is looked into first has too few", async () => {
   // A seventh of the tenant's events.
-  const asked = question('ext.tenant = "t7" NOT data.weight < 1600');
+  const query = queryOf('ext.tenant = "t7" NOT data.weight < 1600');
   const recorded = recordStatements(db);
-  const found = await searchEvents(recorded, { ...asked, order: "time desc", after: undefined, limit: 51 });
+  const found = await searchEvents(recorded, { ...query, order: "time desc", after: undefined, limit: 51 });
   const copies = Array.from({ length: 17 }, (_, copy) => (copy === 0 ? "" : `-${copy}`));
   expect(found.map(({ event }) => event.id)).toEqual(
     copies.flatMap((copy) => [1_687, 1_807, 1_927].map((index) => `id${index}${copy}`)),
@@ -258,8 +258,8 @@ test.each([
     indexes.filter((name) => name !== "event_page_idx"),
   );
   const newer = monthsOf(64).slice(0, -1);
-  expect(looked(nodes).filter((month) => newer.includes(month))).toEqual([]);
-  expect(looked(nodes)).not.toEqual([]);
+  expect(scannedMonths(nodes).filter((month) => newer.includes(month))).toEqual([]);
+  expect(scannedMonths(nodes)).not.toEqual([]);
 });
 
 test.each([
@@ -274,8 +274,8 @@ test.each([
   await indexesOf(nodes);
   const months = [from!, before!].map((moment) => moment.slice(0, 7).replace("-", "_"));
   // Into the newer one alone where that has enough.
-  expect(looked(nodes)).not.toEqual([]);
-  expect(looked(nodes).filter((month) => !months.includes(month))).toEqual([]);
+  expect(scannedMonths(nodes)).not.toEqual([]);
+  expect(scannedMonths(nodes).filter((month) => !months.includes(month))).toEqual([]);
 });
 
 test("a page of what PostgreSQL takes for rare is walked to all the same, also where the table is not in the order of time", async () => {
@@ -296,7 +296,7 @@ test("of what has a term, the events of a stretch of time are found by themselve
 });
 
 test("facets, histogram and total of a day look into its months alone, by an index", async () => {
-  const day = question('type = "com.acme.order.paid" time >= now-1d');
+  const day = queryOf('type = "com.acme.order.paid" time >= now-1d');
   const nodes = [
     ...(await nodesOf((at) =>
       facetEvents(at, { ...day, fields: FIELDS, candidates: 50_000, sample: 10_000, values: 20 }),
@@ -306,11 +306,11 @@ test("facets, histogram and total of a day look into its months alone, by an ind
   ];
   await indexesOf(nodes);
   const months = monthsOf(1);
-  expect(looked(nodes).filter((month) => !months.includes(month))).toEqual([]);
+  expect(scannedMonths(nodes).filter((month) => !months.includes(month))).toEqual([]);
 });
 
 test("facets and total of everything walk no further than they count", async () => {
-  const all = question("");
+  const all = queryOf("");
   const total = await nodesOf((at) => countEvents(at, { ...all, limit: 101 }));
   expect(await indexesOf(total)).toEqual(["event_page_idx"]);
   expect(rowsRead(total)).toBeLessThanOrEqual(101 + MONTHS);
@@ -332,14 +332,14 @@ test("of everything, histogram and total read the sums by day alone, and facets 
   }
   while ((await rollUp(suite.db))!.lag > 0);
   await suite.db.pool.query("analyze events.rollup");
-  const nodes = await nodesOf((at) => histogramEvents(at, question("")));
+  const nodes = await nodesOf((at) => histogramEvents(at, queryOf("")));
   expect(rowsRead(nodes)).toBe(0);
   expect(nodes.map((node) => node["Index Name"])).toContain("rollup_day_pkey");
   const hours = nodes.filter((node) => node["Relation Name"] === "rollup");
   expect(hours.reduce((sum, node) => sum + node["Actual Rows"], 0)).toBe(0);
-  expect(rowsRead(await nodesOf((at) => countEvents(at, { ...question(""), limit: 10_001 })))).toBe(0);
+  expect(rowsRead(await nodesOf((at) => countEvents(at, { ...queryOf(""), limit: 10_001 })))).toBe(0);
   const facets = await nodesOf((at) =>
-    facetEvents(at, { ...question(""), fields: FIELDS, candidates: 100, sample: 50, values: 20 }),
+    facetEvents(at, { ...queryOf(""), fields: FIELDS, candidates: 100, sample: 50, values: 20 }),
   );
   expect(rowsRead(facets)).toBeLessThanOrEqual(50 + MONTHS);
 });
@@ -351,13 +351,13 @@ test("behind a backlog, too, no event is counted where the sums know of enough",
       values: [offsets],
     });
   await move(100_001);
-  expect(await countEvents(db, { ...question(""), limit: 101 })).toBe(101);
-  expect(rowsRead(await nodesOf((at) => countEvents(at, { ...question(""), limit: 101 })))).toBe(0);
+  expect(await countEvents(db, { ...queryOf(""), limit: 101 })).toBe(101);
+  expect(rowsRead(await nodesOf((at) => countEvents(at, { ...queryOf(""), limit: 101 })))).toBe(0);
   await move(-100_001);
 });
 
 test("what came since the last sums is looked up by its offsets, however many events there are of that time", async () => {
-  const weeks = question("time >= now-15d time < now-1d");
+  const weeks = queryOf("time >= now-15d time < now-1d");
   const countBars = async (): Promise<number> =>
     (await histogramEvents(db, weeks))!.buckets.reduce((sum, { count }) => sum + count, 0);
   const before = await countBars();
@@ -379,7 +379,7 @@ test("what came since the last sums is looked up by its offsets, however many ev
 
 test("what came since the last sums is not read for a total of which these know enough", async () => {
   const read = async (text: string, limit: number): Promise<number> =>
-    rowsRead(await nodesOf((at) => countEvents(at, { ...question(text), limit })));
+    rowsRead(await nodesOf((at) => countEvents(at, { ...queryOf(text), limit })));
   for (const text of ["", 'type = "com.acme.order.paid"']) {
     expect(await read(text, 10_001)).toBe(0);
     expect(await read(text, 100_000)).toBeGreaterThan(0);

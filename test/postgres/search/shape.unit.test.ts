@@ -9,7 +9,7 @@ import { printFilter } from "#core/filter/print.ts";
 import { searchablePayload } from "#core/search/searchable.ts";
 import { MAX_TERMS_BYTES } from "#core/search/terms.ts";
 import { shapeOf, UNKNOWN_SHAPE } from "#postgres/search/planner/shape.ts";
-import { sievesOf } from "#postgres/search/planner/prefilter.ts";
+import { prefiltersOf } from "#postgres/search/planner/prefilter.ts";
 
 import { filters, storedEvents } from "../filter/filter-cases.ts";
 import { NOW } from "../filter/filter-values.ts";
@@ -31,25 +31,25 @@ test("a sieve lets through whatever its filter matches, and says the same of all
     ])
     .map((each) => ({ examined: examine(each), shape: shape(each), source: each.event.source }));
   expect(new Set(events.map((each) => each.shape)).size).toBeLessThan(events.length / 3);
-  let sieved = 0;
+  let prefiltered = 0;
   fc.assert(
     fc.property(filters, (filter) => {
       const matches = createEvaluator(filter);
-      for (const sieve of sievesOf(filter)) {
-        sieved += 1;
-        const passes = createEvaluator(sieve.filter);
-        const said = new Map<unknown, boolean>();
-        for (const { examined, [sieve.by]: key } of events) {
+      for (const prefilter of prefiltersOf(filter)) {
+        prefiltered += 1;
+        const passes = createEvaluator(prefilter.filter);
+        const resultByKey = new Map<unknown, boolean>();
+        for (const { examined, [prefilter.by]: key } of events) {
           const is = passes(examined, NOW);
-          if (said.get(key) === !is || (!is && matches(examined, NOW))) return false;
-          said.set(key, is);
+          if (resultByKey.get(key) === !is || (!is && matches(examined, NOW))) return false;
+          resultByKey.set(key, is);
         }
       }
       return true;
     }),
     { numRuns: 2_000 },
   );
-  expect(sieved).toBeGreaterThan(500);
+  expect(prefiltered).toBeGreaterThan(500);
 }, 120_000);
 
 test.each<readonly [string, Sketch, Sketch]>([
@@ -91,7 +91,7 @@ test.each([
   ["type = paid source = shop data.amount > 5 tags:eu word", {}],
 ])("the sieves of %s", (text, expected) => {
   expect(
-    Object.fromEntries(sievesOf(filterOf(text)).map(({ by, filter }) => [by, printFilter(filter)])),
+    Object.fromEntries(prefiltersOf(filterOf(text)).map(({ by, filter }) => [by, printFilter(filter)])),
   ).toEqual(
     Object.fromEntries(Object.entries(expected).map(([by, each]) => [by, printFilter(filterOf(each)!)])),
   );

@@ -2,18 +2,18 @@ import { type Filter } from "#core/filter/tree.ts";
 
 import { compileFilter } from "../../filter/compile.ts";
 import { type Parameters } from "../../db/parameters.ts";
-import { type TermNeeds, termNeeds } from "./term-needs.ts";
+import { type RequiredTerms, requiredTerms } from "./required-terms.ts";
 import { requiredValue } from "./time-blocks.ts";
 
 /** SQL: true of every event. A query that is to go by event_page_idx must say it (migration 0034). */
-export const BY_PAGE_INDEX = "data_size >= 0";
+export const PAGE_INDEX_PREDICATE = "data_size >= 0";
 
 // Behind the order of pages event_page_idx has an event's severity, and a hash of each of these (migration 0034). A walk reads no event that they rule out.
 const HASHED = ["type", "source", "subject"] as const;
 
 /** The conditions of a filter that every match fulfils, and of which the keys tell. */
-function keyed(filter: Filter | undefined): readonly Filter[] {
-  if (filter?.kind === "and") return filter.of.flatMap(keyed);
+function indexedConditions(filter: Filter | undefined): readonly Filter[] {
+  if (filter?.kind === "and") return filter.of.flatMap(indexedConditions);
   if (filter?.kind !== "compare") return [];
   return filter.field.kind === "severity" || HASHED.some((name) => requiredValue(filter, name) !== undefined)
     ? [filter]
@@ -21,13 +21,16 @@ function keyed(filter: Filter | undefined): readonly Filter[] {
 }
 
 /** The terms of the events that a walk reads; undefined where it reads all. */
-export function keyedNeeds(filter: Filter | undefined): TermNeeds | undefined {
-  return termNeeds({ kind: "and", of: keyed(filter) });
+export function pageIndexTermsOf(filter: Filter | undefined): RequiredTerms | undefined {
+  return requiredTerms({ kind: "and", of: indexedConditions(filter) });
 }
 
 /** Conditions that event_page_idx checks by itself, true of every event that the filter matches, and of some others. */
-export function compileKeys(filter: Filter | undefined, parameters: Parameters): readonly string[] {
-  return keyed(filter).map((condition) => {
+export function compilePageIndexConditions(
+  filter: Filter | undefined,
+  parameters: Parameters,
+): readonly string[] {
+  return indexedConditions(filter).map((condition) => {
     for (const name of HASHED) {
       const value = requiredValue(condition, name);
       if (value !== undefined)

@@ -4,7 +4,7 @@ import { type CloudEvent } from "#core/event.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { termsOf } from "#core/search/terms.ts";
 
-import { termNeeds } from "./term-needs.ts";
+import { requiredTerms } from "./required-terms.ts";
 
 const event = (name: string, value: string): CloudEvent => ({
   id: "a",
@@ -23,8 +23,8 @@ const SPELLINGS = ["17", "1.7e1", "170e-1", "17.0"];
 
 test.for(EXTENSIONS)("a number is found in ext.%s however it is written there", (name) => {
   const filter = parseFilter(`ext.${name} = 17`);
-  const needs = filter.ok && filter.value ? termNeeds(filter.value) : undefined;
-  const needed = needs?.kind === "terms" ? needs.all : [];
+  const required = filter.ok && filter.value ? requiredTerms(filter.value) : undefined;
+  const terms = required?.kind === "terms" ? required.all : [];
   for (const spelling of SPELLINGS)
-    expect(termsOf(event(name, spelling))).toEqual(expect.arrayContaining([...needed]));
+    expect(termsOf(event(name, spelling))).toEqual(expect.arrayContaining([...terms]));
 });

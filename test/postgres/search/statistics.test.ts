@@ -7,11 +7,11 @@ import { attributeTerms } from "#core/search/terms.ts";
 import { estimateRows } from "#postgres/search/planner/estimates.ts";
 import { insertEvents } from "#postgres/persist/events.ts";
 import { countConnections, type Database } from "#postgres/db/pool.ts";
-import { storeStatistics } from "#postgres/search/planner/store-statistics.ts";
+import { storeStatistics } from "#postgres/search/planner/statistics.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
-import { openBench, sketches } from "../rollups/fixture.ts";
+import { openRollupDatabase, sketches } from "../rollups/fixture.ts";
 
 const suite = useDatabase();
 
@@ -42,7 +42,7 @@ test("where a month's events end is known before PostgreSQL has analyzed it, and
 });
 
 test("a month that begins is known within seconds, with terms as frequent as in the one before", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   const now = new Date();
   const fill = (month: number, from: number): Promise<unknown> => {
     const first = Date.UTC(now.getUTCFullYear(), now.getUTCMonth() + month, 1);
@@ -62,7 +62,7 @@ test("a month that begins is known within seconds, with terms as frequent as in 
 });
 
 test("events of one and the same moment are known to be there", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   const moment = new Date().setUTCDate(15);
   const events = sketches(0, 1_000, (index) => ({
     time: new Date(index < 600 ? moment : moment - index * 60_000).toISOString(),
@@ -75,7 +75,7 @@ test("events of one and the same moment are known to be there", async () => {
 });
 
 test("events that VACUUM has seen, and ANALYZE has not, are counted once", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   const time = new Date().toISOString();
   await insertCounted(
     db,
@@ -86,7 +86,7 @@ test("events that VACUUM has seen, and ANALYZE has not, are counted once", async
 });
 
 test("events that came while nobody searched are known to the first who does", async () => {
-  const { db } = await openBench();
+  const { db } = await openRollupDatabase();
   expect((await storeStatistics(db)).months).toEqual([]);
   await insertCounted(
     db,
