@@ -51,6 +51,8 @@ const MAX_LIFETIME_S = 300;
 export function createDatabase(options: DatabaseOptions): Database {
   const { logger, settings = {} } = options;
   const parts = Object.entries(settings).map(([name, value]) => `-c ${name}=${value}`);
+  // Timestamp columns are parsed from text, so their format must not depend on the server's configuration.
+  const sessionSetup = `set datestyle = iso${options.readOnly === true ? "; set default_transaction_read_only = on" : ""}`;
   const createPool = (size: number, connectTimeoutMs: number, statementTimeoutMs: number): pg.Pool => {
     const pool = new pg.Pool({
       connectionString: options.url,
@@ -65,7 +67,7 @@ export function createDatabase(options: DatabaseOptions): Database {
       keepAlive: true,
       keepAliveInitialDelayMillis: 10_000,
       ...(parts.length > 0 && { options: parts.join(" ") }),
-      ...(options.readOnly === true && { verify: setReadOnly }),
+      verify: (client, done) => client.query(sessionSetup, (error) => done(error)),
     });
     // A client in use has no listener of the pool's: without one of ours, the loss of its connection between two
     // statements would end the process. Whoever uses the client hears of it from its next statement.
@@ -101,10 +103,6 @@ function spansOf(tracer: Tracer, url: string): () => Span<"transaction"> | undef
     },
   } as const;
   return () => tracer.start("transaction", start);
-}
-
-function setReadOnly(client: pg.PoolClient, done: (error?: Error) => void): void {
-  client.query("set default_transaction_read_only = on", (error) => done(error));
 }
 
 /** Why the database does not answer, or not to those at work, in one line, or undefined where it does; within a second either way. */

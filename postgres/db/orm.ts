@@ -1,0 +1,51 @@
+import { DrizzleQueryError } from "drizzle-orm";
+import { type NodePgClient, NodePgDatabase, NodePgSession } from "drizzle-orm/node-postgres";
+import { PgDialect, type PgPreparedQuery, type PreparedQueryConfig } from "drizzle-orm/pg-core";
+import type pg from "pg";
+
+import { type Database } from "./pool.ts";
+import { read } from "./read.ts";
+
+/** Anything that runs a statement: a `Tx`, or a pool for a single statement that commits by itself. */
+export interface Queryable {
+  query(statement: pg.QueryConfig): Promise<{ readonly rows: readonly unknown[] }>;
+}
+
+/** Drizzle's query builders. Its transactions are left out because only `transaction()` detects an unknown commit. */
+export type Orm = Pick<
+  NodePgDatabase,
+  "select" | "selectDistinct" | "selectDistinctOn" | "insert" | "update" | "delete" | "with" | "$with"
+>;
+
+/** Builds queries that run on a transaction or a pool. A failed query rejects with pg's own error. */
+export function orm(target: Queryable): Orm {
+  const client = {
+    query: (statement: pg.QueryConfig, values: unknown[]) => target.query({ ...statement, values }),
+  };
+  // The session calls only `query` on its client, unless it starts a transaction.
+  return new NodePgDatabase(DIALECT, new Session(client as NodePgClient, DIALECT, undefined), undefined);
+}
+
+/** Builds selects that run through {@link read}, so they can be aborted and time out with a `QueryTimeoutError`. */
+export function ormRead(db: Database, signal?: AbortSignal): Omit<Orm, "insert" | "update" | "delete"> {
+  return orm({ query: async (statement) => ({ rows: await read(db, statement, signal) }) });
+}
+
+const DIALECT = new PgDialect();
+
+type NoRelations = Record<string, never>;
+
+/** Unwraps Drizzle's query errors, which hide the SQLSTATE and put every bound parameter in their message. */
+class Session extends NodePgSession<NoRelations, NoRelations> {
+  override prepareQuery<T extends PreparedQueryConfig>(
+    ...args: Parameters<NodePgSession<NoRelations, NoRelations>["prepareQuery"]>
+  ): PgPreparedQuery<T> {
+    const query = super.prepareQuery<T>(...args);
+    const execute = query.execute.bind(query);
+    query.execute = (placeholders) =>
+      execute(placeholders).catch((error: unknown) => {
+        throw error instanceof DrizzleQueryError ? error.cause : error;
+      });
+    return query;
+  }
+}

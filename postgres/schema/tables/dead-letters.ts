@@ -1,0 +1,137 @@
+import { sql } from "drizzle-orm";
+import { boolean, integer, jsonb, pgSchema, primaryKey, text } from "drizzle-orm/pg-core";
+
+import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { leaseColumns } from "../../db/lease.ts";
+
+const consumer = pgSchema("consumer");
+
+/** The index of dead letters, keyed by the original record's position. `letter*` is the position in the dead-letter topic. */
+export const deadLetters = consumer.table(
+  "dead_letter",
+  {
+    group: text("group_id").notNull(),
+    topic: text().notNull(),
+    partition: integer().notNull(),
+    offset: int8().notNull(),
+    reason: text().notNull(),
+    detail: text().notNull(),
+    time: timestampMicros().notNull(),
+    recordTime: timestampMicros("record_time").notNull(),
+    recordedAt: timestampMicros("recorded_at")
+      .notNull()
+      .default(sql`now()`),
+    letterTopic: text("letter_topic").notNull(),
+    letterPartition: integer("letter_partition"),
+    letterOffset: int8("letter_offset"),
+    attempt: integer().notNull(),
+    replays: integer().notNull().default(0),
+    replayedAt: timestampMicros("replayed_at"),
+    source: text(),
+    id: text(),
+    type: text(),
+    subject: text(),
+    eventTime: timestampMicros("event_time"),
+    principal: text(),
+    valueSize: integer("value_size"),
+    preview: bytea(),
+  },
+  (table) => [primaryKey({ columns: [table.group, table.topic, table.partition, table.offset] })],
+);
+
+/** Records in a dead-letter topic that are not Weir's dead letters. */
+export const foreignRecords = consumer.table(
+  "foreign_letter",
+  {
+    topic: text().notNull(),
+    partition: integer().notNull(),
+    offset: int8().notNull(),
+    time: timestampMicros().notNull(),
+    why: text().notNull(),
+    valueSize: integer("value_size"),
+    keyPreview: bytea("key_preview"),
+    preview: bytea(),
+  },
+  (table) => [primaryKey({ columns: [table.topic, table.partition, table.offset] })],
+);
+
+/** How far reconciliation has scanned each partition of a dead-letter topic. */
+export const deadLetterScans = consumer.table(
+  "letter_scan",
+  {
+    topic: text().notNull(),
+    partition: integer().notNull(),
+    nextOffset: int8("next_offset").notNull(),
+    beganAt: timestampMicros("began_at")
+      .notNull()
+      .default(sql`now()`),
+    updatedAt: timestampMicros("updated_at")
+      .notNull()
+      .default(sql`now()`),
+  },
+  (table) => [primaryKey({ columns: [table.topic, table.partition] })],
+);
+
+/** One row per replay of a dead letter, keyed by the position of the republished record. */
+export const replays = consumer.table(
+  "replay",
+  {
+    toTopic: text("to_topic").notNull(),
+    toPartition: integer("to_partition").notNull(),
+    toOffset: int8("to_offset").notNull(),
+    group: text("group_id").notNull(),
+    topic: text().notNull(),
+    partition: integer().notNull(),
+    offset: int8().notNull(),
+    attempt: integer().notNull(),
+    principal: text().notNull(),
+    cause: text().notNull(),
+    replayedAt: timestampMicros("replayed_at")
+      .notNull()
+      .default(sql`now()`),
+  },
+  (table) => [primaryKey({ columns: [table.toTopic, table.toPartition, table.toOffset] })],
+);
+
+/** RUNNING includes waiting for a worker. COMPLETED and CANCELLED are final. */
+export type RedriveState = "RUNNING" | "PAUSED" | "COMPLETED" | "CANCELLED";
+
+/** REPLAYED: published again. REFUSED: rejected by Kafka. The others say why a dead letter cannot be replayed. */
+export type RedriveOutcome =
+  | "REPLAYED"
+  | "UNDECODABLE"
+  | "FOREIGN_TOPIC"
+  | "BUDGET_EXHAUSTED"
+  | "TOO_LARGE"
+  | "REFUSED";
+
+/** The number of dead letters per outcome. A missing outcome means zero. */
+export type RedriveCounts = Readonly<Partial<Record<RedriveOutcome, number>>>;
+
+/** Bulk replays of dead letters. A group has at most one that has not ended. */
+export const redrives = pgSchema("admin").table("redrive", {
+  id: text().primaryKey(),
+  group: text("group_id").notNull(),
+  state: text().$type<RedriveState>().notNull(),
+  filter: text().notNull(),
+  reason: text(),
+  maxPerSecond: integer("max_per_second").notNull(),
+  dryRun: boolean("dry_run").notNull(),
+  snapshotTime: timestampMicros("snapshot_time").notNull(),
+  cursorTime: timestampMicros("cursor_time"),
+  cursorTopic: text("cursor_topic"),
+  cursorPartition: integer("cursor_partition"),
+  cursorOffset: int8("cursor_offset"),
+  counts: jsonb().$type<RedriveCounts>().notNull().default({}),
+  error: text(),
+  failures: integer().notNull().default(0),
+  startedBy: text("started_by").notNull(),
+  startedAt: timestampMicros("started_at")
+    .notNull()
+    .default(sql`now()`),
+  updatedAt: timestampMicros("updated_at")
+    .notNull()
+    .default(sql`now()`),
+  endedAt: timestampMicros("ended_at"),
+  ...leaseColumns(),
+});
