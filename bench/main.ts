@@ -3,13 +3,13 @@
 
 /** A file for each, whose `run` is given the arguments after the name. */
 const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string[]): Promise<void> }>>> = {
-  ingest: () => import("./ingest.ts"),
-  kafka: () => import("./kafka.ts"),
-  persist: () => import("./persist.ts"),
-  redrive: () => import("./redrive.ts"),
-  search: () => import("./search.ts"),
-  tail: () => import("./tail.ts"),
-  telemetry: () => import("./telemetry.ts"),
+  ingest: () => import("./ingest/run.ts"),
+  kafka: () => import("./kafka-clients/run.ts"),
+  persist: () => import("./persist/run.ts"),
+  redrive: () => import("./dead-letters/run.ts"),
+  search: () => import("./search/run.ts"),
+  tail: () => import("./tail/run.ts"),
+  telemetry: () => import("./telemetry/run.ts"),
 };
 
 const [name = "", ...args] = process.argv.slice(2);

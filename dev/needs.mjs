@@ -3,8 +3,8 @@
 import { spawnSync } from "node:child_process";
 
 import { fail } from "./install.mjs";
-import { cacheFolder } from "./kafka-jars.ts";
-import { missingForJars, thisMachine } from "./kafka-runtime.ts";
+import { cacheFolder } from "./broker/jars.ts";
+import { missingForJars, thisMachine } from "./broker/choose-runtime.ts";
 
 const noJava = missingForJars(thisMachine(cacheFolder()));
 const missing = [

@@ -2,8 +2,8 @@ import { parseArgs } from "node:util";
 import { join } from "node:path";
 import { SignJWT } from "jose";
 
-import { duration } from "#runtime/settings/forms.ts";
-import { openDataFolder, readOrCreateSecret } from "./data-folder.ts";
+import { duration } from "#runtime/settings/schemas.ts";
+import { openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
 
 /** Who signs the tokens of a local Weir. */
 export const DEV_ISSUER = "weir-dev";

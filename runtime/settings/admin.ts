@@ -1,4 +1,4 @@
-import { duration, integer } from "./forms.ts";
+import { duration, integer } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** What the admin services are given. Times in milliseconds. */

@@ -1,4 +1,4 @@
-import { duration, integer, url } from "./forms.ts";
+import { duration, integer, url } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** The database that is written to. Times in milliseconds. */

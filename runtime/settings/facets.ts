@@ -1,4 +1,4 @@
-import { attributeName, listOf } from "./forms.ts";
+import { attributeName, listOf } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** What facets there are, beside those that every search has. */

@@ -1,4 +1,4 @@
-import { changingFile, duration, integer, listOf, origin, port, size } from "./forms.ts";
+import { changingFile, duration, integer, listOf, origin, port, size } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 interface Values {

@@ -1,4 +1,4 @@
-import { duration, file, oneOf, pem, text, url } from "./forms.ts";
+import { duration, file, oneOf, pem, text, url } from "./schemas.ts";
 import { type Group, type Report } from "./setting.ts";
 
 /** The signature algorithms that tokens may be pinned to. */

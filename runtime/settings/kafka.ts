@@ -1,4 +1,4 @@
-import { duration, file, flag, hostPort, kafkaName, listOf, oneOf, text } from "./forms.ts";
+import { duration, file, flag, hostPort, kafkaName, listOf, oneOf, text } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 type SaslMechanism = "plain" | "scram-sha-256" | "scram-sha-512";

@@ -1,5 +1,5 @@
 import { type Limits } from "#core/cloudevents/admission.ts";
-import { duration, integer, size } from "./forms.ts";
+import { duration, integer, size } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** What Weir takes in: the limits of an event, and those of a batch of events. */

@@ -1,4 +1,4 @@
-import { flag, period, type Period } from "./forms.ts";
+import { flag, period, type Period } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** What the maintain role does beside what it always does. */

@@ -1,4 +1,4 @@
-import { duration, oneOf, text } from "./forms.ts";
+import { duration, oneOf, text } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** The levels of the log, the most talkative first. */

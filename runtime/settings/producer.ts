@@ -1,4 +1,4 @@
-import { duration, integer, oneOf, size } from "./forms.ts";
+import { duration, integer, oneOf, size } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 type Compression = "none" | "gzip" | "zstd";

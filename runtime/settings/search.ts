@@ -1,4 +1,4 @@
-import { duration, integer, url } from "./forms.ts";
+import { duration, integer, url } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** What reads are given. Times in milliseconds. */

@@ -1,4 +1,4 @@
-import { type Form } from "./forms.ts";
+import { type Form } from "./schemas.ts";
 
 /** One setting: its variable, how its text is read, and what it means. */
 export interface Setting {

@@ -1,4 +1,4 @@
-import { duration, integer, size } from "./forms.ts";
+import { duration, integer, size } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** What tails are given. Times in milliseconds, sizes in bytes. */

@@ -1,4 +1,4 @@
-import { duration, integer, kafkaName } from "./forms.ts";
+import { duration, integer, kafkaName } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** The topics that Weir makes. Times in milliseconds. */

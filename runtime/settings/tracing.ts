@@ -1,4 +1,4 @@
-import { ratio, url } from "./forms.ts";
+import { ratio, url } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** Where spans go, and how many are made. */

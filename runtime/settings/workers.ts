@@ -1,4 +1,4 @@
-import { duration, integer, kafkaName, listOf, oneOf, port } from "./forms.ts";
+import { duration, integer, kafkaName, listOf, oneOf, port } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** The roles that a worker process may have. */

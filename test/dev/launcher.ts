@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Readable } from "node:stream";
 
-import { type ProcessIdentity } from "../../dev/identity.ts";
+import { type ProcessIdentity } from "../../dev/process/identity.ts";
 
 const root = join(import.meta.dirname, "../..");
 

@@ -4,13 +4,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SignJWT } from "jose";
-import { describeEnd, startChild, untilReady, type Child } from "../../dev/child.ts";
-import { cacheFolder, fetchKafkaJars } from "../../dev/kafka-jars.ts";
-import { startKafka } from "../../dev/kafka.ts";
-import { freePort } from "../../dev/ports.ts";
-import { postgresBinaries } from "../../dev/postgres-binaries.ts";
-import { postgresOwner } from "../../dev/postgres-owner.ts";
-import { postgresUrl, startPostgres } from "../../dev/postgres.ts";
+import { describeEnd, startChild, untilReady, type Child } from "../../dev/process/child.ts";
+import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
+import { startKafka } from "../../dev/broker/kafka.ts";
+import { freePort } from "../../dev/process/ports.ts";
+import { postgresBinaries } from "../../dev/database/binaries.ts";
+import { postgresOwner } from "../../dev/database/owner.ts";
+import { postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 import { environment } from "../dev/launcher.ts";
 
 /** A part of the platform that can be killed. */

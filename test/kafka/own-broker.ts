@@ -2,12 +2,12 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { type Child, startChild, untilReady } from "../../dev/child.ts";
-import { cacheFolder, fetchKafkaJars } from "../../dev/kafka-jars.ts";
-import { answersMetadata } from "../../dev/kafka-probe.ts";
-import { brokerProperties } from "../../dev/kafka-properties.ts";
-import { freePort } from "../../dev/ports.ts";
-import { runTool } from "../../dev/tool.ts";
+import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
+import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
+import { answersMetadata } from "../../dev/broker/probe.ts";
+import { brokerProperties } from "../../dev/broker/properties.ts";
+import { freePort } from "../../dev/process/ports.ts";
+import { runTool } from "../../dev/process/tool.ts";
 import { type Proxy, startProxy } from "./proxy.ts";
 
 /** A broker that a suite may do anything to, behind a proxy that is the only way to it. */

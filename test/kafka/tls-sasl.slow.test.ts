@@ -2,7 +2,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { type ConnectionOptions } from "#kafka/connection.ts";
 
-import { freePort } from "../../dev/ports.ts";
+import { freePort } from "../../dev/process/ports.ts";
 import { createCertificate } from "../support/certificate.ts";
 import { type Broker, brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";

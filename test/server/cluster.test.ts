@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { promisify } from "node:util";
 import { afterEach, expect, it, vi } from "vitest";
-import { freePort } from "../../dev/ports.ts";
+import { freePort } from "../../dev/process/ports.ts";
 import { createCertificate } from "../support/certificate.ts";
 import { startWeir, type Weir, type WeirOptions } from "../support/weir.ts";
 import { createClients, type Protocol } from "./clients.ts";

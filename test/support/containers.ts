@@ -1,8 +1,8 @@
 import { PostgreSqlContainer } from "@testcontainers/postgresql";
 import { GenericContainer, Wait } from "testcontainers";
 
-import { imageEnvironment, KAFKA_IMAGE } from "../../dev/kafka-properties.ts";
-import { freePort } from "../../dev/ports.ts";
+import { imageEnvironment, KAFKA_IMAGE } from "../../dev/broker/properties.ts";
+import { freePort } from "../../dev/process/ports.ts";
 import { TEST_BROKER_SETTINGS } from "./local-services.ts";
 
 interface Service {

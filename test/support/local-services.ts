@@ -3,12 +3,12 @@ import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { cacheFolder, fetchKafkaJars } from "../../dev/kafka-jars.ts";
-import { startKafka } from "../../dev/kafka.ts";
-import { freePort } from "../../dev/ports.ts";
-import { postgresBinaries } from "../../dev/postgres-binaries.ts";
-import { canEnter, postgresOwner } from "../../dev/postgres-owner.ts";
-import { postgresUrl, startPostgres } from "../../dev/postgres.ts";
+import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
+import { startKafka } from "../../dev/broker/kafka.ts";
+import { freePort } from "../../dev/process/ports.ts";
+import { postgresBinaries } from "../../dev/database/binaries.ts";
+import { canEnter, postgresOwner } from "../../dev/database/owner.ts";
+import { postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 
 /**
  * The broker of a run of tests drops no record for its age. Tests write records with timestamps of long ago, which Kafka would

@@ -3,7 +3,7 @@ import { constants } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestProject } from "vitest/node";
 
-import { identify, isAlive, type ProcessIdentity } from "../../dev/identity.ts";
+import { identify, isAlive, type ProcessIdentity } from "../../dev/process/identity.ts";
 import { createTestDatabase, type TestDatabase } from "./database.ts";
 import { createServiceFolder, startLocalKafka, startLocalPostgres } from "./local-services.ts";
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { SignJWT } from "jose";
 import { inject } from "vitest";
 
-import { type Child, startChild, untilReady } from "../../dev/child.ts";
+import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
 import { createTestDatabase } from "./database.ts";
 import { deleteTopics } from "./topic.ts";
 

@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { type Child, startChild } from "../../dev/child.ts";
-import { freePort } from "../../dev/ports.ts";
+import { type Child, startChild } from "../../dev/process/child.ts";
+import { freePort } from "../../dev/process/ports.ts";
 import { type Bench } from "./bench.ts";
 
 /** What /readyz of a worker says. */

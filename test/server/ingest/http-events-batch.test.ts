@@ -2,7 +2,7 @@ import { brotliCompressSync, gzipSync } from "node:zlib";
 import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { freePort } from "../../../dev/ports.ts";
+import { freePort } from "../../../dev/process/ports.ts";
 import { readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { httpRefusalOf } from "../clients.ts";

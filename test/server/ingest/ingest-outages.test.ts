@@ -6,10 +6,10 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { migrate } from "#postgres/schema/migrate.ts";
 
-import { type Child, untilReady } from "../../../dev/child.ts";
-import { cacheFolder, fetchKafkaJars } from "../../../dev/kafka-jars.ts";
-import { startKafka } from "../../../dev/kafka.ts";
-import { freePort } from "../../../dev/ports.ts";
+import { type Child, untilReady } from "../../../dev/process/child.ts";
+import { cacheFolder, fetchKafkaJars } from "../../../dev/broker/jars.ts";
+import { startKafka } from "../../../dev/broker/kafka.ts";
+import { freePort } from "../../../dev/process/ports.ts";
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
 import { openBroker } from "../../kafka/broker.ts";
 import { createProxy } from "../../postgres/fixture.ts";

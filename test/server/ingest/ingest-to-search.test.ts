@@ -6,7 +6,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { type CloudEvent } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 
-import { untilReady } from "../../../dev/child.ts";
+import { untilReady } from "../../../dev/process/child.ts";
 import { dataOf } from "../../../sdk/cloudevents/cloud-event.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Clients, createClients, PROTOCOLS } from "../clients.ts";

@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { Summary } from "#gen/weir/v1/search_pb.ts";
 
-import { untilReady } from "../../../dev/child.ts";
+import { untilReady } from "../../../dev/process/child.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { createClients, refusalOf } from "../clients.ts";
 

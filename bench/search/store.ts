@@ -1,0 +1,250 @@
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+
+import pg from "pg";
+
+import { takeOver } from "#postgres/persist/claims.ts";
+import { encodeRows } from "#postgres/persist/event-columns.ts";
+import { migrate, MigrationError } from "#postgres/schema/migrate.ts";
+import { groupRows } from "#postgres/search/row-groups/build.ts";
+import { createDatabase, type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
+import { rollUp } from "#postgres/rollups/roll-up.ts";
+import { mergeTerms } from "#postgres/search/term-index.ts";
+import { createTelemetry } from "#runtime/telemetry.ts";
+
+import { cacheFolder } from "../../dev/broker/jars.ts";
+import { acquireLock } from "../../dev/launcher/lock.ts";
+import { choosePostgresPlace, type PostgresPlace } from "../../dev/database/location.ts";
+import { POSTGRES_DATABASE, postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
+import { freePort } from "../../dev/process/ports.ts";
+import { silentLogger } from "../../test/support/logger.ts";
+import { createIndexTerms } from "../../workers/search/index-role.ts";
+import { cpuSeconds, runClient } from "../support/child-task.ts";
+import { bytesOf, describeGrowth } from "../support/growth.ts";
+import { createChunk, DAYS, END, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./events.ts";
+import type { FillOrder, FillResult } from "./fill-task.ts";
+
+/** A PostgreSQL with the events of the benchmark; disposing stops it and keeps the data. */
+export interface SearchStore extends AsyncDisposable {
+  /** Of a superuser. */
+  readonly url: string;
+  /** Connects to it anew. */
+  open(options: Partial<DatabaseOptions>): Database;
+}
+
+const FILLERS = 3;
+const FILLER = "weir bench fill";
+const INDEXER = "weir bench index";
+/** So many rows are told of at a time. */
+const STEP = 1_000_000;
+
+// A crash while the data are made costs making them again, no more.
+const WHILE_MADE = {
+  fsync: "off",
+  full_page_writes: "off",
+  synchronous_commit: "off",
+  wal_level: "minimal",
+  max_wal_senders: "0",
+  max_wal_size: "8GB",
+  checkpoint_timeout: "30min",
+  shared_buffers: "1GB",
+  maintenance_work_mem: "512MB",
+  autovacuum: "off",
+};
+
+// PostgreSQL comes with 128 MB, and its documentation advises a quarter of the memory.
+const WHILE_ASKED = { shared_buffers: "4GB" };
+
+/**
+ * Starts a PostgreSQL with so many events, as it is by default but for its buffers. They are made once and kept in the cache folder that clones
+ * share; where the schema has gone on since it is migrated, and where it or what makes the rows was changed, they are made anew.
+ *
+ * @throws Error where another process has them.
+ */
+export async function openSearchStore(rows: number): Promise<SearchStore> {
+  const folder = join(cacheFolder(), `bench-search-${rows}`);
+  mkdirSync(join(folder, "log"), { recursive: true });
+  const lock = acquireLock(join(folder, "lock"), "");
+  if (!("release" in lock))
+    throw new Error(`Process ${lock.pid} has the events in ${folder}: wait for its end.`);
+  await using stack = new AsyncDisposableStack();
+  stack.defer(() => lock.release());
+  const place = await choosePostgresPlace(folder);
+  const start = async (settings: Readonly<Record<string, string>>): Promise<Running> => {
+    const port = await freePort();
+    const child = await startPostgres({
+      ...place,
+      logFile: join(folder, "log", "postgres.log"),
+      port,
+      settings,
+    });
+    return { url: postgresUrl(port, place.password, POSTGRES_DATABASE), stop: () => child.stop() };
+  };
+  const [made, begun] = [join(folder, "made"), join(folder, "begun")];
+  const wanted = fingerprint(rows);
+  if (!(await isGood(made, wanted, start))) {
+    rmSync(made, { force: true });
+    // What was broken off goes on.
+    if (!hasText(begun, wanted)) rmSync(place.dataDir, { recursive: true, force: true });
+    writeFileSync(begun, wanted);
+    await make(place, start, rows);
+    renameSync(begun, made);
+  }
+  const { url, stop } = await start(WHILE_ASKED);
+  stack.defer(stop);
+  await keepUp(url);
+  const owned = stack.move();
+  return { url, open: (options) => open(url, options), [Symbol.asyncDispose]: () => owned.disposeAsync() };
+}
+
+interface Running {
+  readonly url: string;
+  readonly stop: () => Promise<void>;
+}
+
+type Start = (settings: Readonly<Record<string, string>>) => Promise<Running>;
+
+/** Of what is written for some events: whatever in the code makes them otherwise changes it. */
+function fingerprint(rows: number): string {
+  return createHash("sha256")
+    .update(encodeRows(createChunk(0, rows)))
+    .digest("hex");
+}
+
+/** Whether the data are whole and of this code; if they can be brought to its schema they are. */
+async function isGood(made: string, wanted: string, start: Start): Promise<boolean> {
+  if (!hasText(made, wanted)) return false;
+  const { url, stop } = await start({});
+  try {
+    await migrate({ url, logger: silentLogger, now: new Date(END) });
+    return true;
+  } catch (error) {
+    if (!(error instanceof MigrationError)) throw error;
+    return false;
+  } finally {
+    await stop();
+  }
+}
+
+function hasText(file: string, text: string): boolean {
+  return existsSync(file) && readFileSync(file, "utf8") === text;
+}
+
+function open(url: string, options: Partial<DatabaseOptions>): Database {
+  return createDatabase({
+    url,
+    poolSize: 1,
+    applicationName: "weir bench",
+    statementTimeoutMs: 3_600_000,
+    connectTimeoutMs: 60_000,
+    logger: silentLogger,
+    ...options,
+  });
+}
+
+async function make(place: PostgresPlace, start: Start, rows: number): Promise<void> {
+  const began = performance.now();
+  const say = (line: string): void => {
+    const seconds = ((performance.now() - began) / 1_000).toFixed(0);
+    process.stdout.write(`${seconds.padStart(6)} s  ${line}\n`);
+  };
+  say(`${rows.toLocaleString("en")} events of ${DAYS} days are made once, and kept in ${place.dataDir}`);
+  const { url, stop } = await start(WHILE_MADE);
+  try {
+    await migrate({ url, logger: silentLogger, now: new Date(END) });
+    await fill(url, rows, say);
+    await passCheckpoints(url, rows);
+    say("vacuuming and analyzing");
+    const client = new pg.Client({ connectionString: url });
+    await client.connect();
+    await client.query("vacuum (analyze) events.event");
+    await client.query("checkpoint");
+    await client.end();
+    say("made\n");
+  } finally {
+    await stop();
+  }
+}
+
+/** Some processes copy the events in, while the index role merges their terms; after each {@link STEP} it says what a row cost. */
+async function fill(url: string, rows: number, say: (line: string) => void): Promise<void> {
+  await using db = open(url, {});
+  await using indexing = open(url, { applicationName: INDEXER });
+  const filled = new AbortController();
+  const role = createIndexTerms({
+    db: indexing,
+    telemetry: createTelemetry(silentLogger),
+    log: silentLogger,
+  });
+  const merged = role.run(filled.signal);
+  const watched = watchGrowth(db, say, filled.signal);
+  try {
+    await Promise.all(
+      Array.from({ length: FILLERS }, (_, index) =>
+        runClient<FillResult>("search-fill.ts", {
+          url,
+          applicationName: FILLER,
+          rows,
+          index,
+          of: FILLERS,
+        } satisfies FillOrder),
+      ),
+    );
+  } finally {
+    filled.abort();
+    await Promise.all([merged, watched]);
+    await mergeTerms(db);
+  }
+}
+
+async function watchGrowth(db: Database, say: (line: string) => void, signal: AbortSignal): Promise<void> {
+  // Of connections that have been closed meanwhile too.
+  const spent = { [FILLER]: new Map<number, number>(), [INDEXER]: new Map<number, number>() };
+  const sum = (of: ReadonlyMap<number, number>): number =>
+    [...of.values()].reduce((all, each) => all + each, 0);
+  const countRows = async (): Promise<number> => {
+    const { rows } = await db.pool.query<{ rows: string }>(
+      "select sum(n_live_tup)::text as rows from pg_stat_all_tables where schemaname = 'events' and relname ~ '^event_2'",
+    );
+    return Number(rows[0]!.rows);
+  };
+  let last = { rows: await countRows(), writer: 0, index: 0 };
+  while (!signal.aborted) {
+    const { rows: backends } = await db.pool.query<{ pid: number; name: typeof FILLER | typeof INDEXER }>({
+      text: "select pid, application_name as name from pg_stat_activity where application_name = any($1)",
+      values: [[FILLER, INDEXER]],
+    });
+    for (const { pid, name } of backends)
+      spent[name].set(pid, cpuSeconds([pid]) ?? spent[name].get(pid) ?? 0);
+    const now = { rows: await countRows(), writer: sum(spent[FILLER]), index: sum(spent[INDEXER]) };
+    const more = now.rows - last.rows;
+    if (more >= STEP) {
+      const micros = (what: "writer" | "index"): number => ((now[what] - last[what]) * 1e6) / more;
+      const cost = { writer: micros("writer"), index: micros("index") };
+      say(describeGrowth({ rows: now.rows, ...cost, bytes: await bytesOf(db) }));
+      last = now;
+    }
+    await sleep(1_000, undefined, { signal }).catch(() => undefined);
+  }
+}
+
+/** As if the persist role had stored them. */
+async function passCheckpoints(url: string, rows: number): Promise<void> {
+  await using db = open(url, {});
+  for (let partition = 0; partition < LOG_PARTITIONS; partition++) {
+    await takeOver(db, { group: GROUP, topic: TOPIC, partition, owner: "bench" });
+    await db.pool.query(
+      "update consumer.checkpoint set next_offset = $3, high_water = $3, records = $3 where topic = $1 and partition = $2",
+      [TOPIC, partition, Math.ceil((rows - partition) / LOG_PARTITIONS)],
+    );
+  }
+}
+
+/** As the maintain role does it. */
+async function keepUp(url: string): Promise<void> {
+  await using db = open(url, {});
+  while (((await rollUp(db))?.lag ?? 0) > 0);
+  while (((await groupRows(db, { extensions: FACET_EXTENSIONS }))?.lag ?? 0) > 0);
+}

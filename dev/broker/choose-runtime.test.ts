@@ -1,0 +1,103 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { chooseKafkaRuntime, javaMajor, type Machine } from "./choose-runtime.ts";
+
+const nothing: Machine = {
+  java: () => undefined,
+  hasMaven: () => false,
+  hasDocker: () => false,
+  hasJars: () => false,
+};
+const withJava: Machine = { ...nothing, java: () => 17, hasMaven: () => true };
+const withDocker: Machine = { ...nothing, hasDocker: () => true };
+const withBoth: Machine = { ...withJava, hasDocker: () => true };
+
+let dataFolder: string;
+
+beforeEach(() => {
+  dataFolder = mkdtempSync(join(tmpdir(), "weir-runtime-"));
+});
+
+afterEach(() => rmSync(dataFolder, { recursive: true }));
+
+describe("what Kafka runs on", () => {
+  it.each<[string, Partial<Machine>]>([
+    ["with Maven", { java: () => 17, hasMaven: () => true }],
+    ["with jars from an earlier time", { java: () => 21, hasJars: () => true }],
+    ["even where there is Docker too", { java: () => 17, hasMaven: () => true, hasDocker: () => true }],
+  ])("is Java %s", (_, machine) => {
+    expect(chooseKafkaRuntime({ ...nothing, ...machine }, dataFolder)).toBe("java");
+  });
+
+  it.each<[string, Partial<Machine>]>([
+    ["there is no Java", {}],
+    ["Java is too old", { java: () => 11, hasMaven: () => true, hasJars: () => true }],
+    ["there is no Maven and there are no jars", { java: () => 17 }],
+  ])("is Docker where %s", (_, machine) => {
+    expect(chooseKafkaRuntime({ ...nothing, ...machine, hasDocker: () => true }, dataFolder)).toBe("docker");
+  });
+
+  it.each<[string, Partial<Machine>, string]>([
+    ["nothing", {}, "there is no Java,"],
+    ["an old Java", { java: () => 11, hasMaven: () => true }, "there is only Java 11,"],
+    ["no Maven", { java: () => 17 }, "there is Java 17 but no Maven (mvn),"],
+  ])("is an error of one line where there is %s and no Docker", (_, machine, found) => {
+    const choose = (): unknown => chooseKafkaRuntime({ ...nothing, ...machine }, dataFolder);
+    expect(choose).toThrow(found);
+    expect(choose).toThrow(/^[^\n]*WEIR_KAFKA_BROKERS[^\n]*$/);
+  });
+});
+
+describe("a log that was begun", () => {
+  const JAVAS = "kafka/log/meta.properties";
+  const DOCKERS = "kafka-docker/meta.properties";
+  const begin = (file: string): void => {
+    mkdirSync(dirname(join(dataFolder, file)), { recursive: true });
+    writeFileSync(join(dataFolder, file), "");
+  };
+
+  it.each([
+    ["java", JAVAS],
+    ["docker", DOCKERS],
+  ])("on %s stays there where there is the other too", (runtime, file) => {
+    begin(file);
+    expect(chooseKafkaRuntime(withBoth, dataFolder)).toBe(runtime);
+  });
+
+  it.each<[string, string, Machine, string]>([
+    ["Java", JAVAS, withDocker, "there is no Java: install Java 17 with Maven"],
+    ["Docker", DOCKERS, withJava, "there is no Docker that answers: start it"],
+  ])("on %s is not left for the other where that is gone", (_, file, machine, what) => {
+    begin(file);
+    const choose = (): unknown => chooseKafkaRuntime(machine, dataFolder);
+    expect(choose).toThrow(what);
+    expect(choose).toThrow(/^[^\n]*delete the folder to begin anew\.$/);
+  });
+
+  it("on both is gone on with as if there were none", () => {
+    for (const file of [JAVAS, DOCKERS]) begin(file);
+    expect(chooseKafkaRuntime(withBoth, dataFolder)).toBe("java");
+    expect(chooseKafkaRuntime(withDocker, dataFolder)).toBe("docker");
+  });
+});
+
+it("refuses a data folder with a comma, where Kafka would see two", () => {
+  expect(() => chooseKafkaRuntime(withJava, "/home/a,b/.weir")).toThrow(
+    /^Kafka cannot keep data in \/home\/a,b\/\.weir, [^\n]*WEIR_DEV_DATA_DIR[^\n]*$/,
+  );
+  expect(chooseKafkaRuntime(withDocker, "/home/a,b/.weir")).toBe("docker");
+});
+
+describe("the version of Java", () => {
+  it.each([
+    ['openjdk version "17.0.15" 2025-04-15', 17],
+    ['openjdk version "21" 2023-09-19', 21],
+    ['java version "1.8.0_392"', 8],
+    ["Unable to locate a Java Runtime.", undefined],
+  ])("in %j is %s", (printed, major) => {
+    expect(javaMajor(printed)).toBe(major);
+  });
+});

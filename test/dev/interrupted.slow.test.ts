@@ -1,0 +1,46 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { chmodSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { constants, tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterEach, beforeEach, describe, expect, inject, it } from "vitest";
+
+import { environment } from "./launcher.ts";
+
+const root = join(import.meta.dirname, "../..");
+
+/** The folder for temporary files of what is interrupted. */
+let folder: string;
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), "weir-interrupted-"));
+  // Else PostgreSQL's user, where root runs the tests, has its files elsewhere.
+  chmodSync(folder, 0o711);
+});
+
+afterEach(() => rmSync(folder, { recursive: true, force: true }));
+
+/** Sends a signal as soon as there is a temporary file, and gives the exit code. */
+async function interrupt(args: readonly string[], signal: NodeJS.Signals): Promise<number | null> {
+  const env = {
+    ...environment(),
+    TMPDIR: folder,
+    WEIR_TEST_KAFKA_BROKERS: inject("kafkaBrokers"),
+    WEIR_TEST_DATABASE_URL: inject("databaseUrl"),
+  };
+  const child = spawn(process.execPath, args, { cwd: root, env, stdio: "ignore" });
+  const ended = once(child, "close") as Promise<[number | null]>;
+  await expect.poll(() => readdirSync(folder), { interval: 10, timeout: 30_000 }).not.toEqual([]);
+  child.kill(signal);
+  return (await ended)[0];
+}
+
+describe.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s", { timeout: 60_000 }, (signal) => {
+  it.each([
+    ["the checks", ["dev/check.ts", "generated"]],
+    ["a run of tests", ["node_modules/vitest/vitest.mjs", "run", "test/dev/token.unit.test.ts"]],
+  ])("leaves no temporary files of %s", async (_, args) => {
+    expect(await interrupt(args, signal)).toBe(128 + constants.signals[signal]);
+    expect(readdirSync(folder)).toEqual([]);
+  });
+});

@@ -1,0 +1,88 @@
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, inject, it } from "vitest";
+
+import { startKafkaInDocker } from "../../dev/broker/docker.ts";
+import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
+import { startKafka } from "../../dev/broker/kafka.ts";
+import { freePort } from "../../dev/process/ports.ts";
+
+it(
+  "keeps its data and its log in a folder of any name, whatever the locale",
+  { timeout: 120_000 },
+  async () => {
+    const folder = mkdtempSync(join(tmpdir(), "weir-kafka-"));
+    const { LC_ALL } = process.env;
+    process.env["LC_ALL"] = "C";
+    try {
+      const [dataDir, logDir] = [join(folder, "dü x", "kafka"), join(folder, "dü x", "lög")];
+      const broker = await startKafka({
+        jars: await fetchKafkaJars(cacheFolder(), { say: () => {} }),
+        dataDir,
+        logDir,
+        port: await freePort(),
+        controllerPort: await freePort(),
+      });
+      await broker.stop();
+      expect(readdirSync(folder)).toEqual(["dü x"]);
+      expect(existsSync(join(dataDir, "log", "meta.properties"))).toBe(true);
+      expect(readFileSync(join(logDir, "kafka.log"), "utf8")).toContain("Kafka Server started");
+    } finally {
+      if (LC_ALL === undefined) delete process.env["LC_ALL"];
+      else process.env["LC_ALL"] = LC_ALL;
+      rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+    }
+  },
+);
+
+it("does not begin anew over topics", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "weir-kafka-"));
+  const topic = join(folder, "log", "weir.events.v1-0");
+  mkdirSync(topic, { recursive: true });
+  const [port, controllerPort] = [await freePort(), await freePort()];
+  await expect(
+    startKafka({ jars: "/nowhere", dataDir: folder, logDir: folder, port, controllerPort }),
+  ).rejects.toThrow(
+    `${join(folder, "log")} holds topics, but no meta.properties: move it away to begin anew.`,
+  );
+  expect(existsSync(topic)).toBe(true);
+  rmSync(folder, { recursive: true });
+});
+
+it("takes its container with it where it is killed", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "weir-docker-"));
+  const { PATH } = process.env;
+  // What was asked of Docker: the client of a container that runs ends by a signal alone.
+  const asked = join(folder, "asked");
+  const docker = `#!/bin/sh\necho "$1 $2 $3" >> '${asked}'\n[ "$1" != run ] || exec sleep 60\n`;
+  writeFileSync(join(folder, "docker"), docker, { mode: 0o755 });
+  process.env["PATH"] = `${folder}:${PATH}`;
+  try {
+    const broker = await startKafkaInDocker({
+      dataDir: join(folder, "kafka-docker"),
+      logDir: folder,
+      // Another broker answers in its place.
+      port: Number(inject("kafkaBrokers").split(":")[1]),
+      controllerPort: 1,
+    });
+    const commands = (): string[] => readFileSync(asked, "utf8").trimEnd().split("\n");
+    const removed = expect.stringMatching(/^rm --force weir-kafka-/) as string;
+    const started = expect.stringMatching(/^run --rm --name=weir-kafka-/) as string;
+    await expect.poll(commands).toEqual([removed, started]);
+    broker.kill();
+    await broker.exited;
+    expect(commands()).toEqual([removed, started, removed]);
+  } finally {
+    process.env["PATH"] = PATH;
+    rmSync(folder, { recursive: true });
+  }
+});
