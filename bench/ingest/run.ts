@@ -59,21 +59,21 @@ const ROWS: Readonly<Record<string, (broker: BenchBroker, plan: Plan) => Promise
   http: (broker, plan) =>
     compareSingles(broker, plan, {
       what: `HTTP binding, single, JSON, ${CONNECTIONS} connections; limit: node:http with JSON.parse`,
-      limit: "http-limit.ts",
+      limit: "ingest/http-baseline.ts",
       target: 0.5,
       request: jsonRequest,
     }),
   "http-protobuf": (broker, plan) =>
     compareSingles(broker, plan, {
       what: `HTTP binding, single, protobuf, ${CONNECTIONS} connections; limit: node:http with fromBinary`,
-      limit: "http-limit.ts",
+      limit: "ingest/http-baseline.ts",
       target: 0.5,
       request: protobufRequest,
     }),
   connect: (broker, plan) =>
     compareSingles(broker, plan, {
       what: `Connect unary, protobuf, ${CONNECTIONS} connections; limit: a connect-node echo`,
-      limit: "connect-limit.ts",
+      limit: "ingest/connect-baseline.ts",
       target: 0.85,
       request: unaryRequest,
     }),
@@ -135,7 +135,7 @@ async function load(
   { seconds }: Pick<Plan, "seconds">,
 ): Promise<Load> {
   const whole: LoadOrder = { ...order, port, seconds, warmupSeconds: 1 };
-  const { result, watchedCpu } = await runClient<LoadReport>("load.ts", whole, [pid]);
+  const { result, watchedCpu } = await runClient<LoadReport>("ingest/load-task.ts", whole, [pid]);
   const requests = result.perSecond * seconds;
   return { ...result, microsEach: watchedCpu === undefined ? undefined : (watchedCpu * 1e6) / requests };
 }
@@ -162,7 +162,8 @@ async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> 
       seconds: plan.seconds,
       warmupSeconds: 1,
     };
-    return (await runClient<{ readonly perSecond: number }>("kafka-limit.ts", order)).result.perSecond;
+    return (await runClient<{ readonly perSecond: number }>("ingest/kafka-baseline.ts", order)).result
+      .perSecond;
   };
   const best = async (client: KafkaClientName): Promise<number> => {
     const rates = [];
@@ -178,7 +179,7 @@ async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> 
       seconds: plan.seconds,
       warmupSeconds: 2,
     };
-    const { result } = await runClient<{ readonly perSecond: number }>("publish.ts", order);
+    const { result } = await runClient<{ readonly perSecond: number }>("ingest/publish-task.ts", order);
     rounds.push({
       limit,
       weir: result.perSecond,

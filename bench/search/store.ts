@@ -183,7 +183,7 @@ async function fill(url: string, rows: number, say: (line: string) => void): Pro
   try {
     await Promise.all(
       Array.from({ length: FILLERS }, (_, index) =>
-        runClient<FillResult>("search-fill.ts", {
+        runClient<FillResult>("search/fill-task.ts", {
           url,
           applicationName: FILLER,
           rows,

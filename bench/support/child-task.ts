@@ -57,7 +57,7 @@ export async function runClient<T>(
 }
 
 function start(entry: string): ChildProcess {
-  return fork(join(import.meta.dirname, entry), {
+  return fork(join(import.meta.dirname, "..", entry), {
     execArgv: ["--disable-warning=TimeoutNegativeWarning"],
   });
 }

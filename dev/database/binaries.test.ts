@@ -34,13 +34,13 @@ it.runIf(process.getuid?.() === 0)("copies PostgreSQL's programs again where the
   writeFileSync(join(installed, "package.json"), JSON.stringify(manifest));
   const postgres = join(installed, "native", "bin", "postgres");
   writeFileSync(join(installed, "index.js"), `export const postgres = ${JSON.stringify(postgres)};`);
-  for (const name of ["postgres-binaries.ts", "postgres-owner.ts"])
+  for (const name of ["binaries.ts", "owner.ts"])
     copyFileSync(join(import.meta.dirname, name), join(clone, name));
 
   const copy = join(folder, "copies", "postgresql-1.0.0");
   makeBinaries(copy, false);
   const script = `
-    import { postgresBinaries } from ${JSON.stringify(join(clone, "postgres-binaries.ts"))};
+    import { postgresBinaries } from ${JSON.stringify(join(clone, "binaries.ts"))};
     const user = { uid: ${NOBODY}, gid: ${NOBODY} };
     process.stdout.write(await postgresBinaries(user, ${JSON.stringify(join(folder, "copies"))}));`;
   const args = ["--input-type=module", "-e", script];
