@@ -3,7 +3,7 @@ import { type ConnectRouter, type ServiceImpl } from "@connectrpc/connect";
 import { type Service } from "#runtime/service.ts";
 import { type ServerContext } from "./context.ts";
 import { type HttpRoute } from "./http/http-routes.ts";
-import { type FromBytes } from "./rpc/unary.ts";
+import { type FastPath } from "./rpc/unary.ts";
 
 /** Wires one feature of the server. Each folder exports its own from `feature.ts`, and `main.ts` lists them. */
 export type Feature = (context: ServerContext) => FeatureParts;
@@ -16,8 +16,8 @@ export interface FeatureParts {
   readonly tasks?: readonly Service[];
   /** Wraps the router on which the RPC services of all features are registered. */
   readonly wrapRouter?: (router: ConnectRouter) => ConnectRouter;
-  /** Unary methods served by the fast path (rpc/unary.ts) instead of connect-node. */
-  readonly fastPath?: ReadonlyMap<DescMethod, FromBytes>;
+  /** Serves one of its services without connect-node where possible. Meant for ingest, where the saving matters. */
+  readonly fastPath?: FastPath;
   /** Streaming methods that finish by themselves on `streamsEnd`. All other streams are aborted then. */
   readonly drains?: readonly DescMethod[];
 }

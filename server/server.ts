@@ -46,7 +46,7 @@ export async function createServer(process: ServerProcess, features: readonly Fe
       health.register(router);
       addReflection(router);
     },
-    fromBytes: new Map(parts.flatMap((part) => [...(part.fastPath ?? [])])),
+    fastPaths: parts.flatMap((part) => part.fastPath ?? []),
     readLimitBytes: http.readLimitBytes,
     deadlines: {
       defaultMs: http.requestTimeoutMs,

@@ -80,15 +80,6 @@ export function deadlineExceeded(): ConnectError {
   });
 }
 
-/** A signal that is raised at a moment, in milliseconds since 1970, as at a deadline. Nobody waits for it once `over` is raised. */
-export function deadlineAt(moment: number, over: AbortSignal): AbortSignal {
-  const controller = new AbortController();
-  const ms = Math.max(0, Math.min(moment - Date.now(), MAX_TIMER_MS));
-  const timer = setTimeout(() => controller.abort(deadlineExceeded()), ms);
-  over.addEventListener("abort", () => clearTimeout(timer), { once: true });
-  return controller.signal;
-}
-
 /** How long a handler that heeds its signal has to say itself how far it came, in milliseconds. */
 export const GRACE_MS = 50;
 

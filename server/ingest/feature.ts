@@ -32,7 +32,7 @@ export function ingestFeature(context: ServerContext): FeatureParts {
   return {
     rpcServices: [rpcService(IngestService, ["kafka"], ingest.service)],
     httpRoutes: createEventRoutes({ admission, limits, maxBodyBytes: config.http.readLimitBytes }),
-    fastPath: ingest.fromBytes,
+    fastPath: { service: IngestService, fromBytes: ingest.fromBytes },
     drains: [IngestService.method.streamEvents],
   };
 }

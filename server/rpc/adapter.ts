@@ -44,9 +44,10 @@ export async function serveCall(
   };
   try {
     const held = options.bodies.open();
-    const universal = universalRequestOf(request, response, { ...begun, held }, options.bodies);
+    const isStream = method.methodKind !== "unary";
+    const universal = universalRequestOf(request, response, { ...begun, held }, options.bodies, isStream);
     if (universal === undefined) return await refuse(addressInvalid());
-    boundDeadline(universal.header, method.methodKind !== "unary", options.deadlines);
+    boundDeadline(universal.header, isStream, options.deadlines);
     const { header } = universal;
     const body = boundMessages(universal.body, header, method.input, options.readLimitBytes, held.hold);
     const answer = await handler({ ...universal, body });
@@ -74,6 +75,7 @@ function universalRequestOf(
   response: ServerResponse,
   begun: Pick<Call, "startedAt" | "span" | "held">,
   bodies: BodyBudget,
+  isStream: boolean,
 ): (UniversalServerRequest & { readonly body: AsyncIterable<Uint8Array> }) | undefined {
   const values = createContextValues();
   let universal: UniversalServerRequest;
@@ -86,7 +88,10 @@ function universalRequestOf(
   const { signal } = universal;
   const isClientGone = (): boolean => signal.aborted || isReset(response);
   const over = (): void => noteOver(response);
-  const call: Call = { ...begun, isClientGone, signal, until: Infinity, over, read: false };
+  const early = isStream ? new AbortController() : undefined;
+  const abort = (reason: unknown): void => early?.abort(reason);
+  if (early !== undefined) onAbort(signal, () => abort(signal.reason));
+  const call: Call = { ...begun, isClientGone, signal, abort, over, read: false };
   values.set(callKey, call);
   async function* body(): AsyncGenerator<Uint8Array> {
     askForBody(request);
@@ -101,7 +106,7 @@ function universalRequestOf(
     }
     held.release();
   }
-  return { ...universal, body: body() };
+  return { ...universal, signal: early?.signal ?? signal, body: body() };
 }
 
 /** By the headers, since a store that follows the call through all its promises was measured to cost far more. */

@@ -6,12 +6,11 @@ import { type ServerResponse } from "../http/exchange.ts";
  * stop. Settles as the work does, or, whatever the work does, soon after the signal with what it was raised for.
  *
  * @param timeoutMs the deadline, from now.
- * @param work is given the signal, and what brings the deadline forward to one that is so many milliseconds from then.
  */
 export type WithDeadline = <T>(
   timeoutMs: number,
   response: ServerResponse,
-  work: (signal: AbortSignal, endWithin: (timeoutMs: number) => void) => Promise<T>,
+  work: (signal: AbortSignal) => Promise<T>,
 ) => Promise<T>;
 
 /**
@@ -38,14 +37,7 @@ export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
         }, GRACE_MS);
       };
       const onClose = (): void => end();
-      const dueAt = performance.now() + timeoutMs;
-      const endAfter = (ms: number): NodeJS.Timeout => setTimeout(() => end(deadlineExceeded()), ms);
-      let deadline = endAfter(timeoutMs);
-      const endWithin = (ms: number): void => {
-        if (performance.now() + ms >= dueAt) return;
-        clearTimeout(deadline);
-        deadline = endAfter(Math.max(0, ms));
-      };
+      const deadline = setTimeout(() => end(deadlineExceeded()), timeoutMs);
       response.once("close", onClose);
       open.add(end);
       const settled = (): void => {
@@ -55,7 +47,7 @@ export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
         open.delete(end);
       };
       if (shutdown.aborted) end(shutdown.reason);
-      work(signal, endWithin).then(
+      work(signal).then(
         (value) => {
           settled();
           resolve(value);

@@ -20,8 +20,8 @@ export interface Call {
   signal: AbortSignal;
   /** What a compressed message of it takes until it is read. */
   readonly held: HeldBody;
-  /** When the caller's token counts no longer, in milliseconds since 1970; Infinity until that is known, and where none is needed. */
-  until: number;
+  /** Ends a stream early. Its handler's signal is aborted, and the client gets `reason` as the error. */
+  readonly abort: (reason: unknown) => void;
   /** Says that the call is over: the RPC library ends the answer only once its client has taken what came before. */
   readonly over: () => void;
   /** The request was read: what fails from now on is not of its bytes. */

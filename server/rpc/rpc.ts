@@ -1,10 +1,8 @@
 import { type DescMethod, type DescService } from "@bufbuild/protobuf";
 import {
-  Code,
   type ConnectRouter,
   createConnectRouter,
   type HandlerContext,
-  type Interceptor,
   type ServiceImpl,
 } from "@connectrpc/connect";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -13,8 +11,8 @@ import { type Authorize, principalKey } from "../auth/auth.ts";
 import { type BodyBudget, createBodyBudget } from "../http/body-budget.ts";
 import { createCallDeadlines } from "./call-deadlines.ts";
 import { COMPRESSIONS } from "./compressions.ts";
-import { abortable, abortableItems, causeOf, deadlineAt, type DeadlineLimits } from "../http/deadlines.ts";
-import { asInputFault, type ErrorFunnel } from "./error-funnel.ts";
+import { abortable, type DeadlineLimits } from "../http/deadlines.ts";
+import { type ErrorFunnel } from "./error-funnel.ts";
 import { JSON_OPTIONS, toConnectError } from "./errors.ts";
 import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { boundQuery } from "./message-bound.ts";
@@ -22,8 +20,9 @@ import { startRpcSpan } from "../http/request-span.ts";
 import { serveCall } from "./adapter.ts";
 import { callKey, measureCall, methodName, onAbort, outcomeOf } from "./call.ts";
 import { isOpenService, methodAccess } from "../auth/scopes.ts";
-import { isPlainStream, serverStreamMethods, type ServerStreamMethod, serveStream } from "./server-stream.ts";
-import { type FromBytes, isPlainUnary, serveUnary, type UnaryMethod, unaryMethods } from "./unary.ts";
+import { createInterceptor } from "./interceptor.ts";
+import { createStreamRegistry } from "./streams.ts";
+import { type FastPath, isPlainUnary, serveUnary, type UnaryMethod, unaryMethods } from "./unary.ts";
 
 /** What all RPC methods share. */
 export interface RpcOptions {
@@ -34,8 +33,8 @@ export interface RpcOptions {
   readonly telemetry: Telemetry;
   /** Makes a span for every call of a method that is not open. */
   readonly tracer?: Tracer | undefined;
-  /** What answers plain unary calls from the bytes of their messages, where it can. */
-  readonly fromBytes?: ReadonlyMap<DescMethod, FromBytes>;
+  /** The services whose unary methods use the fast path. All other methods go through connect-node. */
+  readonly fastPaths?: readonly FastPath[];
   /** The largest message that is read, before and after decompression. */
   readonly readLimitBytes: number;
   /**
@@ -77,8 +76,8 @@ const OPEN_MESSAGE_BYTES = 64 * 1024;
  */
 export function createRpc(options: RpcOptions): Rpc {
   const streams = {
-    open: { count: 0, limit: Math.ceil(options.maxStreams / 10) },
-    scoped: { count: 0, limit: options.maxStreams },
+    open: createStreamRegistry(Math.ceil(options.maxStreams / 10), options.streamsEnd),
+    scoped: createStreamRegistry(options.maxStreams, options.streamsEnd),
   };
 
   const gate = async (context: HandlerContext): Promise<void> => {
@@ -94,20 +93,21 @@ export function createRpc(options: RpcOptions): Rpc {
     try {
       const needed = access.get(method);
       if (needed === undefined) throw new Error("A method was added after the boot");
+      let expiresAt = Infinity;
       if (needed !== "open") {
         const header = context.requestHeader.get("authorization");
         const authorization = await abortable(options.authorize(header, needed), signal);
         if (!authorization.ok) throw toConnectError(authorization.failure);
         values.set(principalKey, authorization.caller.principal);
-        call.until = authorization.caller.until;
+        expiresAt = authorization.caller.until;
       }
       if (context.requestMethod === "GET") {
         const { readLimitBytes } = needed === "open" ? openOptions : options;
         await boundQuery(context.url, method.input, readLimitBytes, call.held.hold);
       }
       if (method.methodKind === "unary") return;
-      const place = takePlace(needed === "open" ? streams.open : streams.scoped);
-      onAbort(signal, () => place[Symbol.dispose]());
+      const drains = options.drains?.includes(method) === true;
+      (needed === "open" ? streams.open : streams.scoped).add(call, { expiresAt, drains });
     } catch (error) {
       throw options.funnel(error, methodName(method));
     }
@@ -121,13 +121,17 @@ export function createRpc(options: RpcOptions): Rpc {
     binaryOptions: { readUnknownFields: false },
     shutdownSignal: options.shutdown,
     requestGate: gate,
-    interceptors: [guard(options)],
+    interceptors: [createInterceptor(options.funnel)],
   });
   const unary = new Map<DescMethod, UnaryMethod>();
-  const streaming = new Map<DescMethod, ServerStreamMethod>();
   const note = <S extends DescService>(service: S, implementation: Partial<ServiceImpl<S>>): void => {
-    for (const each of unaryMethods(service, implementation, options)) unary.set(each.method, each);
-    for (const each of serverStreamMethods(service, implementation)) streaming.set(each.method, each);
+    const fastPath = options.fastPaths?.find((each) => each.service === service);
+    if (fastPath === undefined) return;
+    const methods = unaryMethods(service, implementation, {
+      ...fastPath,
+      readLimitBytes: options.readLimitBytes,
+    });
+    for (const each of methods) unary.set(each.method, each);
   };
   options.routes(noting(router, note));
   const access = methodAccess(router.handlers.map(({ method }) => method));
@@ -137,11 +141,6 @@ export function createRpc(options: RpcOptions): Rpc {
     bodies: createBodyBudget(Math.ceil(options.bodies.limitBytes / 10)),
   };
   const unaryOptions = { ...options, withDeadline: createCallDeadlines(options.shutdown) };
-  const streamOptions = {
-    ...options,
-    withDeadline: createCallDeadlines(options.streamsEnd),
-    takePlace: () => takePlace(streams.scoped),
-  };
   const handlers = new Map(router.handlers.map((handler) => [handler.requestPath, handler]));
 
   return {
@@ -154,31 +153,16 @@ export function createRpc(options: RpcOptions): Rpc {
           ? undefined
           : startRpcSpan(options.tracer, methodName(method), request);
       const needed = access.get(method);
-      const hasScope = needed !== undefined && needed !== "open";
-      const [plain, stream] = [unary.get(method), streaming.get(method)];
-      if (hasScope && plain !== undefined && isPlainUnary(request)) {
+      const plain = unary.get(method);
+      if (plain !== undefined && needed !== undefined && needed !== "open" && isPlainUnary(request)) {
         void serveUnary(unaryOptions, plain, needed, span, request, response);
-      } else if (hasScope && stream !== undefined && isPlainStream(request)) {
-        void serveStream(streamOptions, stream, needed, span, request, response);
       } else void serveCall(needed === "open" ? openOptions : options, handler, request, response, span);
       return true;
     },
     get streams() {
-      return streams.open.count + streams.scoped.count;
+      return streams.open.size + streams.scoped.size;
     },
   };
-}
-
-/** How many streams there are, and may be. */
-interface Places {
-  count: number;
-  readonly limit: number;
-}
-
-function takePlace(places: Places): Disposable {
-  if (places.count >= places.limit) throw streamCapacity(places.limit);
-  places.count += 1;
-  return { [Symbol.dispose]: () => void (places.count -= 1) };
 }
 
 /** A router that also tells of every service that it is given, and bounds the messages of the open ones. */
@@ -199,55 +183,4 @@ function noting(
       return this;
     },
   };
-}
-
-function streamCapacity(limit: number): Error {
-  return toConnectError({
-    code: Code.Unavailable,
-    reason: "STREAM_CAPACITY",
-    message: `All ${String(limit)} streams that such calls may have on this server are in use. Try again, or close one.`,
-    metadata: { limit: String(limit), setting: "WEIR_MAX_STREAMS" },
-    retryAfterMs: 1_000,
-  });
-}
-
-/** Holds the deadline whatever the handler does, ends streams when the server stops, and sends errors through the funnel. */
-function guard({ funnel, streamsEnd, drains = [] }: RpcOptions): Interceptor {
-  return (next) => async (request) => {
-    const call = request.contextValues.get(callKey);
-    const ends = [request.signal];
-    if (request.method.methodKind !== "unary") {
-      if (!drains.includes(request.method)) ends.push(streamsEnd);
-      if (call !== undefined) ends.push(deadlineAt(call.until, request.signal));
-    }
-    const signal = ends.length === 1 ? request.signal : AbortSignal.any(ends);
-    const toError = (error: unknown): Error => funnel(causeOf(error, signal), methodName(request.method));
-    async function* messages<T>(source: AsyncIterable<T>): AsyncGenerator<T> {
-      try {
-        yield* abortableItems(source, signal);
-      } catch (error) {
-        throw toError(error);
-      }
-    }
-    if (call !== undefined) {
-      call.read = true;
-      if (request.method.methodKind === "unary") call.held.release();
-    }
-    const inner = request.stream ? { ...request, message: inputs(request.message) } : request;
-    try {
-      const response = await abortable(next(inner), signal);
-      return response.stream ? { ...response, message: messages(response.message) } : response;
-    } catch (error) {
-      throw toError(error);
-    }
-  };
-}
-
-/** The messages of a streaming request, which are read while its handler runs. */
-async function* inputs<T>(messages: AsyncIterable<T>): AsyncGenerator<T> {
-  try {
-    yield* messages;
-  } catch (error) {
-    throw asInputFault(error);
-  }
 }

@@ -37,7 +37,7 @@ import { type Scope } from "../auth/scopes.ts";
 // the library's, which answers the same (test/server/rpc/unary.test.ts).
 
 /** Larger ones are the library's, with the bound of their parts (message-bound.ts). */
-export const MOST_BYTES: number = 256 * 1024;
+const MOST_BYTES = 256 * 1024;
 /** From what size on an answer is compressed, as the library does it. */
 const COMPRESS_BYTES = 1024;
 
@@ -48,8 +48,13 @@ export interface UnaryOptions extends MeasureOptions {
   readonly readLimitBytes: number;
   readonly bodies: BodyBudget;
   readonly deadlines: { readonly defaultMs: number; readonly maxMs: number };
-  /** What is asked first, by method. */
-  readonly fromBytes?: ReadonlyMap<DescMethod, FromBytes> | undefined;
+}
+
+/** Opts a service into the fast path. Its unary handlers must not set response headers or trailers. */
+export interface FastPath {
+  readonly service: DescService;
+  /** By method: a shortcut that is tried before the message is parsed. */
+  readonly fromBytes?: ReadonlyMap<DescMethod, FromBytes>;
 }
 
 /** Answers a call from the bytes of its protobuf message, as its method would; undefined leaves the call to that. */
@@ -67,7 +72,7 @@ export interface UnaryMethod {
 export function unaryMethods<S extends DescService>(
   service: S,
   implementation: Partial<ServiceImpl<S>>,
-  { readLimitBytes, fromBytes }: Pick<UnaryOptions, "readLimitBytes" | "fromBytes">,
+  { readLimitBytes, fromBytes }: Pick<UnaryOptions, "readLimitBytes"> & Pick<FastPath, "fromBytes">,
 ): UnaryMethod[] {
   const specs: MethodImplSpec[] = Object.values(createServiceImplSpec(service, implementation).methods);
   return specs.flatMap((spec): UnaryMethod[] => {
@@ -86,21 +91,13 @@ export function unaryMethods<S extends DescService>(
 }
 
 /** Whether the request is a plain unary call: Connect's protocol, and a body that is not compressed and not known to be large. */
-export function isPlainUnary(request: ServerRequest): boolean {
-  const { headers } = request;
+export function isPlainUnary({ method, headers }: ServerRequest): boolean {
   return (
-    isPlainPost(request) &&
-    contentTypeUnaryRegExp.test(headers["content-type"] ?? "") &&
-    Number(headers["content-length"] ?? 0) <= MOST_BYTES
-  );
-}
-
-/** Whether a request is a POST that is not compressed, with a host that makes a URL and a deadline that can be read. */
-export function isPlainPost({ method, headers }: ServerRequest): boolean {
-  return (
-    HOST.test(hostOf(headers)) &&
     method === "POST" &&
+    contentTypeUnaryRegExp.test(headers["content-type"] ?? "") &&
     headers["content-encoding"] === undefined &&
+    Number(headers["content-length"] ?? 0) <= MOST_BYTES &&
+    HOST.test(hostOf(headers)) &&
     /^[1-9]\d{0,9}$/.test(String(headers["connect-timeout-ms"] ?? "1"))
   );
 }
@@ -164,10 +161,7 @@ async function call(
 }
 
 /** The message of a request. Throws a ConnectError where it is none. */
-export function parse(
-  { parse }: ReturnType<UnaryMethod["serialization"]["getI"]>,
-  body: Uint8Array,
-): Message {
+function parse({ parse }: ReturnType<UnaryMethod["serialization"]["getI"]>, body: Uint8Array): Message {
   try {
     return parse(body);
   } catch (error) {
@@ -195,19 +189,16 @@ interface ContextParts {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
   readonly principal: string;
-  /** Where the method may set headers of its answer. */
-  readonly responseHeader?: Headers;
 }
 
 /** What a handler is given. Headers and the URL are made where they are asked for. */
-export function createContext({
+function createContext({
   method,
   request,
   span,
   signal,
   timeoutMs,
   principal,
-  responseHeader,
 }: ContextParts): HandlerContext {
   const until = performance.now() + timeoutMs;
   let requestHeader: Headers | undefined;
@@ -226,12 +217,11 @@ export function createContext({
     get requestHeader() {
       return (requestHeader ??= headersOf(request, span));
     },
-    get responseHeader() {
-      if (responseHeader === undefined) throw new Error("No unary method sets headers of its answer.");
-      return responseHeader;
+    get responseHeader(): never {
+      throw new Error("The fast path does not support response headers.");
     },
     get responseTrailer(): never {
-      throw new Error("No method sets trailers of its answer.");
+      throw new Error("The fast path does not support response trailers.");
     },
   };
 }

@@ -1,5 +1,6 @@
 import { type ConnectRouter } from "@connectrpc/connect";
 import { SignJWT } from "jose";
+import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { type LogFields, type Logger } from "#runtime/log.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 import { type Tracer } from "#runtime/tracing.ts";
@@ -78,6 +79,7 @@ export async function startRpcServer(options: RpcServerOptions): Promise<RpcServ
   const rpc = createRpc({
     ...shared,
     routes: options.routes ?? (() => undefined),
+    fastPaths: [{ service: IngestService }],
     readLimitBytes,
     deadlines: { defaultMs: 10_000, maxMs: 20_000, maxStreamMs: 20_000, ...options.deadlines },
     maxStreams: options.maxStreams ?? 100,

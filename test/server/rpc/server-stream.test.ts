@@ -9,9 +9,6 @@ import { TailEventsRequestSchema, TailService } from "#gen/weir/v1/tail_pb.ts";
 import { toConnectError } from "../../../server/rpc/errors.ts";
 import { createToken, type RpcServer, startRpcServer } from "../../support/rpc-server.ts";
 
-// What server/rpc/server-stream.ts answers itself, against what the RPC library answers to the same request: a
-// connect-content-encoding, even `identity`, makes a call the library's.
-
 let server: RpcServer;
 let token: string;
 let poorToken: string;
@@ -64,62 +61,103 @@ interface Call {
   readonly signal?: AbortSignal;
 }
 
-const open = ({ body = request("good"), headers, signal }: Call, byLibrary = false): Promise<Response> =>
+const open = ({ body = request("good"), headers, signal }: Call): Promise<Response> =>
   fetch(`${server.url}/weir.v1.TailService/TailEvents`, {
     method: "POST",
     headers: {
       "content-type": "application/connect+proto",
       authorization: `Bearer ${token}`,
       "x-told": "this",
-      ...(byLibrary && { "connect-content-encoding": "identity" }),
       ...headers,
     },
     body,
     signal: signal ?? null,
   });
 
-async function told(call: Call, byLibrary: boolean): Promise<object> {
-  const response = await open(call, byLibrary);
-  const { date: _, ...headers } = Object.fromEntries(response.headers);
-  // An error of ours has an id of its own each time.
-  const body = Buffer.from(await response.arrayBuffer())
-    .toString("latin1")
-    .replaceAll(/[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g, "<id>")
-    .replaceAll(/"value":"[^"]*"/g, (value) => (value.length > 80 ? '"value":"…"' : value));
-  return { status: response.status, headers, body };
+/** Reads a stream to its end. `messages` counts those before the end-of-stream message. */
+async function read(
+  call: Call,
+): Promise<{ status: number; messages: number; code: string | undefined; end: string }> {
+  const response = await open(call);
+  const frames: Buffer[] = [];
+  for (let rest = Buffer.from(await response.arrayBuffer()); rest.length > 0;) {
+    const length = 5 + rest.readUInt32BE(1);
+    frames.push(rest.subarray(5, length));
+    rest = rest.subarray(length);
+  }
+  const end = String(frames.pop());
+  const { error } = JSON.parse(end) as { error?: { code: string } };
+  return { status: response.status, messages: frames.length, code: error?.code, end };
 }
 
 const JSON_TYPE = { "content-type": "application/connect+json" };
 
-describe("a plain stream is answered as the RPC library answers it:", () => {
-  test.each<[string, Call]>([
-    ["messages", {}],
-    ["messages in JSON", { body: envelope('{"filter":"good"}'), headers: JSON_TYPE }],
-    ["a large message", { body: request("large") }],
-    ["a refusal before the first message", { body: request("refused") }],
-    ["a fault of ours after it", { body: request("broken") }],
-    ["no token", { headers: { authorization: "" } }],
-    ["a token without the scope", { headers: { authorization: "poor" } }],
-    ["JSON with an unknown field", { body: envelope('{"more":1}'), headers: JSON_TYPE }],
+describe("a server stream handles", () => {
+  const timeout = (ms: string) => ({ "connect-timeout-ms": ms });
+  const json = (text: Uint8Array | string): Call => ({ body: envelope(text), headers: JSON_TYPE });
+
+  test.each<[string, Call, messages: number]>([
+    ["a protobuf request", {}, 1],
+    ["a JSON request", json('{"filter":"good"}'), 1],
+    ["a large response message", { body: request("large") }, 2],
+    ["a handler that returns at the deadline", { body: request("silent"), headers: timeout("250") }, 1],
+  ])("%s", async (_, call, messages) => {
+    expect(await read(call)).toEqual({ status: 200, messages, code: undefined, end: "{}" });
+  });
+
+  test.each<[string, Call, messages: number, code: string, reason: string]>([
+    [
+      "a rejection before the first message",
+      { body: request("refused") },
+      0,
+      "out_of_range",
+      "CURSOR_EXPIRED",
+    ],
+    ["an unexpected error after it", { body: request("broken") }, 1, "internal", "INTERNAL"],
+    ["a missing token", { headers: { authorization: "" } }, 0, "unauthenticated", "TOKEN_MISSING"],
+    [
+      "a token without the scope",
+      { headers: { authorization: "poor" } },
+      0,
+      "permission_denied",
+      "SCOPE_MISSING",
+    ],
+    ["JSON with an unknown field", json('{"more":1}'), 0, "invalid_argument", "INVALID_REQUEST"],
     [
       "JSON that is not UTF-8",
-      { body: envelope(Buffer.from('{"filter":"\xe9"}', "latin1")), headers: JSON_TYPE },
+      json(Buffer.from('{"filter":"\xe9"}', "latin1")),
+      0,
+      "invalid_argument",
+      "INVALID_REQUEST",
     ],
-    ["bytes that are no message", { body: envelope("\xff\xff\xff") }],
+    ["invalid protobuf", { body: envelope("\xff\xff\xff") }, 0, "invalid_argument", "INVALID_REQUEST"],
     [
-      "a deadline that the handler heeds",
-      { body: request("silent"), headers: { "connect-timeout-ms": "80" } },
+      "a handler that ignores the deadline",
+      { body: request("stuck"), headers: timeout("250") },
+      1,
+      "deadline_exceeded",
+      "DEADLINE_EXCEEDED",
     ],
-    ["a deadline that it does not", { body: request("stuck"), headers: { "connect-timeout-ms": "80" } }],
-    ["a deadline that is none", { headers: { "connect-timeout-ms": "soon" } }],
-  ])("%s", async (_, call) => {
+    ["an invalid deadline", { headers: timeout("soon") }, 0, "invalid_argument", "INVALID_REQUEST"],
+  ])("%s", async (_, call, messages, code, reason) => {
     const poor = call.headers?.["authorization"] === "poor" && { authorization: `Bearer ${poorToken}` };
-    const mine = { ...call, headers: { ...call.headers, ...poor } };
-    expect(await told(mine, false)).toEqual(await told(mine, true));
+    expect(await read({ ...call, headers: { ...call.headers, ...poor } })).toEqual({
+      status: 200,
+      messages,
+      code,
+      end: expect.stringContaining(`"reason":"${reason}"`) as string,
+    });
   });
 });
 
-describe("a plain stream", () => {
+describe("a server stream", () => {
+  test("sends the headers that its handler sets", async () => {
+    const response = await open({});
+    expect(response.headers.get("content-type")).toBe("application/connect+proto");
+    expect(response.headers.get("cache-control")).toBe("no-store");
+    await response.arrayBuffer();
+  });
+
   test.each([
     ["nothing", Buffer.alloc(0)],
     ["half a message", envelope("abcdef").subarray(0, 8)],
@@ -144,44 +182,57 @@ describe("a plain stream", () => {
     expect(await (await open({})).text()).toContain("connect this");
   });
 
-  test.each([
-    ["a plain one", false],
-    ["the RPC library's", true],
-  ])("ends when its token does: %s", async (_, byLibrary) => {
-    // With the leeway of 30 s it counts for another second or two.
-    const exp = Math.floor(Date.now() / 1_000) - 28;
-    const headers = { authorization: `Bearer ${await createToken("events.read", { exp })}` };
-    const stream = await open(
-      { body: request("stuck"), headers, signal: AbortSignal.timeout(10_000) },
-      byLibrary,
-    );
+  /** With the leeway of 30 s, this token is valid for another second or two. */
+  const expiringToken = (): Promise<string> =>
+    createToken("events.read", { exp: Math.floor(Date.now() / 1_000) - 28 });
+
+  test("ends when its token expires", async () => {
+    const headers = { authorization: `Bearer ${await expiringToken()}` };
+    const stream = await open({ body: request("stuck"), headers, signal: AbortSignal.timeout(10_000) });
     expect(await stream.text()).toContain('"code":"deadline_exceeded"');
   });
 
-  test.each([
-    ["a plain one", "application/connect+proto"],
-    ["the RPC library's", "application/grpc+proto"],
-  ])("is given up some time after its deadline where its client reads nothing: %s", async (_, type) => {
-    const listener = { headerTimeoutMs: 500, idleTimeoutMs: 500 };
-    await using own = await startRpcServer({ routes, listener, deadlines: { maxStreamMs: 1_500 } });
-    const session = http2.connect(own.url);
-    const startedAt = performance.now();
-    try {
-      const stream = session.request({
-        ":method": "POST",
-        ":path": "/weir.v1.TailService/TailEvents",
-        "content-type": type,
-        authorization: `Bearer ${token}`,
+  describe.each(["application/connect+proto", "application/grpc+proto"])(
+    "whose %s client reads nothing",
+    (type) => {
+      function openUnread(session: http2.ClientHttp2Session, bearer: string): http2.ClientHttp2Stream {
+        const stream = session.request({
+          ":method": "POST",
+          ":path": "/weir.v1.TailService/TailEvents",
+          "content-type": type,
+          authorization: `Bearer ${bearer}`,
+        });
+        return stream.end(request("endless"));
+      }
+
+      test("releases its slot and closes its handler when its token expires", async () => {
+        const session = http2.connect(server.url);
+        const before = finished;
+        try {
+          await once(openUnread(session, await expiringToken()), "response");
+          await expect.poll(() => finished - before, { timeout: 10_000 }).toBe(1);
+          expect(server.rpc.streams).toBe(0);
+        } finally {
+          session.destroy();
+        }
       });
-      stream.end(request("endless"));
-      await once(stream, "close");
-      expect(stream.rstCode).toBe(http2.constants.NGHTTP2_CANCEL);
-      // Not before its deadline, though it stood still for longer than an answer may that is over.
-      expect(performance.now() - startedAt).toBeGreaterThan(1_500);
-    } finally {
-      session.destroy();
-    }
-  });
+
+      test("is reset, but only after its deadline", async () => {
+        // A finished response is reset after 4 × 100 ms without progress, long before this deadline.
+        const listener = { headerTimeoutMs: 500, idleTimeoutMs: 100 };
+        await using own = await startRpcServer({ routes, listener, deadlines: { maxStreamMs: 1_500 } });
+        const session = http2.connect(own.url);
+        try {
+          const stream = openUnread(session, token);
+          await once(stream, "close");
+          expect(stream.rstCode).toBe(http2.constants.NGHTTP2_CANCEL);
+          expect((await own.telemetry.page()).body).toContain('code="deadline_exceeded"');
+        } finally {
+          session.destroy();
+        }
+      });
+    },
+  );
 
   test("ends with the reason where the server stops", async () => {
     const stream = await open({ body: request("stuck") });

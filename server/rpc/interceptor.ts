@@ -1,0 +1,60 @@
+import { Code, type Interceptor, type StreamRequest } from "@connectrpc/connect";
+import { abortable, abortableItems, causeOf } from "../http/deadlines.ts";
+import { callKey, methodName, onAbort } from "./call.ts";
+import { asInputFault, type ErrorFunnel } from "./error-funnel.ts";
+import { toConnectError } from "./errors.ts";
+
+/** Ends a call soon after its signal is aborted, even if the handler ignores the signal, and gives every error a reason. */
+export function createInterceptor(funnel: ErrorFunnel): Interceptor {
+  return (next) => async (request) => {
+    const { method, signal } = request;
+    const toError = (error: unknown): Error => funnel(causeOf(error, signal), methodName(method));
+    async function* responseMessages<T>(source: AsyncIterable<T>): AsyncGenerator<T> {
+      const iterator = source[Symbol.asyncIterator]();
+      // A client that has stopped reading never resumes the handler, which may be holding a database connection.
+      onAbort(signal, () => void iterator.return?.().catch(() => undefined));
+      try {
+        yield* abortableItems({ [Symbol.asyncIterator]: () => iterator }, signal);
+      } catch (error) {
+        throw toError(error);
+      }
+    }
+    const call = request.contextValues.get(callKey);
+    if (call !== undefined) {
+      call.read = true;
+      if (method.methodKind === "unary") call.held.release();
+    }
+    const inner = request.stream ? { ...request, message: requestMessages(request) } : request;
+    try {
+      const response = await abortable(next(inner), signal);
+      return response.stream ? { ...response, message: responseMessages(response.message) } : response;
+    } catch (error) {
+      throw toError(error);
+    }
+  };
+}
+
+/** The messages of a streaming request. They are parsed while the handler runs, and parse errors are the client's. */
+async function* requestMessages({ method, header, message }: StreamRequest): StreamRequest["message"] {
+  // connect-node reports a wrong number of messages as UNIMPLEMENTED, which gRPC requires. Connect clients get a clearer error.
+  const needsOne =
+    method.methodKind === "server_streaming" && !/^application\/grpc/i.test(header.get("content-type") ?? "");
+  let count = 0;
+  try {
+    for await (const each of message) {
+      count += 1;
+      if (needsOne && count > 1) break;
+      yield each;
+    }
+  } catch (error) {
+    throw asInputFault(error);
+  }
+  if (needsOne && count !== 1) {
+    throw toConnectError({
+      code: Code.InvalidArgument,
+      reason: "INVALID_REQUEST",
+      message:
+        "The body must be exactly one enveloped message: a zero byte, a four-byte length, and the message.",
+    });
+  }
+}
