@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
 const SUITES: Readonly<Record<string, string>> = {
-  requests: "test/server/hostile/hostile.test.ts",
+  requests: "test/server/fuzz/requests.slow.test.ts",
   filter: "test/core/filter-hostile.test.ts",
 };
 

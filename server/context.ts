@@ -8,7 +8,7 @@ import { type ProcessContext } from "#runtime/process.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
 import { shuttingDown } from "./http/serving.ts";
 import { createAdminLimiter, type AdminLimiter } from "./rpc/admin-limiter.ts";
-import { createErrorFunnel, type ErrorFunnel } from "./rpc/error-funnel.ts";
+import { createErrorMapper, type ErrorMapper } from "./rpc/error-mapper.ts";
 import { createSemaphore } from "./semaphore.ts";
 
 /** The groups of settings that the server reads. */
@@ -51,7 +51,7 @@ export interface ServerContext extends ServerProcess {
   readonly schema: SchemaWatch;
   /** The concurrency limit that all admin services share. */
   readonly adminLimiter: AdminLimiter;
-  readonly funnel: ErrorFunnel;
+  readonly mapError: ErrorMapper;
   /** Aborted with a SHUTTING_DOWN error when the server begins to stop. */
   readonly streamsEnd: AbortSignal;
 }
@@ -119,7 +119,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
       createSemaphore({ concurrency: admin.concurrency, queue: admin.queue, waitMs: admin.queueWaitMs }),
       schema,
     ),
-    funnel: createErrorFunnel(log.scope("request"), config.http.readLimitBytes),
+    mapError: createErrorMapper(log.scope("request"), config.http.readLimitBytes),
     streamsEnd: streamsEnd.signal,
   };
 }

@@ -3,7 +3,7 @@ import { type ConnectRouter, type ServiceImpl } from "@connectrpc/connect";
 import { type Service } from "#runtime/service.ts";
 import { type ServerContext } from "./context.ts";
 import { type HttpRoute } from "./http/http-routes.ts";
-import { type FastPath } from "./rpc/unary.ts";
+import { type FastPath } from "./rpc/fast-path.ts";
 
 /** Wires one feature of the server. Each folder exports its own from `feature.ts`, and `main.ts` lists them. */
 export type Feature = (context: ServerContext) => FeatureParts;

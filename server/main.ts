@@ -2,7 +2,7 @@ import cluster from "node:cluster";
 import { runProcess } from "#runtime/process.ts";
 import { accountingFeature } from "./accounting/feature.ts";
 import { auditFeature } from "./audit/feature.ts";
-import { createFleet } from "./cluster.ts";
+import { createCluster } from "./cluster.ts";
 import { consumersFeature } from "./consumers/feature.ts";
 import { SETTINGS } from "./context.ts";
 import { deadLettersFeature } from "./dead-letters/feature.ts";
@@ -28,7 +28,7 @@ await runProcess({
   async start(process) {
     const { processes, metricsPort } = process.config.http;
     if (processes > 1 && metricsPort !== undefined && cluster.isPrimary) {
-      return [createFleet({ processes, metricsPort, log: process.log.scope("fleet") })];
+      return [createCluster({ processes, metricsPort, log: process.log.scope("fleet") })];
     }
     return await createServer(process, FEATURES);
   },

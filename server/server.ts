@@ -37,7 +37,14 @@ export async function createServer(process: ServerProcess, features: readonly Fe
 
   const shutdown = new AbortController();
   const bodies = createBodyBudget(http.bodyMemoryBytes);
-  const shared = { authorize, funnel: context.funnel, bodies, telemetry, tracer, shutdown: shutdown.signal };
+  const shared = {
+    authorize,
+    funnel: context.mapError,
+    bodies,
+    telemetry,
+    tracer,
+    shutdown: shutdown.signal,
+  };
   const rpc = createRpc({
     ...shared,
     routes(plain) {

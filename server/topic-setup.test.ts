@@ -27,18 +27,18 @@ const topics = {
 };
 
 /** What is there when it is looked: the copies of both topics, among so many brokers. */
-type Look = readonly [copies: number, brokers: number, minInSync?: "1"];
+type ClusterState = readonly [copies: number, brokers: number, minInSync?: "1"];
 
 /** An admin that finds the topics so, one look after another, and notes which it is to change. */
-function adminOf(looks: readonly Look[], changed: string[] = []): Admin {
+function adminOf(states: readonly ClusterState[], changed: string[] = []): Admin {
   clock.waits = 0;
-  const now = (): Look => looks[Math.min(clock.waits, looks.length - 1)]!;
+  const now = (): ClusterState => states[Math.min(clock.waits, states.length - 1)]!;
   const admin: Pick<Admin, "brokerCount" | "describeTopics" | "changeTopic"> = {
     brokerCount: async () => now()[1],
     async describeTopics(names) {
-      const [copies, , minInSync = copies < 3 ? "1" : "2"] = now();
+      const [replicas, , minInSync = replicas < 3 ? "1" : "2"] = now();
       const config = new Map([["min.insync.replicas", minInSync]]);
-      const found = { partitions: 1, replication: copies, inSync: copies, config };
+      const found = { partitions: 1, replication: replicas, inSync: replicas, config };
       return new Map(names.map((name) => [name, { name, ...found }]));
     },
     changeTopic: async (name) => void changed.push(name),
@@ -47,12 +47,14 @@ function adminOf(looks: readonly Look[], changed: string[] = []): Admin {
 }
 
 /** The note after some looks, and the topics that were changed meanwhile. */
-async function after(...looks: readonly Look[]): Promise<{ note: unknown; changed: readonly string[] }> {
+async function after(
+  ...states: readonly ClusterState[]
+): Promise<{ note: unknown; changed: readonly string[] }> {
   const changed: string[] = [];
-  const setup = createTopicSetup({ admin: adminOf(looks, changed), topics, log });
+  const setup = createTopicSetup({ admin: adminOf(states, changed), topics, log });
   const stop = new AbortController();
   const running = setup.run(stop.signal);
-  await vi.waitFor(() => expect(clock.waits).toBeGreaterThanOrEqual(looks.length));
+  await vi.waitFor(() => expect(clock.waits).toBeGreaterThanOrEqual(states.length));
   stop.abort();
   await running;
   return { note: setup.note, changed };
@@ -63,8 +65,8 @@ test("brokers that came after the topics were made are counted, and the note say
   expect(note).toMatch(
     /^too few copies: events has 2 of 3, .*kafka-reassign-partitions.*WEIR_TOPIC_REPLICATION/,
   );
-  const told = warn.mock.calls.filter(([message]) => message === "Topics lack copies");
-  expect(told).toEqual([["Topics lack copies", { reason: note }]]);
+  const warnings = warn.mock.calls.filter(([message]) => message === "Topics lack copies");
+  expect(warnings).toEqual([["Topics lack copies", { reason: note }]]);
 });
 
 test("the note stays while brokers are away, and goes once an operator has added the copies", async () => {

@@ -13,19 +13,19 @@ import { type Service } from "#runtime/service.ts";
 /** Sees to it that the topics are there, however late the brokers come. */
 export interface TopicSetup extends Service {
   /** Whether the brokers have answered or failed yet; until then the fault says nothing of why. */
-  readonly looked: boolean;
+  readonly checked: boolean;
   /** Why the topics are not known to be there; undefined once they are. */
-  readonly fault: string | undefined;
+  readonly unhealthyReason: string | undefined;
   /** What an operator should know: that the log has one copy, or fewer than it could have. */
   readonly note: string | undefined;
 }
 
 const RETRY_MS = 1_000;
-const NOT_LOOKED = "the topics were not looked at yet";
+const NOT_CHECKED = "the topics were not looked at yet";
 /** How long the start of the process waits for brokers that do not answer. */
-const FIRST_LOOK_MS = 3_000;
+const FIRST_CHECK_MS = 3_000;
 /** How often the copies are counted: brokers may still have been starting, and an operator adds what is missing. */
-const NEXT_LOOK_MS = 60_000;
+const CHECK_INTERVAL_MS = 60_000;
 
 /** What seeing to the topics needs. */
 export interface TopicSetupOptions {
@@ -40,10 +40,10 @@ export interface TopicSetupOptions {
  * what an operator changes stays until the next start.
  */
 export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOptions): TopicSetup {
-  let fault: string | undefined = NOT_LOOKED;
+  let unhealthyReason: string | undefined = NOT_CHECKED;
   let note: string | undefined;
   let wanted = 0;
-  const looked = Promise.withResolvers<void>();
+  const checked = Promise.withResolvers<void>();
 
   const setUp = async (): Promise<void> => {
     const topics = await ensureTopics(admin, settings);
@@ -52,11 +52,11 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
       if (drifted.length > 0)
         log.warn("Settings of a topic were put right", { topic: name, settings: drifted });
     }
-    fault = undefined;
-    looked.resolve();
+    unhealthyReason = undefined;
+    checked.resolve();
   };
 
-  const countCopies = async (): Promise<void> => {
+  const checkReplicas = async (): Promise<void> => {
     const topics = await findTopics(admin, settings);
     // Brokers that are away for a while are no reason to want fewer.
     wanted = Math.max(wanted, ...topics.map(({ wantedReplication }) => wantedReplication));
@@ -74,37 +74,37 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
 
   return {
     name: "topics",
-    ready: looked.promise,
+    ready: checked.promise,
     async run(signal) {
-      const timer = setTimeout(looked.resolve, FIRST_LOOK_MS);
+      const timer = setTimeout(checked.resolve, FIRST_CHECK_MS);
       signal.addEventListener("abort", () => clearTimeout(timer), { once: true });
-      while (fault !== undefined && !signal.aborted) {
+      while (unhealthyReason !== undefined && !signal.aborted) {
         try {
           await setUp();
         } catch (error) {
           if (error instanceof TopicMismatchError) throw error;
           const message = error instanceof Error ? error.message : String(error);
-          if (message !== fault) {
+          if (message !== unhealthyReason) {
             const isExpected = error instanceof KafkaError;
             log.warn("The topics cannot be looked at yet", isExpected ? { reason: message } : { error });
             if (isExpected) log.debug("Why the topics cannot be looked at", { error });
           }
-          fault = message;
-          looked.resolve();
+          unhealthyReason = message;
+          checked.resolve();
           await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
         }
       }
       while (!signal.aborted) {
         // What fails here is told by the probe of the brokers.
-        await countCopies().catch(() => undefined);
-        await sleep(NEXT_LOOK_MS, undefined, { signal }).catch(() => undefined);
+        await checkReplicas().catch(() => undefined);
+        await sleep(CHECK_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
       }
     },
-    get looked() {
-      return fault !== NOT_LOOKED;
+    get checked() {
+      return unhealthyReason !== NOT_CHECKED;
     },
-    get fault() {
-      return fault;
+    get unhealthyReason() {
+      return unhealthyReason;
     },
     get note() {
       return note;

@@ -20,7 +20,7 @@ import { endEntry, startEntry } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
 import { principalKey } from "../auth/auth.ts";
-import { causeOf, endOf } from "../http/deadlines.ts";
+import { causeOf, abortErrorOf } from "../http/deadlines.ts";
 import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { methodName } from "../rpc/call.ts";
 import { type Scope } from "../auth/scopes.ts";
@@ -105,7 +105,7 @@ function audit(method: DescMethod, handler: Handler, { database, log }: AuditOpt
     let result = "OK";
     try {
       // Who waits no longer for the answer is not to be surprised later.
-      if (context.signal.aborted) throw endOf(context.signal);
+      if (context.signal.aborted) throw abortErrorOf(context.signal);
       return await handler(request, context);
     } catch (error) {
       const cause = causeOf(error, context.signal);

@@ -27,7 +27,7 @@ export function createAuditService({
     async listAuditEntries({ pageSize, pageToken }, { signal }) {
       const size = readPageSize(pageSize);
       const after = pageToken === "" ? undefined : decodePageToken(pageToken, PAGE_QUERY);
-      const violations = [...size.faults, ...(after?.ok === false ? after.violations : [])];
+      const violations = [...size.violations, ...(after?.ok === false ? after.violations : [])];
       if (violations.length > 0 || after?.ok === false) throw toConnectError(failureOf(violations as never));
       const found = await withPermit(signal, () =>
         // One more than asked for says whether there is a page after this one.

@@ -62,7 +62,7 @@ function without(claims: Claims, name: string): Claims {
   return Object.fromEntries(Object.entries(claims).filter(([each]) => each !== name));
 }
 
-function refusalOf(authorization: Authorization): { code: string; reason: string; message: string } {
+function rejectionOf(authorization: Authorization): { code: string; reason: string; message: string } {
   if (authorization.ok) throw new Error(`Accepted, as ${authorization.caller.principal}`);
   const { code, reason, message } = authorization.failure;
   return { code: Code[code], reason, message };
@@ -172,7 +172,7 @@ describe("a bad token", () => {
     ["has no audience", () => sign(GOOD), "TOKEN_INVALID", { audience: "weir" }],
   ])("that %s is refused", async (_, token, reason, options) => {
     const authorization = await authorizeWith(options)(`Bearer ${await token()}`, "events.write");
-    expect(refusalOf(authorization)).toMatchObject({ code: "Unauthenticated", reason });
+    expect(rejectionOf(authorization)).toMatchObject({ code: "Unauthenticated", reason });
   });
 
   it("that was altered is refused", async () => {
@@ -182,18 +182,18 @@ describe("a bad token", () => {
       `Bearer ${[head, claims, signature].join(".")}`,
       "events.write",
     );
-    expect(refusalOf(authorization)).toMatchObject({ reason: "TOKEN_INVALID" });
+    expect(rejectionOf(authorization)).toMatchObject({ reason: "TOKEN_INVALID" });
   });
 
   it.each([null, undefined, ""])("that is missing (%j) is asked for", async (header) => {
-    const refusal = refusalOf(await authorizeWith()(header, "events.write"));
-    expect(refusal).toMatchObject({ code: "Unauthenticated", reason: "TOKEN_MISSING" });
+    const rejection = rejectionOf(await authorizeWith()(header, "events.write"));
+    expect(rejection).toMatchObject({ code: "Unauthenticated", reason: "TOKEN_MISSING" });
   });
 
   it.each(["Basic YWxpY2U6c2VjcmV0", "Bearer", "Bearer a b"])(
     "in the header %j is refused",
     async (header) => {
-      expect(refusalOf(await authorizeWith()(header, "events.write"))).toMatchObject({
+      expect(rejectionOf(await authorizeWith()(header, "events.write"))).toMatchObject({
         reason: "TOKEN_INVALID",
       });
     },
@@ -201,7 +201,7 @@ describe("a bad token", () => {
 
   it("is never repeated in the refusal", async () => {
     const token = await sign({ ...GOOD, sub: "" });
-    const { message } = refusalOf(await authorizeWith()(`Bearer ${token}`, "events.write"));
+    const { message } = rejectionOf(await authorizeWith()(`Bearer ${token}`, "events.write"));
     expect(message).not.toContain(token.split(".")[1]);
   });
 });
@@ -222,7 +222,7 @@ describe("a scope", () => {
   ] as const)("%j for %s: %j", async (held, needed, ok) => {
     const token = await sign({ ...GOOD, scope: held });
     const authorization = await authorizeWith()(`Bearer ${token}`, needed);
-    const refused = {
+    const rejected = {
       ok: false,
       failure: {
         code: Code.PermissionDenied,
@@ -231,7 +231,7 @@ describe("a scope", () => {
         metadata: { scope: needed },
       },
     };
-    expect(authorization).toMatchObject(ok ? { ok } : refused);
+    expect(authorization).toMatchObject(ok ? { ok } : rejected);
   });
 });
 
@@ -246,7 +246,7 @@ describe("a remembered token", () => {
     now += 39_000;
     expect(await authorize(header, "events.write")).toMatchObject({ ok: true });
     now += 1_001;
-    expect(refusalOf(await authorize(header, "events.write"))).toMatchObject({ reason: "TOKEN_EXPIRED" });
+    expect(rejectionOf(await authorize(header, "events.write"))).toMatchObject({ reason: "TOKEN_EXPIRED" });
   });
 
   it("is verified anew after a minute, though the clock was set back meanwhile", async () => {
@@ -272,7 +272,7 @@ describe("a remembered token", () => {
     const authorize = authorizeWith();
     const header = `Bearer ${await sign({ ...GOOD, scope: "events.read" })}`;
     expect(await authorize(header, "events.read")).toMatchObject({ ok: true });
-    expect(refusalOf(await authorize(header, "events.write"))).toMatchObject({ reason: "SCOPE_MISSING" });
+    expect(rejectionOf(await authorize(header, "events.write"))).toMatchObject({ reason: "SCOPE_MISSING" });
   });
 });
 

@@ -12,7 +12,7 @@ export interface Caller {
   /** The token's scopes (RFC 8693: its `scope` claim, separated by spaces). */
   readonly scopes: ReadonlySet<string>;
   /** When the token counts no longer, in milliseconds since 1970. */
-  readonly until: number;
+  readonly expiresAt: number;
 }
 
 /** The subject of the token of an RPC call, in its context values; "" where the method is open. */
@@ -48,28 +48,32 @@ const MAX_PRINCIPAL_BYTES = 256;
  * How many verified tokens are remembered, and for how long at most (a withdrawn key then counts no longer). Verifying
  * costs 80 µs (HS256) to 180 µs (EdDSA) of CPU, remembering 2 to 3.
  */
-const MAX_REMEMBERED = 10_000;
-const REMEMBER_MS = 60_000;
+const MAX_CACHED = 10_000;
+const CACHE_TTL_MS = 60_000;
 
 /** Verifies tokens, and remembers those that it has verified. */
 export function createAuthorize(options: AuthOptions): Authorize {
   const now = options.now ?? Date.now;
   const verify = createVerify(options, now);
-  const remembered = new Map<string, { readonly caller: Caller; readonly since: number }>();
+  const cache = new Map<string, { readonly caller: Caller; readonly since: number }>();
 
   const authenticate = async (token: string): Promise<Caller | Failure> => {
     const digest = hash("sha256", token, "base64");
-    const known = remembered.get(digest);
+    const known = cache.get(digest);
     // The minute goes by a clock that nobody sets back.
-    if (known !== undefined && known.caller.until > now() && performance.now() - known.since < REMEMBER_MS)
+    if (
+      known !== undefined &&
+      known.caller.expiresAt > now() &&
+      performance.now() - known.since < CACHE_TTL_MS
+    )
       return known.caller;
     const verified = await verify(token);
     if ("reason" in verified) return verified;
-    remembered.delete(digest);
-    remembered.set(digest, { caller: verified, since: performance.now() });
-    if (remembered.size > MAX_REMEMBERED) {
-      for (const oldest of remembered.keys()) {
-        remembered.delete(oldest);
+    cache.delete(digest);
+    cache.set(digest, { caller: verified, since: performance.now() });
+    if (cache.size > MAX_CACHED) {
+      for (const oldest of cache.keys()) {
+        cache.delete(oldest);
         break;
       }
     }
@@ -88,18 +92,18 @@ export function createAuthorize(options: AuthOptions): Authorize {
 
 function bearerToken(header: string | null | undefined): string | Failure {
   if (header === null || header === undefined || header === "") {
-    return refusal(
+    return unauthenticated(
       "TOKEN_MISSING",
       "The request has no token. Send the header `Authorization: Bearer <token>`.",
     );
   }
   if (Buffer.byteLength(header) > MAX_TOKEN_BYTES) {
-    return refusal("TOKEN_INVALID", `The token is longer than ${MAX_TOKEN_BYTES} bytes.`);
+    return unauthenticated("TOKEN_INVALID", `The token is longer than ${MAX_TOKEN_BYTES} bytes.`);
   }
   const token = /^Bearer +([\w-]+\.[\w-]+\.[\w-]+) *$/i.exec(header)?.[1];
   return (
     token ??
-    refusal("TOKEN_INVALID", "The Authorization header must be `Bearer` and a signed JSON Web Token.")
+    unauthenticated("TOKEN_INVALID", "The Authorization header must be `Bearer` and a signed JSON Web Token.")
   );
 }
 
@@ -118,19 +122,19 @@ function createVerify(options: AuthOptions, now: () => number): (token: string) 
       const { sub, exp, scope } = payload as { sub?: unknown; exp: number; scope?: unknown };
       // 1e400 is a JSON number, read as one without end.
       if (!Number.isFinite(exp))
-        return refusal("TOKEN_INVALID", "The token's exp must be a finite number.", { claim: "exp" });
+        return unauthenticated("TOKEN_INVALID", "The token's exp must be a finite number.", { claim: "exp" });
       if (
         typeof sub !== "string" ||
         !/^[^\p{Cc}\p{Cs}]+$/u.test(sub) ||
         Buffer.byteLength(sub) > MAX_PRINCIPAL_BYTES
       ) {
-        return refusal(
+        return unauthenticated(
           "TOKEN_INVALID",
           `The token's sub must be a text of 1 to ${MAX_PRINCIPAL_BYTES} bytes without control characters and lone surrogates.`,
         );
       }
       const scopes = new Set(typeof scope === "string" ? scope.split(" ").filter((each) => each !== "") : []);
-      return { principal: sub, scopes, until: exp * 1000 + leewayMs };
+      return { principal: sub, scopes, expiresAt: exp * 1000 + leewayMs };
     } catch (error) {
       return failureOfVerification(error);
     }
@@ -147,7 +151,7 @@ function failureOfVerification(error: unknown): Failure {
     };
   }
   if (error instanceof errors.JWTExpired)
-    return refusal("TOKEN_EXPIRED", "The token has expired. Get a new one.");
+    return unauthenticated("TOKEN_EXPIRED", "The token has expired. Get a new one.");
   if (error instanceof errors.JWTClaimValidationFailed) {
     const problem =
       error.reason === "missing"
@@ -155,24 +159,32 @@ function failureOfVerification(error: unknown): Failure {
         : error.claim === "nbf"
           ? "is in the future"
           : "is not what it must be";
-    return refusal("TOKEN_INVALID", `The token's claim ${error.claim} ${problem}.`, { claim: error.claim });
+    return unauthenticated("TOKEN_INVALID", `The token's claim ${error.claim} ${problem}.`, {
+      claim: error.claim,
+    });
   }
   if (error instanceof errors.JOSEAlgNotAllowed) {
-    return refusal("TOKEN_INVALID", "The token is not signed with the algorithm that is accepted here.");
+    return unauthenticated(
+      "TOKEN_INVALID",
+      "The token is not signed with the algorithm that is accepted here.",
+    );
   }
   if (error instanceof errors.JWSSignatureVerificationFailed || error instanceof errors.JWKSNoMatchingKey) {
-    return refusal("TOKEN_INVALID", "The token's signature is not by a key of the accepted issuer.");
+    return unauthenticated("TOKEN_INVALID", "The token's signature is not by a key of the accepted issuer.");
   }
   if (error instanceof errors.JWKSMultipleMatchingKeys) {
-    return refusal("TOKEN_INVALID", "The issuer has several keys, so the token must name its own (kid).");
+    return unauthenticated(
+      "TOKEN_INVALID",
+      "The issuer has several keys, so the token must name its own (kid).",
+    );
   }
   if (error instanceof errors.JOSEError) {
-    return refusal("TOKEN_INVALID", "The token is not a JSON Web Token that can be verified.");
+    return unauthenticated("TOKEN_INVALID", "The token is not a JSON Web Token that can be verified.");
   }
   throw error;
 }
 
-function refusal(
+function unauthenticated(
   reason: "TOKEN_MISSING" | "TOKEN_INVALID" | "TOKEN_EXPIRED",
   message: string,
   metadata?: Record<string, string>,

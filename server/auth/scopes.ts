@@ -42,11 +42,11 @@ export class AccessError extends Error {
 export function methodAccess(methods: Iterable<DescMethod>): ReadonlyMap<DescMethod, Access> {
   const listed = [...methods].map((method) => {
     const scope = hasOption(method, scopeOption) ? getOption(method, scopeOption) : undefined;
-    const fault = (problem: string): string =>
+    const describe = (problem: string): string =>
       `${method.parent.typeName}.${method.name} ${problem} (${method.parent.file.name}.proto)`;
-    return { subject: method, scope, open: isOpenService(method.parent.typeName), fault };
+    return { subject: method, scope, open: isOpenService(method.parent.typeName), fault: describe };
   });
-  return settle(listed, "give it the option (weir.v1.scope)");
+  return resolveAccess(listed, "give it the option (weir.v1.scope)");
 }
 
 /** A plain HTTP route, as far as access goes. */
@@ -64,10 +64,10 @@ export interface ScopedRoute {
  */
 export function routeAccess<R extends ScopedRoute>(routes: Iterable<R>): ReadonlyMap<R, Access> {
   const listed = [...routes].map((route) => {
-    const fault = (problem: string): string => `${route.method} ${route.path} ${problem}`;
-    return { subject: route, scope: route.scope, open: OPEN_PATHS.has(route.path), fault };
+    const describe = (problem: string): string => `${route.method} ${route.path} ${problem}`;
+    return { subject: route, scope: route.scope, open: OPEN_PATHS.has(route.path), fault: describe };
   });
-  return settle(listed, "give it a scope beside its path");
+  return resolveAccess(listed, "give it a scope beside its path");
 }
 
 /** Whether these scopes, of a token, include the one that is needed: admin.write includes admin.read. */
@@ -82,19 +82,19 @@ interface Listed<T> {
   readonly fault: (problem: string) => string;
 }
 
-function settle<T>(listed: readonly Listed<T>[], remedy: string): ReadonlyMap<T, Access> {
+function resolveAccess<T>(listed: readonly Listed<T>[], remedy: string): ReadonlyMap<T, Access> {
   const access = new Map<T, Access>();
   const problems: string[] = [];
-  for (const { subject, scope, open, fault } of listed) {
+  for (const { subject, scope, open, fault: describe } of listed) {
     const known = SCOPES.find((each) => each === scope);
     if (open && scope === undefined) access.set(subject, "open");
     else if (known !== undefined && !open) access.set(subject, known);
     else if (open)
-      problems.push(fault(`is open by name and must not have a scope, and has "${String(scope)}"`));
-    else if (scope === undefined) problems.push(fault(`has no scope: ${remedy}`));
+      problems.push(describe(`is open by name and must not have a scope, and has "${String(scope)}"`));
+    else if (scope === undefined) problems.push(describe(`has no scope: ${remedy}`));
     else
       problems.push(
-        fault(`has the scope "${scope}", which does not exist: the scopes are ${SCOPES.join(", ")}`),
+        describe(`has the scope "${scope}", which does not exist: the scopes are ${SCOPES.join(", ")}`),
       );
   }
   if (problems.length > 0) throw new AccessError(problems);

@@ -113,7 +113,7 @@ describe("an issuer's key set", () => {
   });
 
   it("is asked again for a key that it lacks, but not more often than every 30 s", async () => {
-    const [first, second, stranger] = [
+    const [first, second, unknown] = [
       await createSigner("a"),
       await createSigner("b"),
       await createSigner("c"),
@@ -127,7 +127,7 @@ describe("an issuer's key set", () => {
     pass(30_000);
     expect(await authorize(second)).toBe("alice");
     expect(issuer.asked).toBe(2);
-    for (let i = 0; i < 5; i += 1) expect(await authorize(stranger)).toBe("TOKEN_INVALID");
+    for (let i = 0; i < 5; i += 1) expect(await authorize(unknown)).toBe("TOKEN_INVALID");
     expect(issuer.asked).toBe(2);
   });
 
@@ -236,15 +236,15 @@ describe("an issuer's key set", () => {
     issuer.answer = (request) => request.socket.destroy();
     pass(11 * MINUTE);
     expect(await authorize(signer)).toBe("alice");
-    const [away, back] = ["The issuer's keys cannot be had", "The issuer's keys can be had again"];
+    const [unavailable, back] = ["The issuer's keys cannot be had", "The issuer's keys can be had again"];
     const reasons = ["answered 503 instead of 200", expect.stringMatching(/^fetch failed: .+/) as string];
     const effects = ["no token can be verified", "the keys that are known serve for a day"];
     await expect
       .poll(() => lines)
       .toEqual([
-        ["warn", away, { url, reason: reasons[0], effect: effects[0] }],
+        ["warn", unavailable, { url, reason: reasons[0], effect: effects[0] }],
         ["info", back, { url }],
-        ["warn", away, { url, reason: reasons[1], effect: effects[1] }],
+        ["warn", unavailable, { url, reason: reasons[1], effect: effects[1] }],
       ]);
   });
 

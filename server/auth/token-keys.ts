@@ -126,28 +126,28 @@ function wantedKey(algorithm: string): { wanted: string; is: (key: KeyObject) =>
  */
 function createKeySet(url: string, algorithm: string, log: Logger, now: () => number): Required<TokenKeys> {
   let keys: { readonly find: JWTVerifyGetKey; readonly loadedAt: number } | undefined;
-  let askedAt = Number.NEGATIVE_INFINITY;
+  let fetchedAt = Number.NEGATIVE_INFINITY;
   let fetching: Promise<void> | undefined;
   /** What the last fetch failed with; undefined where it did not. */
-  let lastFault: unknown;
+  let lastError: unknown;
 
   const refresh = (): Promise<void> => {
-    askedAt = now();
+    fetchedAt = now();
     fetching ??= fetchKeySet(url, algorithm)
       .then((find) => {
         keys = { find, loadedAt: now() };
-        if (lastFault !== undefined) log.info("The issuer's keys can be had again", { url });
-        lastFault = undefined;
+        if (lastError !== undefined) log.info("The issuer's keys can be had again", { url });
+        lastError = undefined;
       })
       .catch((error: unknown) => {
-        if (lastFault === undefined)
+        if (lastError === undefined)
           log.warn("The issuer's keys cannot be had", {
             url,
             reason: textOf(error),
             effect:
               keys === undefined ? "no token can be verified" : "the keys that are known serve for a day",
           });
-        lastFault = error;
+        lastError = error;
       })
       .finally(() => {
         fetching = undefined;
@@ -156,15 +156,15 @@ function createKeySet(url: string, algorithm: string, log: Logger, now: () => nu
   };
 
   const unavailable = (): Error =>
-    new KeysUnavailableError(`The keys at ${url} cannot be had`, { cause: lastFault });
+    new KeysUnavailableError(`The keys at ${url} cannot be had`, { cause: lastError });
 
   const age = (): number => now() - (keys?.loadedAt ?? Number.NEGATIVE_INFINITY);
-  const mayAsk = (): boolean => now() - askedAt >= (keys === undefined ? FIRST_COOLDOWN_MS : COOLDOWN_MS);
+  const mayFetch = (): boolean => now() - fetchedAt >= (keys === undefined ? FIRST_COOLDOWN_MS : COOLDOWN_MS);
 
   const find: JWTVerifyGetKey = async (header, token) => {
     if (age() > MAX_AGE_MS) {
-      if (mayAsk() || fetching !== undefined) await refresh();
-    } else if (age() > REFRESH_MS && mayAsk()) void refresh();
+      if (mayFetch() || fetching !== undefined) await refresh();
+    } else if (age() > REFRESH_MS && mayFetch()) void refresh();
     if (keys === undefined || age() > MAX_AGE_MS) {
       throw unavailable();
     }
@@ -172,11 +172,11 @@ function createKeySet(url: string, algorithm: string, log: Logger, now: () => nu
       return await keys.find(header, token);
     } catch (error) {
       if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
-      const isAsked = mayAsk() || fetching !== undefined;
-      if (isAsked) await refresh();
+      const didFetch = mayFetch() || fetching !== undefined;
+      if (didFetch) await refresh();
       // The token may be by a new key that cannot be had: nothing can be said against it.
-      if (lastFault !== undefined) throw unavailable();
-      if (!isAsked) throw error;
+      if (lastError !== undefined) throw unavailable();
+      if (!didFetch) throw error;
       return keys.find(header, token);
     }
   };
@@ -184,9 +184,9 @@ function createKeySet(url: string, algorithm: string, log: Logger, now: () => nu
   return {
     find,
     async probe() {
-      if (age() > MAX_AGE_MS && (mayAsk() || fetching !== undefined)) await refresh();
+      if (age() > MAX_AGE_MS && (mayFetch() || fetching !== undefined)) await refresh();
       if (age() <= MAX_AGE_MS) return undefined;
-      return `no token can be verified, for the keys at ${url} cannot be had: ${textOf(lastFault)}`;
+      return `no token can be verified, for the keys at ${url} cannot be had: ${textOf(lastError)}`;
     },
   };
 }

@@ -4,7 +4,7 @@ import { type DesiredState, type GroupRejection } from "#core/consumers/state.ts
 import { quote } from "#core/violations.ts";
 import { type Violation, type Reason } from "#core/reason.ts";
 import { type GroupControl } from "#postgres/consumers/control.ts";
-import { demandNone, toConnectError } from "../rpc/errors.ts";
+import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
 
 const MAX_WAIT_MS = 60_000;
 
@@ -28,7 +28,7 @@ export function readControlRequest({ name, wait }: ControlRequest): {
   if (millis < 0 || millis > MAX_WAIT_MS)
     reject(`It is not possible to wait for ${millis / 1_000} s: give 0 to ${MAX_WAIT_MS / 1_000} s.`);
   else if (nanos < 0 || nanos >= 1e9) reject(`It has ${nanos} nanos: give 0 to 999999999.`);
-  demandNone(violations);
+  throwIfInvalid(violations);
   return { group: group.ok ? group.value : "", wait: millis };
 }
 

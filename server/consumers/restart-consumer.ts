@@ -11,7 +11,7 @@ import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { beginRestart, readRestart, type Restart, type Seek } from "#postgres/consumers/restarts.ts";
 import { principalKey } from "../auth/auth.ts";
-import { demandNone, toConnectError } from "../rpc/errors.ts";
+import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";
@@ -97,7 +97,7 @@ async function resolve(
   const offsetState = { topic, log, committed, checkpoints };
   const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), offsetState);
   if (!planned.ok) {
-    demandNone(planned.violations);
+    throwIfInvalid(planned.violations);
     throw new Error("A plan that is refused has faults.");
   }
   return { kind: typeof at === "object" ? at.kind : at, seeks: planned.value };
@@ -114,7 +114,7 @@ type RequestedTarget =
 function readTarget(target: RestartConsumerRequest["target"]): RequestedTarget {
   const reject = (field: string, description: string): never => {
     const violation: Violation = { field, reason: "INVALID_TARGET", description };
-    demandNone([violation]);
+    throwIfInvalid([violation]);
     throw new Error("A fault is refused.");
   };
   switch (target.case) {

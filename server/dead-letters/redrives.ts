@@ -101,7 +101,7 @@ export function createRedrives(options: RedriveOptions): Methods {
     listRedrives({ pageSize, pageToken }, { signal }) {
       const size = readPageSize(pageSize);
       const after = pageToken === "" ? undefined : decodePageToken(pageToken, PAGE_QUERY);
-      rejectViolations([...size.faults, ...(after?.ok === false ? after.violations : [])]);
+      rejectViolations([...size.violations, ...(after?.ok === false ? after.violations : [])]);
       const position = after?.ok ? { time: after.value.time, id: after.value.topic ?? "" } : undefined;
       return withPermit(signal, async () => {
         const { group } = owner;

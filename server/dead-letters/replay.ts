@@ -102,7 +102,7 @@ function rejectUnsatisfiable(steps: readonly Step[]): void {
     code: Code.FailedPrecondition,
     reason: "REPLAY_SET_UNSATISFIABLE",
     message: `${violations.length} of the ${steps.length} named dead letters cannot be replayed, so none was. The details name them; a dry run tells all.`,
-    faults: violations,
+    violations,
     metadata: { unsatisfiable: String(violations.length) },
   });
 }

@@ -37,7 +37,7 @@ export function createDeadLetterAdmin(
     async listDeadLetters({ filter, reason, pageSize, pageToken }, { signal }) {
       const size = readPageSize(pageSize);
       const selection = readSelection({ filter, reason, pageToken, order: "newest" });
-      rejectViolations([...size.faults, ...selection.violations]);
+      rejectViolations([...size.violations, ...selection.violations]);
       return withPermit(signal, async () => {
         const until = performance.now() + options.scanMs;
         const page = await selectLetters(database, {

@@ -36,10 +36,10 @@ export function createHealth(
     dependencies: {
       // Until the first topic check has finished, the other probes give a more useful reason.
       kafka: async () =>
-        (topics.looked ? topics.fault : undefined) ??
+        (topics.checked ? topics.unhealthyReason : undefined) ??
         producer.unhealthyReason ??
         (await kafkaAdmin.probe([eventsTopic.name])) ??
-        topics.fault,
+        topics.unhealthyReason,
       postgresql: () => schema.probe(),
       ...(keys.probe && { issuer: keys.probe }),
     },

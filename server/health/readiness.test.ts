@@ -37,11 +37,11 @@ async function watch(kafka: Probe, postgresql: Probe, note?: string): Promise<Se
   return { readiness, stop, lines };
 }
 
-const well: Probe = () => undefined;
+const healthy: Probe = () => undefined;
 
 describe("readiness", () => {
   it("is whole while every dependency is well", async () => {
-    const { readiness } = await watch(well, async () => undefined, "one copy");
+    const { readiness } = await watch(healthy, async () => undefined, "one copy");
     expect(readiness.report).toEqual({
       status: "ready",
       services: {
@@ -55,7 +55,7 @@ describe("readiness", () => {
 
   it("is not there before the first look", () => {
     const readiness = createReadiness({
-      dependencies: { kafka: well },
+      dependencies: { kafka: healthy },
       services: { [INGEST]: ["kafka"] },
       stopping: new AbortController().signal,
       log: {} as Logger,
@@ -68,7 +68,7 @@ describe("readiness", () => {
   });
 
   it("keeps ingest while PostgreSQL alone is away", async () => {
-    const { readiness } = await watch(well, () => "connection refused");
+    const { readiness } = await watch(healthy, () => "connection refused");
     expect(readiness.of(INGEST)?.ready).toBe(true);
     expect(readiness.of(SEARCH)).toMatchObject({ ready: false, reasons: ["postgresql: connection refused"] });
     expect(readiness.report.status).toBe("partial");
@@ -90,20 +90,20 @@ describe("readiness", () => {
   });
 
   it("does not wait for ever for a probe that hangs", async () => {
-    const { readiness } = await watch(well, () => new Promise(() => undefined));
+    const { readiness } = await watch(healthy, () => new Promise(() => undefined));
     expect(readiness.of(SEARCH)?.reasons).toEqual(["postgresql: did not answer within 3 s"]);
   });
 
   it("sees a dependency go and come, tells those who wait, and logs each turn once", async () => {
-    let fault: string | undefined;
-    const { readiness, lines } = await watch(() => fault, well);
+    let reason: string | undefined;
+    const { readiness, lines } = await watch(() => reason, healthy);
     const idle = new AbortController();
     const gone = readiness.changed(idle.signal);
-    fault = "away";
+    reason = "away";
     await gone;
     expect(readiness.of(INGEST)?.reasons).toEqual(["kafka: away"]);
     const back = readiness.changed(idle.signal);
-    fault = undefined;
+    reason = undefined;
     await back;
     expect(readiness.of(INGEST)?.ready).toBe(true);
     expect(lines.filter((fields) => fields?.["dependency"] === "kafka")).toEqual([
@@ -114,7 +114,7 @@ describe("readiness", () => {
   });
 
   it("fails at once when the process begins to stop", async () => {
-    const { readiness, stop } = await watch(well, well);
+    const { readiness, stop } = await watch(healthy, healthy);
     const changed = readiness.changed(new AbortController().signal);
     stop.abort();
     await changed;
@@ -124,12 +124,12 @@ describe("readiness", () => {
   });
 
   it("lets go of those whose own signal is raised", async () => {
-    const { readiness } = await watch(well, well);
+    const { readiness } = await watch(healthy, healthy);
     await expect(readiness.changed(AbortSignal.abort())).resolves.toBeUndefined();
   });
 
   it.each(["", "weir.v1.Nothing", "toString", "__proto__"])("does not know the service %j", async (name) => {
-    const { readiness } = await watch(well, well);
+    const { readiness } = await watch(healthy, healthy);
     expect(readiness.of(name)).toBeUndefined();
   });
 });

@@ -56,44 +56,44 @@ export interface Readiness extends Service {
 
 const INTERVAL_MS = 1_000;
 const PROBE_TIMEOUT_MS = 3_000;
-const NOT_SEEN = "was not reached yet";
+const NOT_CHECKED = "was not reached yet";
 const STOPPING = "the process is stopping";
 
 /** The readiness of a process's services. Its `ready` settles once every dependency was asked for the first time. */
 export function createReadiness(options: ReadinessOptions): Readiness {
   const { services, stopping, log } = options;
-  const faults = new Map<string, string | undefined>(
-    Object.keys(options.dependencies).map((name) => [name, NOT_SEEN]),
+  const reasonsByName = new Map<string, string | undefined>(
+    Object.keys(options.dependencies).map((name) => [name, NOT_CHECKED]),
   );
   const first = Promise.withResolvers<void>();
   const waiting = new Set<() => void>();
-  const tell = (): void => {
+  const notify = (): void => {
     for (const wake of waiting) wake();
   };
 
-  const ask = async (name: string, probe: Probe): Promise<void> => {
-    const fault = await probeFault(probe);
-    const before = faults.get(name);
-    faults.set(name, fault);
-    if (fault === before) return;
-    if (fault === undefined) log.info("A dependency is well", { dependency: name });
-    else if (before === undefined || before === NOT_SEEN)
-      log.warn("A dependency is away", { dependency: name, fault });
-    tell();
+  const check = async (name: string, probe: Probe): Promise<void> => {
+    const reason = await runProbe(probe);
+    const before = reasonsByName.get(name);
+    reasonsByName.set(name, reason);
+    if (reason === before) return;
+    if (reason === undefined) log.info("A dependency is well", { dependency: name });
+    else if (before === undefined || before === NOT_CHECKED)
+      log.warn("A dependency is away", { dependency: name, fault: reason });
+    notify();
   };
 
   const watch = async (name: string, probe: Probe, signal: AbortSignal): Promise<void> => {
     while (!signal.aborted) {
       await sleep(INTERVAL_MS, undefined, { signal, ref: false }).catch(() => undefined);
-      if (!signal.aborted) await ask(name, probe);
+      if (!signal.aborted) await check(name, probe);
     }
   };
 
   const readinessOf = (own: readonly string[]): ServiceReadiness => {
     const needed = [...own, ...(options.everywhere ?? [])];
     const missing = needed.flatMap((name) => {
-      const fault = faults.get(name);
-      return fault === undefined ? [] : [`${name}: ${fault}`];
+      const reason = reasonsByName.get(name);
+      return reason === undefined ? [] : [`${name}: ${reason}`];
     });
     const reasons = stopping.aborted ? [STOPPING] : missing;
     return { ready: reasons.length === 0, dependencies: needed, reasons };
@@ -103,9 +103,9 @@ export function createReadiness(options: ReadinessOptions): Readiness {
     name: "readiness",
     ready: first.promise,
     async run(signal) {
-      stopping.addEventListener("abort", tell, { once: true });
+      stopping.addEventListener("abort", notify, { once: true });
       const dependencies = Object.entries(options.dependencies);
-      await Promise.all(dependencies.map(([name, probe]) => ask(name, probe)));
+      await Promise.all(dependencies.map(([name, probe]) => check(name, probe)));
       first.resolve();
       await Promise.all(dependencies.map(([name, probe]) => watch(name, probe, signal)));
     },
@@ -120,7 +120,7 @@ export function createReadiness(options: ReadinessOptions): Readiness {
         status: stopping.aborted ? "stopping" : statusOf(readyOnes, each.length),
         services: Object.fromEntries(each),
         dependencies: Object.fromEntries(
-          [...faults].map(([name, fault]) => [name, stateOf(fault, options.notes?.[name]?.())]),
+          [...reasonsByName].map(([name, reason]) => [name, stateOf(reason, options.notes?.[name]?.())]),
         ),
       };
     },
@@ -142,15 +142,15 @@ function statusOf(ready: number, all: number): ReadinessReport["status"] {
   return ready > 0 ? "partial" : "not_ready";
 }
 
-function stateOf(fault: string | undefined, note: string | undefined): DependencyState {
+function stateOf(reason: string | undefined, note: string | undefined): DependencyState {
   return {
-    ready: fault === undefined,
-    ...(fault !== undefined && { reason: fault }),
+    ready: reason === undefined,
+    ...(reason !== undefined && { reason }),
     ...(note !== undefined && { note }),
   };
 }
 
-async function probeFault(probe: Probe): Promise<string | undefined> {
+async function runProbe(probe: Probe): Promise<string | undefined> {
   const late = new AbortController();
   try {
     return await Promise.race([

@@ -15,8 +15,8 @@ export function createSchemaWatch(database: Database): SchemaWatch {
   let behind: string | undefined;
   return {
     async probe() {
-      const away = await probe(database);
-      if (away !== undefined) return away;
+      const unavailable = await probe(database);
+      if (unavailable !== undefined) return unavailable;
       const pending = await pendingMigrations(database).catch((error: unknown) => {
         // A role that may read events and not the history of the schema: whoever made it knows what it lacks.
         if (isDenied(error)) return [];

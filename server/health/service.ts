@@ -1,6 +1,6 @@
 import { Code, type ServiceImpl } from "@connectrpc/connect";
 import { type Health, HealthCheckResponse_ServingStatus as Status } from "#gen/health/v1/health_pb.ts";
-import { endOf } from "../http/deadlines.ts";
+import { abortErrorOf } from "../http/deadlines.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { isServing, type Readiness } from "./readiness.ts";
 
@@ -22,14 +22,14 @@ export function createHealthService(readiness: Readiness): ServiceImpl<typeof He
     },
     /** The protocol keeps the stream of an unknown service open: it may become known. Here the services are fixed. */
     async *watch({ service }, { signal }) {
-      let told: Status | undefined;
+      let sent: Status | undefined;
       for (;;) {
         const changed = readiness.changed(signal);
         const status = statusOf(service) ?? Status.SERVICE_UNKNOWN;
-        if (status !== told) yield { status };
-        told = status;
+        if (status !== sent) yield { status };
+        sent = status;
         // Checked after the yield, so that watchers see NOT_SERVING before a stopping server ends their stream.
-        if (signal.aborted) throw endOf(signal);
+        if (signal.aborted) throw abortErrorOf(signal);
         await changed;
       }
     },

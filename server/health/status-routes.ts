@@ -1,7 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { jsonAnswer, textAnswer } from "../http/http-answer.ts";
+import { jsonResponse, textResponse } from "../http/response.ts";
 import { type HttpRoute } from "../http/http-routes.ts";
 import { isServing, type Readiness } from "./readiness.ts";
 
@@ -9,7 +9,7 @@ import { isServing, type Readiness } from "./readiness.ts";
 export const healthzRoute: HttpRoute = {
   method: "GET",
   path: "/healthz",
-  handle: () => jsonAnswer(200, { status: "ok" }),
+  handle: () => jsonResponse(200, { status: "ok" }),
 };
 
 /**
@@ -26,7 +26,7 @@ export function readyzRoute(readiness: Readiness): HttpRoute {
     handle({ query }) {
       const { report } = readiness;
       const name = query.get("service");
-      if (name === null) return jsonAnswer(isServing(report) ? 200 : 503, report);
+      if (name === null) return jsonResponse(isServing(report) ? 200 : 503, report);
       const service = readiness.of(name);
       if (service === undefined) {
         throw toConnectError({
@@ -38,7 +38,7 @@ export function readyzRoute(readiness: Readiness): HttpRoute {
       const dependencies = Object.fromEntries(
         service.dependencies.map((each) => [each, report.dependencies[each]]),
       );
-      return jsonAnswer(service.ready ? 200 : 503, { service: name, ...service, dependencies });
+      return jsonResponse(service.ready ? 200 : 503, { service: name, ...service, dependencies });
     },
   };
 }
@@ -50,7 +50,7 @@ export function metricsRoute(telemetry: Telemetry): HttpRoute {
     path: "/metrics",
     async handle() {
       const { body, contentType } = await telemetry.page();
-      return textAnswer(200, body, contentType);
+      return textResponse(200, body, contentType);
     },
   };
 }

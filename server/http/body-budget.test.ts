@@ -8,8 +8,8 @@ test("bodies hold no more together than the budget, and give back what they held
   const [one, other] = [budget.open(), budget.open()];
   expect(one.hold(60)).toBeUndefined();
   expect(other.hold(40)).toBeUndefined();
-  const refusal = other.hold(41);
-  expect(refusal && reasonOf(refusal)).toBe("BODY_CAPACITY");
+  const rejection = other.hold(41);
+  expect(rejection && reasonOf(rejection)).toBe("BODY_CAPACITY");
   expect(budget.heldBytes).toBe(100);
   expect(one.hold(10)).toBeUndefined();
   expect(other.hold(41)).toBeUndefined();

@@ -23,20 +23,20 @@ export function renewCertificate(
   { log, renewalCheckMs = CHECK_INTERVAL_MS }: { readonly log: Logger; readonly renewalCheckMs?: number },
 ): void {
   let seen = inUse;
-  let fault: string | undefined;
+  let lastReason: string | undefined;
   const check = (): void => {
     try {
       const { certificate, key } = read();
-      fault = undefined;
+      lastReason = undefined;
       if (certificate === seen.certificate && key === seen.key) return;
       seen = { certificate, key };
       server.setSecureContext({ cert: certificate, key });
       log.info("The TLS certificate was renewed");
     } catch (error) {
       const reason = String(error);
-      if (reason !== fault)
+      if (reason !== lastReason)
         log.warn("The renewed TLS certificate cannot be used", { reason, effect: "the former one is kept" });
-      fault = reason;
+      lastReason = reason;
     }
   };
   const timer = setInterval(check, renewalCheckMs).unref();

@@ -2,8 +2,8 @@ import * as http from "node:http";
 import { type Socket } from "node:net";
 import { type Duplex } from "node:stream";
 import { Code, type ConnectError } from "@connectrpc/connect";
-import { httpAnswerOf, toConnectError } from "../rpc/errors.ts";
-import { type HttpAnswer } from "./exchange.ts";
+import { toHttpResponse, toConnectError } from "../rpc/errors.ts";
+import { type HttpResponse } from "./exchange.ts";
 import { lingerAtEnd } from "./request-body.ts";
 
 /**
@@ -15,7 +15,7 @@ import { lingerAtEnd } from "./request-body.ts";
  *
  * @param maxHeaderBytes the server's maxHeaderSize.
  */
-export function answerClientErrors(server: http.Server, maxHeaderBytes: number): void {
+export function handleClientErrors(server: http.Server, maxHeaderBytes: number): void {
   const latest = new WeakMap<Duplex, http.ServerResponse>();
   const failed = new WeakSet<Duplex>();
   const note = (request: http.IncomingMessage, response: http.ServerResponse): void =>
@@ -30,7 +30,7 @@ export function answerClientErrors(server: http.Server, maxHeaderBytes: number):
     lingerAtEnd(socket);
     const response = latest.get(socket);
     if (response === undefined || response.writableFinished) {
-      socket.end(rawAnswer(connectUnserved()), () => socket.destroySoon());
+      socket.end(serializeResponse(connectUnsupported()), () => socket.destroySoon());
     } else endAfter(response, socket);
   });
 
@@ -39,17 +39,17 @@ export function answerClientErrors(server: http.Server, maxHeaderBytes: number):
     // What else comes on the connection fails too.
     if (failed.has(socket)) return;
     failed.add(socket);
-    const isRefusal = error.code?.startsWith("HPE_") === true || error.code === "ERR_HTTP_REQUEST_TIMEOUT";
-    if (!isRefusal || !socket.writable) return void socket.destroy();
-    const refusal = (): HttpAnswer => refusalOf(error, maxHeaderBytes);
+    const isParseError = error.code?.startsWith("HPE_") === true || error.code === "ERR_HTTP_REQUEST_TIMEOUT";
+    if (!isParseError || !socket.writable) return void socket.destroy();
+    const rejection = (): HttpResponse => rejectionOf(error, maxHeaderBytes);
     lingerAtEnd(socket);
     const response = latest.get(socket);
     if (response === undefined || (response.req.complete && response.writableFinished)) {
-      socket.end(rawAnswer(refusal()), () => socket.destroySoon());
+      socket.end(serializeResponse(rejection()), () => socket.destroySoon());
     } else if (response.req.complete || response.writableEnded) endAfter(response, socket);
     else if (response.headersSent) socket.destroy();
     else {
-      const { status, headers, body } = refusal();
+      const { status, headers, body } = rejection();
       response.writeHead(status, {
         ...headers,
         "content-length": Buffer.byteLength(body),
@@ -73,10 +73,10 @@ function endAfter(response: http.ServerResponse, socket: Socket): void {
   else response.shouldKeepAlive = false;
 }
 
-function refusalOf({ code, reason }: ParserError, maxHeaderBytes: number): HttpAnswer {
+function rejectionOf({ code, reason }: ParserError, maxHeaderBytes: number): HttpResponse {
   switch (code) {
     case "HPE_HEADER_OVERFLOW":
-      return answerOf(
+      return errorResponse(
         431,
         toConnectError({
           code: Code.ResourceExhausted,
@@ -86,7 +86,7 @@ function refusalOf({ code, reason }: ParserError, maxHeaderBytes: number): HttpA
         }),
       );
     case "HPE_CHUNK_EXTENSIONS_OVERFLOW":
-      return answerOf(
+      return errorResponse(
         413,
         toConnectError({
           code: Code.ResourceExhausted,
@@ -95,7 +95,7 @@ function refusalOf({ code, reason }: ParserError, maxHeaderBytes: number): HttpA
         }),
       );
     case "ERR_HTTP_REQUEST_TIMEOUT":
-      return answerOf(
+      return errorResponse(
         408,
         toConnectError({
           code: Code.DeadlineExceeded,
@@ -104,7 +104,7 @@ function refusalOf({ code, reason }: ParserError, maxHeaderBytes: number): HttpA
         }),
       );
     default:
-      return answerOf(
+      return errorResponse(
         400,
         toConnectError({
           code: Code.InvalidArgument,
@@ -116,8 +116,8 @@ function refusalOf({ code, reason }: ParserError, maxHeaderBytes: number): HttpA
 }
 
 /** The answer to the method CONNECT (RFC 9110 section 9.3.6), which would make this server a tunnel. */
-function connectUnserved(): HttpAnswer {
-  return answerOf(
+function connectUnsupported(): HttpResponse {
+  return errorResponse(
     501,
     toConnectError({
       code: Code.Unimplemented,
@@ -128,8 +128,8 @@ function connectUnserved(): HttpAnswer {
 }
 
 /** The answer to a request with an Expect header other than 100-continue (RFC 9110 section 10.1.1). */
-export function expectationFailed(): HttpAnswer {
-  return answerOf(
+export function expectationFailed(): HttpResponse {
+  return errorResponse(
     417,
     toConnectError({
       code: Code.InvalidArgument,
@@ -140,8 +140,8 @@ export function expectationFailed(): HttpAnswer {
 }
 
 /** The answer to an HTTP/1.1 request that names no host (RFC 9112 section 3.2). */
-export function hostMissing(): HttpAnswer {
-  return answerOf(
+export function hostMissing(): HttpResponse {
+  return errorResponse(
     400,
     toConnectError({
       code: Code.InvalidArgument,
@@ -151,12 +151,12 @@ export function hostMissing(): HttpAnswer {
   );
 }
 
-function answerOf(status: number, error: ConnectError): HttpAnswer {
-  return { ...httpAnswerOf(error), status };
+function errorResponse(status: number, error: ConnectError): HttpResponse {
+  return { ...toHttpResponse(error), status };
 }
 
 /** An answer where no request was read that Node would write it for. */
-function rawAnswer({ status, headers, body }: HttpAnswer): Uint8Array {
+function serializeResponse({ status, headers, body }: HttpResponse): Uint8Array {
   const fields = Object.entries({
     ...headers,
     "content-length": String(Buffer.byteLength(body)),

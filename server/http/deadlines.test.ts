@@ -1,7 +1,7 @@
 import { getEventListeners } from "node:events";
 import { Code } from "@connectrpc/connect";
 import { describe, expect, it } from "vitest";
-import { abortable, abortableItems, boundDeadline, causeOf, deadlineExceeded } from "./deadlines.ts";
+import { abortable, abortableItems, clampDeadline, causeOf, deadlineExceeded } from "./deadlines.ts";
 import { reasonOf, toConnectError } from "../rpc/errors.ts";
 
 const LIMITS = { defaultMs: 30_000, maxMs: 120_000, maxStreamMs: 3_600_000 };
@@ -29,19 +29,22 @@ describe("boundDeadline", () => {
     [GRPC, GRPC_NAME, "99999999H", true, "3600000m"],
     [GRPC, GRPC_NAME, "1x", false, "1x"],
     ["application/grpc-web+json", GRPC_NAME, undefined, true, "3600000m"],
-  ])("%s with %s: %s (stream: %s) becomes %s", (type, name, asked, stream, granted) => {
-    const headers = new Headers({ "content-type": type, ...(asked !== undefined && { [name]: asked }) });
-    boundDeadline(headers, stream, LIMITS);
+  ])("%s with %s: %s (stream: %s) becomes %s", (type, name, requested, stream, granted) => {
+    const headers = new Headers({
+      "content-type": type,
+      ...(requested !== undefined && { [name]: requested }),
+    });
+    clampDeadline(headers, stream, LIMITS);
     expect(headers.get(name)).toBe(granted);
   });
 
   it("never asks for more than a timer can be set to, nor for more digits than gRPC has", () => {
     const limits = { ...LIMITS, maxStreamMs: 30 * 24 * 3_600_000 };
     const connect = new Headers({ "content-type": JSON_TYPE });
-    boundDeadline(connect, true, limits);
+    clampDeadline(connect, true, limits);
     expect(connect.get(CONNECT_NAME)).toBe(String(2 ** 31 - 1));
     const grpc = new Headers({ "content-type": GRPC });
-    boundDeadline(grpc, true, limits);
+    clampDeadline(grpc, true, limits);
     expect(grpc.get(GRPC_NAME)).toBe("2147483S");
   });
 });

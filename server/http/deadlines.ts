@@ -18,15 +18,15 @@ export const MAX_TIMER_MS: number = 2 ** 31 - 1;
  * Gives every call a deadline: rewrites the timeout that the request's headers bring (`connect-timeout-ms`,
  * `grpc-timeout`) to one within the limits. A timeout that cannot be read is left alone, for the RPC library to refuse.
  */
-export function boundDeadline(headers: Headers, stream: boolean, limits: DeadlineLimits): void {
-  const most = Math.min(stream ? limits.maxStreamMs : limits.maxMs, MAX_TIMER_MS);
-  const fallback = Math.min(stream ? limits.maxStreamMs : limits.defaultMs, most);
+export function clampDeadline(headers: Headers, stream: boolean, limits: DeadlineLimits): void {
+  const limit = Math.min(stream ? limits.maxStreamMs : limits.maxMs, MAX_TIMER_MS);
+  const fallback = Math.min(stream ? limits.maxStreamMs : limits.defaultMs, limit);
   const grpc = headers.get("content-type")?.startsWith("application/grpc") === true;
   const name = grpc ? "grpc-timeout" : "connect-timeout-ms";
   const text = headers.get(name);
-  const asked = text === null ? fallback : grpc ? grpcTimeout(text) : connectTimeout(text);
-  if (asked === undefined || (text !== null && asked <= most)) return;
-  const granted = Math.min(asked, most);
+  const requested = text === null ? fallback : grpc ? grpcTimeout(text) : connectTimeout(text);
+  if (requested === undefined || (text !== null && requested <= limit)) return;
+  const granted = Math.min(requested, limit);
   headers.set(name, grpc ? grpcTimeoutText(granted) : String(granted));
 }
 
@@ -55,7 +55,7 @@ function grpcTimeoutText(ms: number): string {
 }
 
 /** Why a call was ended by its signal: its deadline, a stop of the server, or the client's going away. */
-export function endOf(signal: AbortSignal): ConnectError {
+export function abortErrorOf(signal: AbortSignal): ConnectError {
   const reason: unknown = signal.reason;
   if (!(reason instanceof ConnectError)) return clientGone();
   if (reason.code === Code.DeadlineExceeded) return deadlineExceeded();
@@ -91,7 +91,7 @@ export function abortable<T>(promise: Promise<T>, signal: AbortSignal): Promise<
   return new Promise((resolve, reject) => {
     let timer: NodeJS.Timeout | undefined;
     const onAbort = (): void => {
-      timer = setTimeout(() => reject(endOf(signal)), GRACE_MS);
+      timer = setTimeout(() => reject(abortErrorOf(signal)), GRACE_MS);
     };
     const settled = (): void => {
       clearTimeout(timer);
@@ -109,7 +109,7 @@ export function abortable<T>(promise: Promise<T>, signal: AbortSignal): Promise<
  */
 export function causeOf(error: unknown, signal: AbortSignal): unknown {
   const expected = error instanceof ConnectError && reasonOf(error) !== undefined;
-  return signal.aborted && !expected ? endOf(signal) : error;
+  return signal.aborted && !expected ? abortErrorOf(signal) : error;
 }
 
 /**
@@ -129,7 +129,7 @@ export async function* abortableItems<T>(
       if (next.done === true) return;
       yield next.value;
     }
-    throw endOf(signal);
+    throw abortErrorOf(signal);
   } finally {
     // Not awaited: a source that hangs would hold the answer.
     if (!done) void Promise.resolve(source.return?.()).catch(() => undefined);

@@ -1,7 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { type Cors } from "./cors.ts";
-import { httpAnswerOf, toConnectError } from "../rpc/errors.ts";
-import { writeAnswer } from "./http-answer.ts";
+import { toHttpResponse, toConnectError } from "../rpc/errors.ts";
+import { writeResponse } from "./response.ts";
 import { type HttpRoutes } from "./http-routes.ts";
 import { type RequestHandler } from "./exchange.ts";
 import { type Rpc } from "../rpc/rpc.ts";
@@ -15,9 +15,9 @@ export function createDispatch(cors: Cors, routes: HttpRoutes, rpc?: Rpc): Reque
     cors(request, response, () => {
       if (routes(request, response) || rpc?.serve(request, response) === true) return;
       const path = (request.url ?? "").split("?", 1)[0] ?? "";
-      const answer = httpAnswerOf(RPC_PATH.test(path) ? unknownMethod(path) : unknownPath(path));
+      const reply = toHttpResponse(RPC_PATH.test(path) ? unknownMethod(path) : unknownPath(path));
       // 404 is what gRPC and Connect clients take for UNIMPLEMENTED as well.
-      void writeAnswer({ ...answer, status: 404 }, request, response);
+      void writeResponse({ ...reply, status: 404 }, request, response);
     });
   };
 }

@@ -10,7 +10,7 @@ export type ServerRequest = Parameters<RequestHandler>[0];
 export type ServerResponse = Parameters<RequestHandler>[1];
 
 /** A complete response, held in memory and not yet written. */
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   /** Names are lower case. content-length is added when the response is written. */
   readonly headers: Readonly<Record<string, string>>;

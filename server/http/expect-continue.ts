@@ -11,7 +11,7 @@ export function holdBody(request: ServerRequest, response: ServerResponse): void
 }
 
 /** Asks for the body where the client holds it back. */
-export function askForBody(request: ServerRequest): void {
+export function sendContinue(request: ServerRequest): void {
   held.get(request)?.();
   held.delete(request);
 }

@@ -5,10 +5,10 @@ import { type Tracer } from "#runtime/tracing.ts";
 import { type Authorize } from "../auth/auth.ts";
 import { type BodyBudget } from "./body-budget.ts";
 import { createCallDeadlines } from "../rpc/call-deadlines.ts";
-import { type ErrorFunnel } from "../rpc/error-funnel.ts";
-import { httpAnswerOf, methodNotAllowed, reasonOf, toConnectError } from "../rpc/errors.ts";
-import { type HttpAnswer, type ServerRequest, type ServerResponse } from "./exchange.ts";
-import { writeAnswer } from "./http-answer.ts";
+import { type ErrorMapper } from "../rpc/error-mapper.ts";
+import { toHttpResponse, methodNotAllowed, reasonOf, toConnectError } from "../rpc/errors.ts";
+import { type HttpResponse, type ServerRequest, type ServerResponse } from "./exchange.ts";
+import { writeResponse } from "./response.ts";
 import { type RequestSpan, startHttpSpan } from "./request-span.ts";
 import { readBody } from "./request-body.ts";
 import { routeAccess, type Scope } from "../auth/scopes.ts";
@@ -36,14 +36,14 @@ export interface HttpRoute {
   /** The largest body, before and after decompression; default: none is read. */
   readonly maxBodyBytes?: number;
   /** A throw of toConnectError's is answered as such; any other is an unexpected error. */
-  readonly handle: (call: HttpCall) => Promise<HttpAnswer> | HttpAnswer;
+  readonly handle: (call: HttpCall) => Promise<HttpResponse> | HttpResponse;
 }
 
 /** What the routes share. */
 export interface HttpRoutesOptions {
   readonly routes: readonly HttpRoute[];
   readonly authorize: Authorize;
-  readonly funnel: ErrorFunnel;
+  readonly mapError: ErrorMapper;
   /** What bodies may hold while they are read. */
   readonly bodies: BodyBudget;
   readonly telemetry: Telemetry;
@@ -79,7 +79,7 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
       options.tracer === undefined || needed === undefined || needed === "open"
         ? undefined
         : startHttpSpan(options.tracer, path, request);
-    const handle = async (): Promise<HttpAnswer> => {
+    const handle = async (): Promise<HttpResponse> => {
       if (route === undefined || needed === undefined)
         throw methodNotAllowed(
           request.method ?? "",
@@ -102,7 +102,7 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
         });
       });
     };
-    void answer(options, path, span, request, response, handle);
+    void respond(options, path, span, request, response, handle);
     return true;
   };
 }
@@ -130,13 +130,13 @@ function headersOf(request: ServerRequest, trace: TraceContext | undefined): Htt
   return others;
 }
 
-async function answer(
-  { funnel, telemetry }: HttpRoutesOptions,
+async function respond(
+  { mapError: funnel, telemetry }: HttpRoutesOptions,
   path: string,
   span: RequestSpan | undefined,
   request: ServerRequest,
   response: ServerResponse,
-  work: () => Promise<HttpAnswer>,
+  work: () => Promise<HttpResponse>,
 ): Promise<void> {
   const startedAt = performance.now();
   const settled = await work().then(
@@ -146,7 +146,7 @@ async function answer(
       const reason = reasonOf(error);
       if (reason !== undefined && reason !== "CANCELLED")
         telemetry.count("weir.request.refusals", { method: path, reason });
-      return { value: httpAnswerOf(error), error };
+      return { value: toHttpResponse(error), error };
     },
   );
   const code = settled.error === undefined ? "ok" : codeToString(settled.error.code);
@@ -156,5 +156,5 @@ async function answer(
     reason: settled.error && reasonOf(settled.error),
     status: settled.value.status,
   });
-  await writeAnswer(settled.value, request, response);
+  await writeResponse(settled.value, request, response);
 }

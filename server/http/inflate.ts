@@ -37,23 +37,25 @@ export function inflate(
     const inflater = INFLATERS[coding]();
     inflater.on("data", (chunk: Buffer) => {
       size += chunk.byteLength;
-      const refusal = size > maxBytes ? messageTooLarge(maxBytes) : hold(bytes.byteLength + size);
-      if (refusal === undefined) chunks.push(chunk);
-      else inflater.destroy(refusal);
+      const rejection = size > maxBytes ? messageTooLarge(maxBytes) : hold(bytes.byteLength + size);
+      if (rejection === undefined) chunks.push(chunk);
+      else inflater.destroy(rejection);
     });
     inflater.once("end", () => {
       if (inflater.bytesWritten === bytes.byteLength) resolve(Buffer.concat(chunks));
       else
-        reject(doesNotInflate(coding, new Error("Something stands behind the end of what is compressed.")));
+        reject(
+          decompressionFailed(coding, new Error("Something stands behind the end of what is compressed.")),
+        );
     });
     inflater.once("error", (error) =>
-      reject(error instanceof ConnectError ? error : doesNotInflate(coding, error)),
+      reject(error instanceof ConnectError ? error : decompressionFailed(coding, error)),
     );
     inflater.end(bytes);
   });
 }
 
-function doesNotInflate(coding: Coding, cause: unknown): ConnectError {
+function decompressionFailed(coding: Coding, cause: unknown): ConnectError {
   return toConnectError(
     {
       code: Code.InvalidArgument,

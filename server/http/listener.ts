@@ -4,14 +4,14 @@ import * as net from "node:net";
 import * as tls from "node:tls";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
-import { createAnswerWatch, type Patience } from "./answer-watch.ts";
+import { createStallWatch, type StallTimeouts } from "./stalled-responses.ts";
 import { type ReadCertificate, renewCertificate } from "./certificate.ts";
-import { answerClientErrors, expectationFailed, hostMissing } from "./client-errors.ts";
+import { handleClientErrors, expectationFailed, hostMissing } from "./client-errors.ts";
 import { type RequestHandler, type ServerRequest, type ServerResponse } from "./exchange.ts";
 import { holdBody } from "./expect-continue.ts";
-import { createHeaderWatch } from "./header-blocks.ts";
-import { writeAnswer } from "./http-answer.ts";
-import { afterReading, endWhenIdle, endWhenLeft } from "./session-end.ts";
+import { createHeaderWatch } from "./header-timeout.ts";
+import { writeResponse } from "./response.ts";
+import { setTimeoutAfterIo, endWhenIdle, endOnClientClose } from "./session-end.ts";
 
 /** Where to listen, and what a client may take. Times are milliseconds. */
 export interface ListenerOptions {
@@ -51,7 +51,7 @@ export interface Listener {
 
 const IDLE_TIMEOUT_MS = 75_000;
 const CHECK_INTERVAL_MS = 1_000;
-const REFUSALS_INTERVAL_MS = 10_000;
+const REJECTION_LOG_INTERVAL_MS = 10_000;
 const MAX_CONCURRENT_STREAMS = 256;
 /** One connection carries many calls, so its window must not be that of one. */
 const CONNECTION_WINDOW_BYTES = 1024 * 1024;
@@ -74,9 +74,9 @@ export async function listen(options: ListenerOptions, handler: RequestHandler):
 
   const decide = (socket: net.Socket): void => {
     undecided.add(socket);
-    const calm = afterReading(options.headerTimeoutMs, () => socket.destroy());
+    const cancelTimeout = setTimeoutAfterIo(options.headerTimeoutMs, () => socket.destroy());
     const settled = (): void => {
-      calm();
+      cancelTimeout();
       undecided.delete(socket);
     };
     // Who ends its side before it has said anything wants nothing, and no "readable" tells of that.
@@ -101,7 +101,7 @@ export async function listen(options: ListenerOptions, handler: RequestHandler):
       ? net.createServer(SOCKET_OPTIONS, decide)
       : createTls(options, options.tls, decide);
   front.maxConnections = options.maxConnections;
-  front.on("drop", warnOfRefusals(options));
+  front.on("drop", logRejectedConnections(options));
   front.on("connection", (socket: net.Socket) => {
     sockets.add(socket);
     socket.once("close", () => sockets.delete(socket));
@@ -133,18 +133,18 @@ export async function listen(options: ListenerOptions, handler: RequestHandler):
 }
 
 /** Says that connections are refused, at most every ten seconds: each refusal would be a line that a stranger causes. */
-function warnOfRefusals({ log, maxConnections }: ListenerOptions): () => void {
-  let refused = 0;
+function logRejectedConnections({ log, maxConnections }: ListenerOptions): () => void {
+  let rejected = 0;
   return () => {
-    refused += 1;
-    if (refused > 1) return;
+    rejected += 1;
+    if (rejected > 1) return;
     setTimeout(() => {
       log.warn("Connections were refused: as many as WEIR_MAX_CONNECTIONS are open", {
-        refused,
+        refused: rejected,
         maxConnections,
       });
-      refused = 0;
-    }, REFUSALS_INTERVAL_MS).unref();
+      rejected = 0;
+    }, REJECTION_LOG_INTERVAL_MS).unref();
   };
 }
 
@@ -191,32 +191,32 @@ function createTls(
 async function bind(front: net.Server, { host, port }: ListenerOptions): Promise<void> {
   await new Promise<void>((resolve, reject) => {
     front.once("error", (cause: NodeJS.ErrnoException) =>
-      reject(new OperatorError(bindFault(cause, host, port), { cause })),
+      reject(new OperatorError(describeBindError(cause, host, port), { cause })),
     );
     front.listen(port, host, resolve);
   });
   front.removeAllListeners("error");
 }
 
-function bindFault(error: NodeJS.ErrnoException, host: string, port: number): string {
-  const place = `${host}:${String(port)}`;
+function describeBindError(error: NodeJS.ErrnoException, host: string, port: number): string {
+  const address = `${host}:${String(port)}`;
   if (error.code === "EADDRINUSE")
-    return `Cannot listen on ${place}: another process does (WEIR_PORT chooses another port)`;
+    return `Cannot listen on ${address}: another process does (WEIR_PORT chooses another port)`;
   if (error.code === "EADDRNOTAVAIL")
-    return `Cannot listen on ${place}: this machine has no such address (WEIR_HOST)`;
+    return `Cannot listen on ${address}: this machine has no such address (WEIR_HOST)`;
   if (error.code === "EACCES")
-    return `Cannot listen on ${place}: this user may not (WEIR_PORT above 1023 needs no rights)`;
-  return `Cannot listen on ${place}: ${error.message}`;
+    return `Cannot listen on ${address}: this user may not (WEIR_PORT above 1023 needs no rights)`;
+  return `Cannot listen on ${address}: ${error.message}`;
 }
 
 /** One protocol's server, fed with connections by hand. */
-interface Fed<S> {
+interface ProtocolServer<S> {
   readonly server: S;
   /** Ends idle connections now and each other one once its requests are answered. */
   drain(): void;
 }
 
-function createHttp1(options: ListenerOptions, handler: RequestHandler): Fed<http.Server> {
+function createHttp1(options: ListenerOptions, handler: RequestHandler): ProtocolServer<http.Server> {
   const open = new Set<http.ServerResponse>();
   let draining = false;
   const server = http.createServer({
@@ -230,14 +230,14 @@ function createHttp1(options: ListenerOptions, handler: RequestHandler): Fed<htt
   });
   // What is above a count Node drops without a word; the size bounds them.
   server.maxHeadersCount = 0;
-  answerClientErrors(server, options.maxHeaderBytes);
+  handleClientErrors(server, options.maxHeaderBytes);
   const closeIdle = (): void => {
     // For Node a connection is idle once its answer is written, though the client has yet to take it.
     for (const response of open) if (response.writableEnded) return;
     server.closeIdleConnections();
   };
-  const watch = createAnswerWatch<http.ServerResponse>({
-    ...patienceOf(options),
+  const watch = createStallWatch<http.ServerResponse>({
+    ...stallTimeoutsOf(options),
     connectionOf: ({ socket }) => socket,
   });
   onRequest<http.IncomingMessage, http.ServerResponse>(server, watch, (request, response) => {
@@ -248,7 +248,7 @@ function createHttp1(options: ListenerOptions, handler: RequestHandler): Fed<htt
       if (draining) setImmediate(closeIdle);
     });
     if (request.headers.host === undefined && request.httpVersion === "1.1")
-      void writeAnswer(hostMissing(), request, response);
+      void writeResponse(hostMissing(), request, response);
     else {
       toOriginForm(request);
       handler(request, response);
@@ -272,7 +272,10 @@ function toOriginForm(request: http.IncomingMessage): void {
   request.headers.host = host;
 }
 
-function patienceOf({ idleTimeoutMs = IDLE_TIMEOUT_MS, headerTimeoutMs }: ListenerOptions): Patience {
+function stallTimeoutsOf({
+  idleTimeoutMs = IDLE_TIMEOUT_MS,
+  headerTimeoutMs,
+}: ListenerOptions): StallTimeouts {
   return { idleMs: idleTimeoutMs, endingMs: headerTimeoutMs };
 }
 
@@ -293,14 +296,14 @@ function onRequest<Q extends ServerRequest, R extends ServerResponse>(
   });
   server.on("checkExpectation", (request: Q, response: R) => {
     watch(response);
-    void writeAnswer(expectationFailed(), request, response);
+    void writeResponse(expectationFailed(), request, response);
   });
 }
 
 function createHttp2(
   options: ListenerOptions,
   handler: RequestHandler,
-): Fed<http2.Http2Server> & { readonly connections: number } {
+): ProtocolServer<http2.Http2Server> & { readonly connections: number } {
   const sessions = new Map<http2.Http2Session, { readonly socket: net.Socket; readonly end: () => void }>();
   const headers = createHeaderWatch(options.headerTimeoutMs);
   const server = http2.createServer({
@@ -309,8 +312,8 @@ function createHttp2(
     // With more headers a request is reset without an answer; their size bounds them.
     maxHeaderListPairs: options.maxHeaderBytes,
   });
-  const watch = createAnswerWatch<http2.Http2ServerResponse>({
-    ...patienceOf(options),
+  const watch = createStallWatch<http2.Http2ServerResponse>({
+    ...stallTimeoutsOf(options),
     connectionOf: ({ stream: { session } }) => session && sessions.get(session)?.socket,
   });
   onRequest(server, watch, handler);
@@ -322,8 +325,8 @@ function createHttp2(
     const socket = latest;
     session.setLocalWindowSize(CONNECTION_WINDOW_BYTES);
     headers.add(session);
-    endWhenLeft(session);
-    sessions.set(session, { socket, end: endWhenIdle(session, socket, patienceOf(options)) });
+    endOnClientClose(session);
+    sessions.set(session, { socket, end: endWhenIdle(session, socket, stallTimeoutsOf(options)) });
     session.once("close", () => sessions.delete(session));
   });
   return {

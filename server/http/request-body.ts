@@ -4,9 +4,9 @@ import { type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Code } from "@connectrpc/connect";
 import { type BodyBudget, type HeldBody } from "./body-budget.ts";
-import { abortableItems, causeOf, clientGone, endOf } from "./deadlines.ts";
+import { abortableItems, causeOf, clientGone, abortErrorOf } from "./deadlines.ts";
 import { messageTooLarge, toConnectError } from "../rpc/errors.ts";
-import { askForBody, isBodyHeld } from "./expect-continue.ts";
+import { sendContinue, isBodyHeld } from "./expect-continue.ts";
 import { type Coding, inflate, isCoding } from "./inflate.ts";
 import { type ServerRequest, type ServerResponse } from "./exchange.ts";
 
@@ -28,7 +28,7 @@ export async function* bodyChunks(
 }
 
 /** How much is read. */
-export interface BodyBounds {
+export interface BodyLimits {
   readonly maxBytes: number;
   /** What all bodies that are being read may hold together. */
   readonly bodies: BodyBudget;
@@ -42,7 +42,7 @@ export interface BodyBounds {
  */
 export async function readBody(
   request: ServerRequest,
-  { maxBytes, bodies }: BodyBounds,
+  { maxBytes, bodies }: BodyLimits,
   signal: AbortSignal,
 ): Promise<Uint8Array> {
   const coding = codingOf(request.headers["content-encoding"]);
@@ -78,10 +78,10 @@ function collectBody(
     const onData = (chunk: Uint8Array): void => {
       size += chunk.byteLength;
       chunks.push(chunk);
-      const refusal = size > maxBytes ? messageTooLarge(maxBytes) : held.hold(size);
-      if (refusal === undefined) return;
+      const rejection = size > maxBytes ? messageTooLarge(maxBytes) : held.hold(size);
+      if (rejection === undefined) return;
       settled();
-      reject(refusal);
+      reject(rejection);
     };
     const onEnd = (): void => {
       settled();
@@ -93,12 +93,12 @@ function collectBody(
     };
     const onAbort = (): void => {
       settled();
-      reject(endOf(signal));
+      reject(abortErrorOf(signal));
     };
     request.on("data", onData).once("end", onEnd).once("error", onLost).once("close", onLost);
     signal.addEventListener("abort", onAbort);
     if (signal.aborted) onAbort();
-    else askForBody(request);
+    else sendContinue(request);
   });
 }
 

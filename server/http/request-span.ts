@@ -10,7 +10,7 @@ export interface RequestSpan {
   /** What goes on to whatever the request leads to, in place of the trace context that came with it. */
   readonly context: TraceContext;
   /** Ends the span, with the answer's code and reason where it is an error; `status` is that of HTTP. */
-  end(answer: {
+  end(result: {
     readonly code: Code | undefined;
     readonly reason: Reason | undefined;
     readonly status?: number;

@@ -1,6 +1,6 @@
 import * as http2 from "node:http2";
 import { type Socket } from "node:net";
-import { type Patience, SLOWNESS } from "./answer-watch.ts";
+import { type StallTimeouts, STALL_FACTOR } from "./stalled-responses.ts";
 
 /**
  * A client that leaves without a GOAWAY ends its side of the connection and no more: Node would keep the session, as one
@@ -8,16 +8,16 @@ import { type Patience, SLOWNESS } from "./answer-watch.ts";
  * would hold what it has of it until its deadline: it is cancelled (RFC 9113 section 8.1.1). One that has said GOAWAY and leaves
  * before its streams have ended wants none of them.
  */
-export function endWhenLeft(session: http2.ServerHttp2Session): void {
+export function endOnClientClose(session: http2.ServerHttp2Session): void {
   const open = new Set<http2.ServerHttp2Stream>();
   session.on("stream", (stream) => {
     open.add(stream);
     stream.once("close", () => open.delete(stream));
   });
-  let isTakingLeave = false;
-  session.once("goaway", () => (isTakingLeave = true));
+  let sentGoaway = false;
+  session.once("goaway", () => (sentGoaway = true));
   session.socket.once("end", () => {
-    if (isTakingLeave) return session.destroy();
+    if (sentGoaway) return session.destroy();
     for (const stream of open) {
       if (stream.state.remoteClose === 0) stream.close(http2.constants.NGHTTP2_CANCEL);
     }
@@ -33,21 +33,21 @@ export function endWhenLeft(session: http2.ServerHttp2Session): void {
 export function endWhenIdle(
   session: http2.ServerHttp2Session,
   socket: Socket,
-  { idleMs, endingMs }: Patience,
+  { idleMs, endingMs }: StallTimeouts,
 ): () => void {
   let streams = 0;
   let timer: NodeJS.Timeout | undefined;
-  const calm = afterReading(endingMs, () => session.destroy());
+  const cancelTimeout = setTimeoutAfterIo(endingMs, () => session.destroy());
   const end = (): void => {
     session.close();
     clearTimeout(timer);
     // A peer that reads no more, or does not end its side, would hold the connection; what it has yet to read would be lost to it.
-    const patienceMs = socket.readableEnded ? endingMs : idleMs * SLOWNESS;
-    if (streams === 0) timer = setTimeout(() => socket.destroy(), patienceMs);
+    const timeoutMs = socket.readableEnded ? endingMs : idleMs * STALL_FACTOR;
+    if (streams === 0) timer = setTimeout(() => socket.destroy(), timeoutMs);
   };
   session.on("stream", (stream) => {
     streams += 1;
-    calm();
+    cancelTimeout();
     clearTimeout(timer);
     stream.once("close", () => {
       streams -= 1;
@@ -57,7 +57,7 @@ export function endWhenIdle(
     });
   });
   session.once("close", () => {
-    calm();
+    cancelTimeout();
     clearTimeout(timer);
   });
   return end;
@@ -67,7 +67,7 @@ export function endWhenIdle(
  * Acts after that time, in milliseconds, unless what it returns is called before. What has come by then is read first: else a
  * server that was busy for so long would take its clients for silent.
  */
-export function afterReading(ms: number, act: () => void): () => void {
+export function setTimeoutAfterIo(ms: number, act: () => void): () => void {
   let reading: NodeJS.Immediate | undefined;
   const timer = setTimeout(() => (reading = setImmediate(act)), ms);
   return () => {

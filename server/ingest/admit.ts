@@ -94,22 +94,22 @@ export function createAdmission(options: AdmissionOptions): Admission {
 
   const check = (decoded: Decoded): readonly Violation[] => {
     if (decoded.ok) {
-      const faults = checkAdmission(decoded.value, now(), limits);
-      return faults.length > 0 ? faults : recordFaults(decoded.value, options.maxRecordBytes);
+      const violations = checkAdmission(decoded.value, now(), limits);
+      return violations.length > 0 ? violations : recordSizeViolations(decoded.value, options.maxRecordBytes);
     }
     if (decoded.draft === undefined) return decoded.violations;
     // A required attribute that could not be read is missing from the draft too: that is told once.
-    const told = new Set(decoded.violations.map(({ field, reason }) => `${field} ${reason}`));
+    const reported = new Set(decoded.violations.map(({ field, reason }) => `${field} ${reason}`));
     const further = checkAdmission(decoded.draft, now(), limits).filter(
-      ({ field, reason }) => !told.has(`${field} ${reason}`),
+      ({ field, reason }) => !reported.has(`${field} ${reason}`),
     );
     return [...decoded.violations, ...further];
   };
 
   const prepare = (submission: Submission): Prepared | Extract<Admitted, { ok: false }> => {
     const { decoded, path, principal, trace } = submission;
-    const [fault, ...further] = check(decoded);
-    if (fault !== undefined) return { ok: false, failure: failureOf([fault, ...further], path) };
+    const [violation, ...further] = check(decoded);
+    if (violation !== undefined) return { ok: false, failure: failureOf([violation, ...further], path) };
     if (!decoded.ok) throw new Error("An event that cannot be decoded has a fault.");
     const event = decoded.value;
     const acceptTime = now();
@@ -170,7 +170,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
           if (!prepared.ok) return Promise.resolve(prepared);
           const { key, record } = prepared;
           const published = heldBack.get(key) ?? producer.offer(record, signal);
-          if (!(published instanceof Promise) && !isOfRecord(published)) heldBack.set(key, published);
+          if (!(published instanceof Promise) && !isRecordSpecific(published)) heldBack.set(key, published);
           return conclude(submission, prepared, published);
         }),
       );
@@ -202,7 +202,7 @@ const RECORD_OVERHEAD = 4_096;
  * Whether the record of an event within the limits is larger than the topic takes. In binary mode it never is; an event
  * whose data are said to be an event travels as JSON, where they grow.
  */
-function recordFaults(event: CloudEvent, maxRecordBytes: number): Violation[] {
+function recordSizeViolations(event: CloudEvent, maxRecordBytes: number): Violation[] {
   if (event.datacontenttype === undefined || !isCloudEventsMediaType(event.datacontenttype)) return [];
   const actual = (encodeKafkaBinary(event).value?.byteLength ?? 0) + RECORD_OVERHEAD;
   if (actual <= maxRecordBytes) return [];
@@ -212,7 +212,7 @@ function recordFaults(event: CloudEvent, maxRecordBytes: number): Violation[] {
 }
 
 /** Whether the refusal is for what the record itself is, which says nothing of those after it. */
-function isOfRecord({ cause }: PublishRejection): boolean {
+function isRecordSpecific({ cause }: PublishRejection): boolean {
   return cause === "TOO_LARGE" || cause === "REJECTED";
 }
 
@@ -233,9 +233,9 @@ function failureOfPublish(
     const description = `The event is larger than the log takes: ${detail}.`;
     return failureOf([{ field: "", reason: "TOO_LARGE", description }], path);
   }
-  const refusal = { code: Code.Unavailable, reason: "PRODUCER_UNAVAILABLE", metadata: { cause } } as const;
+  const rejection = { code: Code.Unavailable, reason: "PRODUCER_UNAVAILABLE", metadata: { cause } } as const;
   // What the broker will not take by any means is for an operator to cure, not for a repeat.
-  if (cause === "REJECTED") return { ...refusal, message: `Nothing was published: ${detail}.` };
+  if (cause === "REJECTED") return { ...rejection, message: `Nothing was published: ${detail}.` };
   const message = `Nothing was published: ${detail}. Send the event again.`;
-  return { ...refusal, message, retryAfterMs: RETRY_AFTER_MS };
+  return { ...rejection, message, retryAfterMs: RETRY_AFTER_MS };
 }

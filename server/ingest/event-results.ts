@@ -34,7 +34,7 @@ export interface BatchLimits {
  *
  * @param field the path at this edge of what holds the events.
  */
-export function batchSizeFaults(
+export function batchSizeViolations(
   size: { readonly events?: number; readonly bytes?: number },
   limits: BatchLimits,
   field: string,

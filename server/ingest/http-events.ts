@@ -7,11 +7,11 @@ import {
 } from "#gen/weir/v1/ingest_pb.ts";
 import { traceContextOf } from "#runtime/trace-context.ts";
 import { type Admission, type Admitted, type Submission } from "./admit.ts";
-import { demandNone, DETAIL_TYPES, type Failure, httpAnswerOf, toConnectError } from "../rpc/errors.ts";
+import { throwIfInvalid, DETAIL_TYPES, type Failure, toHttpResponse, toConnectError } from "../rpc/errors.ts";
 import { decodeBatch, decodeEvent } from "./event-formats.ts";
-import { type BatchLimits, batchSizeFaults, toBatchResponse } from "./event-results.ts";
-import { type HttpAnswer } from "../http/exchange.ts";
-import { jsonAnswer } from "../http/http-answer.ts";
+import { type BatchLimits, batchSizeViolations, toBatchResponse } from "./event-results.ts";
+import { type HttpResponse } from "../http/exchange.ts";
+import { jsonResponse } from "../http/response.ts";
 import { type HttpCall, type HttpRoute } from "../http/http-routes.ts";
 import { toValidation } from "./service.ts";
 import { toReceipt } from "../rpc/mappers.ts";
@@ -47,7 +47,7 @@ export function createEventRoutes({
         const admitted = await admission.admit({ ...senderOf(call), ...decodeEvent(call) }, call.signal);
         if (!admitted.ok) throw toConnectError(admitted.failure);
         const receipt = toReceipt(admitted.acceptance);
-        return jsonAnswer(
+        return jsonResponse(
           200,
           toMessageJson(CreateEventResponseSchema, create(CreateEventResponseSchema, { receipt })),
         );
@@ -57,12 +57,12 @@ export function createEventRoutes({
       ...shared,
       path: "/v1/events:batchCreate",
       async handle(call) {
-        demandNone(batchSizeFaults({ bytes: call.body.byteLength }, limits, ""));
+        throwIfInvalid(batchSizeViolations({ bytes: call.body.byteLength }, limits, ""));
         const arrivals = decodeBatch(call, limits.batchEvents);
-        demandNone(batchSizeFaults({ events: arrivals.length }, limits, ""));
+        throwIfInvalid(batchSizeViolations({ events: arrivals.length }, limits, ""));
         const sender = senderOf(call);
         const submissions = arrivals.map((arrival) => ({ ...sender, ...arrival }));
-        return batchAnswer(await admission.admitAll(submissions, call.signal));
+        return batchResponse(await admission.admitAll(submissions, call.signal));
       },
     },
     {
@@ -73,7 +73,7 @@ export function createEventRoutes({
         const validation = toValidation(admission.check(decoded), path);
         // JSON leaves out what is false, which here is the answer.
         const { valid } = validation;
-        return jsonAnswer(200, { valid, ...toMessageJson(ValidateEventResponseSchema, validation) });
+        return jsonResponse(200, { valid, ...toMessageJson(ValidateEventResponseSchema, validation) });
       },
     },
   ];
@@ -90,24 +90,24 @@ function headerOf({ headers }: HttpCall, name: string): string | undefined {
   return values.length === 0 ? undefined : values.join(",");
 }
 
-function batchAnswer(admitted: readonly Admitted[]): HttpAnswer {
+function batchResponse(admitted: readonly Admitted[]): HttpResponse {
   const failures = admitted.flatMap((each) => (each.ok ? [] : [each.failure]));
-  const gravest = gravestOf(failures);
-  const answer = toMessageJson(BatchCreateEventsResponseSchema, toBatchResponse(admitted));
-  if (gravest === undefined) return jsonAnswer(200, answer);
+  const primary = primaryFailure(failures);
+  const body = toMessageJson(BatchCreateEventsResponseSchema, toBatchResponse(admitted));
+  if (primary === undefined) return jsonResponse(200, body);
   // Its faults are of one event, and stand in that one's result.
-  const { faults: _, ...failure } = gravest;
+  const { violations: _, ...failure } = primary;
   const message = `None of the ${String(failures.length)} events was taken: results says why for each. Among them: ${failure.message}`;
   const error = toConnectError({ ...failure, message });
-  const { status, headers } = httpAnswerOf(error);
+  const { status, headers } = toHttpResponse(error);
   if (failures.length === admitted.length) {
-    return { ...jsonAnswer(status, { ...errorToJson(error, undefined), ...answer }), headers };
+    return { ...jsonResponse(status, { ...errorToJson(error, undefined), ...body }), headers };
   }
-  return { ...jsonAnswer(207, answer), headers };
+  return { ...jsonResponse(207, body), headers };
 }
 
 /** The failure that stands for all: one that a repeat can help, else one for what an event is rather than its size. */
-function gravestOf(failures: readonly Failure[]): Failure | undefined {
+function primaryFailure(failures: readonly Failure[]): Failure | undefined {
   return (
     failures.find(({ retryAfterMs }) => retryAfterMs !== undefined) ??
     failures.find(({ reason }) => reason !== "TOO_LARGE") ??

@@ -26,14 +26,17 @@ export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reach
   const { database, group, topic } = options;
   return createStageWatch<Reached>({
     ...options,
-    async judge(places) {
-      const fates = await fatesOf(database, { group, topic }, places);
-      return places.map((place, index) => {
-        switch (fates[index]) {
+    async lookUp(positions) {
+      const outcomes = await fatesOf(database, { group, topic }, positions);
+      return positions.map((position, index) => {
+        switch (outcomes[index]) {
           case "stored":
             return { stage: "stored" };
           case "dead_lettered":
-            return { stage: "dead_lettered", deadLetter: formatDeadLetterName({ group, topic, ...place }) };
+            return {
+              stage: "dead_lettered",
+              deadLetter: formatDeadLetterName({ group, topic, ...position }),
+            };
           default:
             return undefined;
         }
@@ -43,10 +46,10 @@ export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reach
 }
 
 /** Of what is left until a call's deadline, this is kept for the answer to get back: at most so much, at most so large a part. */
-const ANSWER_MS = 250;
-const ANSWER_PART = 0.25;
+const RESPONSE_MARGIN_MS = 250;
+const RESPONSE_MARGIN_FRACTION = 0.25;
 
 /** How long a call may wait that has so long left; both in milliseconds. */
 export function waitTime(leftMs: number): number {
-  return Math.max(0, leftMs - Math.min(ANSWER_MS, leftMs * ANSWER_PART));
+  return Math.max(0, leftMs - Math.min(RESPONSE_MARGIN_MS, leftMs * RESPONSE_MARGIN_FRACTION));
 }

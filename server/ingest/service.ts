@@ -12,18 +12,18 @@ import {
 } from "#gen/weir/v1/ingest_pb.ts";
 import { type Admission, type Admitted, type Submission } from "./admit.ts";
 import { principalKey } from "../auth/auth.ts";
-import { demandNone, toConnectError } from "../rpc/errors.ts";
-import { type BatchLimits, batchSizeFaults, toBatchResponse } from "./event-results.ts";
-import { type FromBytes } from "../rpc/unary.ts";
+import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
+import { type BatchLimits, batchSizeViolations, toBatchResponse } from "./event-results.ts";
+import { type FromBytes } from "../rpc/fast-path.ts";
 import { messageSize } from "../rpc/message-size.ts";
 import { waitTime } from "./receipts.ts";
 import { type StageWatch } from "./stage-watch.ts";
-import { answersOf } from "./stream-events.ts";
+import { streamResponses } from "./stream-events.ts";
 import { traceContextOf } from "#runtime/trace-context.ts";
 import {
   fromCloudEventMessage,
   type Reached,
-  readSoundEvents,
+  readValidEvents,
   requestPath,
   toReceipt,
 } from "../rpc/mappers.ts";
@@ -48,14 +48,16 @@ export interface Ingest {
 /** weir.v1.IngestService over the one admission of events. */
 export function createIngest({ admission, limits, stored, stopping }: IngestOptions): Ingest {
   /** Waits for the stage that a call asks for, if any, with all of its events that were taken. */
-  async function reach(
+  async function waitForStage(
     admitted: readonly Admitted[],
     waitFor: Stage,
     { signal, timeoutMs }: HandlerContext,
   ): Promise<readonly Admitted[]> {
     if (waitFor !== Stage.STORED) return admitted;
-    const places = admitted.flatMap((each) => (each.ok ? [each.acceptance.position] : []));
-    const reached = (await stored.wait(places, { timeoutMs: waitTime(timeoutMs() ?? 0), signal })).values();
+    const positions = admitted.flatMap((each) => (each.ok ? [each.acceptance.position] : []));
+    const reached = (
+      await stored.wait(positions, { timeoutMs: waitTime(timeoutMs() ?? 0), signal })
+    ).values();
     return admitted.map((each) =>
       each.ok ? { ok: true, acceptance: { ...each.acceptance, reached: reached.next().value } } : each,
     );
@@ -67,7 +69,7 @@ export function createIngest({ admission, limits, stored, stopping }: IngestOpti
     context: HandlerContext,
   ): Promise<CreateEventResponse> {
     const admitted = await admission.admit(submission, context.signal);
-    const [reached = admitted] = await reach([admitted], waitFor, context);
+    const [reached = admitted] = await waitForStage([admitted], waitFor, context);
     if (!reached.ok) throw toConnectError(reached.failure);
     return { $typeName: "weir.v1.CreateEventResponse", receipt: toReceipt(reached.acceptance) };
   }
@@ -80,29 +82,37 @@ export function createIngest({ admission, limits, stored, stopping }: IngestOpti
     const sender = senderOf(context);
     const submissions = events.map((decoded) => ({ ...sender, decoded }));
     const admitted = await admission.admitAll(submissions, context.signal);
-    return toBatchResponse(await reach(admitted, waitFor, context));
+    return toBatchResponse(await waitForStage(admitted, waitFor, context));
   }
 
   const service: ServiceImpl<typeof IngestService> = {
     async createEvent({ event, waitFor }, context) {
       const submission = { ...senderOf(context), decoded: fromCloudEventMessage(event) };
-      const unserved = stageFaults(waitFor);
-      if (unserved.length > 0) {
-        const faults = admission.check(submission.decoded);
-        demandNone([...faults.map((fault) => ({ ...fault, field: requestPath(fault.field) })), ...unserved]);
+      const unsupported = stageViolations(waitFor);
+      if (unsupported.length > 0) {
+        const violations = admission.check(submission.decoded);
+        throwIfInvalid([
+          ...violations.map((violation) => ({ ...violation, field: requestPath(violation.field) })),
+          ...unsupported,
+        ]);
       }
       return createOne(submission, waitFor, context);
     },
 
     async batchCreateEvents({ events, waitFor }, context) {
       const bytes = events.reduce((sum, event) => sum + messageSize(event), 0);
-      const sizeFaults = batchSizeFaults({ events: events.length, bytes }, limits, "events");
-      demandNone([...sizeFaults, ...stageFaults(waitFor)]);
+      const sizeViolations = batchSizeViolations({ events: events.length, bytes }, limits, "events");
+      throwIfInvalid([...sizeViolations, ...stageViolations(waitFor)]);
       return createBatch(events.map(fromCloudEventMessage), waitFor, context);
     },
 
     streamEvents(requests, context) {
-      return answersOf(requests, { admission, sender: senderOf(context), signal: context.signal, stopping });
+      return streamResponses(requests, {
+        admission,
+        sender: senderOf(context),
+        signal: context.signal,
+        stopping,
+      });
     },
 
     validateEvent: ({ event }) => toValidation(admission.check(fromCloudEventMessage(event)), requestPath),
@@ -114,7 +124,7 @@ export function createIngest({ admission, limits, stored, stopping }: IngestOpti
       [
         IngestService.method.createEvent,
         (body, context) => {
-          const [decoded] = readSoundEvents(body, 1) ?? [];
+          const [decoded] = readValidEvents(body, 1) ?? [];
           return decoded && createOne({ ...senderOf(context), decoded }, Stage.UNSPECIFIED, context);
         },
       ],
@@ -123,7 +133,7 @@ export function createIngest({ admission, limits, stored, stopping }: IngestOpti
         (body, context) => {
           // What counts is what protobuf-es would write: less than twice what came, where that has negative integers cut short.
           const isSmall = body.length * 2 <= limits.batchBytes;
-          const events = isSmall ? readSoundEvents(body, limits.batchEvents) : undefined;
+          const events = isSmall ? readValidEvents(body, limits.batchEvents) : undefined;
           return events && createBatch(events, Stage.UNSPECIFIED, context);
         },
       ],
@@ -142,16 +152,20 @@ function senderOf({ values, requestHeader }: HandlerContext): Omit<Submission, "
 
 /** The answer to a validation that found these faults. */
 export function toValidation(
-  faults: readonly Violation[],
+  violations: readonly Violation[],
   path: (field: string) => string,
 ): ValidateEventResponse {
   return create(ValidateEventResponseSchema, {
-    valid: faults.length === 0,
-    violations: faults.map(({ field, description, reason }) => ({ field: path(field), description, reason })),
+    valid: violations.length === 0,
+    violations: violations.map(({ field, description, reason }) => ({
+      field: path(field),
+      description,
+      reason,
+    })),
   });
 }
 
-function stageFaults(stage: Stage): Violation[] {
+function stageViolations(stage: Stage): Violation[] {
   if (stage === Stage.UNSPECIFIED || stage === Stage.ACCEPTED || stage === Stage.STORED) return [];
   const name = StageSchema.value[stage]?.name ?? String(stage);
   const description = `${name} is not served: leave it out, or ask for STAGE_ACCEPTED or STAGE_STORED. Nothing was published.`;

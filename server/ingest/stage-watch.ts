@@ -4,10 +4,10 @@ import { type Progress } from "#postgres/log/progress.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 /** A place of the watched topic. */
-export type Place = Pick<LogPosition, "partition" | "offset">;
+export type RecordPosition = Pick<LogPosition, "partition" | "offset">;
 
 /** How long to wait. */
-export interface WaitBounds {
+export interface WaitOptions {
   /** In milliseconds. */
   readonly timeoutMs: number;
   /** Raised when nobody waits any more. */
@@ -20,7 +20,7 @@ export interface StageWatch<R> {
    * What became of each record, by its index, once that is known of all; undefined where the stage was not reached by then, or as
    * many wait as may. Never rejects.
    */
-  wait(places: readonly Place[], bounds: WaitBounds): Promise<readonly (R | undefined)[]>;
+  wait(positions: readonly RecordPosition[], options: WaitOptions): Promise<readonly (R | undefined)[]>;
   /** How many records are waited for. */
   readonly waiting: number;
 }
@@ -33,7 +33,7 @@ export interface StageWatchOptions<R> {
    * What became of records that the stage has passed; undefined of one that it has passed by. Asked once for all that it has
    * passed since the last time; where it rejects it is asked again.
    */
-  readonly judge: (places: readonly Place[]) => Promise<readonly (R | undefined)[]>;
+  readonly lookUp: (positions: readonly RecordPosition[]) => Promise<readonly (R | undefined)[]>;
   /** How many records may be waited for at once. */
   readonly capacity: number;
   readonly telemetry: Pick<Telemetry, "record">;
@@ -41,68 +41,68 @@ export interface StageWatchOptions<R> {
   readonly stopping: AbortSignal;
 }
 
-interface Waiter<R> extends Place {
+interface Waiter<R> extends RecordPosition {
   readonly settle: (reached: R | undefined) => void;
 }
 
 /** Records that one statement judges at most. */
-const MOST_JUDGED = 1_000;
+const MAX_LOOKUP_SIZE = 1_000;
 
 /** A stage that passes the records of each partition in their order: it is followed as a whole, and no record costs a query. */
 export function createStageWatch<R>({
   progress,
-  judge,
+  lookUp,
   capacity,
   telemetry,
   stopping,
 }: StageWatchOptions<R>): StageWatch<R> {
   const waiting = new Set<Waiter<R>>();
   let following: Disposable | undefined;
-  let isJudging = false;
+  let isLookingUp = false;
   const ends = new Set<() => void>();
   stopping.addEventListener("abort", () => ends.forEach((end) => end()));
 
-  function heard(passed: LogOffsets): void {
-    if (isJudging) return;
+  function onProgress(passed: LogOffsets): void {
+    if (isLookingUp) return;
     const ready: Waiter<R>[] = [];
     for (const waiter of waiting) {
       if (waiter.offset < (passed.get(waiter.partition) ?? 0n)) ready.push(waiter);
-      if (ready.length === MOST_JUDGED) break;
+      if (ready.length === MAX_LOOKUP_SIZE) break;
     }
     if (ready.length > 0) void settle(ready, passed);
   }
 
   async function settle(ready: readonly Waiter<R>[], passed: LogOffsets): Promise<void> {
-    isJudging = true;
+    isLookingUp = true;
     try {
-      const reached = await judge(ready);
+      const reached = await lookUp(ready);
       ready.forEach((waiter, index) => waiter.settle(reached[index]));
     } catch {
       // The database was lost in between: they are ready still when progress is heard of again.
       return;
     } finally {
-      isJudging = false;
+      isLookingUp = false;
     }
     // What had to wait for its turn, and what came meanwhile.
-    heard(passed);
+    onProgress(passed);
   }
 
   return {
     get waiting() {
       return waiting.size;
     },
-    wait(places, { timeoutMs, signal }) {
+    wait(positions, { timeoutMs, signal }) {
       const { promise, resolve } = Promise.withResolvers<readonly (R | undefined)[]>();
-      const reached: (R | undefined)[] = places.map(() => undefined);
+      const reached: (R | undefined)[] = positions.map(() => undefined);
       const began = performance.now();
       const measure = (outcome: "reached" | "not_reached" | "capacity", records: number): void => {
         const seconds = (performance.now() - began) / 1_000;
         for (let count = 0; count < records; count += 1)
           telemetry.record("weir.ingest.wait.duration", { outcome }, seconds);
       };
-      if (stopping.aborted || signal.aborted || places.length === 0) return Promise.resolve(reached);
-      if (waiting.size + places.length > capacity) {
-        measure("capacity", places.length);
+      if (stopping.aborted || signal.aborted || positions.length === 0) return Promise.resolve(reached);
+      if (waiting.size + positions.length > capacity) {
+        measure("capacity", positions.length);
         return Promise.resolve(reached);
       }
       const mine = new Set<Waiter<R>>();
@@ -118,9 +118,9 @@ export function createStageWatch<R>({
         }
         resolve(reached);
       };
-      places.forEach((place, index) => {
+      positions.forEach((position, index) => {
         const waiter: Waiter<R> = {
-          ...place,
+          ...position,
           settle(found) {
             if (!mine.delete(waiter)) return;
             waiting.delete(waiter);
@@ -135,7 +135,7 @@ export function createStageWatch<R>({
       const timer = setTimeout(end, timeoutMs);
       signal.addEventListener("abort", end, { once: true });
       ends.add(end);
-      following ??= progress.follow(({ passed }) => heard(passed));
+      following ??= progress.follow(({ passed }) => onProgress(passed));
       return promise;
     },
   };

@@ -28,13 +28,13 @@ export interface EventStreamOptions {
  * Ends once the client has sent its last event and each has its answer. What ends it early (a client that breaks the
  * rules, `stopping`) takes no further event, and is thrown after the answers to those before.
  */
-export async function* answersOf(
+export async function* streamResponses(
   requests: AsyncIterable<StreamEventsRequest>,
   { admission, sender, signal, stopping }: EventStreamOptions,
 ): AsyncGenerator<MessageInitShape<typeof StreamEventsResponseSchema>> {
-  const answers: MessageInitShape<typeof StreamEventsResponseSchema>[] = [];
+  const responses: MessageInitShape<typeof StreamEventsResponseSchema>[] = [];
   let credit = STREAM_WINDOW;
-  let unanswered = 0;
+  let pending = 0;
   let isReading = true;
   let failure: unknown;
   let change = Promise.withResolvers<void>();
@@ -55,11 +55,11 @@ export async function* answersOf(
       credit -= 1;
       const submission = { ...sender, decoded: fromCloudEventMessage(event) };
       const { admitted } = await admission.enqueue(submission, signal);
-      unanswered += 1;
+      pending += 1;
       void admitted
-        .then((value) => void answers.push({ sequence, outcome: toOutcome(value), credit: 1 }), failed)
+        .then((value) => void responses.push({ sequence, outcome: toOutcome(value), credit: 1 }), failed)
         .finally(() => {
-          unanswered -= 1;
+          pending -= 1;
           changed();
         });
     }
@@ -72,14 +72,14 @@ export async function* answersOf(
     });
 
   yield { credit };
-  while (isReading || unanswered > 0 || answers.length > 0) {
-    const answer = answers.shift();
-    if (answer === undefined) {
+  while (isReading || pending > 0 || responses.length > 0) {
+    const response = responses.shift();
+    if (response === undefined) {
       await change.promise;
       continue;
     }
     credit += 1;
-    yield answer;
+    yield response;
   }
   if (failure !== undefined) throw failure;
 }

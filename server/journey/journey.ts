@@ -13,8 +13,8 @@ import { occurredAt } from "#postgres/persist/event-values.ts";
 import { isKeptOf, MOST, skipAt } from "#postgres/journey/facts.ts";
 import { type Passed, passedBy } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { demandNone } from "../rpc/errors.ts";
-import { endOf } from "../http/deadlines.ts";
+import { throwIfInvalid } from "../rpc/errors.ts";
+import { abortErrorOf } from "../http/deadlines.ts";
 import { createSemaphore } from "../semaphore.ts";
 import { fromMicros, toEventMessage, toMicros, viewOf } from "../rpc/mappers.ts";
 import {
@@ -71,7 +71,7 @@ export function createGetEventJourney(options: JourneyOptions) {
       if (answer !== undefined) return answer;
       throw await notFound(options, { sought, ...store, onLog, look }, signal);
     } catch (error) {
-      if (signal.aborted) throw endOf(signal);
+      if (signal.aborted) throw abortErrorOf(signal);
       throw error;
     }
   };
@@ -95,7 +95,7 @@ function readSought({ name, time, position }: GetEventJourneyRequest): Sought {
     if (partition < 0) invalid("position.partition", "A partition is 0 or above.");
     if (offset < 0n) invalid("position.offset", "An offset is 0 or above.");
   }
-  demandNone(faults);
+  throwIfInvalid(faults);
   if (!identity.ok) throw new Error("A name that is none is a fault.");
   return { ...identity.value, time: micros, position: position && toPosition(position) };
 }
@@ -173,7 +173,7 @@ function refuseAnother(
       : there?.source === source && there.id === id;
   const key = row?.key ?? repeat?.key ?? letter?.key ?? (logged && occurredAt(logged));
   const refuse = (description: string): void =>
-    demandNone([{ field: "position", reason: "INVALID_REQUEST", description }]);
+    throwIfInvalid([{ field: "position", reason: "INVALID_REQUEST", description }]);
   if (there !== undefined && !isSame)
     refuse(
       `Another event stands there: ${formatEventName(there.source, there.id)}. If the topic was made anew since, that one is of the log before: ask without the position.`,

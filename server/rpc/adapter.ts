@@ -4,15 +4,15 @@ import { type UniversalHandler, type UniversalServerRequest } from "@connectrpc/
 import { universalRequestFromNodeRequest, universalResponseToNodeResponse } from "@connectrpc/connect-node";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type TraceContext } from "#runtime/trace-context.ts";
-import { noteOver } from "../http/answer-watch.ts";
+import { markCallEnded } from "../http/stalled-responses.ts";
 import { type BodyBudget, createByteCount, createFrameCount } from "../http/body-budget.ts";
-import { boundDeadline, type DeadlineLimits } from "../http/deadlines.ts";
-import { type ErrorFunnel } from "./error-funnel.ts";
-import { httpAnswerOf, methodNotAllowed, toConnectError } from "./errors.ts";
-import { askForBody } from "../http/expect-continue.ts";
-import { writeAnswer } from "../http/http-answer.ts";
+import { clampDeadline, type DeadlineLimits } from "../http/deadlines.ts";
+import { type ErrorMapper } from "./error-mapper.ts";
+import { toHttpResponse, methodNotAllowed, toConnectError } from "./errors.ts";
+import { sendContinue } from "../http/expect-continue.ts";
+import { writeResponse } from "../http/response.ts";
 import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
-import { boundMessages, isFramed } from "./message-bound.ts";
+import { checkMessages, isFramed } from "./message-limits.ts";
 import { bodyChunks, discardBody } from "../http/request-body.ts";
 import { type RequestSpan } from "../http/request-span.ts";
 import { type Call, callKey, measureCall, methodName, onAbort } from "./call.ts";
@@ -20,7 +20,7 @@ import { type Call, callKey, measureCall, methodName, onAbort } from "./call.ts"
 /** What the adapter needs of what all RPC methods share. */
 export interface AdapterOptions {
   readonly deadlines: DeadlineLimits;
-  readonly funnel: ErrorFunnel;
+  readonly mapError: ErrorMapper;
   readonly telemetry: Telemetry;
   /** The largest message that is read, before and after decompression. */
   readonly readLimitBytes: number;
@@ -37,29 +37,29 @@ export async function serveCall(
 ): Promise<void> {
   const { method } = handler;
   const begun = { startedAt: performance.now(), span };
-  const refuse = async (error: ConnectError, status?: number): Promise<void> => {
+  const reject = async (error: ConnectError, status?: number): Promise<void> => {
     measureCall(options, method, begun, error);
-    const answer = httpAnswerOf(error);
-    await writeAnswer({ ...answer, status: status ?? answer.status }, request, response);
+    const reply = toHttpResponse(error);
+    await writeResponse({ ...reply, status: status ?? reply.status }, request, response);
   };
   try {
     const held = options.bodies.open();
     const isStream = method.methodKind !== "unary";
     const universal = universalRequestOf(request, response, { ...begun, held }, options.bodies, isStream);
-    if (universal === undefined) return await refuse(addressInvalid());
-    boundDeadline(universal.header, isStream, options.deadlines);
+    if (universal === undefined) return await reject(addressInvalid());
+    clampDeadline(universal.header, isStream, options.deadlines);
     const { header } = universal;
-    const body = boundMessages(universal.body, header, method.input, options.readLimitBytes, held.hold);
-    const answer = await handler({ ...universal, body });
-    if (answer.body === undefined)
-      return await refuse(unservable(handler, request, answer.status), answer.status);
+    const body = checkMessages(universal.body, header, method.input, options.readLimitBytes, held.hold);
+    const reply = await handler({ ...universal, body });
+    if (reply.body === undefined)
+      return await reject(unsupportedRequest(handler, request, reply.status), reply.status);
     await discardBody(request, response);
     // Where the body turned out to be no HTTP, that was answered.
     if (response.headersSent) return;
-    await universalResponseToNodeResponse(answer, response);
+    await universalResponseToNodeResponse(reply, response);
   } catch (error) {
     // What comes here is of the writing. Where the client has gone, the call's own signal has said so.
-    if (!response.destroyed && !isReset(response)) options.funnel(error, methodName(method));
+    if (!response.destroyed && !isReset(response)) options.mapError(error, methodName(method));
     response.destroy();
   }
 }
@@ -84,24 +84,24 @@ function universalRequestOf(
   } catch {
     return undefined;
   }
-  if (begun.span !== undefined) passOn(begun.span.context, universal.header);
+  if (begun.span !== undefined) setTraceHeaders(begun.span.context, universal.header);
   const { signal } = universal;
   const isClientGone = (): boolean => signal.aborted || isReset(response);
-  const over = (): void => noteOver(response);
+  const over = (): void => markCallEnded(response);
   const early = isStream ? new AbortController() : undefined;
   const abort = (reason: unknown): void => early?.abort(reason);
   if (early !== undefined) onAbort(signal, () => abort(signal.reason));
-  const call: Call = { ...begun, isClientGone, signal, abort, over, read: false };
+  const call: Call = { ...begun, isClientGone, signal, abort, markEnded: over, read: false };
   values.set(callKey, call);
   async function* body(): AsyncGenerator<Uint8Array> {
-    askForBody(request);
+    sendContinue(request);
     const held = bodies.open();
     const count = isFramed(universal.header) ? createFrameCount() : createByteCount();
     // However the call ends: who takes no further message need not say so.
     onAbort(call.signal, () => held.release());
     for await (const chunk of bodyChunks(universal.body as AsyncIterable<Uint8Array>, call.signal)) {
-      const refusal = held.hold(count(chunk));
-      if (refusal !== undefined) throw refusal;
+      const rejection = held.hold(count(chunk));
+      if (rejection !== undefined) throw rejection;
       yield chunk;
     }
     held.release();
@@ -110,7 +110,7 @@ function universalRequestOf(
 }
 
 /** By the headers, since a store that follows the call through all its promises was measured to cost far more. */
-export function passOn({ traceParent, traceState }: TraceContext, header: Headers): void {
+export function setTraceHeaders({ traceParent, traceState }: TraceContext, header: Headers): void {
   if (traceParent !== undefined) header.set("traceparent", traceParent);
   if (traceState === undefined) header.delete("tracestate");
   else header.set("tracestate", traceState);
@@ -125,7 +125,7 @@ function addressInvalid(): ConnectError {
 }
 
 /** What the RPC library says with a bare HTTP status, as an error with words. */
-function unservable(handler: UniversalHandler, request: ServerRequest, status: number): ConnectError {
+function unsupportedRequest(handler: UniversalHandler, request: ServerRequest, status: number): ConnectError {
   const code = Code.Unimplemented;
   switch (status) {
     case 405:

@@ -1,6 +1,6 @@
 import { Code } from "@connectrpc/connect";
 import { KafkaError } from "#kafka/ports.ts";
-import { endOf } from "../http/deadlines.ts";
+import { abortErrorOf } from "../http/deadlines.ts";
 import { toConnectError } from "./errors.ts";
 import { toReadError } from "./read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
@@ -23,7 +23,7 @@ export function createAdminLimiter(semaphore: Semaphore, schema: Pick<SchemaWatc
       if (permit === undefined) throw capacityReached();
       return await work();
     } catch (error) {
-      if (signal.aborted) throw endOf(signal);
+      if (signal.aborted) throw abortErrorOf(signal);
       throw toKafkaError(error) ?? toReadError(error, schema.behind) ?? error;
     }
   };

@@ -1,4 +1,4 @@
-import { causeOf, deadlineExceeded, endOf, GRACE_MS } from "../http/deadlines.ts";
+import { causeOf, deadlineExceeded, abortErrorOf, GRACE_MS } from "../http/deadlines.ts";
 import { type ServerResponse } from "../http/exchange.ts";
 
 /**
@@ -33,7 +33,7 @@ export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
         // The work is waited for a moment longer: it may know more (an event was sent and no acknowledgement seen).
         grace = setTimeout(() => {
           settled();
-          reject(endOf(signal));
+          reject(abortErrorOf(signal));
         }, GRACE_MS);
       };
       const onClose = (): void => end();

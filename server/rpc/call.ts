@@ -4,7 +4,7 @@ import { codeToString } from "@connectrpc/connect/protocol-connect";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type HeldBody } from "../http/body-budget.ts";
 import { clientGone } from "../http/deadlines.ts";
-import { asInputFault, type ErrorFunnel } from "./error-funnel.ts";
+import { asInputError, type ErrorMapper } from "./error-mapper.ts";
 import { reasonOf } from "./errors.ts";
 import { type RequestSpan } from "../http/request-span.ts";
 
@@ -23,7 +23,7 @@ export interface Call {
   /** Ends a stream early. Its handler's signal is aborted, and the client gets `reason` as the error. */
   readonly abort: (reason: unknown) => void;
   /** Says that the call is over: the RPC library ends the answer only once its client has taken what came before. */
-  readonly over: () => void;
+  readonly markEnded: () => void;
   /** The request was read: what fails from now on is not of its bytes. */
   read: boolean;
 }
@@ -43,7 +43,7 @@ export function methodName(method: DescMethod): string {
 export function outcomeOf(call: Call, signal: AbortSignal): unknown {
   const reason: unknown = signal.reason;
   if (call.isClientGone()) return clientGone();
-  if (reason instanceof ConnectError) return call.read ? reason : asInputFault(reason);
+  if (reason instanceof ConnectError) return call.read ? reason : asInputError(reason);
   return reason instanceof DOMException ? undefined : reason;
 }
 
@@ -56,18 +56,18 @@ export function onAbort(signal: AbortSignal, run: () => void): void {
 /** What the measuring of calls needs. */
 export interface MeasureOptions {
   readonly telemetry: Telemetry;
-  readonly funnel: ErrorFunnel;
+  readonly mapError: ErrorMapper;
 }
 
 /** Counts and times a call that has ended, ends its span, and logs what nobody expected. */
 export function measureCall(
-  { telemetry, funnel }: MeasureOptions,
+  { telemetry, mapError }: MeasureOptions,
   method: DescMethod,
   { startedAt, span }: Pick<Call, "startedAt" | "span">,
   outcome: unknown,
 ): void {
   const name = methodName(method);
-  const error = outcome === undefined ? undefined : funnel(outcome, name);
+  const error = outcome === undefined ? undefined : mapError(outcome, name);
   const reason = error && reasonOf(error);
   const code = error === undefined ? "ok" : codeToString(error.code);
   // Who has what it wanted may end a stream, as each `buf curl` by reflection does: that refuses nothing.

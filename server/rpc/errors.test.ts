@@ -6,17 +6,17 @@ import { describe, expect, it } from "vitest";
 import { type Violation } from "#core/reason.ts";
 import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { type Logger, type LogFields } from "#runtime/log.ts";
-import { createErrorFunnel } from "./error-funnel.ts";
+import { createErrorMapper } from "./error-mapper.ts";
 import {
   type Failure,
   failureOf,
-  httpAnswerOf,
-  MAX_LISTED_FAULTS,
+  toHttpResponse,
+  MAX_LISTED_VIOLATIONS,
   reasonOf,
   toConnectError,
 } from "./errors.ts";
 
-const fault = (reason: Violation["reason"], field: string): Violation => ({
+const violation = (reason: Violation["reason"], field: string): Violation => ({
   field,
   reason,
   description: `${field} is wrong.`,
@@ -25,7 +25,7 @@ const fault = (reason: Violation["reason"], field: string): Violation => ({
 describe("failureOf", () => {
   it("reports every fault with its path at the edge", () => {
     const failure = failureOf(
-      [fault("INVALID_ATTRIBUTES", "id"), fault("TIME_OUT_OF_WINDOW", "time")],
+      [violation("INVALID_ATTRIBUTES", "id"), violation("TIME_OUT_OF_WINDOW", "time")],
       (field) => `event.${field}`,
     );
     expect(failure).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_ATTRIBUTES" });
@@ -42,22 +42,25 @@ describe("failureOf", () => {
     [["TIME_OUT_OF_WINDOW", "TOO_LARGE"], "TOO_LARGE", "InvalidArgument"],
     [["TOO_LARGE", "MALFORMED"], "MALFORMED", "InvalidArgument"],
   ])("of %j is %s", (reasons, reason, code) => {
-    const [first, ...more] = reasons.map((each) => fault(each, "x"));
+    const [first, ...more] = reasons.map((each) => violation(each, "x"));
     expect(failureOf([first!, ...more])).toMatchObject({ reason, code: Code[code] });
   });
 
   it("takes the metadata of the gravest fault", () => {
     const metadata = { limit: "10", actual: "11", unit: "bytes" };
-    const failure = failureOf([fault("TIME_OUT_OF_WINDOW", "time"), { ...fault("TOO_LARGE", ""), metadata }]);
+    const failure = failureOf([
+      violation("TIME_OUT_OF_WINDOW", "time"),
+      { ...violation("TOO_LARGE", ""), metadata },
+    ]);
     expect(failure.metadata).toEqual(metadata);
   });
 
   it("is bounded, and says how many faults there were", () => {
-    const faults = Array.from({ length: 100 }, (_, i) => fault("INVALID_ATTRIBUTES", `a${i}`));
-    const failure = failureOf(faults as [Violation, ...Violation[]]);
+    const violations = Array.from({ length: 100 }, (_, i) => violation("INVALID_ATTRIBUTES", `a${i}`));
+    const failure = failureOf(violations as [Violation, ...Violation[]]);
     expect(failure.message).toMatch(/a2 is wrong\.; and 97 more$/);
     const error = toConnectError(failure);
-    expect(error.findDetails(BadRequestSchema)[0]?.fieldViolations).toHaveLength(MAX_LISTED_FAULTS);
+    expect(error.findDetails(BadRequestSchema)[0]?.fieldViolations).toHaveLength(MAX_LISTED_VIOLATIONS);
     expect(error.findDetails(ErrorInfoSchema)[0]?.metadata).toEqual({ faults: "100" });
   });
 });
@@ -72,16 +75,16 @@ describe("an HTTP answer", () => {
   };
 
   it("is what Connect writes, with Retry-After", () => {
-    const answer = httpAnswerOf(toConnectError(failure));
-    expect(answer.status).toBe(503);
-    expect(answer.headers).toEqual({ "content-type": "application/json", "retry-after": "2" });
-    const json = JSON.parse(new TextDecoder().decode(answer.body)) as {
+    const response = toHttpResponse(toConnectError(failure));
+    expect(response.status).toBe(503);
+    expect(response.headers).toEqual({ "content-type": "application/json", "retry-after": "2" });
+    const json = JSON.parse(new TextDecoder().decode(response.body)) as {
       details: { type: string; value: string }[];
     };
     expect(json).toMatchObject({ code: "unavailable", message: "Nothing was published." });
     expect(json.details.map(({ type }) => type)).toEqual(["google.rpc.ErrorInfo", "google.rpc.RetryInfo"]);
     expect(base64Decode(json.details[0]!.value).length).toBeGreaterThan(0);
-    const read = errorFromJsonBytes(answer.body, undefined, new ConnectError("unreadable"));
+    const read = errorFromJsonBytes(response.body, undefined, new ConnectError("unreadable"));
     expect(read.code).toBe(Code.Unavailable);
     expect(read.findDetails(ErrorInfoSchema)[0]).toMatchObject({
       reason: "PRODUCER_UNAVAILABLE",
@@ -108,7 +111,7 @@ describe("an HTTP answer", () => {
     ["PUBLISH_OUTCOME_UNKNOWN", "Unavailable", 503],
     ["DEADLINE_EXCEEDED", "DeadlineExceeded", 504],
   ])("of %s (%s) has the status %d", (reason, code, status) => {
-    expect(httpAnswerOf(toConnectError({ code: Code[code], reason, message: "" })).status).toBe(status);
+    expect(toHttpResponse(toConnectError({ code: Code[code], reason, message: "" })).status).toBe(status);
   });
 
   it.each<[Failure["reason"], keyof typeof Code, string | undefined]>([
@@ -128,7 +131,7 @@ describe("an HTTP answer", () => {
       message: "",
       metadata: { scope: "events.read" },
     });
-    expect(httpAnswerOf(error).headers["www-authenticate"]).toBe(challenge);
+    expect(toHttpResponse(error).headers["www-authenticate"]).toBe(challenge);
   });
 });
 
@@ -137,11 +140,11 @@ describe("the funnel", () => {
   const log = {
     error: (message: string, fields?: LogFields) => void lines.push({ message, fields }),
   } as Logger;
-  const funnel = createErrorFunnel(log, 1_024);
+  const mapError = createErrorMapper(log, 1_024);
 
   it("lets an expected error pass", () => {
     const error = toConnectError({ code: Code.NotFound, reason: "EVENT_NOT_FOUND", message: "" });
-    expect(funnel(error, "m")).toBe(error);
+    expect(mapError(error, "m")).toBe(error);
     expect(lines).toEqual([]);
   });
 
@@ -152,7 +155,7 @@ describe("the funnel", () => {
     ["Canceled", "CANCELLED", {}],
   ])("gives the RPC library's %s its reason, in place", (code, reason, metadata) => {
     const error = new ConnectError("of the library", Code[code]);
-    expect(funnel(error, "m")).toBe(error);
+    expect(mapError(error, "m")).toBe(error);
     expect(error.findDetails(ErrorInfoSchema)[0]).toMatchObject({ reason, domain: "weir", metadata });
     expect(error.rawMessage).toBe("of the library");
     expect(lines).toEqual([]);
@@ -167,7 +170,7 @@ describe("the funnel", () => {
     ],
   ])("says what is too large in words of its own: %s", (said, actual, words) => {
     const error = new ConnectError(said, Code.ResourceExhausted);
-    expect(funnel(error, "m")).toBe(error);
+    expect(mapError(error, "m")).toBe(error);
     const metadata = { limit: "1024", unit: "bytes", ...(actual !== undefined && { actual }) };
     expect(error.findDetails(ErrorInfoSchema)[0]).toMatchObject({ reason: "MESSAGE_TOO_LARGE", metadata });
     expect(error.findDetails(ErrorInfoSchema)[0]?.metadata).toEqual(metadata);
@@ -186,17 +189,17 @@ describe("the funnel", () => {
     ["undefined", undefined],
   ])("hides %s behind a correlation id, and logs it once", (_, thrown) => {
     lines.length = 0;
-    const error = funnel(thrown, "weir.v1.X/Y");
+    const error = mapError(thrown, "weir.v1.X/Y");
     expect(error.code).toBe(Code.Internal);
     expect(reasonOf(error)).toBe("INTERNAL");
     const correlationId = error.findDetails(ErrorInfoSchema)[0]?.metadata["correlationId"];
     expect(correlationId).toMatch(/^[\da-f-]{36}$/);
     expect(error.rawMessage).toContain(correlationId);
-    expect(new TextDecoder().decode(httpAnswerOf(error).body)).not.toContain("password");
+    expect(new TextDecoder().decode(toHttpResponse(error).body)).not.toContain("password");
     expect(error.message).not.toContain("password");
     expect(lines).toHaveLength(1);
     expect(lines[0]).toMatchObject({ fields: { correlationId, method: "weir.v1.X/Y" } });
-    expect(funnel(error, "m")).toBe(error);
+    expect(mapError(error, "m")).toBe(error);
     expect(lines).toHaveLength(1);
   });
 });

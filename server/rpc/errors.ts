@@ -11,7 +11,7 @@ import { codeToHttpStatus, errorToJsonBytes } from "@connectrpc/connect/protocol
 import { type Violation, type Reason, REASONS } from "#core/reason.ts";
 import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { type Status, StatusSchema } from "#gen/google/rpc/status_pb.ts";
-import { type HttpAnswer } from "../http/exchange.ts";
+import { type HttpResponse } from "../http/exchange.ts";
 
 interface Detail {
   readonly desc: DescMessage;
@@ -34,13 +34,13 @@ export const JSON_OPTIONS: { readonly registry: Registry; readonly ignoreUnknown
 export const ERROR_DOMAIN = "weir";
 
 /** At most this many faults are listed in one error; ErrorInfo.metadata.faults then has the whole count. */
-export const MAX_LISTED_FAULTS = 64;
+export const MAX_LISTED_VIOLATIONS = 64;
 /**
  * And at most so many bytes of them, with so many characters of message: gRPC sends an error in trailers, the details in
  * base64 and the message percent-encoded beside them, and its clients in Java and C take 8 KiB of trailers by default.
  */
 const MAX_LISTED_BYTES = 2_500;
-const MAX_TOLD_LENGTH = 300;
+const MAX_MESSAGE_LENGTH = 300;
 
 /** An expected failure of a request: design § 4's error model as a value. Every edge turns it into its own form here. */
 export interface Failure {
@@ -49,7 +49,7 @@ export interface Failure {
   /** A sentence for the reader: what was wrong, where, what to do. Never holds a payload or a token. */
   readonly message: string;
   /** What is wrong with the request, each with the whole path of its field. Becomes google.rpc.BadRequest. */
-  readonly faults?: readonly Violation[];
+  readonly violations?: readonly Violation[];
   /** What varies, for programs: ErrorInfo.metadata. */
   readonly metadata?: Readonly<Record<string, string>>;
   /** Where a repeat can help: the least wait in milliseconds. Becomes google.rpc.RetryInfo and Retry-After. */
@@ -70,30 +70,30 @@ const CODES: Partial<Record<Reason, Code>> = {
  * @param path gives the whole path of a fault's field at this edge, such as "event.attributes.time" for "time".
  */
 export function failureOf(
-  faults: readonly [Violation, ...Violation[]],
+  violations: readonly [Violation, ...Violation[]],
   path: (field: string) => string = (field) => field,
 ): Failure {
-  const placed = faults.map((fault) => ({ ...fault, field: path(fault.field) }));
-  const gravest = placed.reduce((a, b) => (REASONS.indexOf(b.reason) < REASONS.indexOf(a.reason) ? b : a));
-  const told: string[] = [];
-  for (const { field, description } of placed.slice(0, 3)) {
+  const located = violations.map((violation) => ({ ...violation, field: path(violation.field) }));
+  const primary = located.reduce((a, b) => (REASONS.indexOf(b.reason) < REASONS.indexOf(a.reason) ? b : a));
+  const parts: string[] = [];
+  for (const { field, description } of located.slice(0, 3)) {
     const text = field === "" ? description : `${field}: ${description}`;
-    if (told.length > 0 && told.join("; ").length + text.length > MAX_TOLD_LENGTH) break;
-    told.push(text);
+    if (parts.length > 0 && parts.join("; ").length + text.length > MAX_MESSAGE_LENGTH) break;
+    parts.push(text);
   }
-  if (placed.length > told.length) told.push(`and ${String(placed.length - told.length)} more`);
+  if (located.length > parts.length) parts.push(`and ${String(located.length - parts.length)} more`);
   return {
-    code: CODES[gravest.reason] ?? Code.InvalidArgument,
-    reason: gravest.reason,
-    message: told.join("; "),
-    faults: placed,
-    ...(gravest.metadata && { metadata: gravest.metadata }),
+    code: CODES[primary.reason] ?? Code.InvalidArgument,
+    reason: primary.reason,
+    message: parts.join("; "),
+    violations: located,
+    ...(primary.metadata && { metadata: primary.metadata }),
   };
 }
 
 /** @throws ConnectError with every fault of the request, each with its whole path, where there is one. */
-export function demandNone([fault, ...further]: readonly Violation[]): void {
-  if (fault !== undefined) throw toConnectError(failureOf([fault, ...further]));
+export function throwIfInvalid([violation, ...further]: readonly Violation[]): void {
+  if (violation !== undefined) throw toConnectError(failureOf([violation, ...further]));
 }
 
 /** The failure as what RPC handlers and HTTP routes throw. */
@@ -108,7 +108,7 @@ export function toStatus(failure: Failure): Status {
 }
 
 /** An error made by toConnectError, as the answer of an HTTP route: the status, and the body as Connect writes it. */
-export function httpAnswerOf(error: ConnectError): HttpAnswer & { readonly body: Uint8Array } {
+export function toHttpResponse(error: ConnectError): HttpResponse & { readonly body: Uint8Array } {
   const headers: Record<string, string> = { "content-type": "application/json" };
   error.metadata.forEach((value, name) => {
     headers[name] = value;
@@ -161,11 +161,11 @@ export function methodNotAllowed(method: string, allowed: readonly string[]): Co
 function detailsOf({
   reason,
   metadata,
-  faults = [],
+  violations = [],
   retryAfterMs,
 }: Omit<Failure, "code" | "message">): Detail[] {
-  const listed = listedFaults(faults);
-  const counted = faults.length > listed.length ? { faults: String(faults.length) } : undefined;
+  const listed = listedViolations(violations);
+  const counted = violations.length > listed.length ? { faults: String(violations.length) } : undefined;
   const info = { reason, domain: ERROR_DOMAIN, metadata: { ...metadata, ...counted } };
   const details: Detail[] = [{ desc: ErrorInfoSchema, value: info }];
   if (listed.length > 0) {
@@ -188,13 +188,13 @@ function detailsOf({
 }
 
 /** The first faults, as many as an error has room for; at least one. */
-function listedFaults(faults: readonly Violation[]): readonly Violation[] {
+function listedViolations(violations: readonly Violation[]): readonly Violation[] {
   let bytes = 0;
-  const end = faults.findIndex(({ field, description, reason }, index) => {
+  const end = violations.findIndex(({ field, description, reason }, index) => {
     bytes += Buffer.byteLength(field) + Buffer.byteLength(description) + reason.length;
     return index > 0 && bytes > MAX_LISTED_BYTES;
   });
-  return faults.slice(0, Math.min(end < 0 ? faults.length : end, MAX_LISTED_FAULTS));
+  return violations.slice(0, Math.min(end < 0 ? violations.length : end, MAX_LISTED_VIOLATIONS));
 }
 
 /** Headers of the answer that say what the details say, for clients that know HTTP alone. */

@@ -4,7 +4,7 @@ import { type Filter } from "#core/filter/tree.ts";
 import { type Violation, type Result } from "#core/reason.ts";
 
 /** A filter of a request. */
-export interface AskedFilter {
+export interface RequestFilter {
   /** undefined where it is empty: all match. */
   readonly filter: Filter | undefined;
   /** In canonical form, which page tokens are bound to; "" where it is empty. */
@@ -17,7 +17,7 @@ export interface AskedFilter {
  *
  * @param only the fields that it can be about, where not all are.
  */
-export function readFilter(text: string, only?: readonly string[]): Result<AskedFilter> {
+export function readFilter(text: string, only?: readonly string[]): Result<RequestFilter> {
   const parsed = parseFilter(text, only);
   if (parsed.ok) return { ok: true, value: { filter: parsed.value, canonical: printFilter(parsed.value) } };
   const [first, ...more] = parsed.violations;
@@ -25,9 +25,9 @@ export function readFilter(text: string, only?: readonly string[]): Result<Asked
 }
 
 /** A field violation has no metadata, but for the first one's in ErrorInfo. */
-function withExpected(fault: Violation): Violation {
-  const expected = fault.metadata?.["expected"];
-  return expected === undefined || fault.description.includes(expected)
-    ? fault
-    : { ...fault, description: `${fault.description} Expected: ${expected}.` };
+function withExpected(violation: Violation): Violation {
+  const expected = violation.metadata?.["expected"];
+  return expected === undefined || violation.description.includes(expected)
+    ? violation
+    : { ...violation, description: `${violation.description} Expected: ${expected}.` };
 }

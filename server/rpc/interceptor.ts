@@ -1,14 +1,14 @@
 import { Code, type Interceptor, type StreamRequest } from "@connectrpc/connect";
 import { abortable, abortableItems, causeOf } from "../http/deadlines.ts";
 import { callKey, methodName, onAbort } from "./call.ts";
-import { asInputFault, type ErrorFunnel } from "./error-funnel.ts";
+import { asInputError, type ErrorMapper } from "./error-mapper.ts";
 import { toConnectError } from "./errors.ts";
 
 /** Ends a call soon after its signal is aborted, even if the handler ignores the signal, and gives every error a reason. */
-export function createInterceptor(funnel: ErrorFunnel): Interceptor {
+export function createInterceptor(mapError: ErrorMapper): Interceptor {
   return (next) => async (request) => {
     const { method, signal } = request;
-    const toError = (error: unknown): Error => funnel(causeOf(error, signal), methodName(method));
+    const toError = (error: unknown): Error => mapError(causeOf(error, signal), methodName(method));
     async function* responseMessages<T>(source: AsyncIterable<T>): AsyncGenerator<T> {
       const iterator = source[Symbol.asyncIterator]();
       // A client that has stopped reading never resumes the handler, which may be holding a database connection.
@@ -47,7 +47,7 @@ async function* requestMessages({ method, header, message }: StreamRequest): Str
       yield each;
     }
   } catch (error) {
-    throw asInputFault(error);
+    throw asInputError(error);
   }
   if (needsOne && count !== 1) {
     throw toConnectError({

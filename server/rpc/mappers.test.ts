@@ -32,7 +32,7 @@ function eventOf(init: Init): CloudEvent {
   return result.value;
 }
 
-function faultsOf(init: Init): readonly Violation[] {
+function violationsOf(init: Init): readonly Violation[] {
   const result = decode(init);
   return result.ok ? [] : result.violations;
 }
@@ -130,14 +130,14 @@ describe("what is refused, with its place", () => {
       "event.attributes.Ext",
     ],
   ])("%s", (_, init, path) => {
-    expect(faultsOf(init).map(({ field, reason }) => [requestPath(field), reason])).toEqual([
+    expect(violationsOf(init).map(({ field, reason }) => [requestPath(field), reason])).toEqual([
       [path, "INVALID_ATTRIBUTES"],
     ]);
   });
 
   test.each(["", "a b", "type.googleapis.com/a\0", "ä"])("a protobuf payload of the type %j", (typeUrl) => {
-    const faults = faultsOf({ data: { case: "protoData", value: create(AnySchema, { typeUrl }) } });
-    expect(faults.map(({ field, reason }) => [requestPath(field), reason])).toEqual([
+    const violations = violationsOf({ data: { case: "protoData", value: create(AnySchema, { typeUrl }) } });
+    expect(violations.map(({ field, reason }) => [requestPath(field), reason])).toEqual([
       ["event.data", "INVALID_DATA"],
     ]);
   });

@@ -50,15 +50,15 @@ const EVENTS = lengthTag(1);
  * more than `maxEvents`, any other field, or an event at fault: its message says what is wrong. Payloads share memory with the
  * bytes.
  */
-export function readSoundEvents(bytes: Uint8Array, maxEvents: number): readonly Decoded[] | undefined {
+export function readValidEvents(bytes: Uint8Array, maxEvents: number): readonly Decoded[] | undefined {
   const events: Decoded[] = [];
-  const isSound = readFields(bytes, 0, bytes.length, (tag, start, end) => {
+  const isValid = readFields(bytes, 0, bytes.length, (tag, start, end) => {
     if (tag !== EVENTS || events.length === maxEvents) return false;
     const decoded = decodeStructuredProtobuf(bytes.subarray(start, end));
     events.push(decoded);
     return decoded.ok;
   });
-  return isSound && events.length > 0 ? events : undefined;
+  return isValid && events.length > 0 ? events : undefined;
 }
 
 /** The path of a fault's field within a request that holds its event in the field `event`. */

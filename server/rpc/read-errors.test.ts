@@ -9,9 +9,9 @@ const withCode = (code: string): Error => Object.assign(new Error("failed"), { c
 test.each(["28P01", "53300", "25006", "40001"])(
   "a read that PostgreSQL answers with %s can be tried again",
   (code) => {
-    const refusal = toReadError(withCode(code));
-    expect(refusal).toMatchObject({ code: Code.Unavailable });
-    expect(reasonOf(refusal!)).toBe("DATABASE_UNAVAILABLE");
+    const rejection = toReadError(withCode(code));
+    expect(rejection).toMatchObject({ code: Code.Unavailable });
+    expect(reasonOf(rejection!)).toBe("DATABASE_UNAVAILABLE");
   },
 );
 

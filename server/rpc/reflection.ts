@@ -16,11 +16,13 @@ import {
 import { ServerReflection as ServerReflectionV1Alpha } from "#gen/grpc/reflection/v1alpha/reflection_pb.ts";
 import { toConnectError } from "./errors.ts";
 
-type Answer = NonNullable<MessageInitShape<typeof ServerReflectionResponseSchema>["messageResponse"]>;
-type Question = ServerReflectionRequest["messageRequest"];
+type ReflectionResponse = NonNullable<
+  MessageInitShape<typeof ServerReflectionResponseSchema>["messageResponse"]
+>;
+type ReflectionRequest = ServerReflectionRequest["messageRequest"];
 
 /** Far above what a client asks that walks every file of the contract. */
-const MAX_QUESTIONS = 1_000;
+const MAX_REQUESTS = 1_000;
 
 /**
  * Adds server reflection, v1 and v1alpha, for every service that the router has by now, and for itself. The details of
@@ -30,17 +32,17 @@ export function addReflection(router: ConnectRouter): void {
   const services = new Set(router.handlers.map(({ service }) => service));
   services.add(ServerReflection).add(ServerReflectionV1Alpha);
   const files = [...services].map(({ file }) => file);
-  const answerTo = createAnswers(
+  const respond = createResponder(
     [...files, file_google_rpc_error_details],
     [...services].map(({ typeName }) => typeName).toSorted(),
   );
   const serverReflectionInfo: Info = async function* (requests) {
     const sent = new Set<DescFile>();
-    let asked = 0;
+    let count = 0;
     for await (const request of requests) {
-      asked += 1;
-      if (asked > MAX_QUESTIONS) throw tooManyQuestions();
-      const messageResponse = answerTo(request.messageRequest, sent);
+      count += 1;
+      if (count > MAX_REQUESTS) throw tooManyRequests();
+      const messageResponse = respond(request.messageRequest, sent);
       yield { validHost: request.host, originalRequest: request, messageResponse };
     }
   };
@@ -55,42 +57,42 @@ type Info = ServiceImpl<typeof ServerReflection>["serverReflectionInfo"];
 type InfoV1Alpha = ServiceImpl<typeof ServerReflectionV1Alpha>["serverReflectionInfo"];
 
 /** Answers the protocol's five questions. `sent` are the files that the stream has already; they are not sent again. */
-function createAnswers(
+function createResponder(
   roots: readonly DescFile[],
   services: readonly string[],
-): (question: Question, sent: Set<DescFile>) => Answer {
+): (request: ReflectionRequest, sent: Set<DescFile>) => ReflectionResponse {
   const files = new Map(closureOf(roots).map((file) => [file.proto.name, file]));
   const symbols = new Map([...files.values()].flatMap((file) => symbolsOf(file).map((name) => [name, file])));
   const extensions = Map.groupBy(extensionsOf(files.values()), ({ extendee }) => extendee);
 
-  return (question, sent) => {
-    switch (question.case) {
+  return (request, sent) => {
+    switch (request.case) {
       case "listServices":
         return { case: "listServicesResponse", value: { service: services.map((name) => ({ name })) } };
       case "fileByFilename":
-        return filesAnswer(files.get(question.value), `file ${question.value}`, sent);
+        return filesResponse(files.get(request.value), `file ${request.value}`, sent);
       case "fileContainingSymbol":
-        return filesAnswer(symbols.get(question.value), `symbol ${question.value}`, sent);
+        return filesResponse(symbols.get(request.value), `symbol ${request.value}`, sent);
       case "fileContainingExtension": {
-        const { containingType, extensionNumber } = question.value;
+        const { containingType, extensionNumber } = request.value;
         const found = extensions.get(containingType)?.find(({ number }) => number === extensionNumber);
-        return filesAnswer(found?.file, `extension ${String(extensionNumber)} of ${containingType}`, sent);
+        return filesResponse(found?.file, `extension ${String(extensionNumber)} of ${containingType}`, sent);
       }
       case "allExtensionNumbersOfType": {
-        if (!symbols.has(question.value)) return notFound(`type ${question.value}`);
-        const extensionNumber = (extensions.get(question.value) ?? []).map(({ number }) => number);
+        if (!symbols.has(request.value)) return notFound(`type ${request.value}`);
+        const extensionNumber = (extensions.get(request.value) ?? []).map(({ number }) => number);
         return {
           case: "allExtensionNumbersResponse",
-          value: { baseTypeName: question.value, extensionNumber },
+          value: { baseTypeName: request.value, extensionNumber },
         };
       }
       default:
-        return errorAnswer(Code.InvalidArgument, "The request asks nothing.");
+        return errorResponse(Code.InvalidArgument, "The request asks nothing.");
     }
   };
 }
 
-function filesAnswer(file: DescFile | undefined, what: string, sent: Set<DescFile>): Answer {
+function filesResponse(file: DescFile | undefined, what: string, sent: Set<DescFile>): ReflectionResponse {
   if (file === undefined) return notFound(what);
   const fresh = closureOf([file]).filter((each) => each === file || !sent.has(each));
   for (const each of fresh) sent.add(each);
@@ -98,11 +100,11 @@ function filesAnswer(file: DescFile | undefined, what: string, sent: Set<DescFil
   return { case: "fileDescriptorResponse", value: { fileDescriptorProto } };
 }
 
-function notFound(what: string): Answer {
-  return errorAnswer(Code.NotFound, `There is no ${what}.`);
+function notFound(what: string): ReflectionResponse {
+  return errorResponse(Code.NotFound, `There is no ${what}.`);
 }
 
-function errorAnswer(errorCode: Code, errorMessage: string): Answer {
+function errorResponse(errorCode: Code, errorMessage: string): ReflectionResponse {
   return { case: "errorResponse", value: { errorCode, errorMessage } };
 }
 
@@ -162,11 +164,11 @@ function* extensionsOf(
   }
 }
 
-function tooManyQuestions(): Error {
+function tooManyRequests(): Error {
   return toConnectError({
     code: Code.ResourceExhausted,
     reason: "STREAM_CAPACITY",
-    message: `A reflection stream answers ${String(MAX_QUESTIONS)} questions at most: open another.`,
-    metadata: { limit: String(MAX_QUESTIONS), unit: "questions" },
+    message: `A reflection stream answers ${String(MAX_REQUESTS)} questions at most: open another.`,
+    metadata: { limit: String(MAX_REQUESTS), unit: "questions" },
   });
 }

@@ -12,24 +12,24 @@ import { type BodyBudget, createBodyBudget } from "../http/body-budget.ts";
 import { createCallDeadlines } from "./call-deadlines.ts";
 import { COMPRESSIONS } from "./compressions.ts";
 import { abortable, type DeadlineLimits } from "../http/deadlines.ts";
-import { type ErrorFunnel } from "./error-funnel.ts";
+import { type ErrorMapper } from "./error-mapper.ts";
 import { JSON_OPTIONS, toConnectError } from "./errors.ts";
 import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
-import { boundQuery } from "./message-bound.ts";
+import { checkQuery } from "./message-limits.ts";
 import { startRpcSpan } from "../http/request-span.ts";
 import { serveCall } from "./adapter.ts";
 import { callKey, measureCall, methodName, onAbort, outcomeOf } from "./call.ts";
 import { isOpenService, methodAccess } from "../auth/scopes.ts";
 import { createInterceptor } from "./interceptor.ts";
 import { createStreamRegistry } from "./streams.ts";
-import { type FastPath, isPlainUnary, serveUnary, type UnaryMethod, unaryMethods } from "./unary.ts";
+import { type FastPath, canUseFastPath, serveFastPath, type UnaryMethod, unaryMethods } from "./fast-path.ts";
 
 /** What all RPC methods share. */
 export interface RpcOptions {
   /** Registers the services. */
   readonly routes: (router: ConnectRouter) => void;
   readonly authorize: Authorize;
-  readonly funnel: ErrorFunnel;
+  readonly mapError: ErrorMapper;
   readonly telemetry: Telemetry;
   /** Makes a span for every call of a method that is not open. */
   readonly tracer?: Tracer | undefined;
@@ -86,7 +86,7 @@ export function createRpc(options: RpcOptions): Rpc {
     if (call === undefined) throw new Error("A call came by another way than serve()");
     call.signal = signal;
     onAbort(signal, () => {
-      call.over();
+      call.markEnded();
       call.held.release();
       measureCall(options, method, call, outcomeOf(call, signal));
     });
@@ -99,17 +99,17 @@ export function createRpc(options: RpcOptions): Rpc {
         const authorization = await abortable(options.authorize(header, needed), signal);
         if (!authorization.ok) throw toConnectError(authorization.failure);
         values.set(principalKey, authorization.caller.principal);
-        expiresAt = authorization.caller.until;
+        expiresAt = authorization.caller.expiresAt;
       }
       if (context.requestMethod === "GET") {
         const { readLimitBytes } = needed === "open" ? openOptions : options;
-        await boundQuery(context.url, method.input, readLimitBytes, call.held.hold);
+        await checkQuery(context.url, method.input, readLimitBytes, call.held.hold);
       }
       if (method.methodKind === "unary") return;
       const drains = options.drains?.includes(method) === true;
       (needed === "open" ? streams.open : streams.scoped).add(call, { expiresAt, drains });
     } catch (error) {
-      throw options.funnel(error, methodName(method));
+      throw options.mapError(error, methodName(method));
     }
   };
 
@@ -121,19 +121,19 @@ export function createRpc(options: RpcOptions): Rpc {
     binaryOptions: { readUnknownFields: false },
     shutdownSignal: options.shutdown,
     requestGate: gate,
-    interceptors: [createInterceptor(options.funnel)],
+    interceptors: [createInterceptor(options.mapError)],
   });
-  const unary = new Map<DescMethod, UnaryMethod>();
-  const note = <S extends DescService>(service: S, implementation: Partial<ServiceImpl<S>>): void => {
+  const fastMethods = new Map<DescMethod, UnaryMethod>();
+  const onService = <S extends DescService>(service: S, implementation: Partial<ServiceImpl<S>>): void => {
     const fastPath = options.fastPaths?.find((each) => each.service === service);
     if (fastPath === undefined) return;
     const methods = unaryMethods(service, implementation, {
       ...fastPath,
       readLimitBytes: options.readLimitBytes,
     });
-    for (const each of methods) unary.set(each.method, each);
+    for (const each of methods) fastMethods.set(each.method, each);
   };
-  options.routes(noting(router, note));
+  options.routes(observeServices(router, onService));
   const access = methodAccess(router.handlers.map(({ method }) => method));
   const openOptions = {
     ...options,
@@ -153,9 +153,9 @@ export function createRpc(options: RpcOptions): Rpc {
           ? undefined
           : startRpcSpan(options.tracer, methodName(method), request);
       const needed = access.get(method);
-      const plain = unary.get(method);
-      if (plain !== undefined && needed !== undefined && needed !== "open" && isPlainUnary(request)) {
-        void serveUnary(unaryOptions, plain, needed, span, request, response);
+      const fastMethod = fastMethods.get(method);
+      if (fastMethod !== undefined && needed !== undefined && needed !== "open" && canUseFastPath(request)) {
+        void serveFastPath(unaryOptions, fastMethod, needed, span, request, response);
       } else void serveCall(needed === "open" ? openOptions : options, handler, request, response, span);
       return true;
     },
@@ -166,9 +166,9 @@ export function createRpc(options: RpcOptions): Rpc {
 }
 
 /** A router that also tells of every service that it is given, and bounds the messages of the open ones. */
-function noting(
+function observeServices(
   router: ConnectRouter,
-  note: <S extends DescService>(service: S, implementation: Partial<ServiceImpl<S>>) => void,
+  onService: <S extends DescService>(service: S, implementation: Partial<ServiceImpl<S>>) => void,
 ): ConnectRouter {
   return {
     handlers: router.handlers,
@@ -177,7 +177,7 @@ function noting(
       return this;
     },
     service(service, implementation, own) {
-      note(service, implementation);
+      onService(service, implementation);
       const isOpen = isOpenService(service.typeName);
       router.service(service, implementation, isOpen ? { ...own, readMaxBytes: OPEN_MESSAGE_BYTES } : own);
       return this;

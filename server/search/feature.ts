@@ -27,7 +27,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     exportTurns: createSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }),
     facetExtensions: config.facets.extensions,
     telemetry,
-    funnel: context.funnel,
+    funnel: context.mapError,
     log: { ...context.persist, admin: context.kafkaAdmin, partitions: context.eventsTopic.partitions },
   });
   const overview = createOverviewService({ database, schema, turns, telemetry });

@@ -2,7 +2,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { type Reason } from "#core/reason.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { reasonOf, toConnectError } from "../rpc/errors.ts";
-import { endOf } from "../http/deadlines.ts";
+import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
 import { type Semaphore, type Priority } from "../semaphore.ts";
@@ -49,7 +49,9 @@ export function createInReadTurn({ turns, schema, telemetry }: ReadsOptions): In
       measure("ok");
       return value;
     } catch (cause) {
-      const error = signal.aborted ? endOf(signal) : (toReadError(cause, schema.behind, advice) ?? cause);
+      const error = signal.aborted
+        ? abortErrorOf(signal)
+        : (toReadError(cause, schema.behind, advice) ?? cause);
       measure(error instanceof ConnectError ? (reasonOf(error) ?? "DEADLINE_EXCEEDED") : "INTERNAL");
       throw error;
     }

@@ -10,9 +10,9 @@ import {
 import { type Database } from "#postgres/db/pool.ts";
 import { type EventKey, exportEvents, getEvent, searchEvents } from "#postgres/search/index.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { type ErrorFunnel } from "../rpc/error-funnel.ts";
+import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
-import { endOf } from "../http/deadlines.ts";
+import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
 import { adviceFor } from "./advice.ts";
@@ -38,7 +38,7 @@ export interface SearchServiceOptions {
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
   readonly telemetry: Telemetry;
-  readonly funnel: ErrorFunnel;
+  readonly funnel: ErrorMapper;
   /** The log, and the consumer group that stores it: for journeys. */
   readonly log: Pick<JourneyOptions, "admin" | "topic" | "partitions" | "group">;
 }
@@ -98,7 +98,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
         if (turn === undefined) throw exportCapacityReached();
         yield* exportMessages(exportEvents(exportDatabase, question, signal), question, speaksJson(context));
       } catch (cause) {
-        if (signal.aborted) throw endOf(signal);
+        if (signal.aborted) throw abortErrorOf(signal);
         throw toReadError(cause, schema.behind, adviceFor(question)) ?? cause;
       }
     },

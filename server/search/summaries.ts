@@ -8,7 +8,7 @@ import {
 } from "#gen/weir/v1/search_pb.ts";
 import { countEvents, facetEvents, type FacetField, histogramEvents } from "#postgres/search/index.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type ErrorFunnel } from "../rpc/error-funnel.ts";
+import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { reasonOf } from "../rpc/errors.ts";
 import { adviceFor } from "./advice.ts";
 import { type Question } from "./query.ts";
@@ -52,7 +52,7 @@ export interface SummariesOptions {
   /** For reading alone. */
   readonly database: Database;
   readonly inReadTurn: InReadTurn;
-  readonly funnel: ErrorFunnel;
+  readonly funnel: ErrorMapper;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
 }

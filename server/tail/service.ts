@@ -4,7 +4,7 @@ import { type TailService } from "#gen/weir/v1/tail_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
-import { endOf } from "../http/deadlines.ts";
+import { abortErrorOf } from "../http/deadlines.ts";
 import { onAbort } from "../rpc/call.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
@@ -62,7 +62,7 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
         const form = !asked.value.withData ? "summary" : speaksJson(context) ? "json" : "data";
         yield* tailMessages(parts, { ...asked.value, from, form }, signal);
       } catch (cause) {
-        if (signal.aborted) throw endOf(signal);
+        if (signal.aborted) throw abortErrorOf(signal);
         throw toReadError(cause, schema.behind, ADVICE) ?? cause;
       }
     },

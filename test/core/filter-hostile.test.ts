@@ -11,7 +11,7 @@ import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
 
-import { createRandom } from "../server/hostile/random.ts";
+import { createRandom } from "../server/fuzz/random.ts";
 import { createFilterText, MARK } from "./filter-texts.ts";
 
 // A million of them: npm run fuzz -- filter. WEIR_FUZZ_SEED has a run again that failed.

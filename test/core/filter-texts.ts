@@ -1,4 +1,4 @@
-import { type Random } from "../server/hostile/random.ts";
+import { type Random } from "../server/fuzz/random.ts";
 
 /** Stands in every name, word and string that is made here, and in nothing that Weir writes itself. */
 export const MARK = "Zq";

@@ -10,7 +10,7 @@ import { decodeStructuredProtobuf, encodeStructuredProtobuf } from "#core/cloude
 import { CloudEventBatchSchema, CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { BatchCreateEventsRequestSchema, CreateEventRequestSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { messageSize } from "../../server/rpc/message-size.ts";
-import { fromCloudEventMessage, readSoundEvents, toCloudEventMessage } from "../../server/rpc/mappers.ts";
+import { fromCloudEventMessage, readValidEvents, toCloudEventMessage } from "../../server/rpc/mappers.ts";
 import { events } from "./events.ts";
 
 // Core's own protobuf codec against protobuf-es, on messages that generated code writes and on the same bytes broken.
@@ -264,7 +264,7 @@ describe("a request whose events core reads without its message has just these e
     let taken = 0;
     fc.assert(
       fc.property(requests(4), (bytes) => {
-        const read = readSoundEvents(bytes, 3);
+        const read = readValidEvents(bytes, 3);
         if (read === undefined) return;
         taken += 1;
         const message = fromBinary(BatchCreateEventsRequestSchema, bytes);
@@ -282,7 +282,7 @@ describe("a request whose events core reads without its message has just these e
     let taken = 0;
     fc.assert(
       fc.property(requests(2), (bytes) => {
-        const read = readSoundEvents(bytes, 1);
+        const read = readValidEvents(bytes, 1);
         if (read === undefined) return;
         taken += 1;
         const { event, waitFor } = fromBinary(CreateEventRequestSchema, bytes);

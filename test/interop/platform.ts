@@ -22,7 +22,7 @@ import {
   type WeirClient,
   weirErrorOf,
 } from "../../sdk/index.ts";
-import { httpRefusalOf } from "../server/clients.ts";
+import { httpRejectionOf } from "../server/clients.ts";
 import { readTopic } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import {
@@ -217,7 +217,7 @@ function toOutcome(found: Event | undefined, event: PeerEvent): Outcome | undefi
 async function refusalIn(sent: Sent): Promise<string | undefined> {
   if ("error" in sent) return sent.error;
   if ("record" in sent || sent.status === 200) return undefined;
-  const { reason } = await httpRefusalOf(new Response(sent.body, { status: sent.status }));
+  const { reason } = await httpRejectionOf(new Response(sent.body, { status: sent.status }));
   return `refused: ${reason}`;
 }
 

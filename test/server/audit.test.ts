@@ -1,7 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { beforeAll, describe, expect, test } from "vitest";
 
-import { createClients, refusalOf } from "./clients.ts";
+import { createClients, rejectionOf } from "./clients.ts";
 import { publish, sql, usePoisoned } from "./dead-letters/poison.ts";
 
 const suite = usePoisoned();
@@ -19,8 +19,8 @@ describe("the audit", () => {
     const name = suite.nameOf(0);
     await deadLetters.replayDeadLetters({ names: [name] });
     await bob.deadLetters.replayDeadLetters({ reason: "MALFORMED", limit: 3, dryRun: false });
-    await refusalOf(deadLetters.replayDeadLetters({ names: [name, suite.nameOf(9)], dryRun: false }));
-    await refusalOf(deadLetters.replayDeadLetters({ filter: "a\0b", names: ["x"] }));
+    await rejectionOf(deadLetters.replayDeadLetters({ names: [name, suite.nameOf(9)], dryRun: false }));
+    await rejectionOf(deadLetters.replayDeadLetters({ filter: "a\0b", names: ["x"] }));
     await deadLetters.replayDeadLetters({ names: [name], dryRun: false });
     // What only reads is not in it.
     await deadLetters.listDeadLetters({});
@@ -105,7 +105,7 @@ describe("the audit", () => {
       { call: pause(0n, 1_000_000_000), reason: "INVALID_REQUEST", field: "wait" },
     ];
     for (const { call, reason, field } of calls) {
-      expect(await refusalOf(call())).toMatchObject({
+      expect(await rejectionOf(call())).toMatchObject({
         code: Code.InvalidArgument,
         reason,
         violations: [{ field }],
@@ -131,7 +131,7 @@ describe("the audit", () => {
       pageToken = page.nextPageToken;
     } while (pageToken !== "");
     expect(names).toEqual(whole.auditEntries.map(({ name }) => name));
-    expect(await refusalOf(audit.listAuditEntries({ pageSize: -1, pageToken: "x" }))).toMatchObject({
+    expect(await rejectionOf(audit.listAuditEntries({ pageSize: -1, pageToken: "x" }))).toMatchObject({
       code: Code.InvalidArgument,
       violations: [{ field: "page_size" }, { field: "page_token" }],
     });
@@ -141,7 +141,7 @@ describe("the audit", () => {
     await suite.untilListed(2);
     const [before, name] = [await suite.logEnd(), suite.nameOf(1)];
     await sql(suite.weir, "alter table admin.audit_entry rename to lost_entry");
-    const refused = await refusalOf(
+    const refused = await rejectionOf(
       suite.clients.deadLetters.replayDeadLetters({ names: [name], dryRun: false }),
     );
     expect(refused).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });

@@ -83,30 +83,30 @@ function createTransport(protocol: Protocol, baseUrl: string, interceptors: Inte
 }
 
 /** What a call that must be refused is refused with. */
-export async function refusalOf(call: Promise<unknown>): Promise<WeirError> {
+export async function rejectionOf(call: Promise<unknown>): Promise<WeirError> {
   const error = await call.then(
     () => new Error("The call was answered."),
     (reason: unknown) => reason,
   );
-  const refusal = weirErrorOf(error);
-  if (refusal === undefined) throw error;
-  return refusal;
+  const rejection = weirErrorOf(error);
+  if (rejection === undefined) throw error;
+  return rejection;
 }
 
 /** What a result of a batch or a stream says of an event that was not taken, read as the error of a call is. */
-export function statusRefusalOf({ code, message, details }: Status): WeirError {
+export function statusRejectionOf({ code, message, details }: Status): WeirError {
   const error = new ConnectError(message, code);
   error.details = details.map(({ typeUrl, value }) => ({ type: typeUrl.split("/").at(-1) ?? "", value }));
-  const refusal = weirErrorOf(error);
-  if (refusal === undefined) throw error;
-  return refusal;
+  const rejection = weirErrorOf(error);
+  if (rejection === undefined) throw error;
+  return rejection;
 }
 
 /** What an HTTP answer refuses a request with, read as a Connect client reads it. */
-export async function httpRefusalOf(response: Response): Promise<WeirError & { readonly status: number }> {
+export async function httpRejectionOf(response: Response): Promise<WeirError & { readonly status: number }> {
   const body = new Uint8Array(await response.arrayBuffer());
   const fallback = new ConnectError(`no error but HTTP ${response.status}`, Code.Unknown);
-  const refusal = weirErrorOf(errorFromJsonBytes(body, undefined, fallback));
-  if (refusal === undefined) throw fallback;
-  return { ...refusal, status: response.status };
+  const rejection = weirErrorOf(errorFromJsonBytes(body, undefined, fallback));
+  if (rejection === undefined) throw fallback;
+  return { ...rejection, status: response.status };
 }

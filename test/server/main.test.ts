@@ -55,12 +55,12 @@ describe("the boot", () => {
     ],
     ["no such address", { WEIR_HOST: "192.0.2.1" }, "this machine has no such address (WEIR_HOST)"],
   ])("stops for %s, with a line that says so", async (_, env, line) => {
-    const refused = await startWeir({ env, until: "listening" }).then(
+    const failure = await startWeir({ env, until: "listening" }).then(
       () => expect.fail("started"),
       (error: unknown) => String(error),
     );
-    expect(refused).toContain(line);
-    expect(refused).toContain("ended with exit code 1");
+    expect(failure).toContain(line);
+    expect(failure).toContain("ended with exit code 1");
   });
 
   it("stops for a port that is taken, and says which", async () => {
@@ -68,20 +68,20 @@ describe("the boot", () => {
     await new Promise((resolve) => taken.once("listening", resolve));
     stack.defer(() => void taken.close());
     const { port } = taken.address() as net.AddressInfo;
-    const refused = await startWeir({ env: { WEIR_METRICS_PORT: String(port) }, until: "listening" }).then(
+    const failure = await startWeir({ env: { WEIR_METRICS_PORT: String(port) }, until: "listening" }).then(
       () => expect.fail("started"),
       (error: unknown) => String(error),
     );
     // Once, and with no stack.
-    expect(refused.split(`Cannot listen on 127.0.0.1:${port}: another process does`)).toHaveLength(2);
-    expect(refused).not.toContain(".ts:");
+    expect(failure.split(`Cannot listen on 127.0.0.1:${port}: another process does`)).toHaveLength(2);
+    expect(failure).not.toContain(".ts:");
   });
 
   it("stops for a topic that does not fit", async () => {
     const weir = await start();
     const env = { WEIR_TOPIC_EVENTS: weir.topic, WEIR_TOPIC_EVENTS_PARTITIONS: "4" };
-    const refused = startWeir({ env, databaseUrl: weir.databaseUrl, until: "listening" });
-    await expect(refused).rejects.toThrow(`${weir.topic} has 3 partitions and 4 are configured`);
+    const failure = startWeir({ env, databaseUrl: weir.databaseUrl, until: "listening" });
+    await expect(failure).rejects.toThrow(`${weir.topic} has 3 partitions and 4 are configured`);
   });
 
   it("does not wait for PostgreSQL, and takes events in without it", async () => {
@@ -176,8 +176,8 @@ describe("the stop", () => {
     const port = Number(new URL(weir.baseUrl).port);
     const socket = net.connect({ host: "127.0.0.1", port });
     stack.defer(() => void socket.destroy());
-    let answer = "";
-    socket.on("data", (chunk: Buffer) => (answer += chunk.toString()));
+    let received = "";
+    socket.on("data", (chunk: Buffer) => (received += chunk.toString()));
     const closed = new Promise((resolve) => socket.once("close", resolve));
     const token = await weir.token();
     const lines = [
@@ -206,13 +206,13 @@ describe("the stop", () => {
       )
       .toBe("closed");
     expect(weir.server.exit()).toBeUndefined();
-    expect(answer).toBe("");
+    expect(received).toBe("");
 
     socket.write(String(body).slice(10));
     await closed;
-    expect(answer).toMatch(/^HTTP\/1\.1 200 /);
-    expect(answer).toMatch(/connection: close/i);
-    expect(answer).toContain('"stage":"STAGE_ACCEPTED"');
+    expect(received).toMatch(/^HTTP\/1\.1 200 /);
+    expect(received).toMatch(/connection: close/i);
+    expect(received).toContain('"stage":"STAGE_ACCEPTED"');
     expect(await weir.server.exited).toEqual({ code: 0, signal: null });
     expect(weir.log().at(-1)).toMatchObject({ message: "Stopped", well: true });
   });
@@ -221,8 +221,8 @@ describe("the stop", () => {
     const weir = await start({ env: { WEIR_DRAIN_TIMEOUT: "1s" } });
     const socket = net.connect({ host: "127.0.0.1", port: Number(new URL(weir.baseUrl).port) });
     stack.defer(() => void socket.destroy());
-    let answer = "";
-    socket.on("data", (chunk: Buffer) => (answer += chunk.toString()));
+    let received = "";
+    socket.on("data", (chunk: Buffer) => (received += chunk.toString()));
     const token = await weir.token();
     socket.write(
       `POST /v1/events HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer ${token}\r\nContent-Length: 9\r\n\r\n`,
@@ -231,8 +231,8 @@ describe("the stop", () => {
     const startedAt = performance.now();
     await weir.server.stop();
     expect(performance.now() - startedAt).toBeLessThan(5_000);
-    expect(answer).toMatch(/^HTTP\/1\.1 503 /);
-    expect(answer).toContain("SHUTTING_DOWN");
+    expect(received).toMatch(/^HTTP\/1\.1 503 /);
+    expect(received).toContain("SHUTTING_DOWN");
     expect(weir.server.exit()).toEqual({ code: 0, signal: null });
   });
 });
@@ -270,9 +270,9 @@ describe("the log", () => {
     const weir = await start({ env: { WEIR_LOG_LEVEL: "debug" } });
     const good = await weir.token();
     const bad = `${(await weir.token()).slice(0, -4)}AAAA`;
-    const poor = await weir.token({ scope: "nothing" });
+    const wrongScope = await weir.token({ scope: "nothing" });
     const event = sketch({}, "a payload that is nobody's business");
-    for (const token of [good, bad, poor]) {
+    for (const token of [good, bad, wrongScope]) {
       const { headers, body } = toStructured(event);
       const authorized = { ...headers, authorization: `Bearer ${token}` };
       await fetch(`${weir.baseUrl}/v1/events`, { method: "POST", headers: authorized, body });
@@ -283,7 +283,7 @@ describe("the log", () => {
     await weir.server.stop();
     const log = readFileSync(weir.server.logFile, "utf8");
     expect(log).toContain('"message":"Stopped"');
-    for (const token of [good, bad, poor]) {
+    for (const token of [good, bad, wrongScope]) {
       for (const part of token.split(".").slice(1)) expect(log).not.toContain(part);
     }
     expect(log).not.toContain("nobody's business");

@@ -9,7 +9,7 @@ import { type BodyBudget, createBodyBudget } from "../../server/http/body-budget
 import { createCors } from "../../server/http/cors.ts";
 import { type DeadlineLimits } from "../../server/http/deadlines.ts";
 import { createDispatch } from "../../server/http/dispatch.ts";
-import { createErrorFunnel } from "../../server/rpc/error-funnel.ts";
+import { createErrorMapper } from "../../server/rpc/error-mapper.ts";
 import { createHttpRoutes, type HttpRoute } from "../../server/http/http-routes.ts";
 import { createTokenKeys } from "../../server/auth/token-keys.ts";
 import { listen, type ListenerOptions } from "../../server/http/listener.ts";
@@ -70,7 +70,7 @@ export async function startRpcServer(options: RpcServerOptions): Promise<RpcServ
       audience: undefined,
       leewayMs: 30_000,
     }),
-    funnel: createErrorFunnel(log, readLimitBytes),
+    funnel: createErrorMapper(log, readLimitBytes),
     bodies,
     telemetry,
     tracer: options.tracer,

@@ -8,7 +8,7 @@ import { type Receipt } from "#gen/weir/v1/event_pb.ts";
 import { CreateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { type ReceivedRecord } from "#kafka/ports.ts";
 
-import { createClients, refusalOf } from "../server/clients.ts";
+import { createClients, rejectionOf } from "../server/clients.ts";
 import { sketch, toMessage, toStructured } from "../server/events.ts";
 import { readTopic } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
@@ -233,9 +233,9 @@ it("tells why a request was refused, and what is the sender's fault from what is
   const [sender, ours] = [createCaller(), createCaller()];
   refused.push(sender, ours);
   const connect = createClients(weir.baseUrl, token, "Connect binary", sender.headers);
-  await refusalOf(connect.ingest.createEvent({ event: toMessage(sketch({ time: undefined })) }));
+  await rejectionOf(connect.ingest.createEvent({ event: toMessage(sketch({ time: undefined })) }));
   const grpc = createClients(weir.baseUrl, token, "gRPC", ours.headers);
-  await refusalOf(grpc.ingest.createEvent({ event: toMessage(sketch()), waitFor: 3 }));
+  await rejectionOf(grpc.ingest.createEvent({ event: toMessage(sketch()), waitFor: 3 }));
 
   const spanOf = async ({ traceId }: Caller): Promise<ReceivedSpan> =>
     await sink.until((spans) => spans.find((span) => span.traceId === traceId));

@@ -12,7 +12,7 @@ import { lastRestart } from "#postgres/consumers/restarts.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { holdBack } from "../postgres/hold-back.ts";
-import { type Clients, createClients, refusalOf } from "../server/clients.ts";
+import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
 import { type Fleet, openFleet } from "../server/consumers/consumer-fleet.ts";
 import { createServiceFolder, type LocalPostgres, startLocalPostgres } from "../support/local-services.ts";
 import { type Bench, eventRecords } from "./bench.ts";
@@ -166,7 +166,7 @@ test("who waits for a pause that another command overtakes is told of that one, 
   await bench.publish(...eventRecords(bench, 10));
   published += 10;
   await expect.poll(() => storing.count(), soon).toBe(1);
-  const paused = refusalOf(consumers.pauseConsumer({ name, wait }));
+  const paused = rejectionOf(consumers.pauseConsumer({ name, wait }));
   await expect.poll(states, soon).toContain("PAUSING");
   const target = { case: "earliest", value: {} } as const;
   const restarted = bob.restartConsumer({ name, target, dryRun: false, wait });

@@ -12,7 +12,7 @@ import {
 import { type RestartTarget } from "../../../sdk/admin.ts";
 import { consume } from "../../kafka/consuming.ts";
 import { startWorkerProcess, type WorkerProcess } from "../../workers/process.ts";
-import { type Clients, createClients, refusalOf } from "../clients.ts";
+import { type Clients, createClients, rejectionOf } from "../clients.ts";
 import { auditClean, type Fleet, newestEntry, openFleet } from "./consumer-fleet.ts";
 import { openTail, type OpenTail, placeOf, untilCome } from "../tail/tailing.ts";
 
@@ -70,7 +70,7 @@ describe("a consumer group", () => {
     await clients.consumers.stopConsumer({ name, wait });
     // Nobody is there to start.
     const short = { seconds: 0n, nanos: 300_000_000 };
-    expect(await refusalOf(clients.consumers.startConsumer({ name, wait: short }))).toMatchObject({
+    expect(await rejectionOf(clients.consumers.startConsumer({ name, wait: short }))).toMatchObject({
       code: Code.DeadlineExceeded,
       reason: "DEADLINE_EXCEEDED",
       metadata: { desired_state: "RUNNING", observed_state: "UNKNOWN" },
@@ -125,9 +125,9 @@ describe("a consumer group", () => {
 
   test("that Weir does not know is NOT_FOUND, and every fault of a request is told at once", async () => {
     const missing = clients.consumers.getConsumer({ name: "consumers/nobody" });
-    expect(await refusalOf(missing)).toMatchObject({ code: Code.NotFound, reason: "CONSUMER_NOT_FOUND" });
+    expect(await rejectionOf(missing)).toMatchObject({ code: Code.NotFound, reason: "CONSUMER_NOT_FOUND" });
     const wrong = clients.consumers.pauseConsumer({ name: "nobody", wait: { seconds: 61n, nanos: 0 } });
-    expect((await refusalOf(wrong)).violations.map(({ field }) => field)).toEqual(["name", "wait"]);
+    expect((await rejectionOf(wrong)).violations.map(({ field }) => field)).toEqual(["name", "wait"]);
   });
 
   test("is paused, resumed, stopped and started, each again without a change; what comes meanwhile waits", async () => {
@@ -161,7 +161,7 @@ describe("a consumer group", () => {
       consumer: { observedState: ConsumerState.STOPPED, changedBy: "bob" },
     });
     for (const call of [clients.consumers.pauseConsumer, clients.consumers.resumeConsumer])
-      expect(await refusalOf(call({ name }))).toMatchObject({
+      expect(await rejectionOf(call({ name }))).toMatchObject({
         code: Code.FailedPrecondition,
         reason: "CONSUMER_STOPPED",
       });
@@ -290,20 +290,24 @@ describe("a restart", () => {
       { partition: 0, offset: 1n },
     ];
     const target: RestartTarget = { case: "explicit", value: { offsets } };
-    const refused = await refusalOf(clients.consumers.restartConsumer({ name, target, dryRun: false, wait }));
+    const refused = await rejectionOf(
+      clients.consumers.restartConsumer({ name, target, dryRun: false, wait }),
+    );
     expect(refused).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_TARGET" });
     expect(refused.violations.map(({ field }) => field)).toEqual([
       "explicit.offsets[0].partition",
       "explicit.offsets[1].offset",
       "explicit.offsets[2].partition",
     ]);
-    expect((await refusalOf(clients.consumers.restartConsumer({ name }))).violations).toMatchObject([
+    expect((await rejectionOf(clients.consumers.restartConsumer({ name }))).violations).toMatchObject([
       { field: "target" },
     ]);
     // The year mistyped: it would pass over all that was not read.
     const nextYear = { seconds: BigInt(Math.floor(Date.now() / 1_000) + 31_536_000), nanos: 0 };
     const future = clients.consumers.restartConsumer({ name, target: { case: "time", value: nextYear } });
-    expect((await refusalOf(future)).violations).toMatchObject([{ field: "time", reason: "INVALID_TARGET" }]);
+    expect((await rejectionOf(future)).violations).toMatchObject([
+      { field: "time", reason: "INVALID_TARGET" },
+    ]);
     expect((await get()).desiredState).toBe(DesiredState.RUNNING);
   });
 
@@ -318,10 +322,10 @@ describe("a restart", () => {
     );
     expect(calls.map(({ status }) => status).toSorted()).toEqual(["fulfilled", "rejected"]);
     const refused = calls.find((call) => call.status === "rejected")!;
-    expect(await refusalOf(Promise.reject(refused.reason as Error))).toMatchObject({
+    expect(await rejectionOf(Promise.reject(refused.reason as Error))).toMatchObject({
       reason: "RESTART_OPEN",
     });
-    expect(await refusalOf(clients.consumers.startConsumer({ name }))).toMatchObject({
+    expect(await rejectionOf(clients.consumers.startConsumer({ name }))).toMatchObject({
       reason: "RESTART_OPEN",
     });
     await expect.poll(async () => (await get()).observedState, soon).toBe(ConsumerState.STOPPED);
@@ -330,7 +334,7 @@ describe("a restart", () => {
       restart: { step: RestartStep.DRAINING, error: "" },
     });
     const cleared = clients.consumers.clearCheckpoints({ name, dryRun: false });
-    expect(await refusalOf(cleared)).toMatchObject({ reason: "GROUP_HAS_MEMBERS" });
+    expect(await rejectionOf(cleared)).toMatchObject({ reason: "GROUP_HAS_MEMBERS" });
     const stopped = await clients.consumers.stopConsumer({ name, wait });
     expect(stopped).toMatchObject({ changed: true, from: DesiredState.RESTARTING });
     expect(stopped.consumer?.restart).toMatchObject({
@@ -348,7 +352,7 @@ test("checkpoints are forgotten only of a group that is stopped; it goes on at K
   const { name, bench } = fleet;
   const clear = (dryRun: boolean) => clients.consumers.clearCheckpoints({ name, dryRun });
   for (const dryRun of [true, false])
-    expect(await refusalOf(clear(dryRun))).toMatchObject({ reason: "GROUP_HAS_MEMBERS" });
+    expect(await rejectionOf(clear(dryRun))).toMatchObject({ reason: "GROUP_HAS_MEMBERS" });
   await clients.consumers.stopConsumer({ name, wait });
   const plan = await clients.consumers.clearCheckpoints({ name });
   expect(plan.cleared).toMatchObject([
@@ -361,7 +365,7 @@ test("checkpoints are forgotten only of a group that is stopped; it goes on at K
   await fleet.publish(0, 1);
   await bench.broker.admin.moveOffsets(bench.group, bench.events, new Map([[0, 20n]]));
   for (const dryRun of [true, false])
-    expect(await refusalOf(clear(dryRun))).toMatchObject({
+    expect(await rejectionOf(clear(dryRun))).toMatchObject({
       code: Code.FailedPrecondition,
       reason: "OFFSETS_AHEAD",
       message: expect.stringContaining("is stored up to 19, and Kafka says 20") as string,
@@ -372,7 +376,7 @@ test("checkpoints are forgotten only of a group that is stopped; it goes on at K
   const [first] = (await get()).partitions;
   expect([first!.stored, first!.committed]).toEqual([undefined, 19n]);
   const stored: RestartTarget = { case: "stored", value: {} };
-  expect(await refusalOf(clients.consumers.restartConsumer({ name, target: stored }))).toMatchObject({
+  expect(await rejectionOf(clients.consumers.restartConsumer({ name, target: stored }))).toMatchObject({
     code: Code.FailedPrecondition,
     reason: "NO_CHECKPOINTS",
   });
@@ -389,7 +393,7 @@ test("a topic made anew is read from where a restart says; where the store has c
   await clients.consumers.startConsumer({ name });
   await expect.poll(async () => (await get()).observedState, soon).toBe(ConsumerState.FAILED);
   const stored: RestartTarget = { case: "stored", value: {} };
-  const refused = await refusalOf(clients.consumers.restartConsumer({ name, target: stored }));
+  const refused = await rejectionOf(clients.consumers.restartConsumer({ name, target: stored }));
   expect(refused).toMatchObject({ reason: "INVALID_TARGET" });
   expect(refused.violations[0]!.description).toContain("is not of this log: the topic was made anew");
   const earliest: RestartTarget = { case: "earliest", value: {} };

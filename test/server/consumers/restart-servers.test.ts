@@ -8,7 +8,7 @@ import { consume } from "../../kafka/consuming.ts";
 import { holdBack } from "../../postgres/hold-back.ts";
 import { createRestartRunner } from "../../../server/consumers/restart-runner.ts";
 import { openFleet, auditClean, type Fleet } from "./consumer-fleet.ts";
-import { type Clients, refusalOf } from "../clients.ts";
+import { type Clients, rejectionOf } from "../clients.ts";
 import { beginRestart, lastRestart } from "#postgres/consumers/restarts.ts";
 import { type RestartStep } from "#postgres/consumers/restarts.ts";
 
@@ -93,7 +93,7 @@ test("with Kafka away a group is told of by what the store knows, commands are t
     ...Array<undefined>(5).fill(undefined),
   ]);
   const target = { case: "earliest", value: {} } as const;
-  expect(await refusalOf(apart.restartConsumer({ name, target, dryRun: false }))).toMatchObject({
+  expect(await rejectionOf(apart.restartConsumer({ name, target, dryRun: false }))).toMatchObject({
     code: Code.Unavailable,
     reason: "KAFKA_UNAVAILABLE",
   });
@@ -199,7 +199,7 @@ test("who waits for a restart is told what holds it up, and that it was given up
   await using stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
   await expect.poll(() => stranger.consumer.assignment.length, soon).toBeGreaterThan(0);
   const restart = (millis: number) =>
-    refusalOf(
+    rejectionOf(
       survivor.consumers.restartConsumer({
         name,
         target: { case: "earliest", value: {} },

@@ -8,7 +8,7 @@ import { type RecordHeader } from "#kafka/ports.ts";
 
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
 import { readTopic } from "../../support/topic.ts";
-import { refusalOf } from "../clients.ts";
+import { rejectionOf } from "../clients.ts";
 import { POISON, publish, publishPoison, sql, usePoisoned } from "./poison.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
@@ -37,7 +37,7 @@ describe("a replay", () => {
   });
 
   test("refuses names together with a choice, and too many", async () => {
-    const refusal = await refusalOf(
+    const refusal = await rejectionOf(
       suite.clients.deadLetters.replayDeadLetters({
         names: ["x", ...Array<string>(200).fill(suite.nameOf(0))],
         reason: "MALFORMED",
@@ -101,7 +101,7 @@ describe("a replay", () => {
         [names[6], ReplayAction.NOT_FOUND],
       ]),
     );
-    const refusal = await refusalOf(suite.clients.deadLetters.replayDeadLetters({ names, dryRun: false }));
+    const refusal = await rejectionOf(suite.clients.deadLetters.replayDeadLetters({ names, dryRun: false }));
     expect(refusal).toMatchObject({ code: Code.FailedPrecondition, reason: "REPLAY_SET_UNSATISFIABLE" });
     expect(refusal.violations.map(({ field }) => field).toSorted()).toEqual(names.slice(1, 7).toSorted());
     expect(await suite.logEnd()).toBe(end);
@@ -119,7 +119,7 @@ describe("a replay", () => {
 
   test("of a record that fails again and again makes a new letter each time, up to the budget", async () => {
     await suite.untilListed(3);
-    // By the SDK, whose calls are served by the short way (server/rpc/unary.ts).
+    // By the SDK, whose calls are served by the short way (server/rpc/fast-path.ts).
     const sdk = createWeirAdminClient({ baseUrl: suite.weir.baseUrl, token: () => suite.weir.token() });
     for (const attempt of [1, 2, 3]) {
       const run = await sdk.deadLetters.replayDeadLetters({

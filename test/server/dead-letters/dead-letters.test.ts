@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { ReplayAction } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
-import { createClients, refusalOf } from "../clients.ts";
+import { createClients, rejectionOf } from "../clients.ts";
 import { POISON, publish, publishPoison, sql, usePoisoned } from "./poison.ts";
 
 const bytes = (text: string): Buffer => Buffer.from(text);
@@ -28,10 +28,12 @@ describe("dead letters", () => {
       letterTopic: suite.weir.deadLetterTopic,
       letterTopicRecords: 3n,
     });
-    expect(await refusalOf(suite.clients.deadLetters.getDeadLetterDepth({ topic: "other" }))).toMatchObject({
-      code: Code.NotFound,
-      reason: "DEAD_LETTER_NOT_FOUND",
-    });
+    expect(await rejectionOf(suite.clients.deadLetters.getDeadLetterDepth({ topic: "other" }))).toMatchObject(
+      {
+        code: Code.NotFound,
+        reason: "DEAD_LETTER_NOT_FOUND",
+      },
+    );
   });
 
   test("are listed, the last set aside first, and what can be said of each is", async () => {
@@ -83,8 +85,8 @@ describe("dead letters", () => {
     expect(chosen.deadLetters.map(({ name }) => name)).toEqual([suite.nameOf(0, 1)]);
     expect(chosen.scanned).toBe(1n);
     const bound = api.listDeadLetters({ reason: "MALFORMED", pageToken: first.nextPageToken });
-    expect(await refusalOf(bound)).toMatchObject({ reason: "INVALID_PAGE_TOKEN" });
-    const refusal = await refusalOf(
+    expect(await rejectionOf(bound)).toMatchObject({ reason: "INVALID_PAGE_TOKEN" });
+    const refusal = await rejectionOf(
       api.listDeadLetters({ filter: "data.x > 5", reason: "BAD", pageSize: -1 }),
     );
     expect(refusal.code).toBe(Code.InvalidArgument);
@@ -106,9 +108,9 @@ describe("dead letters", () => {
     const second = { pageSize: 2, pageToken: first.nextPageToken };
     // Another way to write the same.
     expect((await api.listDeadLetters({ ...second, filter: "(time>=now-1h)" })).deadLetters).toHaveLength(1);
-    const bound = await refusalOf(api.listDeadLetters({ ...second, filter: "time >= now-2h" }));
+    const bound = await rejectionOf(api.listDeadLetters({ ...second, filter: "time >= now-2h" }));
     expect(bound).toMatchObject({ reason: "INVALID_PAGE_TOKEN" });
-    const refusal = await refusalOf(api.listDeadLetters({ filter: 'word tags:a type = "unclosed' }));
+    const refusal = await rejectionOf(api.listDeadLetters({ filter: 'word tags:a type = "unclosed' }));
     expect(refusal.violations.map(({ description }) => description)).toEqual([
       expect.stringMatching(/^At 0: Full text/),
       expect.stringMatching(/^At 5: The field tags .* there are id, source, type, subject, time,/),
@@ -148,16 +150,16 @@ describe("dead letters", () => {
 
   test("that are not there, or no longer, are said not to be", async () => {
     const { deadLetters: api } = suite.clients;
-    expect(await refusalOf(api.getDeadLetter({ name: "deadLetters/x" }))).toMatchObject({
+    expect(await rejectionOf(api.getDeadLetter({ name: "deadLetters/x" }))).toMatchObject({
       code: Code.InvalidArgument,
       reason: "INVALID_NAME",
     });
-    expect(await refusalOf(api.getDeadLetter({ name: suite.nameOf(999) }))).toMatchObject({
+    expect(await rejectionOf(api.getDeadLetter({ name: suite.nameOf(999) }))).toMatchObject({
       code: Code.NotFound,
       reason: "DEAD_LETTER_NOT_FOUND",
     });
     await suite.insertLetter({ offset: 5_000, letterOffset: 5_000 });
-    const gone = await refusalOf(api.getDeadLetter({ name: suite.nameOf(5_000) }));
+    const gone = await rejectionOf(api.getDeadLetter({ name: suite.nameOf(5_000) }));
     expect(gone).toMatchObject({
       code: Code.NotFound,
       reason: "DEAD_LETTER_NOT_FOUND",
@@ -203,7 +205,7 @@ describe("who may", () => {
     );
     await reader.deadLetters.listDeadLetters({});
     await reader.audit.listAuditEntries({});
-    expect(await refusalOf(reader.deadLetters.replayDeadLetters({}))).toMatchObject({
+    expect(await rejectionOf(reader.deadLetters.replayDeadLetters({}))).toMatchObject({
       code: Code.PermissionDenied,
       metadata: { scope: "admin.write" },
     });
@@ -213,7 +215,7 @@ describe("who may", () => {
       () => other.deadLetters.getDeadLetter({ name: suite.nameOf(0) }),
       () => other.audit.listAuditEntries({}),
     ]) {
-      expect(await refusalOf(call())).toMatchObject({
+      expect(await rejectionOf(call())).toMatchObject({
         code: Code.PermissionDenied,
         metadata: { scope: "admin.read" },
       });

@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { type Redrive, RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
-import { createClients, refusalOf } from "../clients.ts";
+import { createClients, rejectionOf } from "../clients.ts";
 import { publish, sql, usePoisoned } from "./poison.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
@@ -86,7 +86,7 @@ describe("a redrive", () => {
     const { deadLetters } = suite.clients;
     const { redrive } = await deadLetters.startRedrive({ maxPerSecond: 5, dryRun: false });
     const { name } = redrive!;
-    expect(await refusalOf(deadLetters.startRedrive({ dryRun: false }))).toMatchObject({
+    expect(await rejectionOf(deadLetters.startRedrive({ dryRun: false }))).toMatchObject({
       code: Code.FailedPrecondition,
       reason: "REDRIVE_OPEN",
       metadata: { redrive: name },
@@ -110,7 +110,7 @@ describe("a redrive", () => {
     expect(cancelled).toMatchObject({ state: RedriveState.CANCELLED });
     expect((await deadLetters.cancelRedrive({ name })).redrive?.state).toBe(RedriveState.CANCELLED);
     for (const call of [deadLetters.resumeRedrive, deadLetters.pauseRedrive]) {
-      expect(await refusalOf(call({ name }))).toMatchObject({
+      expect(await rejectionOf(call({ name }))).toMatchObject({
         code: Code.FailedPrecondition,
         reason: "REDRIVE_ENDED",
         metadata: { state: "CANCELLED" },
@@ -131,7 +131,7 @@ describe("a redrive", () => {
 
   test("is refused with every fault, and by name where there is none", async () => {
     const { deadLetters } = suite.clients;
-    const start = await refusalOf(
+    const start = await rejectionOf(
       deadLetters.startRedrive({ filter: "tags:x", reason: "NONE", maxPerSecond: -1 }),
     );
     expect(start.violations.map(({ field }) => field).toSorted()).toEqual([
@@ -139,11 +139,11 @@ describe("a redrive", () => {
       "max_per_second",
       "reason",
     ]);
-    const list = await refusalOf(deadLetters.listRedrives({ pageSize: -1, pageToken: "x" }));
+    const list = await rejectionOf(deadLetters.listRedrives({ pageSize: -1, pageToken: "x" }));
     expect(list.violations.map(({ field }) => field).toSorted()).toEqual(["page_size", "page_token"]);
     for (const call of [deadLetters.getRedrive, deadLetters.pauseRedrive, deadLetters.cancelRedrive]) {
-      expect(await refusalOf(call({ name: "redrives/1" }))).toMatchObject({ reason: "INVALID_NAME" });
-      expect(await refusalOf(call({ name: `redrives/${randomUUID()}` }))).toMatchObject({
+      expect(await rejectionOf(call({ name: "redrives/1" }))).toMatchObject({ reason: "INVALID_NAME" });
+      expect(await rejectionOf(call({ name: `redrives/${randomUUID()}` }))).toMatchObject({
         code: Code.NotFound,
         reason: "REDRIVE_NOT_FOUND",
       });
@@ -157,6 +157,6 @@ describe("a redrive", () => {
     ).deadLetters;
     expect((await reader.listRedrives({})).redrives).toHaveLength(2);
     for (const call of [reader.startRedrive, reader.pauseRedrive, reader.resumeRedrive, reader.cancelRedrive])
-      expect(await refusalOf(call({}))).toMatchObject({ reason: "SCOPE_MISSING" });
+      expect(await rejectionOf(call({}))).toMatchObject({ reason: "SCOPE_MISSING" });
   });
 });

@@ -22,7 +22,7 @@ export interface EventStream {
   /** The next message of the server; undefined where the stream has ended with OK. Rejects where it has ended otherwise. */
   next(): Promise<StreamEventsResponse | undefined>;
   /** The next answers, credit alone left out. */
-  answers(count: number): Promise<StreamEventsResponse[]>;
+  results(count: number): Promise<StreamEventsResponse[]>;
 }
 
 /** Opens a stream; nothing is read of it until it is asked for. */
@@ -67,14 +67,14 @@ export function openStream({ streamEvents }: Client<typeof IngestService>): Even
       credit += value.credit;
       return value;
     },
-    async answers(count) {
-      const answers: StreamEventsResponse[] = [];
-      while (answers.length < count) {
+    async results(count) {
+      const results: StreamEventsResponse[] = [];
+      while (results.length < count) {
         const message = await stream.next();
-        if (message === undefined) throw new Error(`The stream ended after ${answers.length} answers.`);
-        if (message.sequence > 0n) answers.push(message);
+        if (message === undefined) throw new Error(`The stream ended after ${results.length} answers.`);
+        if (message.sequence > 0n) results.push(message);
       }
-      return answers;
+      return results;
     },
   };
   return stream;

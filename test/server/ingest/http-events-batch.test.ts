@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { freePort } from "../../../dev/process/ports.ts";
 import { readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { httpRefusalOf } from "../clients.ts";
+import { httpRejectionOf } from "../clients.ts";
 import {
   type HttpEvent,
   sketch,
@@ -42,7 +42,7 @@ async function idsOnLog(source: string): Promise<string[]> {
     .map(({ headers }) => headers.find(([name]) => name === "ce_id")?.[1]?.toString() ?? "");
 }
 
-interface Answer {
+interface BatchBody {
   readonly code?: string;
   readonly message?: string;
   readonly details?: readonly { readonly type: string }[];
@@ -66,7 +66,7 @@ describe.each([
     const events = Array.from({ length: 256 }, () => sketch({ source }));
     const response = await post(toBatch(events));
     expect(response.status).toBe(200);
-    const { results } = (await response.json()) as Answer;
+    const { results } = (await response.json()) as BatchBody;
     expect(results.map(({ receipt }) => receipt?.name)).toEqual(
       events.map(({ attributes }) => `events/${encodeURIComponent(source)}:${attributes["id"]}`),
     );
@@ -79,7 +79,7 @@ describe.each([
     const events = [sketch({ source: own }), sketch({ source: own, id: "" }), sketch({ source: own })];
     const response = await post(toBatch(events));
     expect(response.status).toBe(207);
-    const { results, code } = (await response.json()) as Answer;
+    const { results, code } = (await response.json()) as BatchBody;
     expect(code).toBeUndefined();
     expect(results.map((result) => Object.keys(result))).toEqual([["receipt"], ["error"], ["receipt"]]);
     expect(results[1]?.error).toMatchObject({
@@ -120,21 +120,21 @@ describe.each([
 
   test("is refused whole where it is empty, or is too many, or too much", async () => {
     const before = await readTopic(weir.brokers, weir.topic);
-    const empty = await httpRefusalOf(await post(toBatch([])));
+    const empty = await httpRejectionOf(await post(toBatch([])));
     expect(empty).toMatchObject({ status: 400, code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
 
-    const unsound = sketch({ id: "" });
-    const many = await httpRefusalOf(await post(toBatch(Array<Sketch>(257).fill(unsound))));
+    const invalid = sketch({ id: "" });
+    const many = await httpRejectionOf(await post(toBatch(Array<Sketch>(257).fill(invalid))));
     expect(many).toMatchObject({ status: 413, code: Code.InvalidArgument, reason: "TOO_LARGE" });
     expect(many.metadata).toEqual({ limit: "256", actual: "257", unit: "events" });
 
     const large = toBatch(Array<Sketch>(9).fill(sketch({}, `"${"x".repeat(1_000_000)}"`)));
-    const much = await httpRefusalOf(await post(large));
+    const much = await httpRejectionOf(await post(large));
     expect(much).toMatchObject({ status: 413, code: Code.InvalidArgument, reason: "TOO_LARGE" });
     expect(much.metadata).toEqual({ limit: "8388608", actual: String(large.body.length), unit: "bytes" });
 
     const beyond = Buffer.alloc(16 * 1024 * 1024 + 1);
-    const unread = await httpRefusalOf(await post({ ...large, body: beyond }));
+    const unread = await httpRejectionOf(await post({ ...large, body: beyond }));
     expect(unread).toMatchObject({ status: 413, code: Code.ResourceExhausted, reason: "MESSAGE_TOO_LARGE" });
     expect(await readTopic(weir.brokers, weir.topic)).toEqual(before);
   });
@@ -148,45 +148,47 @@ test.each([
   ["deep", JSON_BATCH, "[".repeat(100_000)],
   ["no protobuf", PROTOBUF_BATCH, new Uint8Array([0x0a, 0xff])],
 ] as const)("a batch that is %s is MALFORMED", async (_, headers, body) => {
-  const refusal = await httpRefusalOf(await post({ headers, body }));
-  expect(refusal).toMatchObject({ status: 400, code: Code.InvalidArgument, reason: "MALFORMED" });
+  const rejection = await httpRejectionOf(await post({ headers, body }));
+  expect(rejection).toMatchObject({ status: 400, code: Code.InvalidArgument, reason: "MALFORMED" });
 });
 
 test("what is no event within a batch is refused at its index, and the others are taken", async () => {
   const body = `[${toStructured(sketch()).body}, 1, null, "x", [], {}]`;
   const response = await post({ headers: JSON_BATCH, body });
   expect(response.status).toBe(207);
-  const { results } = (await response.json()) as Answer;
+  const { results } = (await response.json()) as BatchBody;
   expect(results.map(({ receipt, error }) => receipt && error)).toEqual(Array(6).fill(undefined));
   expect(results.map(({ error }) => error?.details[0]?.reason)).toEqual([
     undefined,
     ...Array<string>(4).fill("MALFORMED"),
     "INVALID_ATTRIBUTES",
   ]);
-  const sound = Buffer.from(toProtobufBatch([sketch()]).body);
+  const valid = Buffer.from(toProtobufBatch([sketch()]).body);
   const mixed = await post({
     headers: PROTOBUF_BATCH,
-    body: Buffer.concat([sound, Buffer.from([0x0a, 1, 0xff])]),
+    body: Buffer.concat([valid, Buffer.from([0x0a, 1, 0xff])]),
   });
   expect(mixed.status).toBe(207);
-  expect(((await mixed.json()) as Answer).results[1]?.error?.details[0]?.reason).toBe("MALFORMED");
+  expect(((await mixed.json()) as BatchBody).results[1]?.error?.details[0]?.reason).toBe("MALFORMED");
 });
 
 test("each path takes what is its own, and says where the other goes", async () => {
   const batch = toJsonBatch([sketch()]);
   for (const path of ["/v1/events", "/v1/events:validate"]) {
-    const refusal = await httpRefusalOf(await post(batch, path));
-    expect(refusal).toMatchObject({ status: 415, reason: "UNSUPPORTED_MEDIA_TYPE" });
-    expect(refusal.message).toContain("/v1/events:batchCreate");
+    const rejection = await httpRejectionOf(await post(batch, path));
+    expect(rejection).toMatchObject({ status: 415, reason: "UNSUPPORTED_MEDIA_TYPE" });
+    expect(rejection.message).toContain("/v1/events:batchCreate");
   }
   for (const contentType of [
     "application/cloudevents-batch+avro",
     "application/cloudevents+json",
     "text/plain",
   ]) {
-    const refusal = await httpRefusalOf(await post({ headers: { "content-type": contentType }, body: "[]" }));
-    expect(refusal).toMatchObject({ status: 415, reason: "UNSUPPORTED_MEDIA_TYPE" });
-    expect(refusal.message).toContain("application/cloudevents-batch+json");
+    const rejection = await httpRejectionOf(
+      await post({ headers: { "content-type": contentType }, body: "[]" }),
+    );
+    expect(rejection).toMatchObject({ status: 415, reason: "UNSUPPORTED_MEDIA_TYPE" });
+    expect(rejection.message).toContain("application/cloudevents-batch+json");
   }
   const get = await fetch(`${weir.baseUrl}/v1/events:batchCreate`);
   expect([get.status, get.headers.get("allow")]).toEqual([405, "POST"]);
@@ -195,10 +197,10 @@ test("each path takes what is its own, and says where the other goes", async () 
 test("without a token, or without its scope, a batch is refused", async () => {
   const batch = toJsonBatch([sketch()]);
   const none = await post({ ...batch, headers: { ...batch.headers, authorization: "" } });
-  expect(await httpRefusalOf(none)).toMatchObject({ status: 401, reason: "TOKEN_MISSING" });
+  expect(await httpRejectionOf(none)).toMatchObject({ status: 401, reason: "TOKEN_MISSING" });
   const reader = await weir.token({ scope: "events.read" });
   const denied = await post({ ...batch, headers: { ...batch.headers, authorization: `Bearer ${reader}` } });
-  expect(await httpRefusalOf(denied)).toMatchObject({ status: 403, reason: "SCOPE_MISSING" });
+  expect(await httpRejectionOf(denied)).toMatchObject({ status: 403, reason: "SCOPE_MISSING" });
 });
 
 test("where the broker is away, a batch is answered with 503 and Retry-After, whatever else is wrong in it", async () => {

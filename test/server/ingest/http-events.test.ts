@@ -9,7 +9,7 @@ import { type ReceivedRecord } from "#kafka/ports.ts";
 
 import { readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { httpRefusalOf } from "../clients.ts";
+import { httpRejectionOf } from "../clients.ts";
 import { sketch, toBinaryMode, toStructured, toStructuredProtobuf } from "../events.ts";
 
 let weir: Weir;
@@ -128,17 +128,17 @@ describe("an event is taken", () => {
   });
 
   test("from a browser, whatever its attributes are called", async () => {
-    const asked = "authorization,ce-id,ce-anything,content-type";
+    const requested = "authorization,ce-id,ce-anything,content-type";
     const preflight = await fetch(`${weir.baseUrl}/v1/events`, {
       method: "OPTIONS",
       headers: {
         origin: "https://console.example",
         "access-control-request-method": "POST",
-        "access-control-request-headers": asked,
+        "access-control-request-headers": requested,
       },
     });
     expect(preflight.headers.get("access-control-allow-origin")).toBe("https://console.example");
-    expect(preflight.headers.get("access-control-allow-headers")).toBe(asked);
+    expect(preflight.headers.get("access-control-allow-headers")).toBe(requested);
   });
 });
 
@@ -159,9 +159,9 @@ describe("the content mode", () => {
     ["another media type of that name", { "content-type": "application/cloudeventsx+json" }, "UNKNOWN_MODE"],
   ])("is refused with 415 where it is %s", async (_, headers, reason) => {
     for (const path of ["/v1/events", "/v1/events:validate"]) {
-      const refusal = await httpRefusalOf(await post({ headers, body: "{}" }, path));
-      expect(refusal).toMatchObject({ status: 415, code: Code.InvalidArgument, reason });
-      expect(refusal.message).toContain("application/cloudevents+json");
+      const rejection = await httpRejectionOf(await post({ headers, body: "{}" }, path));
+      expect(rejection).toMatchObject({ status: 415, code: Code.InvalidArgument, reason });
+      expect(rejection.message).toContain("application/cloudevents+json");
     }
   });
 });
@@ -183,9 +183,13 @@ describe("a request is refused", () => {
       "ce-data",
       "1",
     ];
-    const refusal = await httpRefusalOf(await rawPost([...headers, "Ce-Time", attributes["time"]!], "x"));
-    expect(refusal.status).toBe(400);
-    expect(refusal.violations.map(({ field }) => field).toSorted()).toEqual(["ce-data", "ce-id", "ce-type"]);
+    const rejection = await httpRejectionOf(await rawPost([...headers, "Ce-Time", attributes["time"]!], "x"));
+    expect(rejection.status).toBe(400);
+    expect(rejection.violations.map(({ field }) => field).toSorted()).toEqual([
+      "ce-data",
+      "ce-id",
+      "ce-type",
+    ]);
   });
 
   test.each([
@@ -195,19 +199,19 @@ describe("a request is refused", () => {
     ["nothing", "", "MALFORMED"],
     ["deep", "[".repeat(100_000), "MALFORMED"],
   ])("where its body is %s", async (_, body, reason) => {
-    const refusal = await httpRefusalOf(
+    const rejection = await httpRejectionOf(
       await post({ headers: { "content-type": "application/cloudevents+json" }, body }),
     );
-    expect(refusal).toMatchObject({ status: 400, reason });
+    expect(rejection).toMatchObject({ status: 400, reason });
   });
 
   test("where data and data_base64 are both given, each member by its name", async () => {
     const { headers, body } = toStructured(sketch({}, "1"));
-    const refusal = await httpRefusalOf(
+    const rejection = await httpRejectionOf(
       await post({ headers, body: body.replace(/}$/, ',"data_base64":"%"}') }),
     );
-    expect(refusal).toMatchObject({ status: 400, reason: "INVALID_DATA" });
-    expect(refusal.violations.map(({ field }) => field).toSorted()).toEqual(["data", "data_base64"]);
+    expect(rejection).toMatchObject({ status: 400, reason: "INVALID_DATA" });
+    expect(rejection.violations.map(({ field }) => field).toSorted()).toEqual(["data", "data_base64"]);
   });
 
   test.each([
@@ -225,10 +229,10 @@ describe("a request is refused", () => {
     const event = toStructured(sketch());
     const none = await post({ ...event, headers: { ...event.headers, authorization: "" } });
     expect(none.headers.get("www-authenticate")).toContain("Bearer");
-    expect(await httpRefusalOf(none)).toMatchObject({ status: 401, reason: "TOKEN_MISSING" });
+    expect(await httpRejectionOf(none)).toMatchObject({ status: 401, reason: "TOKEN_MISSING" });
     const reader = await weir.token({ scope: "events.read" });
     const denied = await post({ ...event, headers: { ...event.headers, authorization: `Bearer ${reader}` } });
-    expect(await httpRefusalOf(denied)).toMatchObject({
+    expect(await httpRejectionOf(denied)).toMatchObject({
       status: 403,
       reason: "SCOPE_MISSING",
       metadata: { scope: "events.write" },
@@ -242,14 +246,14 @@ describe("a request is refused", () => {
       headers: { ...headers, "content-encoding": "deflate" },
       body: deflateSync(body),
     });
-    expect(await httpRefusalOf(response)).toMatchObject({ status: 415, reason: "UNSUPPORTED_MEDIA_TYPE" });
+    expect(await httpRejectionOf(response)).toMatchObject({ status: 415, reason: "UNSUPPORTED_MEDIA_TYPE" });
   });
 
   test("with 400 where its body is not in the coding that it names, or ends too early", async () => {
     const { headers, body } = toStructured(sketch());
     for (const sent of [Buffer.from(body), gzipSync(body).subarray(0, -9)]) {
       const response = await post({ headers: { ...headers, "content-encoding": "gzip" }, body: sent });
-      expect(await httpRefusalOf(response)).toMatchObject({ status: 400, reason: "INVALID_REQUEST" });
+      expect(await httpRejectionOf(response)).toMatchObject({ status: 400, reason: "INVALID_REQUEST" });
     }
   });
 });
@@ -265,19 +269,23 @@ describe("what is too large is refused with 413 before it is decoded", () => {
       `POST /v1/events HTTP/1.1\r\nhost: x\r\nauthorization: Bearer ${token}\r\n` +
         `content-type: application/cloudevents+json\r\ncontent-length: ${limit + 1}\r\n\r\n`,
     );
-    const [answer] = (await once(socket, "data")) as [Buffer];
+    const [received] = (await once(socket, "data")) as [Buffer];
     socket.destroy();
-    expect(answer.toString()).toMatch(/^HTTP\/1\.1 413 /);
-    expect(answer.toString()).toContain("MESSAGE_TOO_LARGE");
+    expect(received.toString()).toMatch(/^HTTP\/1\.1 413 /);
+    expect(received.toString()).toContain("MESSAGE_TOO_LARGE");
   });
 
   test("by what has come, where it does not announce its length", async () => {
     const endless = new ReadableStream({
       pull: (controller) => controller.enqueue(new Uint8Array(65_536)),
     });
-    const refusal = await httpRefusalOf(await post({ headers, body: endless }));
-    expect(refusal).toMatchObject({ status: 413, code: Code.ResourceExhausted, reason: "MESSAGE_TOO_LARGE" });
-    expect(refusal.metadata).toMatchObject({ limit: String(limit), unit: "bytes" });
+    const rejection = await httpRejectionOf(await post({ headers, body: endless }));
+    expect(rejection).toMatchObject({
+      status: 413,
+      code: Code.ResourceExhausted,
+      reason: "MESSAGE_TOO_LARGE",
+    });
+    expect(rejection.metadata).toMatchObject({ limit: String(limit), unit: "bytes" });
   });
 
   test.each([
@@ -287,17 +295,17 @@ describe("what is too large is refused with 413 before it is decoded", () => {
     const bomb = compress(Buffer.alloc(20_000_000));
     expect(bomb.length).toBeLessThan(limit);
     const response = await post({ headers: { ...headers, "content-encoding": coding }, body: bomb });
-    expect(await httpRefusalOf(response)).toMatchObject({ status: 413 });
+    expect(await httpRejectionOf(response)).toMatchObject({ status: 413 });
   });
 
   test("by the event's own limit, with what it is", async () => {
     const { body, headers: binary } = toBinaryMode(
       sketch({ datacontenttype: "text/plain" }, "x".repeat(1_048_576)),
     );
-    const refusal = await httpRefusalOf(await post({ headers: binary, body }));
-    expect(refusal).toMatchObject({ status: 413, code: Code.InvalidArgument, reason: "TOO_LARGE" });
-    expect(refusal.metadata).toMatchObject({ limit: "1048576", unit: "bytes" });
-    expect(Number(refusal.metadata["actual"])).toBeGreaterThan(1_048_576);
+    const rejection = await httpRejectionOf(await post({ headers: binary, body }));
+    expect(rejection).toMatchObject({ status: 413, code: Code.InvalidArgument, reason: "TOO_LARGE" });
+    expect(rejection.metadata).toMatchObject({ limit: "1048576", unit: "bytes" });
+    expect(Number(rejection.metadata["actual"])).toBeGreaterThan(1_048_576);
   });
 });
 

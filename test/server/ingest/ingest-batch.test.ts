@@ -7,7 +7,7 @@ import { type BatchCreateEventsResponse, type EventResult } from "#gen/weir/v1/i
 import { type WeirError } from "../../../sdk/rpc/error.ts";
 import { readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, PROTOCOLS, refusalOf, statusRefusalOf } from "../clients.ts";
+import { createClients, PROTOCOLS, rejectionOf, statusRejectionOf } from "../clients.ts";
 import { sketch, type Sketch, toMessage } from "../events.ts";
 
 let weir: Weir;
@@ -36,10 +36,10 @@ function receiptOf({ outcome }: EventResult): Receipt {
   return outcome.value;
 }
 
-function refusalAt({ results }: BatchCreateEventsResponse, index: number): WeirError {
+function rejectionAt({ results }: BatchCreateEventsResponse, index: number): WeirError {
   const outcome = results[index]?.outcome;
   if (outcome?.case !== "error") throw new Error(`Event ${index} was taken.`);
-  return statusRefusalOf(outcome.value);
+  return statusRejectionOf(outcome.value);
 }
 
 /** Events of some keys by turns. */
@@ -59,16 +59,16 @@ describe.each(PROTOCOLS)("BatchCreateEvents by %s", (protocol) => {
     const bad = [{ id: "" }, { source: "a b", "a-b": "1" }, { id: "i".repeat(513) }, { time: undefined }];
     const events = [
       sketch({ source, partitionkey: "ö" }),
-      ...bad.map((fault) => sketch({ source, ...fault })),
+      ...bad.map((invalid) => sketch({ source, ...invalid })),
       sketch({ source, subject: "s" }),
     ].map(toMessage);
     const response = await ingest.batchCreateEvents({ events, waitFor: Stage.ACCEPTED });
 
     expect(response.results).toHaveLength(events.length);
     for (let index = 1; index <= bad.length; index += 1) {
-      const unary = await refusalOf(ingest.createEvent({ event: events[index]! }));
+      const unary = await rejectionOf(ingest.createEvent({ event: events[index]! }));
       expect(unary.violations.length).toBeGreaterThan(0);
-      expect(refusalAt(response, index)).toEqual(unary);
+      expect(rejectionAt(response, index)).toEqual(unary);
     }
     const [first, last] = [receiptOf(response.results[0]!), receiptOf(response.results.at(-1)!)];
     expect(first).toMatchObject({
@@ -84,20 +84,22 @@ describe.each(PROTOCOLS)("BatchCreateEvents by %s", (protocol) => {
   test("refuses a batch that is empty, or is too many, or too much, whatever its events are", async () => {
     const { ingest } = createClients(weir.baseUrl, token, protocol);
     const before = await logOf(weir);
-    const empty = await refusalOf(ingest.batchCreateEvents({ events: [] }));
+    const empty = await rejectionOf(ingest.batchCreateEvents({ events: [] }));
     expect(empty).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
     expect(empty.violations.map(({ field }) => field)).toEqual(["events"]);
 
-    const unsound = toMessage(sketch({ id: "" }));
-    const many = await refusalOf(
-      ingest.batchCreateEvents({ events: [...sketches(256, 3).map(toMessage), unsound] }),
+    const invalidEvent = toMessage(sketch({ id: "" }));
+    const many = await rejectionOf(
+      ingest.batchCreateEvents({ events: [...sketches(256, 3).map(toMessage), invalidEvent] }),
     );
     expect(many).toMatchObject({ code: Code.InvalidArgument, reason: "TOO_LARGE" });
     expect(many.metadata).toEqual({ limit: "256", actual: "257", unit: "events" });
     expect(many.violations.map(({ field }) => field)).toEqual(["events"]);
 
     const event = toMessage(sketch({ id: "large" }, "x".repeat(1_000_000)));
-    const much = await refusalOf(ingest.batchCreateEvents({ events: [...Array(9).fill(event), unsound] }));
+    const much = await rejectionOf(
+      ingest.batchCreateEvents({ events: [...Array(9).fill(event), invalidEvent] }),
+    );
     expect(much).toMatchObject({ code: Code.InvalidArgument, reason: "TOO_LARGE" });
     expect(much.metadata).toMatchObject({ limit: "8388608", unit: "bytes" });
     expect(Number(much.metadata["actual"])).toBeGreaterThan(9_000_000);
@@ -107,8 +109,8 @@ describe.each(PROTOCOLS)("BatchCreateEvents by %s", (protocol) => {
   test("refuses a stage that is not served, for the whole batch", async () => {
     const { ingest } = createClients(weir.baseUrl, token, protocol);
     const call = ingest.batchCreateEvents({ events: [toMessage(sketch())], waitFor: Stage.FANNED_OUT });
-    expect(await refusalOf(call)).toMatchObject({ code: Code.Unimplemented, reason: "STAGE_UNSUPPORTED" });
-    const none = await refusalOf(ingest.batchCreateEvents({ events: [], waitFor: Stage.FANNED_OUT }));
+    expect(await rejectionOf(call)).toMatchObject({ code: Code.Unimplemented, reason: "STAGE_UNSUPPORTED" });
+    const none = await rejectionOf(ingest.batchCreateEvents({ events: [], waitFor: Stage.FANNED_OUT }));
     expect(none).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
     expect(none.violations.map(({ field }) => field)).toEqual(["events", "wait_for"]);
   });
@@ -151,11 +153,11 @@ test("an event without a place in the producer's queue holds back those of its k
     sketch({ source: "/a" }),
   ].map(toMessage);
   const response = await ingest.batchCreateEvents({ events });
-  const refused = { code: Code.Unavailable, reason: "PRODUCER_UNAVAILABLE", retryAfterMs: 1_000 };
+  const rejected = { code: Code.Unavailable, reason: "PRODUCER_UNAVAILABLE", retryAfterMs: 1_000 };
   for (const index of [2, 4, 6]) {
-    expect(refusalAt(response, index)).toMatchObject({ ...refused, metadata: { cause: "QUEUE_FULL" } });
+    expect(rejectionAt(response, index)).toMatchObject({ ...rejected, metadata: { cause: "QUEUE_FULL" } });
   }
-  expect(refusalAt(response, 3)).toMatchObject({ reason: "INVALID_ATTRIBUTES" });
+  expect(rejectionAt(response, 3)).toMatchObject({ reason: "INVALID_ATTRIBUTES" });
   const { byKey } = await logOf(small);
   const ids = (...indexes: number[]): string[] => indexes.map((index) => events[index]!.id);
   expect(Object.fromEntries(byKey)).toEqual({ "/a": ids(0), "/b": ids(1, 5) });
@@ -164,11 +166,11 @@ test("an event without a place in the producer's queue holds back those of its k
 test.each([
   ["more than the queue takes: what is refused is sent again", "1024", true],
   ["as the queue takes them", "8192", false],
-])("many batches at once, %s, and every key keeps its order", async (_, queue, isRefused) => {
+])("many batches at once, %s, and every key keeps its order", async (_, queue, isRejected) => {
   await using busy = await startWeir({ env: { WEIR_PRODUCER_QUEUE: queue } });
   const busyToken = await busy.token();
   const [senders, batches, size] = [12, 4, 256];
-  let refusals = 0;
+  let rejections = 0;
   const send = async (sender: number): Promise<string[]> => {
     const { ingest } = createClients(busy.baseUrl, busyToken, "gRPC");
     const all = sketches(batches * size, 3, `/sender-${sender}`).map(toMessage);
@@ -178,25 +180,25 @@ test.each([
       const response = await ingest.batchCreateEvents({ events });
       const again = events.filter((_, index) => {
         if (response.results[index]?.outcome.case === "receipt") return false;
-        expect(refusalAt(response, index)).toMatchObject({
+        expect(rejectionAt(response, index)).toMatchObject({
           reason: "PRODUCER_UNAVAILABLE",
           metadata: { cause: "QUEUE_FULL" },
         });
         return true;
       });
-      refusals += again.length;
+      rejections += again.length;
       rest = [...again, ...rest.slice(size)];
     }
     return all.map(({ id }) => id);
   };
   const sent = (await Promise.all(Array.from({ length: senders }, (_, sender) => send(sender)))).flat();
-  expect(refusals > 0).toBe(isRefused);
+  expect(rejections > 0).toBe(isRejected);
   const { byKey, counts } = await logOf(busy);
   expect(sent.filter((id) => counts.get(id) !== 1)).toEqual([]);
   expect(counts.size).toBe(sent.length);
-  const place = new Map(sent.map((id, index) => [id, index]));
+  const indexOf = new Map(sent.map((id, index) => [id, index]));
   for (const ids of byKey.values()) {
-    const places = ids.map((id) => place.get(id)!);
-    expect(places).toEqual(places.toSorted((a, b) => a - b));
+    const indexes = ids.map((id) => indexOf.get(id)!);
+    expect(indexes).toEqual(indexes.toSorted((a, b) => a - b));
   }
 });

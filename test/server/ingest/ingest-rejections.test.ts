@@ -10,10 +10,10 @@ import { DETAIL_TYPES } from "../../../server/rpc/errors.ts";
 import {
   type Clients,
   createClients,
-  httpRefusalOf,
+  httpRejectionOf,
   PROTOCOLS,
-  refusalOf,
-  statusRefusalOf,
+  rejectionOf,
+  statusRejectionOf,
 } from "../clients.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { readTopic } from "../../support/topic.ts";
@@ -45,18 +45,20 @@ interface Case {
   readonly event: () => Sketch;
   readonly code: Code;
   /** `attribute REASON` of every fault. */
-  readonly faults: readonly string[];
+  readonly expected: readonly string[];
 }
 
 const invalid = (
   name: string,
   attributes: Record<string, string | undefined>,
-  ...faults: string[]
+  ...expected: string[]
 ): Case => ({
   name,
   event: () => sketch(attributes),
   code: Code.InvalidArgument,
-  faults: faults.map((fault) => (fault.includes(" ") ? fault : `${fault} INVALID_ATTRIBUTES`)),
+  expected: expected.map((violation) =>
+    violation.includes(" ") ? violation : `${violation} INVALID_ATTRIBUTES`,
+  ),
 });
 
 const CASES: readonly Case[] = [
@@ -90,19 +92,19 @@ const CASES: readonly Case[] = [
     name: "more than 1 MiB",
     event: () => sketch({ datacontenttype: "application/json" }, `"${"d".repeat(1_048_576)}"`),
     code: Code.InvalidArgument,
-    faults: [" TOO_LARGE"],
+    expected: [" TOO_LARGE"],
   },
   {
     name: "a time more than 24 h ahead",
     event: () => sketch({ time: at(DAY + 60_000) }),
     code: Code.OutOfRange,
-    faults: ["time TIME_OUT_OF_WINDOW"],
+    expected: ["time TIME_OUT_OF_WINDOW"],
   },
   {
     name: "a time more than 90 d behind",
     event: () => sketch({ time: at(-90 * DAY - 60_000) }),
     code: Code.OutOfRange,
-    faults: ["time TIME_OUT_OF_WINDOW"],
+    expected: ["time TIME_OUT_OF_WINDOW"],
   },
   {
     name: "everything at once",
@@ -117,7 +119,7 @@ const CASES: readonly Case[] = [
         ext: "v".repeat(4_097),
       }),
     code: Code.InvalidArgument,
-    faults: [
+    expected: [
       "id INVALID_ATTRIBUTES",
       "source INVALID_ATTRIBUTES",
       "type TOO_LARGE",
@@ -130,11 +132,11 @@ const CASES: readonly Case[] = [
 ];
 
 /** The faults with the paths of an edge, in the order of comparison. */
-function placed(faults: readonly string[], path: (attribute: string) => string): string[] {
-  return faults.map((fault) => fault.replace(/^\S*/, path)).toSorted();
+function withPaths(expected: readonly string[], path: (attribute: string) => string): string[] {
+  return expected.map((violation) => violation.replace(/^\S*/, path)).toSorted();
 }
 
-function told(violations: readonly { readonly field: string; readonly reason: string }[]): string[] {
+function summarize(violations: readonly { readonly field: string; readonly reason: string }[]): string[] {
   return violations.map(({ field, reason }) => `${field} ${reason}`).toSorted();
 }
 
@@ -144,7 +146,7 @@ function headerOf(attribute: string): string {
 }
 
 /** An attribute that is called data is the payload in JSON, and has a test of its own in binary mode. */
-const HTTP_CASES = CASES.filter(({ faults }) => !faults.includes("attributes.data INVALID_ATTRIBUTES"));
+const HTTP_CASES = CASES.filter(({ expected }) => !expected.includes("attributes.data INVALID_ATTRIBUTES"));
 
 describe.each(PROTOCOLS)("CreateEvent by %s refuses", (protocol) => {
   let clients: Clients;
@@ -152,19 +154,19 @@ describe.each(PROTOCOLS)("CreateEvent by %s refuses", (protocol) => {
     clients = createClients(weir.baseUrl, token, protocol);
   });
 
-  test.each(CASES)("$name", async ({ event, code, faults }) => {
-    const refusal = await refusalOf(clients.ingest.createEvent({ event: toMessage(event()) }));
-    expect(told(refusal.violations)).toEqual(placed(faults, requestPath));
-    expect(refusal.code).toBe(code);
-    expect(refusal.reason).toBe(gravest(faults));
-    expect(refusal.retryAfterMs).toBeUndefined();
-    expect(refusal.message).not.toBe("");
+  test.each(CASES)("$name", async ({ event, code, expected }) => {
+    const rejection = await rejectionOf(clients.ingest.createEvent({ event: toMessage(event()) }));
+    expect(summarize(rejection.violations)).toEqual(withPaths(expected, requestPath));
+    expect(rejection.code).toBe(code);
+    expect(rejection.reason).toBe(primaryReason(expected));
+    expect(rejection.retryAfterMs).toBeUndefined();
+    expect(rejection.message).not.toBe("");
   });
 
   test("each of them in a batch, at its index", async () => {
     const events = CASES.map(({ event }) => toMessage(event()));
     const { results } = await clients.ingest.batchCreateEvents({ events });
-    expectRefused(
+    expectRejected(
       CASES,
       results.map(({ outcome }) => (outcome.case === "error" ? outcome.value : undefined)),
       requestPath,
@@ -172,38 +174,38 @@ describe.each(PROTOCOLS)("CreateEvent by %s refuses", (protocol) => {
   });
 
   test("a request without an event", async () => {
-    const refusal = await refusalOf(clients.ingest.createEvent({}));
-    expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
-    expect(told(refusal.violations)).toEqual(["event INVALID_REQUEST"]);
+    const rejection = await rejectionOf(clients.ingest.createEvent({}));
+    expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
+    expect(summarize(rejection.violations)).toEqual(["event INVALID_REQUEST"]);
   });
 
   test("the limit, what there was and the unit of what is too large", async () => {
-    const refusal = await refusalOf(
+    const rejection = await rejectionOf(
       clients.ingest.createEvent({ event: toMessage(sketch({ id: "i".repeat(600) })) }),
     );
-    expect(refusal.metadata).toEqual({ limit: "512", actual: "600", unit: "bytes" });
+    expect(rejection.metadata).toEqual({ limit: "512", actual: "600", unit: "bytes" });
   });
 
   test("a stage that is not served", async () => {
-    const refusal = await refusalOf(
+    const rejection = await rejectionOf(
       clients.ingest.createEvent({ event: toMessage(sketch()), waitFor: Stage.FANNED_OUT }),
     );
-    expect(refusal).toMatchObject({ code: Code.Unimplemented, reason: "STAGE_UNSUPPORTED" });
-    expect(refusal.message).toContain("STAGE_FANNED_OUT");
-    expect(told(refusal.violations)).toEqual(["wait_for STAGE_UNSUPPORTED"]);
+    expect(rejection).toMatchObject({ code: Code.Unimplemented, reason: "STAGE_UNSUPPORTED" });
+    expect(rejection.message).toContain("STAGE_FANNED_OUT");
+    expect(summarize(rejection.violations)).toEqual(["wait_for STAGE_UNSUPPORTED"]);
   });
 
   test("a stage that is not served together with the event's faults, which decide the code", async () => {
     const event = toMessage(sketch({ id: "", time: "2019-01-01T00:00:00Z" }));
-    const refusal = await refusalOf(clients.ingest.createEvent({ event, waitFor: 3 }));
-    expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_ATTRIBUTES" });
-    expect(told(refusal.violations)).toEqual([
+    const rejection = await rejectionOf(clients.ingest.createEvent({ event, waitFor: 3 }));
+    expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_ATTRIBUTES" });
+    expect(summarize(rejection.violations)).toEqual([
       "event.attributes.time TIME_OUT_OF_WINDOW",
       "event.id INVALID_ATTRIBUTES",
       "wait_for STAGE_UNSUPPORTED",
     ]);
     const old = toMessage(sketch({ time: "2019-01-01T00:00:00Z" }));
-    expect(await refusalOf(clients.ingest.createEvent({ event: old, waitFor: 3 }))).toMatchObject({
+    expect(await rejectionOf(clients.ingest.createEvent({ event: old, waitFor: 3 }))).toMatchObject({
       code: Code.OutOfRange,
       reason: "TIME_OUT_OF_WINDOW",
     });
@@ -211,11 +213,11 @@ describe.each(PROTOCOLS)("CreateEvent by %s refuses", (protocol) => {
 });
 
 describe("ValidateEvent finds the same", () => {
-  test.each(CASES)("$name", async ({ event, faults }) => {
+  test.each(CASES)("$name", async ({ event, expected }) => {
     const { ingest } = createClients(weir.baseUrl, token);
     const { valid, violations } = await ingest.validateEvent({ event: toMessage(event()) });
     expect(valid).toBe(false);
-    expect(told(violations)).toEqual(placed(faults, requestPath));
+    expect(summarize(violations)).toEqual(withPaths(expected, requestPath));
   });
 
   test("and nothing in a sound event", async () => {
@@ -228,19 +230,19 @@ describe("ValidateEvent finds the same", () => {
 });
 
 /** What CASES, sent at once, were refused with. */
-function expectRefused(
+function expectRejected(
   cases: readonly Case[],
   errors: readonly (Status | undefined)[],
   path: (attribute: string) => string,
 ): void {
   expect(errors).toHaveLength(cases.length);
-  for (const [index, { name, code, faults }] of cases.entries()) {
+  for (const [index, { name, code, expected }] of cases.entries()) {
     const error = errors[index];
     if (error === undefined) throw new Error(`${name} was taken.`);
-    const refusal = statusRefusalOf(error);
-    expect([name, ...told(refusal.violations)]).toEqual([name, ...placed(faults, path)]);
-    expect([refusal.code, refusal.reason]).toEqual([code, gravest(faults)]);
-    expect(refusal.message).not.toBe("");
+    const rejection = statusRejectionOf(error);
+    expect([name, ...summarize(rejection.violations)]).toEqual([name, ...withPaths(expected, path)]);
+    expect([rejection.code, rejection.reason]).toEqual([code, primaryReason(expected)]);
+    expect(rejection.message).not.toBe("");
   }
 }
 
@@ -261,12 +263,12 @@ describe.each([
       body,
     });
     expect(response.status).toBe(400);
-    const answer = (await response.json()) as { code: string; results: { error?: JsonValue }[] };
-    expect(answer.code).toBe("invalid_argument");
-    const errors = answer.results.map(({ error }) =>
+    const json = (await response.json()) as { code: string; results: { error?: JsonValue }[] };
+    expect(json.code).toBe("invalid_argument");
+    const errors = json.results.map(({ error }) =>
       error === undefined ? undefined : fromJson(StatusSchema, error, { registry: DETAIL_TYPES }),
     );
-    expectRefused(cases, errors, path);
+    expectRejected(cases, errors, path);
   });
 });
 
@@ -281,15 +283,15 @@ describe.each([
     return fetch(`${weir.baseUrl}${route}`, { method: "POST", headers: authorized, body });
   };
 
-  test.each(HTTP_CASES)("$name", async ({ event, code, faults }) => {
-    const refusal = await httpRefusalOf(await post("/v1/events", event()));
-    expect(told(refusal.violations)).toEqual(placed(faults, path));
-    expect(refusal.code).toBe(code);
-    expect(refusal.reason).toBe(gravest(faults));
-    expect(refusal.status).toBe(gravest(faults) === "TOO_LARGE" ? 413 : 400);
+  test.each(HTTP_CASES)("$name", async ({ event, code, expected }) => {
+    const rejection = await httpRejectionOf(await post("/v1/events", event()));
+    expect(summarize(rejection.violations)).toEqual(withPaths(expected, path));
+    expect(rejection.code).toBe(code);
+    expect(rejection.reason).toBe(primaryReason(expected));
+    expect(rejection.status).toBe(primaryReason(expected) === "TOO_LARGE" ? 413 : 400);
   });
 
-  test.each(HTTP_CASES)("$name, and :validate finds the same", async ({ event, faults }) => {
+  test.each(HTTP_CASES)("$name, and :validate finds the same", async ({ event, expected }) => {
     const response = await post("/v1/events:validate", event());
     expect(response.status).toBe(200);
     const { valid, violations } = (await response.json()) as {
@@ -297,8 +299,8 @@ describe.each([
       violations: { field?: string; reason: string }[];
     };
     expect(valid).not.toBe(true);
-    expect(told(violations.map(({ field = "", reason }) => ({ field, reason })))).toEqual(
-      placed(faults, path),
+    expect(summarize(violations.map(({ field = "", reason }) => ({ field, reason })))).toEqual(
+      withPaths(expected, path),
     );
   });
 });
@@ -313,7 +315,7 @@ test("nothing that was refused is on the log", async () => {
 });
 
 /** The reason that stands for all: attributes that are wrong weigh more than sizes, sizes more than the time. */
-function gravest(faults: readonly string[]): string {
+function primaryReason(expected: readonly string[]): string {
   const order = ["INVALID_ATTRIBUTES", "TOO_LARGE", "TIME_OUT_OF_WINDOW"];
-  return order.find((reason) => faults.some((fault) => fault.endsWith(reason))) ?? "";
+  return order.find((reason) => expected.some((violation) => violation.endsWith(reason))) ?? "";
 }

@@ -19,7 +19,7 @@ import {
 import { startFaultProxy } from "../../sdk/fault-proxy.ts";
 import { readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir, type WeirOptions } from "../../support/weir.ts";
-import { createClients, refusalOf, statusRefusalOf } from "../clients.ts";
+import { createClients, rejectionOf, statusRejectionOf } from "../clients.ts";
 import { openStream, type EventStream } from "./event-stream.ts";
 import { sketch, toMessage } from "../events.ts";
 
@@ -65,8 +65,8 @@ async function idsOnLog(weir: Weir, key = ""): Promise<string[]> {
     .map(({ headers }) => headers.find(([name]) => name === "ce_id")?.[1]?.toString() ?? "");
 }
 
-function sequences(answers: readonly StreamEventsResponse[]): number[] {
-  return answers.map(({ sequence }) => Number(sequence)).toSorted((a, b) => a - b);
+function sequences(results: readonly StreamEventsResponse[]): number[] {
+  return results.map(({ sequence }) => Number(sequence)).toSorted((a, b) => a - b);
 }
 
 /** Sends events as its credit allows and reads all answers. */
@@ -75,19 +75,19 @@ async function sendAll(
   ids: readonly string[],
   source: string,
 ): Promise<StreamEventsResponse[]> {
-  const answers: StreamEventsResponse[] = [];
+  const results: StreamEventsResponse[] = [];
   let sent = 0;
-  while (answers.length < ids.length) {
+  while (results.length < ids.length) {
     const message = await stream.next();
     if (message === undefined) throw new Error("The stream ended.");
-    if (message.sequence > 0n) answers.push(message);
+    if (message.sequence > 0n) results.push(message);
     for (; stream.credit > 0 && sent < ids.length; sent += 1) {
       stream.send({ sequence: BigInt(sent + 1), event: toMessage(sketch({ id: ids[sent]!, source })) });
     }
     if (sent === ids.length) stream.end();
   }
   expect(await stream.next()).toBeUndefined();
-  return answers;
+  return results;
 }
 
 describe("a stream", () => {
@@ -102,9 +102,9 @@ describe("a stream", () => {
     async (protocol) => {
       const stream = await open(weir, protocol);
       const ids = Array.from({ length: 1_000 }, (_, index) => `${protocol}-${index}`);
-      const answers = await sendAll(stream, ids, `/stream/${protocol}`);
-      expect(sequences(answers)).toEqual(ids.map((_, index) => index + 1));
-      for (const { sequence, outcome, credit } of answers) {
+      const results = await sendAll(stream, ids, `/stream/${protocol}`);
+      expect(sequences(results)).toEqual(ids.map((_, index) => index + 1));
+      for (const { sequence, outcome, credit } of results) {
         expect(credit).toBe(1);
         expect(outcome.case).toBe("receipt");
         if (outcome.case !== "receipt") continue;
@@ -129,14 +129,14 @@ describe("a stream", () => {
     stream.send({ sequence: 9n, event: toMessage(sketch({ id: "good", source: "/refusing" })) });
     stream.send({ sequence: 10n });
     stream.end();
-    const answers = await stream.answers(3);
+    const results = await stream.results(3);
     expect(await stream.next()).toBeUndefined();
     const at = (sequence: bigint): StreamEventsResponse["outcome"] | undefined =>
-      answers.find((answer) => answer.sequence === sequence)?.outcome;
-    const [refused, missing] = [at(5n), at(10n)];
-    if (refused?.case !== "error" || missing?.case !== "error") throw new Error("They were taken.");
-    expect(statusRefusalOf(refused.value)).toEqual(await refusalOf(ingest.createEvent({ event: bad })));
-    expect(statusRefusalOf(missing.value)).toEqual(await refusalOf(ingest.createEvent({})));
+      results.find((result) => result.sequence === sequence)?.outcome;
+    const [rejected, missing] = [at(5n), at(10n)];
+    if (rejected?.case !== "error" || missing?.case !== "error") throw new Error("They were taken.");
+    expect(statusRejectionOf(rejected.value)).toEqual(await rejectionOf(ingest.createEvent({ event: bad })));
+    expect(statusRejectionOf(missing.value)).toEqual(await rejectionOf(ingest.createEvent({})));
     expect(at(9n)?.case).toBe("receipt");
     expect(await idsOnLog(weir, "/refusing")).toEqual(["good"]);
   });
@@ -149,10 +149,10 @@ describe("a stream", () => {
       for (const text of given) {
         stream.send({ sequence: BigInt(text), event: toMessage(sketch({ source })) });
       }
-      await stream.answers(given.length - 1);
-      const refusal = await refusalOf(stream.answers(1));
-      expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_SEQUENCE" });
-      expect(refusal.metadata["sequence"]).toBe(given.at(-1));
+      await stream.results(given.length - 1);
+      const rejection = await rejectionOf(stream.results(1));
+      expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_SEQUENCE" });
+      expect(rejection.metadata["sequence"]).toBe(given.at(-1));
       expect(await idsOnLog(weir, source)).toHaveLength(given.length - 1);
     },
   );
@@ -163,15 +163,15 @@ describe("a stream", () => {
       const event = toMessage(sketch({ id: `${index}`, source: "/beyond" }));
       stream.send({ sequence: BigInt(index), event });
     }
-    const answers: StreamEventsResponse[] = [];
+    const results: StreamEventsResponse[] = [];
     const reading = async (): Promise<never> => {
-      for (;;) answers.push(...(await stream.answers(1)));
+      for (;;) results.push(...(await stream.results(1)));
     };
-    const refusal = await refusalOf(reading());
-    expect(refusal).toMatchObject({ code: Code.ResourceExhausted, reason: "CREDIT_EXCEEDED" });
-    expect(refusal.metadata).toEqual({ sequence: String(answers.length + 1), window: String(WINDOW) });
-    expect(sequences(answers)).toEqual(answers.map((_, index) => index + 1));
-    expect(await idsOnLog(weir, "/beyond")).toEqual(answers.map((_, index) => `${index + 1}`));
+    const rejection = await rejectionOf(reading());
+    expect(rejection).toMatchObject({ code: Code.ResourceExhausted, reason: "CREDIT_EXCEEDED" });
+    expect(rejection.metadata).toEqual({ sequence: String(results.length + 1), window: String(WINDOW) });
+    expect(sequences(results)).toEqual(results.map((_, index) => index + 1));
+    expect(await idsOnLog(weir, "/beyond")).toEqual(results.map((_, index) => `${index + 1}`));
   });
 
   test("needs HTTP/2", async () => {
@@ -188,7 +188,7 @@ describe("a stream", () => {
     const token = await weir.token({ scope: "events.read" });
     const { ingest } = createClients(weir.baseUrl, token, "gRPC");
     const stream = openStream(ingest);
-    expect(await refusalOf(stream.next())).toMatchObject({
+    expect(await rejectionOf(stream.next())).toMatchObject({
       code: Code.PermissionDenied,
       reason: "SCOPE_MISSING",
     });
@@ -204,9 +204,9 @@ describe("a stream", () => {
         event: toMessage(sketch({ id, source: `/broken/${index % 5}` })),
       }),
     );
-    const answers = await stream.answers(20);
+    const results = await stream.results(20);
     stream.abort();
-    const acknowledged = answers.map(({ sequence }) => ids[Number(sequence) - 1]);
+    const acknowledged = results.map(({ sequence }) => ids[Number(sequence) - 1]);
     // The log is read once nothing more comes onto it.
     await expect.poll(async () => (await measure(weir)).queued).toBe(0);
     const onLog = new Set(await idsOnLog(weir, "/broken"));
@@ -232,9 +232,9 @@ test("a client that vanishes while it is answered is no fault of the server", as
       );
       stream.send({ sequence: BigInt(number), event });
     }
-    await stream.answers(1 + round);
+    await stream.results(1 + round);
     proxy.cut();
-    await expect(stream.answers(WINDOW)).rejects.toBeInstanceOf(ConnectError);
+    await expect(stream.results(WINDOW)).rejects.toBeInstanceOf(ConnectError);
   }
   await expect.poll(async () => (await measure(weir)).queued).toBe(0);
   expect(weir.log().filter(({ level }) => level === "error")).toEqual([]);
@@ -244,11 +244,11 @@ test("a full queue is waited for: no event of a stream is refused for it, and th
   const weir = await start({ env: { WEIR_PRODUCER_QUEUE: "5" } });
   const [one, other] = [await open(weir), await open(weir)];
   const idsOf = (name: string): string[] => Array.from({ length: 600 }, (_, index) => `${name}-${index}`);
-  const answers = await Promise.all([
+  const results = await Promise.all([
     sendAll(one, idsOf("one"), "/one"),
     sendAll(other, idsOf("other"), "/other"),
   ]);
-  expect(answers.flat().filter(({ outcome }) => outcome.case !== "receipt")).toEqual([]);
+  expect(results.flat().filter(({ outcome }) => outcome.case !== "receipt")).toEqual([]);
   const log = await idsOnLog(weir);
   for (const name of ["one", "other"]) {
     expect(log.filter((id) => id.startsWith(`${name}-`))).toEqual(idsOf(name));
@@ -262,16 +262,16 @@ test("a server that stops answers what it has and ends the stream, which says so
   await stream.next();
   const ids = Array.from({ length: 200 }, (_, index) => `stop-${index}`);
   ids.forEach((id, index) => stream.send({ sequence: BigInt(index + 1), event: toMessage(sketch({ id })) }));
-  const answers = await stream.answers(1);
+  const results = await stream.results(1);
   process.kill(weir.server.pid, "SIGTERM");
   const rest = async (): Promise<never> => {
-    for (;;) answers.push(...(await stream.answers(1)));
+    for (;;) results.push(...(await stream.results(1)));
   };
-  const refusal = await refusalOf(rest());
-  expect(refusal).toMatchObject({ code: Code.Unavailable, reason: "SHUTTING_DOWN", retryAfterMs: 1_000 });
+  const rejection = await rejectionOf(rest());
+  expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "SHUTTING_DOWN", retryAfterMs: 1_000 });
   // Whatever came onto the log has its answer.
   expect((await idsOnLog(weir)).toSorted()).toEqual(
-    answers.map(({ sequence }) => ids[Number(sequence) - 1]!).toSorted(),
+    results.map(({ sequence }) => ids[Number(sequence) - 1]!).toSorted(),
   );
 });
 

@@ -175,8 +175,8 @@ test("a receipt does not take a checkpoint of another log for the event's", asyn
 test("without PostgreSQL a receipt says that the event is accepted, and when it is back, stored", async () => {
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
-  await using away = await startWeir({ databaseUrl: proxy.url, workers: true });
-  const own = createClients(away.baseUrl, await away.token());
+  await using server = await startWeir({ databaseUrl: proxy.url, workers: true });
+  const own = createClients(server.baseUrl, await server.token());
   expect((await create(sketch(), 60_000, own))?.stage).toBe(Stage.STORED);
   await proxy.cut();
   expect((await create(sketch(), 2_000, own))?.stage).toBe(Stage.ACCEPTED);

@@ -1,7 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { expect, test } from "vitest";
 
-import { createClients, refusalOf } from "../clients.ts";
+import { createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
 import { journeyOf, placeOf } from "./journey.ts";
 import { publish, sql, usePoisonedBroker } from "../dead-letters/poison.ts";
@@ -56,12 +56,12 @@ test("with Kafka away PostgreSQL tells what it knows, and the answer what could 
       `dead-lettered ${placeOf(poison)} attempt 0`,
     ]);
     const unseen = { name: "events/%2Faway:none" };
-    const refusal = await refusalOf(suite.clients.search.getEventJourney(unseen));
+    const refusal = await rejectionOf(suite.clients.search.getEventJourney(unseen));
     expect(refusal).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
     expect(refusal.metadata["in_flight"]).toBeUndefined();
     expect(refusal.message).toContain("is not known: Kafka did not say");
     // Only the log could tell of this one, so nothing is said of it.
-    const only = await refusalOf(suite.clients.search.getEventJourney({ ...unseen, position: beyond }));
+    const only = await rejectionOf(suite.clients.search.getEventJourney({ ...unseen, position: beyond }));
     expect(only).toMatchObject({ code: Code.Unavailable, reason: "KAFKA_UNAVAILABLE" });
     expect(only.retryAfterMs).toBeGreaterThan(0);
     // Five questions, three of which ask Kafka, for 5 s each at most.
@@ -75,6 +75,6 @@ test("with PostgreSQL away it is unavailable, as every read is", async () => {
     until: "listening",
   });
   const { search } = createClients(weir.baseUrl, await weir.token());
-  const refusal = await refusalOf(search.getEventJourney({ name: "events/a:b" }));
+  const refusal = await rejectionOf(search.getEventJourney({ name: "events/a:b" }));
   expect(refusal).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
 }, 60_000);

@@ -1,7 +1,7 @@
 import { Code } from "@connectrpc/connect";
 import { describe, expect, test } from "vitest";
 
-import { createClients, refusalOf } from "../clients.ts";
+import { createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
 import { sql, usePoisoned } from "../dead-letters/poison.ts";
 
@@ -11,8 +11,8 @@ const suite = usePoisoned();
 describe("nothing seen", () => {
   test("says what is known: the lag, since when events are kept, what the position has", async () => {
     const name = "events/%2Fnobody:nothing";
-    const asked = (): ReturnType<typeof refusalOf> =>
-      refusalOf(suite.clients.search.getEventJourney({ name }));
+    const asked = (): ReturnType<typeof rejectionOf> =>
+      rejectionOf(suite.clients.search.getEventJourney({ name }));
     await expect.poll(async () => (await asked()).metadata["in_flight"], soon).toBe("0");
     const plain = await asked();
     expect(plain).toMatchObject({
@@ -24,7 +24,7 @@ describe("nothing seen", () => {
       /^Nothing has been seen of "events\/%2Fnobody:nothing": .*All records of the log have been consumed\. Events are kept that occurred since \d{4}-\d{2}\.$/,
     );
     const position = { topic: suite.weir.topic, partition: 0, offset: 2n ** 63n - 1n };
-    const beyond = await refusalOf(suite.clients.search.getEventJourney({ name, position }));
+    const beyond = await rejectionOf(suite.clients.search.getEventJourney({ name, position }));
     expect(beyond.message).toMatch(
       /There is no record at "\S+" partition 0 offset 9223372036854775807\. The log holds the offsets from 0 to below \d+ there\./,
     );
@@ -34,14 +34,16 @@ describe("nothing seen", () => {
     await expect
       .poll(() => suite.clients.search.getEvent(stored).then(Boolean, () => false), soon)
       .toBe(true);
-    const other = await refusalOf(suite.clients.search.getEventJourney({ ...stored, time: { seconds: 1n } }));
+    const other = await rejectionOf(
+      suite.clients.search.getEventJourney({ ...stored, time: { seconds: 1n } }),
+    );
     expect(other).toMatchObject({ metadata: { other_times: "1" } });
     expect(other.message).toContain("Events of this name at other times: 1.");
     const elsewhere = { topic: suite.weir.deadLetterTopic, partition: 0, offset: 0n };
-    const foreign = await refusalOf(suite.clients.search.getEventJourney({ name, position: elsewhere }));
+    const foreign = await rejectionOf(suite.clients.search.getEventJourney({ name, position: elsewhere }));
     expect(foreign.message).toContain(`this server reads ${suite.weir.topic} alone`);
     const far = { topic: suite.weir.topic, partition: 2 ** 31 - 1, offset: 0n };
-    expect((await refusalOf(suite.clients.search.getEventJourney({ name, position: far }))).code).toBe(
+    expect((await rejectionOf(suite.clients.search.getEventJourney({ name, position: far }))).code).toBe(
       Code.NotFound,
     );
   });
@@ -57,20 +59,20 @@ describe("nothing seen", () => {
     await expect.poll(async () => (await passed()).length, soon).toBe(1);
     await sql(suite.weir, "update consumer.checkpoint set next_offset = null, high_water = null");
     const asked = { name: "events/%2Fnobody:nothing" };
-    const refusal = await refusalOf(suite.clients.search.getEventJourney(asked));
+    const refusal = await rejectionOf(suite.clients.search.getEventJourney(asked));
     expect(refusal.metadata["in_flight"]).toBeUndefined();
     expect(refusal.message).toContain("is not known: the group has no checkpoint of some partitions");
   });
 
   const NOT_NAMES = ["", "events/a", "events/a:b:c", "events/a%00:b", "events/a:%ff", "deadLetters/a:b:0:0"];
   test.each(NOT_NAMES)("is not said of %j, which is no name", async (name) => {
-    const refusal = await refusalOf(suite.clients.search.getEventJourney({ name }));
+    const refusal = await rejectionOf(suite.clients.search.getEventJourney({ name }));
     expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_NAME" });
   });
 
   test("is not said where the request is wrong: every fault is told", async () => {
     const position = { topic: "a\0b", partition: -1, offset: -1n };
-    const refusal = await refusalOf(
+    const refusal = await rejectionOf(
       suite.clients.search.getEventJourney({ name: "x", time: { seconds: 1n, nanos: -1 }, position }),
     );
     expect(refusal.code).toBe(Code.InvalidArgument);
@@ -82,7 +84,7 @@ describe("nothing seen", () => {
       "position.offset INVALID_REQUEST",
     ]);
     const empty = { name: "events/a:b", position: {} };
-    expect((await refusalOf(suite.clients.search.getEventJourney(empty))).violations).toMatchObject([
+    expect((await rejectionOf(suite.clients.search.getEventJourney(empty))).violations).toMatchObject([
       { field: "position.topic" },
     ]);
   });
@@ -92,14 +94,14 @@ describe("nothing seen", () => {
     ["characters of four bytes", "events/%F0%9F%92%A9:a"],
     ["an id that is too long to be one", `events/a:${"b".repeat(5_000)}`],
   ])("is said of a name with %s", async (_, name) => {
-    const refusal = await refusalOf(suite.clients.search.getEventJourney({ name }));
+    const refusal = await rejectionOf(suite.clients.search.getEventJourney({ name }));
     expect(refusal).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
     expect(refusal.message.length).toBeLessThan(1_000);
   });
 
   test("needs the scope events.read", async () => {
     const writer = createClients(suite.weir.baseUrl, await suite.weir.token({ scope: "events.write" }));
-    const refusal = await refusalOf(writer.search.getEventJourney({ name: "events/a:b" }));
+    const refusal = await rejectionOf(writer.search.getEventJourney({ name: "events/a:b" }));
     expect(refusal.code).toBe(Code.PermissionDenied);
   });
 });

@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { type LogPosition } from "#gen/weir/v1/event_pb.ts";
 
 import { brokerConnection, openBroker } from "../../kafka/broker.ts";
-import { createClients, refusalOf } from "../clients.ts";
+import { createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
 import { headersOf, journeyOf, placeOf } from "./journey.ts";
 import { publish, sql, usePoisoned } from "../dead-letters/poison.ts";
@@ -250,7 +250,9 @@ describe("a journey", () => {
     const back = await journeyOf(suite.clients, { name, position: stations[2]!.position! });
     expect(back.lines).toEqual(lines);
 
-    expect((await refusalOf(suite.clients.search.getEventJourney({ name }))).reason).toBe("EVENT_NOT_FOUND");
+    expect((await rejectionOf(suite.clients.search.getEventJourney({ name }))).reason).toBe(
+      "EVENT_NOT_FOUND",
+    );
   });
 
   test("of an id that is too long for the index of the dead letters is found by its position", async () => {
@@ -266,7 +268,7 @@ describe("a journey", () => {
     await expect
       .poll(async () => (await journeyOf(suite.clients, asked).catch(() => undefined))?.lines.at(-1), soon)
       .toBe(`dead-lettered 2/${offset} attempt 0`);
-    const other = await refusalOf(
+    const other = await rejectionOf(
       suite.clients.search.getEventJourney({ ...asked, name: "events/%2Flong:y" }),
     );
     expect(other.message).toContain("Another event stands there");
@@ -312,8 +314,8 @@ test("what stood at the position on a log before this one is not the event's", a
      values (now(), $1, 1, false, $2, '/c', 'old')`,
     [position.offset, position.topic],
   );
-  const ask = (): ReturnType<typeof refusalOf> =>
-    refusalOf(suite.clients.search.getEventJourney({ name, position }));
+  const ask = (): ReturnType<typeof rejectionOf> =>
+    rejectionOf(suite.clients.search.getEventJourney({ name, position }));
   expect((await ask()).message).toContain("Another event stands there: events/%2Fc:old.");
   await suite.insertLetter({ offset: 1_000_000 });
   await sql(suite.weir, 'update consumer.dead_letter set partition = 1 where "offset" = 1000000');
@@ -343,7 +345,7 @@ describe("an event in flight", () => {
       expect(journey.event!.cloudEvent!.data.case).toBeUndefined();
       expect(journey.unknown).toEqual([]);
 
-      const unseen = await refusalOf(suite.clients.search.getEventJourney({ name: "events/%2Fd:second" }));
+      const unseen = await rejectionOf(suite.clients.search.getEventJourney({ name: "events/%2Fd:second" }));
       expect(unseen).toMatchObject({
         code: Code.NotFound,
         reason: "EVENT_NOT_FOUND",
@@ -351,7 +353,7 @@ describe("an event in flight", () => {
       });
       expect(unseen.message).toContain("2 records of the log are still to be consumed");
       const asked = { name: "events/%2Fd:second", position: first };
-      const wrong = await refusalOf(suite.clients.search.getEventJourney(asked));
+      const wrong = await rejectionOf(suite.clients.search.getEventJourney(asked));
       expect(wrong).toMatchObject({ code: Code.InvalidArgument, violations: [{ field: "position" }] });
       expect(wrong.message).toContain("events/%2Fd:first");
     });

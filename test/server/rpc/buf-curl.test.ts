@@ -25,7 +25,7 @@ let token: string;
 /** Two redrives. */
 const [OPEN, ENDED] = [1, 2].map((last) => `00000000-0000-4000-8000-00000000000${last}`);
 /** A dead letter's name. */
-let letter: string;
+let deadLetter: string;
 beforeAll(async () => {
   // Without the role that would take the redrives up.
   weir = await startWeir({ workers: true, env: { WEIR_WORKER_ROLES: "persist,index,maintain" } });
@@ -36,9 +36,9 @@ beforeAll(async () => {
     interval: 200,
   });
   const [offset] = await publish(weir, [{ partition: 1, value: Buffer.from("no event") }]);
-  letter = `deadLetters/${weir.topic.replace("events", "persist")}:${weir.topic}:1:${offset}`;
+  deadLetter = `deadLetters/${weir.topic.replace("events", "persist")}:${weir.topic}:1:${offset}`;
   await vi.waitFor(
-    () => curl(["--reflect"], "weir.admin.v1.DeadLetterAdminService/GetDeadLetter", { name: letter }),
+    () => curl(["--reflect"], "weir.admin.v1.DeadLetterAdminService/GetDeadLetter", { name: deadLetter }),
     { timeout: 20_000, interval: 200 },
   );
   await sql(
@@ -111,7 +111,7 @@ const METHODS: Readonly<Record<string, readonly [message: object | (() => object
     { changed: true, consumer: { desiredState: "DESIRED_STATE_RUNNING" } },
   ],
   "weir.admin.v1.DeadLetterAdminService/GetDeadLetter": [
-    () => ({ name: letter }),
+    () => ({ name: deadLetter }),
     { deadLetter: { reason: "UNKNOWN_MODE", record: { value: "bm8gZXZlbnQ=" } } },
   ],
   "weir.admin.v1.DeadLetterAdminService/GetDeadLetterDepth": [{}, { total: "1", letterTopicRecords: "1" }],
@@ -120,7 +120,7 @@ const METHODS: Readonly<Record<string, readonly [message: object | (() => object
     { deadLetters: [{ reason: "UNKNOWN_MODE", preview: "bm8gZXZlbnQ=" }], scanned: "1" },
   ],
   "weir.admin.v1.DeadLetterAdminService/ReplayDeadLetters": [
-    () => ({ names: [letter] }),
+    () => ({ names: [deadLetter] }),
     { plan: [{ action: "REPLAY_ACTION_REPLAY", attempt: 1 }], dryRun: true },
   ],
   "weir.admin.v1.DeadLetterAdminService/StartRedrive": [
@@ -224,17 +224,17 @@ describe("buf curl", () => {
       const own = Object.entries(METHODS).filter(
         ([method]) => flags[1] !== "proto" || method.startsWith("weir."),
       );
-      it.each(own)("calls %s", async (method, [message, answer]) => {
-        const asked = typeof message === "function" ? (message as () => object)() : message;
-        expect(await curl(flags, method, asked)).toMatchObject(answer);
+      it.each(own)("calls %s", async (method, [message, expected]) => {
+        const request = typeof message === "function" ? (message as () => object)() : message;
+        expect(await curl(flags, method, request)).toMatchObject(expected);
       });
     });
   }
 
   it.each(["grpc", "grpcweb"])("calls by --protocol %s", async (protocol) => {
-    const [message, answer] = METHODS["weir.v1.SearchService/GetEvent"]!;
+    const [message, expected] = METHODS["weir.v1.SearchService/GetEvent"]!;
     const flags = ["--reflect", "--protocol", protocol];
-    expect(await curl(flags, "weir.v1.SearchService/GetEvent", message)).toMatchObject(answer);
+    expect(await curl(flags, "weir.v1.SearchService/GetEvent", message)).toMatchObject(expected);
   });
 
   it.each([
@@ -249,22 +249,22 @@ describe("buf curl", () => {
     call.stdin.end(sent);
     const [output, [code]] = await Promise.all([call.stdout.toArray(), once(call, "exit")]);
     expect(code).toBe(0);
-    const answers = Buffer.concat(output as Buffer[]).toString();
-    expect(answers.match(/"credit": ?\d+/g)).toHaveLength(4);
-    expect(answers.match(/"receipt"/g)).toHaveLength(3);
+    const responses = Buffer.concat(output as Buffer[]).toString();
+    expect(responses.match(/"credit": ?\d+/g)).toHaveLength(4);
+    expect(responses.match(/"receipt"/g)).toHaveLength(3);
   });
 
   it("audits the log, a message for each partition", async () => {
     const url = `${weir.baseUrl}/weir.admin.v1.AccountingService/AuditLog`;
     const output = await buf("-H", `authorization: Bearer ${token}`, "--data", "{}", url);
-    const told = JSON.parse(`[${output.trim().replaceAll("}\n{", "},{")}]`) as Record<string, unknown>[];
-    expect(told.map(({ topic, group }) => [topic, group])).toEqual(
+    const messages = JSON.parse(`[${output.trim().replaceAll("}\n{", "},{")}]`) as Record<string, unknown>[];
+    expect(messages.map(({ topic, group }) => [topic, group])).toEqual(
       Array(3).fill([weir.topic, expect.stringContaining("test.persist.")]),
     );
-    expect(told).toContainEqual(
+    expect(messages).toContainEqual(
       expect.objectContaining({ stored: "1", highWater: expect.any(String) as string }),
     );
-    expect(told.filter(({ unaccounted }) => unaccounted !== undefined)).toEqual([]);
+    expect(messages.filter(({ unaccounted }) => unaccounted !== undefined)).toEqual([]);
   });
 
   it("exports events, with their data", async () => {
@@ -318,7 +318,7 @@ describe("buf curl", () => {
       const own = command
         .replace("npx buf", BUF)
         .replace("events/%2Fshop:order-1", NAME)
-        .replace(/deadLetters\/[^"]*/, letter)
+        .replace(/deadLetters\/[^"]*/, deadLetter)
         .replace("consumers/weir.persist.v1", consumer());
       await promisify(exec)(own, { cwd: ROOT, env });
     }
@@ -330,8 +330,8 @@ describe("buf curl", () => {
 
   it("is told why it is refused: by the exit code, and by details in words", async () => {
     const read = await weir.token({ scope: "events.read" });
-    const refused = curl(["--reflect"], "weir.v1.IngestService/CreateEvent", { event: EVENT }, read);
-    const { code, stderr } = await refused.then(
+    const rejected = curl(["--reflect"], "weir.v1.IngestService/CreateEvent", { event: EVENT }, read);
+    const { code, stderr } = await rejected.then(
       () => expect.fail("accepted"),
       (error: unknown) => error as { code: number; stderr: string },
     );

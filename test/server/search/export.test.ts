@@ -14,7 +14,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, PROTOCOLS, refusalOf } from "../clients.ts";
+import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
 
 const COUNT = 1_500;
 const BIG = 300;
@@ -154,11 +154,11 @@ describe("ExportEvents", () => {
   test("says all that is wrong before it begins", async () => {
     const next = (request: object): Promise<unknown> =>
       clients.search.exportEvents(request)[Symbol.asyncIterator]().next();
-    const refusal = await refusalOf(next({ filter: "typ = x", orderBy: "id", pageToken: "made-up" }));
+    const refusal = await rejectionOf(next({ filter: "typ = x", orderBy: "id", pageToken: "made-up" }));
     expect(refusal.code).toBe(Code.InvalidArgument);
     expect(refusal.violations.map(({ field }) => field)).toEqual(["filter", "order_by", "page_token"]);
     const { nextPageToken: pageToken } = await clients.search.searchEvents({ pageSize: 1 });
-    expect(await refusalOf(next({ filter: "id = x", pageToken }))).toMatchObject({
+    expect(await rejectionOf(next({ filter: "id = x", pageToken }))).toMatchObject({
       reason: "INVALID_PAGE_TOKEN",
     });
   });
@@ -169,7 +169,7 @@ describe("ExportEvents", () => {
       .exportEvents({ filter: "type = big" }, { signal: gone.signal })
       [Symbol.asyncIterator]();
     expect((await running.next()).done).toBe(false);
-    const refusal = await refusalOf(clients.search.exportEvents({})[Symbol.asyncIterator]().next());
+    const refusal = await rejectionOf(clients.search.exportEvents({})[Symbol.asyncIterator]().next());
     expect(refusal).toMatchObject({
       code: Code.Unavailable,
       reason: "STREAM_CAPACITY",

@@ -12,7 +12,7 @@ import { MAX_TAIL } from "#postgres/rollups/counts.ts";
 
 import { type EventSketch, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, PROTOCOLS, refusalOf } from "../clients.ts";
+import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
 
 const HOUR_MS = 3_600_000;
 /** The end of the present hour. */
@@ -240,12 +240,12 @@ test.each([
   ],
   ["a time beyond the year 9999", { endTime: { seconds: 2n ** 40n, nanos: 0 } }, "years 0001 to 9999"],
 ] as const)("%s is refused", async (_, request, text) => {
-  const refusal = await refusalOf(clients.overview.getOverview(request));
+  const refusal = await rejectionOf(clients.overview.getOverview(request));
   expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
   expect(JSON.stringify(refusal.violations)).toContain(text);
 });
 
 test("it wants the scope events.read", async () => {
   const { overview } = createClients(weir.baseUrl, await weir.token({ scope: "events.write" }));
-  expect(await refusalOf(overview.getOverview(LAST_DAY))).toMatchObject({ code: Code.PermissionDenied });
+  expect(await rejectionOf(overview.getOverview(LAST_DAY))).toMatchObject({ code: Code.PermissionDenied });
 });

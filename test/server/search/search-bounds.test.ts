@@ -6,7 +6,7 @@ import { Summary } from "#gen/weir/v1/search_pb.ts";
 
 import { untilReady } from "../../../dev/process/child.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, refusalOf } from "../clients.ts";
+import { createClients, rejectionOf } from "../clients.ts";
 
 /** One statement. */
 const PAGE = { summaries: [Summary.NONE] };
@@ -45,12 +45,12 @@ test("a read that hangs is ended, those behind it are refused in time, and the n
   try {
     await blocker.query("begin");
     await blocker.query("lock table events.event in access exclusive mode");
-    const running = refusalOf(search.searchEvents(PAGE));
+    const running = rejectionOf(search.searchEvents(PAGE));
     await untilMetric('weir_database_connections{pool="read",state="used"}', 1);
-    const waiting = refusalOf(search.getEvent({ name: "events/a:b" }));
+    const waiting = rejectionOf(search.getEvent({ name: "events/a:b" }));
     await untilMetric("weir_search_waiting", 1);
 
-    const [overflow, late] = [await refusalOf(search.searchEvents(PAGE)), await waiting];
+    const [overflow, late] = [await rejectionOf(search.searchEvents(PAGE)), await waiting];
     for (const refusal of [overflow, late]) {
       expect(refusal).toMatchObject({
         code: Code.Unavailable,
@@ -82,7 +82,7 @@ test("a read whose deadline comes first gives its place back", async () => {
     await blocker.query("lock table events.event in access exclusive mode");
     const running = search.searchEvents(PAGE);
     await untilMetric('weir_database_connections{pool="read",state="used"}', 1);
-    const impatient = refusalOf(search.searchEvents(PAGE, { timeoutMs: 1_500 }));
+    const impatient = rejectionOf(search.searchEvents(PAGE, { timeoutMs: 1_500 }));
     await untilMetric("weir_search_waiting", 1);
     expect((await impatient).code).toBe(Code.DeadlineExceeded);
     await untilMetric("weir_search_waiting", 0);

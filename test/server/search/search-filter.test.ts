@@ -10,7 +10,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, PROTOCOLS, refusalOf } from "../clients.ts";
+import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
 
 let weir: Weir;
 let token: string;
@@ -77,7 +77,7 @@ describe("SearchEvents with a filter", () => {
     expect([...ids(first), ...ids(second)]).toEqual(Array.from({ length: 25 }, (_, at) => `e${48 - 2 * at}`));
     expect(second.nextPageToken).toBe("");
     for (const other of ["", "source = /even", "source = /even ext.tenant = other"]) {
-      const refusal = await refusalOf(clients.search.searchEvents({ filter: other, pageToken }));
+      const refusal = await rejectionOf(clients.search.searchEvents({ filter: other, pageToken }));
       expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_PAGE_TOKEN" });
     }
   });
@@ -97,7 +97,7 @@ describe("SearchEvents with a filter", () => {
     async (protocol) => {
       const { search } = createClients(weir.baseUrl, token, protocol);
       const filter = 'typ = "a" severity > BAD "unclosed';
-      const refusal = await refusalOf(
+      const refusal = await rejectionOf(
         search.searchEvents({ filter, pageSize: -1, pageToken: "made-up", orderBy: "id" }),
       );
       expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_PAGE_SIZE" });
@@ -121,7 +121,7 @@ describe("SearchEvents with a filter", () => {
         expect.objectContaining({ field: "page_token", reason: "INVALID_PAGE_TOKEN" }),
         expect.objectContaining({ field: "page_size" }),
       ]);
-      const alone = await refusalOf(search.searchEvents({ filter: "type = a AND tags = b" }));
+      const alone = await rejectionOf(search.searchEvents({ filter: "type = a AND tags = b" }));
       expect(alone).toMatchObject({
         reason: "INVALID_FILTER",
         metadata: { position: "13", suggestion: "tags:b" },
@@ -213,7 +213,7 @@ describe("the summaries of a search", () => {
 
   test("that there are not are refused, each by its place", async () => {
     const summaries = [Summary.TOTAL, Summary.UNSPECIFIED, 9 as Summary];
-    const refusal = await refusalOf(clients.search.searchEvents({ summaries }));
+    const refusal = await rejectionOf(clients.search.searchEvents({ summaries }));
     expect(refusal.violations.map(({ field }) => field)).toEqual(["summaries[1]", "summaries[2]"]);
   });
 });

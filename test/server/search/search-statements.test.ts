@@ -9,7 +9,7 @@ import { type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
 import { SEARCH_SETTINGS } from "#postgres/search/search.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { createErrorFunnel } from "../../../server/rpc/error-funnel.ts";
+import { createErrorMapper } from "../../../server/rpc/error-mapper.ts";
 import { createSearchService } from "../../../server/search/service.ts";
 import { createSemaphore, type SemaphoreOptions } from "../../../server/semaphore.ts";
 import { openDatabase, sketchEvent } from "../../postgres/fixture.ts";
@@ -17,7 +17,7 @@ import { createTestDatabase, type TestDatabase } from "../../support/database.ts
 import { silentLogger } from "../../support/logger.ts";
 import { isStatisticsQuery } from "../../support/recorded-statements.ts";
 import { createToken, startRpcServer } from "../../support/rpc-server.ts";
-import { refusalOf } from "../clients.ts";
+import { rejectionOf } from "../clients.ts";
 
 // The service as the server has it, with its statements looked at on their way to PostgreSQL.
 
@@ -83,7 +83,7 @@ async function serve(
             exportTurns: createSemaphore({ concurrency: 1, queue: 0, waitMs: 0 }),
             facetExtensions: options.facetExtensions ?? [],
             telemetry: silentTelemetry,
-            funnel: createErrorFunnel(log, 1),
+            funnel: createErrorMapper(log, 1),
             log: { admin: noLog, topic: "events", partitions: 1, group: "group" },
           }),
         ),
@@ -216,7 +216,7 @@ describe("SearchEvents", () => {
   test("that takes too long says what to narrow", async () => {
     await using searching = await serve({ database: { statementTimeoutMs: 500 } });
     await using _ = await lockEvents();
-    const refusal = await refusalOf(searching.search.searchEvents({ filter: "id = x" }));
+    const refusal = await rejectionOf(searching.search.searchEvents({ filter: "id = x" }));
     expect(refusal).toMatchObject({ code: Code.DeadlineExceeded, reason: "QUERY_TIMEOUT" });
     expect(refusal.message).toContain("bound the time, such as time >= now-1d.");
   });
@@ -224,7 +224,7 @@ describe("SearchEvents", () => {
   test("fails where its page does, and what still runs of it ends", async () => {
     await using searching = await serve({ database: { statementTimeoutMs: 60_000 } });
     await using _ = await lockEvents();
-    const call = refusalOf(searching.search.searchEvents({}));
+    const call = rejectionOf(searching.search.searchEvents({}));
     await untilActive(4);
     const { rowCount } = await observer.query(
       `select pg_terminate_backend(pid) from pg_stat_activity where application_name = $1 and state = 'active' and query like 'select source%'`,
@@ -244,7 +244,7 @@ describe("SearchEvents", () => {
     gone.abort();
     await expect(call).rejects.toMatchObject({ code: Code.Canceled });
     await untilActive(0);
-    const late = refusalOf(searching.search.searchEvents({}, { timeoutMs: 300 }));
+    const late = rejectionOf(searching.search.searchEvents({}, { timeoutMs: 300 }));
     expect((await late).code).toBe(Code.DeadlineExceeded);
     await untilActive(0);
   });
@@ -255,7 +255,7 @@ describe("SearchEvents", () => {
     const lock = stack.use(await lockEvents());
     const two = Promise.all([searching.search.searchEvents({}), searching.search.searchEvents({})]);
     await untilActive(8);
-    expect(await refusalOf(searching.search.searchEvents({}))).toMatchObject({
+    expect(await rejectionOf(searching.search.searchEvents({}))).toMatchObject({
       code: Code.Unavailable,
       reason: "SEARCH_CAPACITY",
     });

@@ -11,7 +11,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { type EventSketch, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, PROTOCOLS, refusalOf } from "../clients.ts";
+import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
 
 let weir: Weir;
 let token: string;
@@ -162,7 +162,7 @@ describe("SearchEvents", () => {
   test.each(PROTOCOLS)("tells every fault of a request at once, by %s", async (protocol) => {
     const { search } = createClients(weir.baseUrl, token, protocol);
     const request = { filter: 'typ = "a"', orderBy: "id", pageSize: -1, pageToken: "made-up" };
-    const refusal = await refusalOf(search.searchEvents(request));
+    const refusal = await rejectionOf(search.searchEvents(request));
     expect(refusal.code).toBe(Code.InvalidArgument);
     expect(refusal.violations.map(({ field, reason }) => `${field} ${reason}`).toSorted()).toEqual([
       "filter INVALID_FILTER",
@@ -181,7 +181,7 @@ describe("SearchEvents", () => {
       ["time", altered],
       ["time", nextPageToken.slice(1)],
     ] as const) {
-      const refusal = await refusalOf(clients.search.searchEvents({ orderBy, pageToken }));
+      const refusal = await rejectionOf(clients.search.searchEvents({ orderBy, pageToken }));
       expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_PAGE_TOKEN" });
       expect(refusal.violations.map(({ field }) => field)).toEqual(["page_token"]);
     }
@@ -290,21 +290,21 @@ describe("GetEvent", () => {
     const second = await clients.search.getEvent({ name, time: at("2026-11-20T00:00:00Z", 1_999) });
     expect(second.event?.timeText).toBe(times[1]);
     expect(second.otherTimes).toHaveLength(2);
-    const refusal = await refusalOf(clients.search.getEvent({ name, time: at("2026-11-18T00:00:00Z", 0) }));
+    const refusal = await rejectionOf(clients.search.getEvent({ name, time: at("2026-11-18T00:00:00Z", 0) }));
     expect(refusal).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
   });
 
   test.each(PROTOCOLS)("says what is not there, and what cannot be, by %s", async (protocol) => {
     const { search } = createClients(weir.baseUrl, token, protocol);
     for (const name of ["events/%2Fs:nowhere", "events/%00:%00"]) {
-      const refusal = await refusalOf(search.getEvent({ name }));
+      const refusal = await rejectionOf(search.getEvent({ name }));
       expect(refusal).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
       expect(refusal.message).toContain(name);
     }
     const time = { seconds: 253_402_300_800n, nanos: 0 };
     // JSON cannot even write such a time.
     const request = protocol === "Connect JSON" ? { name: "events/a" } : { name: "events/a", time };
-    const refusal = await refusalOf(search.getEvent(request));
+    const refusal = await rejectionOf(search.getEvent(request));
     expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_NAME" });
     const fields = protocol === "Connect JSON" ? ["name"] : ["name", "time"];
     expect(refusal.violations.map(({ field }) => field)).toEqual(fields);
@@ -322,6 +322,6 @@ describe("GetEvent", () => {
     "events/%zz:a",
     "events/%ff:a",
   ])("refuses the name %j", async (name) => {
-    expect(await refusalOf(clients.search.getEvent({ name }))).toMatchObject({ reason: "INVALID_NAME" });
+    expect(await rejectionOf(clients.search.getEvent({ name }))).toMatchObject({ reason: "INVALID_NAME" });
   });
 });

@@ -7,7 +7,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { OnLag } from "#gen/weir/v1/tail_pb.ts";
 import { before, retirePartitions } from "#postgres/schema/retention.ts";
 
-import { refusalOf } from "../clients.ts";
+import { rejectionOf } from "../clients.ts";
 import { openTail, placeOf, storedPlace, useTails } from "./tailing.ts";
 
 /** The smallest ring there may be: 256 events without data. */
@@ -225,7 +225,7 @@ describe("the place of a tail is given up", () => {
   });
 
   test("when it is refused", async () => {
-    await refusalOf(suite.clients.tail.tailEvents({ filter: "typ = x" })[Symbol.asyncIterator]().next());
+    await rejectionOf(suite.clients.tail.tailEvents({ filter: "typ = x" })[Symbol.asyncIterator]().next());
     expect(await suite.metric("weir_tail_streams")).toBe(0);
   });
 });
@@ -262,7 +262,7 @@ describe("a place from which retention has removed events", () => {
 
     const start = { case: "cursor", value: cursor } as const;
     const expired = async (request: object) =>
-      refusalOf(suite.clients.tail.tailEvents(request)[Symbol.asyncIterator]().next());
+      rejectionOf(suite.clients.tail.tailEvents(request)[Symbol.asyncIterator]().next());
     // How far retention has come is looked up every few seconds.
     await expect
       .poll(async () => (await expired({ start }).catch(() => undefined))?.reason, { timeout: 15_000 })

@@ -9,7 +9,7 @@ import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { createProxy, openDatabase } from "../../postgres/fixture.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, refusalOf } from "../clients.ts";
+import { type Clients, createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
 import { createStore, groupOf, openTail, placeOf, storedPlace, type TailRequest } from "./tailing.ts";
 
@@ -124,12 +124,12 @@ test("while PostgreSQL is away a tail is alive, and goes on where it was; none c
     .tailEvents({ start: { case: "last", value: 1 } })
     [Symbol.asyncIterator]()
     .next();
-  expect(await refusalOf(opened)).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
+  expect(await rejectionOf(opened)).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
   await proxy.restore();
   expect((await tail.events(3)).map(placeOf)).toEqual(during.map(storedPlace));
 
   await using another = await openTail(clients, request);
-  const third = await refusalOf(clients.tail.tailEvents({})[Symbol.asyncIterator]().next());
+  const third = await rejectionOf(clients.tail.tailEvents({})[Symbol.asyncIterator]().next());
   expect(third).toMatchObject({ code: Code.Unavailable, reason: "TAIL_CAPACITY", retryAfterMs: 1_000 });
   expect(third.metadata).toEqual({ limit: "2", setting: "WEIR_TAIL_STREAMS" });
   const after = await store({});
@@ -137,7 +137,7 @@ test("while PostgreSQL is away a tail is alive, and goes on where it was; none c
     expect((await each.events(1)).map(placeOf)).toEqual(after.map(storedPlace));
 
   // A server that stops says so.
-  const ended = refusalOf(tail.next());
+  const ended = rejectionOf(tail.next());
   await weir.server.stop();
   expect(await ended).toMatchObject({ code: Code.Unavailable, reason: "SHUTTING_DOWN" });
 }, 120_000);

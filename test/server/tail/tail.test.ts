@@ -9,7 +9,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { dataOf } from "../../../sdk/cloudevents/cloud-event.ts";
 import { sketchEvent } from "../../postgres/fixture.ts";
-import { PROTOCOLS, refusalOf } from "../clients.ts";
+import { PROTOCOLS, rejectionOf } from "../clients.ts";
 import { groupOf, openTail, placeOf, storedPlace, storeSeen, type TailRequest, useTails } from "./tailing.ts";
 
 const suite = useTails();
@@ -118,7 +118,9 @@ describe("TailEvents", () => {
   test("is refused where its cursor is past all that there is, and does not hide what comes", async () => {
     await using tail = await openTail(suite.clients, {});
     const start = { case: "cursor", value: `${tail.cursor}~0.99999999` } as const;
-    const refusal = await refusalOf(suite.clients.tail.tailEvents({ start })[Symbol.asyncIterator]().next());
+    const refusal = await rejectionOf(
+      suite.clients.tail.tailEvents({ start })[Symbol.asyncIterator]().next(),
+    );
     expect(refusal).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
   });
 
@@ -234,9 +236,11 @@ describe("TailEvents", () => {
         log_since = clock_timestamp() where topic = $1 and partition = 8`,
       [suite.weir.topic],
     );
-    const ended = await refusalOf(tail.next());
+    const ended = await rejectionOf(tail.next());
     expect(ended).toMatchObject({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED" });
-    const refused = await refusalOf(suite.clients.tail.tailEvents({ start })[Symbol.asyncIterator]().next());
+    const refused = await rejectionOf(
+      suite.clients.tail.tailEvents({ start })[Symbol.asyncIterator]().next(),
+    );
     expect(refused).toMatchObject({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED" });
     expect(await moved.next()).toMatchObject({ case: "gap", value: { reason: "EXPIRED" } });
 
@@ -271,7 +275,7 @@ describe("TailEvents", () => {
 
   test("says all that is wrong before it begins", async () => {
     const refused = (request: TailRequest) =>
-      refusalOf(suite.clients.tail.tailEvents(request)[Symbol.asyncIterator]().next());
+      rejectionOf(suite.clients.tail.tailEvents(request)[Symbol.asyncIterator]().next());
     const all = await refused({
       filter: "typ = x",
       start: { case: "cursor", value: "made-up" },

@@ -50,14 +50,14 @@ async function send(head: http2.OutgoingHttpHeaders, body?: Uint8Array): Promise
   const session = http2.connect(server.url);
   try {
     const stream = session.request({ ...headers, ...head });
-    let told = "";
-    const note = (name: string, value: unknown): void => void (told += `${name}: ${String(value)}\n`);
+    let received = "";
+    const note = (name: string, value: unknown): void => void (received += `${name}: ${String(value)}\n`);
     stream.on("trailers", (fields) => Object.entries(fields).forEach(([name, value]) => note(name, value)));
     const responded = once(stream, "response") as Promise<[http2.IncomingHttpHeaders]>;
     stream.end(body);
-    for await (const chunk of stream) told += Buffer.from(chunk as Uint8Array).toString("latin1");
+    for await (const chunk of stream) received += Buffer.from(chunk as Uint8Array).toString("latin1");
     Object.entries((await responded)[0]).forEach(([name, value]) => note(name, value));
-    return told.replaceAll("%20", " ").replaceAll("%2C", ",").replaceAll("%22", '"');
+    return received.replaceAll("%20", " ").replaceAll("%2C", ",").replaceAll("%22", '"');
   } finally {
     session.destroy();
   }
@@ -70,14 +70,14 @@ function frame(message: Uint8Array, flags = 0): Uint8Array {
   return Buffer.concat([head, message]);
 }
 
-type Ways = Readonly<
+type Transports = Readonly<
   Record<
     string,
     { type: string; path?: string; more?: Record<string, string>; wrap: (m: Buffer) => Uint8Array }
   >
 >;
 
-const WAYS: Ways = {
+const TRANSPORTS: Transports = {
   "a plain call of Connect": { type: "application/json", wrap: (m) => m },
   "a call of Connect that the library serves": {
     type: "application/json",
@@ -109,30 +109,30 @@ const WAYS: Ways = {
   "gRPC-Web": { type: "application/grpc-web+json", wrap: (m) => frame(m) },
 };
 
-describe.each(Object.entries(WAYS))("by %s", (_, { type, path = CREATE, more, wrap }) => {
+describe.each(Object.entries(TRANSPORTS))("by %s", (_, { type, path = CREATE, more, wrap }) => {
   const call = async (text: string): Promise<string> => {
     const body = wrap(Buffer.from(text, "latin1"));
     const length = { "content-length": String(body.byteLength) };
     return await send({ ":method": "POST", ":path": path, "content-type": type, ...length, ...more }, body);
   };
-  const refused = /invalid_argument|grpc-status: ?3/;
+  const rejected = /invalid_argument|grpc-status: ?3/;
 
   it("UTF-8 is taken", async () => {
-    expect(await call('{"event":{"id":"order-\xc3\xa9"}}')).not.toMatch(refused);
+    expect(await call('{"event":{"id":"order-\xc3\xa9"}}')).not.toMatch(rejected);
     expect(seen).toEqual(["order-é"]);
   });
 
   it("what is not UTF-8 is refused, and never becomes another text", async () => {
-    const told = await call('{"event":{"id":"order-\xe9"}}');
-    expect(told).toMatch(refused);
-    expect(told).toContain("is not UTF-8, which JSON must be");
+    const received = await call('{"event":{"id":"order-\xe9"}}');
+    expect(received).toMatch(rejected);
+    expect(received).toContain("is not UTF-8, which JSON must be");
     expect(seen).toEqual([]);
   });
 
   it("a field that nobody knows is refused by its name", async () => {
-    const told = await call('{"event":{"id":"a","texData":"lost"}}');
-    expect(told).toMatch(refused);
-    expect(told).toContain("texData");
+    const received = await call('{"event":{"id":"a","texData":"lost"}}');
+    expect(received).toMatch(rejected);
+    expect(received).toContain("texData");
     expect(seen).toEqual([]);
   });
 
@@ -141,9 +141,9 @@ describe.each(Object.entries(WAYS))("by %s", (_, { type, path = CREATE, more, wr
       '{"event":{"id":"a"},"event":{"id":"b"}}',
       '{"event":{"id":"a","attributes":{"tenant":{"ceString":"a"},"t\\u0065nant":{"ceString":"b"}}}}',
     ]) {
-      const told = await call(text);
-      expect(told).toMatch(refused);
-      expect(told).toMatch(/has the member \W*(event|tenant)\W* more than once/);
+      const received = await call(text);
+      expect(received).toMatch(rejected);
+      expect(received).toMatch(/has the member \W*(event|tenant)\W* more than once/);
     }
     expect(seen).toEqual([]);
   });
@@ -151,7 +151,7 @@ describe.each(Object.entries(WAYS))("by %s", (_, { type, path = CREATE, more, wr
   it("an enum's name that nobody knows is refused", async () => {
     const field =
       path === STREAM ? '"event":{"attributes":{"a":{"ceBool":true}}}' : '"waitFor":"STAGE_STOERD"';
-    expect(await call(`{${field}}`)).toMatch(refused);
+    expect(await call(`{${field}}`)).toMatch(rejected);
     expect(seen).toEqual([]);
   });
 });

@@ -29,45 +29,46 @@ const VERSIONS = [
 ] as const;
 
 type Version = (typeof VERSIONS)[number][1];
-type Question = NonNullable<Parameters<ReturnType<typeof createAsk>>[number]>;
+type Request = NonNullable<Parameters<ReturnType<typeof createQuery>>[number]>;
 
 /** Asks the questions on one stream and gives the answers. */
-function createAsk(version: Version = ServerReflection) {
+function createQuery(version: Version = ServerReflection) {
   const client = createClient(
     version as typeof ServerReflection,
     createGrpcTransport({ baseUrl: server.url }),
   );
   return async (
-    ...questions: { case: string; value: string | { containingType: string; extensionNumber: number } }[]
+    ...queries: { case: string; value: string | { containingType: string; extensionNumber: number } }[]
   ): Promise<ServerReflectionResponse["messageResponse"][]> => {
-    const requests = questions.map((messageRequest) => ({ host: "h", messageRequest }));
-    const answers: ServerReflectionResponse["messageResponse"][] = [];
+    const requests = queries.map((messageRequest) => ({ host: "h", messageRequest }));
+    const responses: ServerReflectionResponse["messageResponse"][] = [];
     async function* send(): AsyncGenerator<never> {
       for (const request of requests) yield request as never;
     }
     for await (const { messageResponse, validHost, originalRequest } of client.serverReflectionInfo(send())) {
       expect([validHost, originalRequest?.messageRequest.case]).toEqual([
         "h",
-        questions[answers.length]?.case,
+        queries[responses.length]?.case,
       ]);
-      answers.push(messageResponse);
+      responses.push(messageResponse);
     }
-    return answers;
+    return responses;
   };
 }
 
 /** The names of the files of an answer, in its order. */
-function filesOf(answer: ServerReflectionResponse["messageResponse"] | undefined): string[] {
-  if (answer?.case !== "fileDescriptorResponse") throw new Error(`No files but ${JSON.stringify(answer)}`);
-  return answer.value.fileDescriptorProto.map((bytes) => fromBinary(FileDescriptorProtoSchema, bytes).name);
+function filesOf(response: ServerReflectionResponse["messageResponse"] | undefined): string[] {
+  if (response?.case !== "fileDescriptorResponse")
+    throw new Error(`No files but ${JSON.stringify(response)}`);
+  return response.value.fileDescriptorProto.map((bytes) => fromBinary(FileDescriptorProtoSchema, bytes).name);
 }
 
-const bySymbol = (value: string): Question => ({ case: "fileContainingSymbol", value });
+const bySymbol = (value: string): Request => ({ case: "fileContainingSymbol", value });
 
 describe.each(VERSIONS)("reflection %s", (_, version) => {
   it("lists the services that are served, itself among them", async () => {
-    const [answer] = await createAsk(version)({ case: "listServices", value: "" });
-    expect(answer).toMatchObject({
+    const [response] = await createQuery(version)({ case: "listServices", value: "" });
+    expect(response).toMatchObject({
       case: "listServicesResponse",
       value: {
         service: [
@@ -82,8 +83,8 @@ describe.each(VERSIONS)("reflection %s", (_, version) => {
   });
 
   it("gives a file with everything that it imports", async () => {
-    const [answer] = await createAsk(version)({ case: "fileByFilename", value: "weir/v1/ingest.proto" });
-    const files = filesOf(answer);
+    const [response] = await createQuery(version)({ case: "fileByFilename", value: "weir/v1/ingest.proto" });
+    const files = filesOf(response);
     expect(files[0]).toBe("weir/v1/ingest.proto");
     expect(files.slice(1).toSorted()).toEqual([
       "google/protobuf/any.proto",
@@ -111,12 +112,12 @@ describe.each(VERSIONS)("reflection %s", (_, version) => {
     ["google.rpc.ErrorInfo", "google/rpc/error_details.proto"],
     ["google.protobuf.MethodOptions", "google/protobuf/descriptor.proto"],
   ])("finds the file of %s", async (symbol, file) => {
-    expect(filesOf((await createAsk(version)(bySymbol(symbol)))[0])[0]).toBe(file);
+    expect(filesOf((await createQuery(version)(bySymbol(symbol)))[0])[0]).toBe(file);
   });
 
   it("knows extensions by type and number", async () => {
     const type = "google.protobuf.MethodOptions";
-    const [file, numbers, none] = await createAsk(version)(
+    const [file, numbers, none] = await createQuery(version)(
       { case: "fileContainingExtension", value: { containingType: type, extensionNumber: 50_801 } },
       { case: "allExtensionNumbersOfType", value: type },
       { case: "allExtensionNumbersOfType", value: "weir.v1.Receipt" },
@@ -127,7 +128,7 @@ describe.each(VERSIONS)("reflection %s", (_, version) => {
   });
 
   it("says for each question that it does not know, and goes on", async () => {
-    const answers = await createAsk(version)(
+    const responses = await createQuery(version)(
       bySymbol("weir.v1.Nothing"),
       bySymbol("weir.v1"),
       bySymbol("weir.v1.IngestService.Nothing"),
@@ -136,31 +137,31 @@ describe.each(VERSIONS)("reflection %s", (_, version) => {
       { case: "allExtensionNumbersOfType", value: "weir.v1.Nothing" },
       bySymbol("weir.v1.Receipt"),
     );
-    const codes = answers.map((answer) =>
-      answer.case === "errorResponse" ? answer.value.errorCode : "found",
+    const codes = responses.map((response) =>
+      response.case === "errorResponse" ? response.value.errorCode : "found",
     );
     expect(codes).toEqual([5, 5, 5, 5, 5, 5, "found"]);
-    expect(answers[0]).toMatchObject({ value: { errorMessage: "There is no symbol weir.v1.Nothing." } });
+    expect(responses[0]).toMatchObject({ value: { errorMessage: "There is no symbol weir.v1.Nothing." } });
   });
 });
 
 describe("a reflection stream", () => {
   it("sends each file once", async () => {
-    const answers = await createAsk()(
+    const responses = await createQuery()(
       bySymbol("weir.v1.IngestService"),
       bySymbol("weir.v1.SearchService"),
       bySymbol("weir.v1.SearchService"),
     );
-    const [first, second, third] = answers.map(filesOf);
+    const [first, second, third] = responses.map(filesOf);
     expect(first).toContain("weir/v1/event.proto");
     expect(second).toEqual(["weir/v1/search.proto", "google/protobuf/duration.proto"]);
     expect(third).toEqual(["weir/v1/search.proto"]);
   });
 
   it("answers a thousand questions and no more", async () => {
-    const questions = Array.from({ length: 1_001 }, () => bySymbol("weir.v1.Nothing"));
-    expect(await createAsk()(...questions.slice(1))).toHaveLength(1_000);
-    const error = await createAsk()(...questions).catch((reason: unknown) => ConnectError.from(reason));
+    const queries = Array.from({ length: 1_001 }, () => bySymbol("weir.v1.Nothing"));
+    expect(await createQuery()(...queries.slice(1))).toHaveLength(1_000);
+    const error = await createQuery()(...queries).catch((reason: unknown) => ConnectError.from(reason));
     expect(error).toMatchObject({ code: Code.ResourceExhausted });
     expect((error as ConnectError).findDetails(ErrorInfoSchema)[0]).toMatchObject({
       reason: "STREAM_CAPACITY",

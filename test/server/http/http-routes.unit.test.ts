@@ -3,7 +3,7 @@ import * as http2 from "node:http2";
 import * as net from "node:net";
 import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
 import { afterEach, describe, expect, it } from "vitest";
-import { jsonAnswer, textAnswer } from "../../../server/http/http-answer.ts";
+import { jsonResponse, textResponse } from "../../../server/http/response.ts";
 import { type HttpCall, type HttpRoute } from "../../../server/http/http-routes.ts";
 import { AccessError } from "../../../server/auth/scopes.ts";
 import { shuttingDown } from "../../../server/http/serving.ts";
@@ -33,23 +33,23 @@ const echo: HttpRoute = {
   scope: "events.write",
   maxBodyBytes: LIMIT,
   handle: ({ headers, query, body, principal }) =>
-    jsonAnswer(200, { headers, query: [...query], body: Buffer.from(body).toString("latin1"), principal }),
+    jsonResponse(200, { headers, query: [...query], body: Buffer.from(body).toString("latin1"), principal }),
 };
 
-const open: HttpRoute = { method: "GET", path: "/healthz", handle: () => textAnswer(200, "well") };
+const open: HttpRoute = { method: "GET", path: "/healthz", handle: () => textResponse(200, "well") };
 
 async function authorization(): Promise<{ authorization: string }> {
   return { authorization: `Bearer ${await createToken("events.write")}` };
 }
 
-interface Told {
+interface Echoed {
   readonly headers: HttpCall["headers"];
   readonly query: readonly string[];
   readonly body: string;
   readonly principal: string;
 }
 
-async function refusalOf(response: Response): Promise<{ status: number; code: string; reason: string }> {
+async function rejectionOf(response: Response): Promise<{ status: number; code: string; reason: string }> {
   const { code, details } = (await response.json()) as {
     code: string;
     details: { debug: { reason: string } }[];
@@ -63,8 +63,8 @@ describe("a route", () => {
     const headers = { ...(await authorization()), "X-Text": "ä" };
     const response = await fetch(`${url}/v1/echo?a=1&a=2%20`, { method: "POST", headers, body: "hello" });
     expect(response.status).toBe(200);
-    const told = (await response.json()) as Told;
-    expect(told).toMatchObject({
+    const echoed = (await response.json()) as Echoed;
+    expect(echoed).toMatchObject({
       body: "hello",
       principal: "alice",
       query: [
@@ -72,7 +72,7 @@ describe("a route", () => {
         ["a", "2 "],
       ],
     });
-    expect(told.headers).toContainEqual(["x-text", "ä"]);
+    expect(echoed.headers).toContainEqual(["x-text", "ä"]);
   });
 
   it("gets repeated headers one by one, over either protocol", async () => {
@@ -83,8 +83,8 @@ describe("a route", () => {
     socket.write(
       `POST /v1/echo HTTP/1.1\r\nHost: x\r\nAuthorization: ${token}\r\nCE-A: 1\r\nce-a: 2\r\nContent-Length: 0\r\n\r\n`,
     );
-    const [answer] = (await once(socket, "data")) as [Buffer];
-    expect(answer.toString()).toContain('["ce-a","1"],["ce-a","2"]');
+    const [received] = (await once(socket, "data")) as [Buffer];
+    expect(received.toString()).toContain('["ce-a","1"],["ce-a","2"]');
 
     const session = http2.connect(url);
     stack.defer(() => session.destroy());
@@ -97,7 +97,7 @@ describe("a route", () => {
     stream.end();
     let body = "";
     for await (const chunk of stream) body += String(chunk);
-    const { headers } = JSON.parse(body) as Told;
+    const { headers } = JSON.parse(body) as Echoed;
     expect(headers.filter(([name]) => name === "ce-a")).toEqual([
       ["ce-a", "1"],
       ["ce-a", "2"],
@@ -110,7 +110,7 @@ describe("a route", () => {
     ["/weir.v1.IngestService/Nope", { status: 404, code: "unimplemented", reason: "UNIMPLEMENTED" }],
   ])("is told from a method where there is none: %s", async (path, expected) => {
     const { url } = await start({ httpRoutes: [echo] });
-    expect(await refusalOf(await fetch(url + path, { method: "POST" }))).toEqual(expected);
+    expect(await rejectionOf(await fetch(url + path, { method: "POST" }))).toEqual(expected);
   });
 
   it("needs a scope, or the boot stops", async () => {
@@ -125,16 +125,16 @@ describe("a route", () => {
       fetch(`${url}/v1/echo`, { method: "POST", body: "x", headers });
     const missing = await post({});
     expect(missing.headers.get("www-authenticate")).toBe('Bearer realm="weir"');
-    expect(await refusalOf(missing)).toEqual({
+    expect(await rejectionOf(missing)).toEqual({
       status: 401,
       code: "unauthenticated",
       reason: "TOKEN_MISSING",
     });
     const bad = await post({ authorization: "Bearer a.b.c" });
-    expect(await refusalOf(bad)).toEqual({ status: 401, code: "unauthenticated", reason: "TOKEN_INVALID" });
-    const poor = await post({ authorization: `Bearer ${await createToken("events.read")}` });
-    expect(poor.headers.get("www-authenticate")).toContain('scope="events.write"');
-    expect(await refusalOf(poor)).toEqual({
+    expect(await rejectionOf(bad)).toEqual({ status: 401, code: "unauthenticated", reason: "TOKEN_INVALID" });
+    const wrongScope = await post({ authorization: `Bearer ${await createToken("events.read")}` });
+    expect(wrongScope.headers.get("www-authenticate")).toContain('scope="events.write"');
+    expect(await rejectionOf(wrongScope)).toEqual({
       status: 403,
       code: "permission_denied",
       reason: "SCOPE_MISSING",
@@ -148,8 +148,8 @@ describe("a route", () => {
     socket.write(
       "POST /v1/echo HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer a.b.c\r\nContent-Length: 9000\r\n\r\nx",
     );
-    const [answer] = (await once(socket, "data")) as [Buffer];
-    expect(answer.toString()).toMatch(/^HTTP\/1\.1 401 /);
+    const [received] = (await once(socket, "data")) as [Buffer];
+    expect(received.toString()).toMatch(/^HTTP\/1\.1 401 /);
   });
 
   it("is open by name, and answers HEAD where it answers GET", async () => {
@@ -163,7 +163,7 @@ describe("a route", () => {
     const { url } = await start({ httpRoutes: [echo] });
     const response = await fetch(`${url}/v1/echo`, { method: "DELETE" });
     expect(response.headers.get("allow")).toBe("POST");
-    expect(await refusalOf(response)).toEqual({
+    expect(await rejectionOf(response)).toEqual({
       status: 405,
       code: "unimplemented",
       reason: "METHOD_NOT_ALLOWED",
@@ -174,8 +174,8 @@ describe("a route", () => {
     "is found by its whole path, not by %s",
     async (path) => {
       const { url } = await start({ httpRoutes: [echo] });
-      const refusal = await refusalOf(await fetch(url + path));
-      expect(refusal).toEqual({ status: 404, code: "not_found", reason: "NOT_FOUND" });
+      const rejection = await rejectionOf(await fetch(url + path));
+      expect(rejection).toEqual({ status: 404, code: "not_found", reason: "NOT_FOUND" });
     },
   );
 
@@ -215,7 +215,7 @@ describe("a body", () => {
   ])("is taken in %s, up to the limit", async (coding, body) => {
     const { url } = await start({ httpRoutes: [echo] });
     const response = await post(url, body, coding);
-    expect(((await response.json()) as Told).body).toBe(text);
+    expect(((await response.json()) as Echoed).body).toBe(text);
   });
 
   it.each([
@@ -249,7 +249,7 @@ describe("a body", () => {
     ["in two codings", gzipSync(text), "gzip, gzip", 415, "UNSUPPORTED_MEDIA_TYPE"],
   ] as const)("that is too large or unreadable %s is refused", async (_, body, coding, status, reason) => {
     const { url, errors } = await start({ httpRoutes: [echo] });
-    expect(await refusalOf(await post(url, body, coding))).toMatchObject({ status, reason });
+    expect(await rejectionOf(await post(url, body, coding))).toMatchObject({ status, reason });
     expect(errors).toEqual([]);
   });
 
@@ -264,9 +264,9 @@ describe("a body", () => {
     const chunk = `400\r\n${"x".repeat(0x400)}\r\n`;
     const write = setInterval(() => socket.write(chunk), 2);
     stack.defer(() => clearInterval(write));
-    const [answer] = (await once(socket, "data")) as [Buffer];
-    expect(answer.toString()).toMatch(/^HTTP\/1\.1 413 /);
-    expect(answer.toString()).toMatch(/connection: close/i);
+    const [received] = (await once(socket, "data")) as [Buffer];
+    expect(received.toString()).toMatch(/^HTTP\/1\.1 413 /);
+    expect(received.toString()).toMatch(/connection: close/i);
   });
 
   it("that does not come holds no deadline over HTTP/1.1", async () => {
@@ -278,8 +278,8 @@ describe("a body", () => {
     socket.write(
       `POST /v1/echo HTTP/1.1\r\nHost: x\r\nAuthorization: ${token}\r\nContent-Length: 10\r\n\r\nx`,
     );
-    const [answer] = (await once(socket, "data")) as [Buffer];
-    expect(answer.toString()).toMatch(/^HTTP\/1\.1 504 /);
+    const [received] = (await once(socket, "data")) as [Buffer];
+    expect(received.toString()).toMatch(/^HTTP\/1\.1 504 /);
     expect(performance.now() - startedAt).toBeLessThan(1_500);
   });
 
@@ -305,8 +305,8 @@ describe("a request in flight", () => {
       httpRoutes: [{ ...open, handle: () => new Promise(() => undefined) }],
       httpTimeoutMs: 150,
     });
-    const refusal = await refusalOf(await fetch(`${url}/healthz`));
-    expect(refusal).toEqual({ status: 504, code: "deadline_exceeded", reason: "DEADLINE_EXCEEDED" });
+    const rejection = await rejectionOf(await fetch(`${url}/healthz`));
+    expect(rejection).toEqual({ status: 504, code: "deadline_exceeded", reason: "DEADLINE_EXCEEDED" });
   });
 
   it("is told at the end of the drain", async () => {
@@ -323,7 +323,7 @@ describe("a request in flight", () => {
     await called.promise;
     shutdown.abort(shuttingDown());
     expect((await response).headers.get("retry-after")).toBe("1");
-    expect(await refusalOf(await response)).toEqual({
+    expect(await rejectionOf(await response)).toEqual({
       status: 503,
       code: "unavailable",
       reason: "SHUTTING_DOWN",
@@ -367,10 +367,10 @@ describe("CORS", () => {
       httpRoutes: [echo],
       corsOrigins: ["https://console.example", "http://localhost:5173"],
     });
-    const asked = await preflight(url, "http://localhost:5173");
-    expect(asked.status).toBe(204);
-    expect(asked.headers.get("access-control-allow-origin")).toBe("http://localhost:5173");
-    expect(asked.headers.get("access-control-allow-headers")).toContain("ce-anything");
+    const response = await preflight(url, "http://localhost:5173");
+    expect(response.status).toBe(204);
+    expect(response.headers.get("access-control-allow-origin")).toBe("http://localhost:5173");
+    expect(response.headers.get("access-control-allow-headers")).toContain("ce-anything");
     const headers = { ...(await authorization()), origin: "https://console.example" };
     const called = await fetch(`${url}/v1/echo`, { method: "POST", body: "", headers });
     expect(called.status).toBe(200);
@@ -379,11 +379,11 @@ describe("CORS", () => {
     expect(called.headers.get("access-control-expose-headers")?.toLowerCase()).toContain(
       "grpc-status-details-bin",
     );
-    const refused = await fetch(`${url}/v1/echo`, {
+    const rejected = await fetch(`${url}/v1/echo`, {
       method: "POST",
       headers: { origin: "https://console.example" },
     });
-    expect([refused.status, refused.headers.get("access-control-allow-origin")]).toEqual([
+    expect([rejected.status, rejected.headers.get("access-control-allow-origin")]).toEqual([
       401,
       "https://console.example",
     ]);
@@ -393,8 +393,8 @@ describe("CORS", () => {
     "lets no other origin call (configured: %j)",
     async (corsOrigins) => {
       const { url } = await start({ httpRoutes: [echo], corsOrigins });
-      const asked = await preflight(url, "https://evil.example");
-      expect(asked.headers.get("access-control-allow-origin")).toBeNull();
+      const response = await preflight(url, "https://evil.example");
+      expect(response.headers.get("access-control-allow-origin")).toBeNull();
     },
   );
 });

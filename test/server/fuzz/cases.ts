@@ -22,21 +22,21 @@ import { createRandom, type Random } from "./random.ts";
 
 /** A request to be sent as it is. */
 export interface Case {
-  readonly edge: string;
+  readonly endpoint: string;
   readonly http2: boolean;
   readonly method: string;
   readonly path: string;
   readonly headers: Readonly<Record<string, string | string[]>>;
   readonly body: Buffer;
   /** It was left as it is sound, so it must be taken. */
-  readonly isSound: boolean;
+  readonly isValid: boolean;
 }
 
-interface Edge {
+interface Endpoint {
   readonly name: string;
   readonly path: string;
   readonly http2?: boolean;
-  readonly sound: (events: readonly Sketch[]) => {
+  readonly valid: (events: readonly Sketch[]) => {
     readonly headers: Readonly<Record<string, string>>;
     readonly body: string | Uint8Array;
   };
@@ -53,9 +53,9 @@ function frame(...messages: readonly Uint8Array[]): Buffer {
   return Buffer.concat(parts);
 }
 
-type Sound = ReturnType<Edge["sound"]>;
+type ValidRequest = ReturnType<Endpoint["valid"]>;
 
-function proto(contentType: string, body: Uint8Array): Sound {
+function proto(contentType: string, body: Uint8Array): ValidRequest {
   return { headers: { "content-type": contentType, te: "trailers" }, body };
 }
 
@@ -71,11 +71,11 @@ function batchBytes(events: readonly Sketch[]): Uint8Array {
 const JSON_TYPE = { "content-type": "application/json" };
 
 /** Every way in. */
-const EDGES: readonly Edge[] = [
+const ENDPOINTS: readonly Endpoint[] = [
   {
     name: "Connect JSON",
     path: `${RPC}/CreateEvent`,
-    sound: ([event]) => {
+    valid: ([event]) => {
       const request = create(CreateEventRequestSchema, { event: toMessage(event!) });
       return { headers: JSON_TYPE, body: toJsonString(CreateEventRequestSchema, request) };
     },
@@ -83,7 +83,7 @@ const EDGES: readonly Edge[] = [
   {
     name: "Connect JSON batch",
     path: `${RPC}/BatchCreateEvents`,
-    sound: (events) => {
+    valid: (events) => {
       const request = create(BatchCreateEventsRequestSchema, { events: events.map(toMessage) });
       return { headers: JSON_TYPE, body: toJsonString(BatchCreateEventsRequestSchema, request) };
     },
@@ -91,45 +91,45 @@ const EDGES: readonly Edge[] = [
   {
     name: "Connect binary",
     path: `${RPC}/CreateEvent`,
-    sound: (e) => proto("application/proto", createBytes(e)),
+    valid: (e) => proto("application/proto", createBytes(e)),
   },
   {
     name: "Connect binary batch",
     path: `${RPC}/BatchCreateEvents`,
-    sound: (events) => proto("application/proto", batchBytes(events)),
+    valid: (events) => proto("application/proto", batchBytes(events)),
   },
   {
     name: "Connect binary validate",
     path: `${RPC}/ValidateEvent`,
-    sound: (events) => proto("application/proto", createBytes(events)),
+    valid: (events) => proto("application/proto", createBytes(events)),
   },
   {
     name: "gRPC-Web",
     path: `${RPC}/CreateEvent`,
-    sound: (events) => proto("application/grpc-web+proto", frame(createBytes(events))),
+    valid: (events) => proto("application/grpc-web+proto", frame(createBytes(events))),
   },
   {
     name: "gRPC-Web batch",
     path: `${RPC}/BatchCreateEvents`,
-    sound: (events) => proto("application/grpc-web+proto", frame(batchBytes(events))),
+    valid: (events) => proto("application/grpc-web+proto", frame(batchBytes(events))),
   },
   {
     name: "gRPC",
     http2: true,
     path: `${RPC}/CreateEvent`,
-    sound: (events) => proto("application/grpc+proto", frame(createBytes(events))),
+    valid: (events) => proto("application/grpc+proto", frame(createBytes(events))),
   },
   {
     name: "gRPC batch",
     http2: true,
     path: `${RPC}/BatchCreateEvents`,
-    sound: (events) => proto("application/grpc+proto", frame(batchBytes(events))),
+    valid: (events) => proto("application/grpc+proto", frame(batchBytes(events))),
   },
   {
     name: "gRPC stream",
     http2: true,
     path: `${RPC}/StreamEvents`,
-    sound: (events) => {
+    valid: (events) => {
       const requests = events.map((event, index) =>
         create(StreamEventsRequestSchema, { sequence: BigInt(index + 1), event: toMessage(event) }),
       );
@@ -137,12 +137,12 @@ const EDGES: readonly Edge[] = [
       return proto("application/grpc+proto", frame(...messages));
     },
   },
-  { name: "structured JSON", path: "/v1/events", sound: ([event]) => toStructured(event!) },
-  { name: "structured protobuf", path: "/v1/events", sound: ([event]) => toStructuredProtobuf(event!) },
-  { name: "binary mode", path: "/v1/events", sound: ([event]) => toBinaryMode(event!) },
-  { name: "JSON batch", path: "/v1/events:batchCreate", sound: toJsonBatch },
-  { name: "protobuf batch", path: "/v1/events:batchCreate", sound: toProtobufBatch },
-  { name: "validate", path: "/v1/events:validate", sound: ([event]) => toStructured(event!) },
+  { name: "structured JSON", path: "/v1/events", valid: ([event]) => toStructured(event!) },
+  { name: "structured protobuf", path: "/v1/events", valid: ([event]) => toStructuredProtobuf(event!) },
+  { name: "binary mode", path: "/v1/events", valid: ([event]) => toBinaryMode(event!) },
+  { name: "JSON batch", path: "/v1/events:batchCreate", valid: toJsonBatch },
+  { name: "protobuf batch", path: "/v1/events:batchCreate", valid: toProtobufBatch },
+  { name: "validate", path: "/v1/events:validate", valid: ([event]) => toStructured(event!) },
 ];
 
 const TOKENS = [
@@ -286,7 +286,7 @@ const QUERIES = [
 const VARIANTS = 24;
 
 /** Sound requests of every edge to begin with; a repeat of an event is taken again. */
-const SOUND: readonly (readonly Sound[])[] = EDGES.map((edge) =>
+const VALID: readonly (readonly ValidRequest[])[] = ENDPOINTS.map((endpoint) =>
   Array.from({ length: VARIANTS }, (_, variant) => {
     const attributes = [
       {},
@@ -294,21 +294,21 @@ const SOUND: readonly (readonly Sound[])[] = EDGES.map((edge) =>
       { dataschema: "https://example.com/s", partitionkey: "k", tags: "a,b" },
     ][variant % 3];
     const events = Array.from({ length: 1 + (variant % 4) }, () => sketch(attributes, '{"n":[1.0,"x"]}'));
-    return edge.sound(events);
+    return endpoint.valid(events);
   }),
 );
 
 /** The case of a number, the same for the same seed. */
 export function createCase(seed: number, index: number, token: string): Case {
   const random = createRandom(seed ^ Math.imul(index + 1, 0x9e3779b1));
-  const edge = EDGES[index % EDGES.length]!;
-  const sound = random.pick(SOUND[index % EDGES.length]!);
-  let body: Buffer = Buffer.from(sound.body);
-  let headers: Case["headers"] = { authorization: `Bearer ${token}`, ...sound.headers };
+  const endpoint = ENDPOINTS[index % ENDPOINTS.length]!;
+  const valid = random.pick(VALID[index % ENDPOINTS.length]!);
+  let body: Buffer = Buffer.from(valid.body);
+  let headers: Case["headers"] = { authorization: `Bearer ${token}`, ...valid.headers };
   let method = "POST";
-  let { path } = edge;
-  const isSound = random.chance(0.05);
-  if (!isSound) {
+  let { path } = endpoint;
+  const isValid = random.chance(0.05);
+  if (!isValid) {
     const mutations = random.chance(0.8) ? 1 + random.below(3) : 0;
     for (let times = 0; times < mutations; times += 1) body = mutate(body, random);
     // One whose body is whole is hostile by its headers.
@@ -321,12 +321,12 @@ export function createCase(seed: number, index: number, token: string): Case {
     if (random.chance(0.02)) path += random.pick(QUERIES);
   }
   return {
-    edge: edge.name,
-    http2: edge.http2 === true,
+    endpoint: endpoint.name,
+    http2: endpoint.http2 === true,
     method,
     path: encodeURI(path),
     headers,
     body,
-    isSound,
+    isValid,
   };
 }

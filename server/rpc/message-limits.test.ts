@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { BatchCreateEventsRequestSchema, type BatchCreateEventsRequest } from "#gen/weir/v1/ingest_pb.ts";
 import { reasonOf } from "./errors.ts";
-import { boundMessages, jsonParts, MAX_PARTS } from "./message-bound.ts";
+import { checkMessages, jsonParts, MAX_PARTS } from "./message-limits.ts";
 
 const READ_LIMIT = 4 * 1024 * 1024;
 const SCHEMA = BatchCreateEventsRequestSchema;
@@ -16,12 +16,12 @@ async function pass(body: Uint8Array, headers: Record<string, string>, chunk = 6
     for (let at = 0; at < body.length; at += chunk) yield body.subarray(at, at + chunk);
   }
   const out: Uint8Array[] = [];
-  const bound = boundMessages(chunks(), new Headers(headers), SCHEMA, READ_LIMIT, () => undefined);
-  for await (const each of bound) out.push(each);
+  const checked = checkMessages(chunks(), new Headers(headers), SCHEMA, READ_LIMIT, () => undefined);
+  for await (const each of checked) out.push(each);
   return Buffer.concat(out);
 }
 
-async function refusal(body: Uint8Array, headers: Record<string, string>): Promise<string | undefined> {
+async function rejection(body: Uint8Array, headers: Record<string, string>): Promise<string | undefined> {
   const error = await pass(body, headers).then(
     () => undefined,
     (reason: unknown) => reason as ConnectError,
@@ -72,7 +72,7 @@ const WIRES: Readonly<
 
 describe.each(Object.entries(WIRES))("by %s", (_, { headers, encode }) => {
   test("a message with more parts than a batch ever has is refused before it is parsed", async () => {
-    expect(await refusal(encode(TOO_MANY), headers)).toBe("TOO_LARGE");
+    expect(await rejection(encode(TOO_MANY), headers)).toBe("TOO_LARGE");
   });
 
   test("any other passes as it is", async () => {
@@ -86,12 +86,12 @@ test("attributes of an event and packed elements count too", async () => {
   // One event of so many attributes, each an entry of the map with nothing in it.
   const attributes = Buffer.alloc((MAX_PARTS + 1) * 2, Buffer.from([0x2a, 0]));
   const reader = Buffer.concat([Buffer.from([0x0a, ...varint(attributes.length)]), attributes]);
-  expect(await refusal(reader, headers)).toBe("TOO_LARGE");
+  expect(await rejection(reader, headers)).toBe("TOO_LARGE");
   // The payload of an event is one part, whatever it is.
   const payload = Buffer.alloc((MAX_PARTS + 1) * 2, Buffer.from([0x0a, 0]));
   const event = Buffer.concat([Buffer.from([0x32, ...varint(payload.length)]), payload]);
   expect(
-    await refusal(Buffer.concat([Buffer.from([0x0a, ...varint(event.length)]), event]), headers),
+    await rejection(Buffer.concat([Buffer.from([0x0a, ...varint(event.length)]), event]), headers),
   ).toBeUndefined();
 });
 
@@ -101,7 +101,7 @@ function varint(value: number): number[] {
 
 test("what stands in a JSON string is one part, its escapes included", async () => {
   const text = JSON.stringify({ text: `\\",[{`.repeat(MAX_PARTS) });
-  expect(await refusal(Buffer.from(text), { "content-type": "application/json" })).toBeUndefined();
+  expect(await rejection(Buffer.from(text), { "content-type": "application/json" })).toBeUndefined();
 });
 
 test.each([
@@ -141,7 +141,7 @@ test("bytes of any kind pass as they are where they are no JSON, in chunks of an
 test("what is over the read limit passes, for the RPC library to refuse", async () => {
   for (const type of ["application/proto", "application/grpc"]) {
     const body = frame(Buffer.alloc(READ_LIMIT + 1, Buffer.from([0x0a, 0])));
-    expect(await refusal(body, { "content-type": type })).toBeUndefined();
+    expect(await rejection(body, { "content-type": type })).toBeUndefined();
   }
 });
 
@@ -149,7 +149,7 @@ test("compressed bytes with more behind their end are refused, which the library
   const hidden = Buffer.concat([brotliCompressSync('"\xff"'), Buffer.from("more")]);
   const types = { json: "application/json", frames: "application/connect+json" };
   const whole = { "content-type": types.json, "content-encoding": "br" };
-  expect(await refusal(hidden, whole)).toBe("INVALID_REQUEST");
+  expect(await rejection(hidden, whole)).toBe("INVALID_REQUEST");
   const framed = { "content-type": types.frames, "connect-content-encoding": "br" };
-  expect(await refusal(frame(hidden, 1), framed)).toBe("INVALID_REQUEST");
+  expect(await rejection(frame(hidden, 1), framed)).toBe("INVALID_REQUEST");
 });

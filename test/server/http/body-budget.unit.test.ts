@@ -7,7 +7,7 @@ import { type ConnectRouter } from "@connectrpc/connect";
 import { afterEach, expect, it } from "vitest";
 import { Health } from "#gen/health/v1/health_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
-import { jsonAnswer } from "../../../server/http/http-answer.ts";
+import { jsonResponse } from "../../../server/http/response.ts";
 import { type HttpRoute } from "../../../server/http/http-routes.ts";
 import { createToken, type RpcServer, startRpcServer } from "../../support/rpc-server.ts";
 
@@ -22,7 +22,7 @@ const ROUTE: HttpRoute = {
   path: "/v1/events",
   scope: "events.write",
   maxBodyBytes: 1_000_000,
-  handle: () => jsonAnswer(200, {}),
+  handle: () => jsonResponse(200, {}),
 };
 
 function routes(router: ConnectRouter): void {
@@ -45,7 +45,7 @@ function frameHead(size: number, flags = 0): Buffer {
   return head;
 }
 
-interface Way {
+interface Transport {
   readonly path: string;
   readonly type: string;
   readonly isFramed?: boolean;
@@ -54,7 +54,7 @@ interface Way {
   readonly bytes?: number;
 }
 
-const WAYS: Readonly<Record<string, Way>> = {
+const TRANSPORTS: Readonly<Record<string, Transport>> = {
   HTTP: { path: "/v1/events", type: "application/cloudevents+json" },
   "a plain call of Connect": { path: CREATE, type: "application/proto", bytes: 240_000 },
   "a large call of Connect": { path: CREATE, type: "application/proto" },
@@ -68,20 +68,20 @@ const WAYS: Readonly<Record<string, Way>> = {
   },
 };
 
-interface Begun {
+interface OpenRequest {
   readonly socket: net.Socket;
   readonly stream: http2.ClientHttp2Stream;
   /** Headers, body and trailers of the answer. */
-  readonly told: Promise<string>;
+  readonly received: Promise<string>;
 }
 
 /** Begins a request over a connection of its own. */
 function begin(
   server: RpcServer,
   token: string,
-  { path, type }: Way,
+  { path, type }: Transport,
   headers: http2.OutgoingHttpHeaders,
-): Begun {
+): OpenRequest {
   const socket = net.connect({ host: "127.0.0.1", port: server.port });
   const session = http2.connect(server.url, { createConnection: () => socket });
   stack.defer(() => session.destroy());
@@ -94,17 +94,17 @@ function begin(
     ...headers,
   });
   stream.on("error", () => undefined);
-  let told = "";
-  stream.on("response", (each) => (told += JSON.stringify(each)));
-  stream.on("trailers", (each) => (told += JSON.stringify(each)));
-  stream.on("data", (chunk: Buffer) => (told += chunk.toString("latin1")));
-  return { socket, stream, told: once(stream, "end").then(() => told.replaceAll("%20", " ")) };
+  let received = "";
+  stream.on("response", (each) => (received += JSON.stringify(each)));
+  stream.on("trailers", (each) => (received += JSON.stringify(each)));
+  stream.on("data", (chunk: Buffer) => (received += chunk.toString("latin1")));
+  return { socket, stream, received: once(stream, "end").then(() => received.replaceAll("%20", " ")) };
 }
 
 /** Begins a request that lacks the last byte of its body. */
-function beginUnfinished(server: RpcServer, token: string, way: Way, bytes: number): Begun {
-  const { isFramed = false } = way;
-  const begun = begin(server, token, way, isFramed ? {} : { "content-length": String(bytes + 1) });
+function beginUnfinished(server: RpcServer, token: string, transport: Transport, bytes: number): OpenRequest {
+  const { isFramed = false } = transport;
+  const begun = begin(server, token, transport, isFramed ? {} : { "content-length": String(bytes + 1) });
   if (isFramed) begun.stream.write(frameHead(bytes + 1));
   begun.stream.write(Buffer.alloc(bytes));
   return begun;
@@ -113,59 +113,62 @@ function beginUnfinished(server: RpcServer, token: string, way: Way, bytes: numb
 const brotli = (bytes: Buffer): Buffer =>
   brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } });
 
-const REFUSAL = "Nothing was done with this one";
+const REJECTION = "Nothing was done with this one";
 
-it.each(Object.entries(WAYS))("bodies that do not end hold no more than their budget: %s", async (_, way) => {
-  const { type, bytes = 600_000 } = way;
-  const server = stack.use(
-    await startRpcServer({ routes, httpRoutes: [ROUTE], bodyMemoryBytes: LIMIT, readLimitBytes: LIMIT }),
-  );
-  const token = await createToken("events.write");
-  const most = Math.floor(LIMIT / (bytes + 5));
-  const held = Array.from({ length: most }, () => beginUnfinished(server, token, way, bytes));
-  await expect.poll(() => server.bodies.heldBytes).toBeGreaterThanOrEqual(most * bytes);
-  const told = await beginUnfinished(server, token, way, bytes).told;
-  expect(told).toMatch(type.includes("grpc") ? /grpc-status"?: ?"?14/ : /"unavailable"/);
-  expect(told).toContain(REFUSAL);
-  expect(server.bodies.heldBytes).toBeLessThanOrEqual(LIMIT);
-  for (const { stream } of held) stream.close(http2.constants.NGHTTP2_CANCEL);
-  await expect.poll(() => server.bodies.heldBytes).toBe(0);
-  expect(server.errors).toEqual([]);
-});
+it.each(Object.entries(TRANSPORTS))(
+  "bodies that do not end hold no more than their budget: %s",
+  async (_, transport) => {
+    const { type, bytes = 600_000 } = transport;
+    const server = stack.use(
+      await startRpcServer({ routes, httpRoutes: [ROUTE], bodyMemoryBytes: LIMIT, readLimitBytes: LIMIT }),
+    );
+    const token = await createToken("events.write");
+    const capacity = Math.floor(LIMIT / (bytes + 5));
+    const held = Array.from({ length: capacity }, () => beginUnfinished(server, token, transport, bytes));
+    await expect.poll(() => server.bodies.heldBytes).toBeGreaterThanOrEqual(capacity * bytes);
+    const received = await beginUnfinished(server, token, transport, bytes).received;
+    expect(received).toMatch(type.includes("grpc") ? /grpc-status"?: ?"?14/ : /"unavailable"/);
+    expect(received).toContain(REJECTION);
+    expect(server.bodies.heldBytes).toBeLessThanOrEqual(LIMIT);
+    for (const { stream } of held) stream.close(http2.constants.NGHTTP2_CANCEL);
+    await expect.poll(() => server.bodies.heldBytes).toBe(0);
+    expect(server.errors).toEqual([]);
+  },
+);
 
 it.each(
-  Object.entries(WAYS).flatMap(([name, way]) => [
-    [name, "gzip", way, gzipSync] as const,
-    [name, "br", way, brotli] as const,
+  Object.entries(TRANSPORTS).flatMap(([name, transport]) => [
+    [name, "gzip", transport, gzipSync] as const,
+    [name, "br", transport, brotli] as const,
   ]),
-)("a body counts as it came and inflated, together: %s in %s", async (_, coding, way, compress) => {
+)("a body counts as it came and inflated, together: %s in %s", async (_, coding, transport, compress) => {
   const server = stack.use(
     await startRpcServer({ routes, httpRoutes: [ROUTE], bodyMemoryBytes: LIMIT, readLimitBytes: LIMIT }),
   );
   const token = await createToken("events.write");
-  const answer = (inflated: Buffer): Promise<string> => {
+  const send = (inflated: Buffer): Promise<string> => {
     const message = compress(inflated);
-    const header = way.encoding ?? "content-encoding";
-    const { stream, told } = begin(server, token, way, { [header]: coding });
-    if (way.isFramed === true) stream.write(frameHead(message.length, 1));
+    const header = transport.encoding ?? "content-encoding";
+    const { stream, received } = begin(server, token, transport, { [header]: coding });
+    if (transport.isFramed === true) stream.write(frameHead(message.length, 1));
     stream.end(message);
-    return told;
+    return received;
   };
   const zeros = Buffer.alloc(450_000);
   // 450 kB and a little as it comes, 900 kB inflated.
-  expect(await answer(Buffer.concat([randomBytes(450_000), zeros]))).toContain(REFUSAL);
+  expect(await send(Buffer.concat([randomBytes(450_000), zeros]))).toContain(REJECTION);
   await expect.poll(() => server.bodies.heldBytes).toBe(0);
-  expect(await answer(Buffer.concat([zeros, zeros]))).not.toContain(REFUSAL);
+  expect(await send(Buffer.concat([zeros, zeros]))).not.toContain(REJECTION);
   await expect.poll(() => server.bodies.heldBytes).toBe(0);
   expect(server.errors).toEqual([]);
 });
 
-it.each(Object.entries(WAYS))(
+it.each(Object.entries(TRANSPORTS))(
   "an HTTP/2 client that leaves in the middle of its body gives back its share, long before its deadline: %s",
-  async (_, way) => {
-    const { bytes = 600_000 } = way;
+  async (_, transport) => {
+    const { bytes = 600_000 } = transport;
     const server = stack.use(await startRpcServer({ routes, httpRoutes: [ROUTE], readLimitBytes: LIMIT }));
-    const { socket } = beginUnfinished(server, await createToken("events.write"), way, bytes);
+    const { socket } = beginUnfinished(server, await createToken("events.write"), transport, bytes);
     await expect.poll(() => server.bodies.heldBytes).toBeGreaterThanOrEqual(bytes);
     // What TCP says where a process ends: no GOAWAY, no reset.
     socket.end();
@@ -209,12 +212,12 @@ it.each([
 ])("strangers send small messages alone: %s", async (_, type, body, headers) => {
   const server = stack.use(await startRpcServer({ routes }));
   const path = "/grpc.health.v1.Health/Check";
-  const answer = await fetch(server.url + path, {
+  const send = await fetch(server.url + path, {
     method: "POST",
     headers: { "content-type": type, ...headers },
     body,
   });
-  expect(await answer.json()).toMatchObject({
+  expect(await send.json()).toMatchObject({
     code: "resource_exhausted",
     message: expect.stringContaining("65536 bytes") as string,
   });

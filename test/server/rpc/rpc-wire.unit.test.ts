@@ -157,8 +157,8 @@ describe("the wire", () => {
     socket.write(
       `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nAuthorization: Bearer a.b.c\r\nContent-Length: 1000000\r\n\r\n{`,
     );
-    const [answer] = (await once(socket, "data")) as [Buffer];
-    expect(answer.toString()).toMatch(/^HTTP\/1\.1 401 /);
+    const [received] = (await once(socket, "data")) as [Buffer];
+    expect(received.toString()).toMatch(/^HTTP\/1\.1 401 /);
     await once(socket, "close");
   });
 
@@ -178,9 +178,9 @@ describe("the wire", () => {
       `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: ${size}\r\n\r\n`,
     );
     await new Promise<void>((resolve) => socket.write(Buffer.alloc(size, 0x20), () => resolve()));
-    const [answer] = (await once(socket, "data")) as [Buffer];
-    expect(answer.toString()).toMatch(/^HTTP\/1\.1 401 /);
-    expect(answer.toString()).not.toMatch(/connection: close/i);
+    const [received] = (await once(socket, "data")) as [Buffer];
+    expect(received.toString()).toMatch(/^HTTP\/1\.1 401 /);
+    expect(received.toString()).not.toMatch(/connection: close/i);
   });
 
   it("holds the deadline over HTTP/1.1 though the body does not come", async () => {
@@ -192,9 +192,9 @@ describe("the wire", () => {
     socket.write(
       `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nAuthorization: ${headers.authorization}\r\nContent-Length: 100\r\n\r\n{`,
     );
-    const [answer] = (await once(socket, "data")) as [Buffer];
-    expect(answer.toString()).toMatch(/^HTTP\/1\.1 504 /);
-    expect(answer.toString()).toMatch(/DEADLINE_EXCEEDED/);
+    const [received] = (await once(socket, "data")) as [Buffer];
+    expect(received.toString()).toMatch(/^HTTP\/1\.1 504 /);
+    expect(received.toString()).toMatch(/DEADLINE_EXCEEDED/);
     expect(performance.now() - startedAt).toBeLessThan(1_500);
   });
 
@@ -264,8 +264,8 @@ describe("the wire", () => {
     const socket = net.connect({ host: "127.0.0.1", port });
     stack.defer(() => void socket.destroy());
     socket.write(request);
-    const [answer] = (await once(socket, "data")) as [Buffer];
-    expect(answer.toString()).toMatch(/^HTTP\/1\.1 40[04] /);
+    const [received] = (await once(socket, "data")) as [Buffer];
+    expect(received.toString()).toMatch(/^HTTP\/1\.1 40[04] /);
     expect((await fetch(`${url}/`)).status).toBe(404);
     expect(errors).toEqual([]);
   });

@@ -19,12 +19,12 @@ import { type Authorize, principalKey } from "../auth/auth.ts";
 import { type BodyBudget } from "../http/body-budget.ts";
 import { type WithDeadline } from "./call-deadlines.ts";
 import { COMPRESSIONS } from "./compressions.ts";
-import { asInputFault } from "./error-funnel.ts";
-import { httpAnswerOf, JSON_OPTIONS, toConnectError } from "./errors.ts";
-import { type HttpAnswer, type ServerRequest, type ServerResponse } from "../http/exchange.ts";
-import { writeAnswer } from "../http/http-answer.ts";
-import { demandMessage } from "./message-bound.ts";
-import { passOn } from "./adapter.ts";
+import { asInputError } from "./error-mapper.ts";
+import { toHttpResponse, JSON_OPTIONS, toConnectError } from "./errors.ts";
+import { type HttpResponse, type ServerRequest, type ServerResponse } from "../http/exchange.ts";
+import { writeResponse } from "../http/response.ts";
+import { checkMessage } from "./message-limits.ts";
+import { setTraceHeaders } from "./adapter.ts";
 import { readBody } from "../http/request-body.ts";
 import { type RequestSpan } from "../http/request-span.ts";
 import { type MeasureOptions, measureCall, methodName } from "./call.ts";
@@ -34,10 +34,10 @@ import { type Scope } from "../auth/scopes.ts";
 // route is. The RPC library serves it by Headers, URLs, async iterators, and abort signals that are all raised at its end.
 // Measured for a CreateEvent whose log acknowledges at once, medians of 5 rounds in turn on a busy machine: 375 µs of CPU by
 // the library and 140 here; a bare echo by the library takes 161. Whatever is not plain, and every other protocol, stays
-// the library's, which answers the same (test/server/rpc/unary.test.ts).
+// the library's, which answers the same (test/server/rpc/fast-path.unit.test.ts).
 
 /** Larger ones are the library's, with the bound of their parts (message-bound.ts). */
-const MOST_BYTES = 256 * 1024;
+const MAX_BODY_BYTES = 256 * 1024;
 /** From what size on an answer is compressed, as the library does it. */
 const COMPRESS_BYTES = 1024;
 
@@ -91,19 +91,19 @@ export function unaryMethods<S extends DescService>(
 }
 
 /** Whether the request is a plain unary call: Connect's protocol, and a body that is not compressed and not known to be large. */
-export function isPlainUnary({ method, headers }: ServerRequest): boolean {
+export function canUseFastPath({ method, headers }: ServerRequest): boolean {
   return (
     method === "POST" &&
     contentTypeUnaryRegExp.test(headers["content-type"] ?? "") &&
     headers["content-encoding"] === undefined &&
-    Number(headers["content-length"] ?? 0) <= MOST_BYTES &&
+    Number(headers["content-length"] ?? 0) <= MAX_BODY_BYTES &&
     HOST.test(hostOf(headers)) &&
     /^[1-9]\d{0,9}$/.test(String(headers["connect-timeout-ms"] ?? "1"))
   );
 }
 
 /** Serves a plain unary call. Never rejects. */
-export async function serveUnary(
+export async function serveFastPath(
   options: UnaryOptions,
   unary: UnaryMethod,
   scope: Scope,
@@ -112,23 +112,26 @@ export async function serveUnary(
   response: ServerResponse,
 ): Promise<void> {
   const startedAt = performance.now();
-  const { deadlines, funnel } = options;
+  const { deadlines, mapError } = options;
   const { method } = unary;
-  const asked = request.headers["connect-timeout-ms"];
-  const timeoutMs = Math.min(asked === undefined ? deadlines.defaultMs : Number(asked), deadlines.maxMs);
-  let answer: HttpAnswer;
+  const requested = request.headers["connect-timeout-ms"];
+  const timeoutMs = Math.min(
+    requested === undefined ? deadlines.defaultMs : Number(requested),
+    deadlines.maxMs,
+  );
+  let result: HttpResponse;
   let outcome: unknown;
   try {
-    answer = await options.withDeadline(timeoutMs, response, (signal) =>
+    result = await options.withDeadline(timeoutMs, response, (signal) =>
       call(options, unary, scope, { request, span, signal, timeoutMs }),
     );
   } catch (caught) {
-    const error = funnel(caught, methodName(method));
+    const error = mapError(caught, methodName(method));
     outcome = error;
-    answer = { ...httpAnswerOf(error), status: codeToHttpStatus(error.code) };
+    result = { ...toHttpResponse(error), status: codeToHttpStatus(error.code) };
   }
   measureCall(options, method, { startedAt, span }, outcome);
-  await writeAnswer(answer, request, response);
+  await writeResponse(result, request, response);
 }
 
 const HOST = /^[\w.:[\]-]+$/;
@@ -142,13 +145,13 @@ async function call(
   { method, impl, fromBytes, serialization }: UnaryMethod,
   scope: Scope,
   call: Pick<ContextParts, "request" | "span" | "signal" | "timeoutMs">,
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const { request, signal } = call;
   const authorization = await authorize(request.headers.authorization, scope);
   if (!authorization.ok) throw toConnectError(authorization.failure);
   const body = await readBody(request, { maxBytes: readLimitBytes, bodies }, signal);
   const isBinary = request.headers["content-type"]?.toLowerCase() === "application/proto";
-  demandMessage(body, !isBinary, method.input);
+  checkMessage(body, !isBinary, method.input);
   const context = createContext({ ...call, method, principal: authorization.caller.principal });
   const direct = isBinary ? fromBytes?.(body, context) : undefined;
   const output = (await (direct ?? impl(parse(serialization.getI(isBinary), body), context))) as Message;
@@ -165,7 +168,7 @@ function parse({ parse }: ReturnType<UnaryMethod["serialization"]["getI"]>, body
   try {
     return parse(body);
   } catch (error) {
-    throw asInputFault(error);
+    throw asInputError(error);
   }
 }
 
@@ -173,7 +176,7 @@ async function compressed(
   body: Uint8Array,
   headers: Readonly<Record<string, string>>,
   { headers: { "accept-encoding": accepted } }: ServerRequest,
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const plain = { status: 200, headers, body };
   if (body.byteLength < COMPRESS_BYTES || accepted === undefined) return plain;
   const { response } = compressionNegotiate(COMPRESSIONS, null, String(accepted), "accept-encoding");
@@ -231,6 +234,6 @@ function headersOf(request: ServerRequest, span: RequestSpan | undefined): Heade
   for (const [name, value] of Object.entries(request.headers)) {
     if (value !== undefined && !name.startsWith(":")) headers.set(name, String(value));
   }
-  if (span !== undefined) passOn(span.context, headers);
+  if (span !== undefined) setTraceHeaders(span.context, headers);
   return headers;
 }

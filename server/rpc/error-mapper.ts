@@ -8,10 +8,10 @@ import { addDetails, type Failure, reasonOf, toConnectError } from "./errors.ts"
  * unchanged. One that the RPC library raised (a message too large, not parsed, late) gets its details in place. Anything
  * else is a fault of ours: it is logged once under a correlation id, and the answer has that id and nothing else.
  */
-export type ErrorFunnel = (error: unknown, method: string) => ConnectError;
+export type ErrorMapper = (error: unknown, method: string) => ConnectError;
 
 /** The funnel of a server. `readLimitBytes` is what the RPC library refuses messages over. */
-export function createErrorFunnel(log: Logger, readLimitBytes: number): ErrorFunnel {
+export function createErrorMapper(log: Logger, readLimitBytes: number): ErrorMapper {
   /** The library's words name options of its own, and the size of the message where that is known. */
   const tooLarge = (error: ConnectError): ConnectError => {
     const actual = /size (\d+) is larger/.exec(error.rawMessage)?.[1];
@@ -64,7 +64,7 @@ const LIBRARY_ERRORS: Partial<Record<Code, Pick<Failure, "reason" | "metadata">>
  * An error of reading a request. The RPC library calls it internal that bytes are no protobuf message, or that they do
  * not inflate; but those are the client's. Changed in place, since the library may be about to write this very error.
  */
-export function asInputFault(error: unknown): unknown {
+export function asInputError(error: unknown): unknown {
   if (!(error instanceof ConnectError) || error.code !== Code.Internal || reasonOf(error) !== undefined)
     return error;
   addDetails(error, { reason: "INVALID_REQUEST" });

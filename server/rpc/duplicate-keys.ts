@@ -6,8 +6,8 @@ import { jsonStringEnd, readJsonString } from "#core/encoding/json.ts";
  * A name that an object of the JSON text has more than once, at any depth and however it is spelled; undefined where there
  * is none. Linear time. What is no JSON may get either answer.
  */
-export function repeatedName(json: Uint8Array): string | undefined {
-  return mayRepeat(json) ? findRepeated(new TextDecoder().decode(json)) : undefined;
+export function findDuplicateKey(json: Uint8Array): string | undefined {
+  return mayHaveDuplicate(json) ? compareKeys(new TextDecoder().decode(json)) : undefined;
 }
 
 const QUOTE = 0x22;
@@ -23,7 +23,7 @@ const MANY_MEMBERS = 32;
 const UNKNOWN = 0;
 
 /** Whether names have to be compared: for nearly every message their hashes do, in less time than JSON.parse takes. */
-function mayRepeat(json: Uint8Array): boolean {
+function mayHaveDuplicate(json: Uint8Array): boolean {
   /** Of the names in all open objects; those of the innermost begin at `first`. */
   const hashes: number[] = [];
   const outer: number[] = [];
@@ -82,7 +82,7 @@ function closingQuote(json: Uint8Array, from: number): number {
   return json.length;
 }
 
-function findRepeated(text: string): string | undefined {
+function compareKeys(text: string): string | undefined {
   const objects: Set<string>[] = [];
   let start = 0;
   let end = -1;

@@ -25,13 +25,13 @@ afterEach(async () => {
   stack = new AsyncDisposableStack();
 });
 
-interface Fleet {
+interface Cluster {
   readonly weir: Weir;
   /** The metrics ports. */
   readonly ports: readonly [number, number];
 }
 
-async function startFleet(options: WeirOptions = {}): Promise<Fleet> {
+async function startCluster(options: WeirOptions = {}): Promise<Cluster> {
   const port = await freePort(2);
   const env = { WEIR_SERVER_PROCESSES: "2", WEIR_METRICS_PORT: String(port), ...options.env };
   const weir = stack.use(await startWeir({ ...options, env }));
@@ -51,7 +51,7 @@ async function readiness(port: number): Promise<unknown> {
 }
 
 /** How many events each process has taken. */
-async function taken({ ports }: Fleet): Promise<number[]> {
+async function taken({ ports }: Cluster): Promise<number[]> {
   return await Promise.all(
     ports.map(async (port) => {
       const page = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
@@ -61,7 +61,7 @@ async function taken({ ports }: Fleet): Promise<number[]> {
 }
 
 /** The processes that serve now, in the order of their metrics ports. */
-function pids({ weir, ports }: Fleet): number[] {
+function pids({ weir, ports }: Cluster): number[] {
   const started = weir.log().filter(({ message }) => message === "A server process was started");
   return ports.map((port) => Number(started.findLast(({ metricsPort }) => metricsPort === port)?.["pid"]));
 }
@@ -73,7 +73,7 @@ async function endedLog(weir: Weir): Promise<string> {
 }
 
 /** Sends events on connections of their own. */
-async function send({ weir }: Fleet, count: number, protocol: Protocol = "Connect binary"): Promise<void> {
+async function send({ weir }: Cluster, count: number, protocol: Protocol = "Connect binary"): Promise<void> {
   const token = await weir.token();
   const headers = protocol === "gRPC" ? {} : { connection: "close" };
   for (let index = 0; index < count; index++) {
@@ -83,38 +83,38 @@ async function send({ weir }: Fleet, count: number, protocol: Protocol = "Connec
 }
 
 it("serves one port by every process, over HTTP/1.1 and HTTP/2", async () => {
-  const fleet = await startFleet();
+  const cluster = await startCluster();
   let sent = 0;
   for (const protocol of ["Connect binary", "gRPC"] as const) {
-    const before = await taken(fleet);
+    const before = await taken(cluster);
     // Who takes a connection is for the kernel to say.
     const least = async (): Promise<number> => {
-      await send(fleet, 4, protocol);
+      await send(cluster, 4, protocol);
       sent += 4;
-      const now = await taken(fleet);
+      const now = await taken(cluster);
       return Math.min(...now.map((count, index) => count - before[index]!));
     };
     await expect.poll(least, soon).toBeGreaterThan(0);
   }
-  const counts = await taken(fleet);
+  const counts = await taken(cluster);
   expect(counts[0]! + counts[1]!).toBe(sent);
 });
 
 it("replaces a process that was killed, while the other goes on, and stops in order", async () => {
-  const fleet = await startFleet();
-  const [victim, other] = pids(fleet);
+  const cluster = await startCluster();
+  const [victim, other] = pids(cluster);
   process.kill(victim!, "SIGKILL");
-  const { weir } = fleet;
+  const { weir } = cluster;
   const replaced = { message: "A server process ended and is replaced", pid: victim, signal: "SIGKILL" };
   await expect.poll(() => weir.log(), soon).toContainEqual(expect.objectContaining(replaced));
-  await send(fleet, 4);
-  await expect.poll(() => readiness(fleet.ports[0]), soon).toBe("ready");
-  const [successor, same] = pids(fleet);
+  await send(cluster, 4);
+  await expect.poll(() => readiness(cluster.ports[0]), soon).toBe("ready");
+  const [successor, same] = pids(cluster);
   expect(successor).not.toBe(victim);
   expect(same).toBe(other);
   const takenBySuccessor = async (): Promise<number | undefined> => {
-    await send(fleet, 4);
-    return (await taken(fleet))[0];
+    await send(cluster, 4);
+    return (await taken(cluster))[0];
   };
   await expect.poll(takenBySuccessor, soon).toBeGreaterThan(0);
 
@@ -125,21 +125,21 @@ it("replaces a process that was killed, while the other goes on, and stops in or
 });
 
 it("leaves nobody without an answer whose connection comes while a process hangs, and is killed", async () => {
-  const fleet = await startFleet();
-  const [victim] = pids(fleet);
+  const cluster = await startCluster();
+  const [victim] = pids(cluster);
   process.kill(victim!, "SIGSTOP");
-  const sent = send(fleet, 8);
+  const sent = send(cluster, 8);
   await Promise.race([sent, setTimeout(1_000)]);
   process.kill(victim!, "SIGKILL");
   await expect(sent).resolves.toBeUndefined();
 });
 
 it("lets a request in flight finish at its stop", async () => {
-  const { weir } = await startFleet();
+  const { weir } = await startCluster();
   const socket = net.connect({ host: "127.0.0.1", port: Number(new URL(weir.baseUrl).port) });
   stack.defer(() => void socket.destroy());
-  let answer = "";
-  socket.on("data", (chunk: Buffer) => (answer += chunk.toString()));
+  let received = "";
+  socket.on("data", (chunk: Buffer) => (received += chunk.toString()));
   const closed = new Promise((resolve) => socket.once("close", resolve));
   const { headers, body } = toStructured(sketch());
   const lines = [
@@ -151,25 +151,25 @@ it("lets a request in flight finish at its stop", async () => {
     `Content-Length: ${Buffer.byteLength(body)}`,
   ];
   socket.write(`${lines.join("\r\n")}\r\n\r\n`);
-  await expect.poll(() => answer, soon).toContain("100 Continue");
+  await expect.poll(() => received, soon).toContain("100 Continue");
   process.kill(weir.server.pid, "SIGTERM");
   await expect.poll(() => weir.log(), soon).toContainEqual(expect.objectContaining({ message: "Stopping" }));
   socket.write(body);
   await closed;
-  expect(answer).toContain('"stage":"STAGE_ACCEPTED"');
+  expect(received).toContain('"stage":"STAGE_ACCEPTED"');
   expect(await weir.server.exited).toEqual({ code: 0, signal: null });
 });
 
 it("ends where its processes die again and again", async () => {
-  const fleet = await startFleet();
-  const { weir } = fleet;
+  const cluster = await startCluster();
+  const { weir } = cluster;
   const listening = (): number =>
     weir.log().filter(({ message, on }) => message === "Listening" && on === "port").length;
   const killed: number[] = [];
   for (const victims of [2, 2, 1]) {
     // Whoever was killed has served, and so has its successor.
     await expect.poll(listening, soon).toBe(2 + killed.length);
-    const chosen = pids(fleet).slice(0, victims);
+    const chosen = pids(cluster).slice(0, victims);
     for (const pid of chosen) process.kill(pid, "SIGKILL");
     killed.push(...chosen);
   }
@@ -198,7 +198,7 @@ it("speaks TLS", async () => {
   writeFileSync(certificateFile, certificate);
   writeFileSync(keyFile, key);
   const env = { WEIR_TLS_CERT_FILE: certificateFile, WEIR_TLS_KEY_FILE: keyFile };
-  const { weir } = await startFleet({ env, until: "listening" });
+  const { weir } = await startCluster({ env, until: "listening" });
   const url = weir.baseUrl.replace("http:", "https:");
   for (const flags of [[], ["--protocol", "grpc"]]) {
     const args = ["curl", "--cacert", certificateFile, ...flags, `${url}/grpc.health.v1.Health/Check`];

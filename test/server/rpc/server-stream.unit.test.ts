@@ -11,11 +11,11 @@ import { createToken, type RpcServer, startRpcServer } from "../../support/rpc-s
 
 let server: RpcServer;
 let token: string;
-let poorToken: string;
+let wrongScopeToken: string;
 
 beforeAll(async () => {
   server = await startRpcServer({ routes, maxStreams: 2 });
-  [token, poorToken] = [await createToken("events.read"), await createToken("events.write")];
+  [token, wrongScopeToken] = [await createToken("events.read"), await createToken("events.write")];
 });
 afterAll(() => server[Symbol.asyncDispose]());
 
@@ -140,8 +140,10 @@ describe("a server stream handles", () => {
     ],
     ["an invalid deadline", { headers: timeout("soon") }, 0, "invalid_argument", "INVALID_REQUEST"],
   ])("%s", async (_, call, messages, code, reason) => {
-    const poor = call.headers?.["authorization"] === "poor" && { authorization: `Bearer ${poorToken}` };
-    expect(await read({ ...call, headers: { ...call.headers, ...poor } })).toEqual({
+    const wrongScope = call.headers?.["authorization"] === "poor" && {
+      authorization: `Bearer ${wrongScopeToken}`,
+    };
+    expect(await read({ ...call, headers: { ...call.headers, ...wrongScope } })).toEqual({
       status: 200,
       messages,
       code,

@@ -22,15 +22,15 @@ interface Setup {
   readonly server: RpcServer;
   readonly readiness: Readiness;
   /** By dependency: why it is away. */
-  readonly faults: { kafka?: string; postgresql?: string };
+  readonly unavailable: { kafka?: string; postgresql?: string };
   readonly stopping: AbortController;
 }
 
-async function start(faults: Setup["faults"] = {}): Promise<Setup> {
+async function start(unavailable: Setup["unavailable"] = {}): Promise<Setup> {
   const stopping = new AbortController();
   const end = new AbortController();
   const readiness = createReadiness({
-    dependencies: { kafka: () => faults.kafka, postgresql: () => faults.postgresql },
+    dependencies: { kafka: () => unavailable.kafka, postgresql: () => unavailable.postgresql },
     services: { [INGEST]: ["kafka"], [SEARCH]: ["postgresql"] },
     notes: { kafka: () => "one copy: t" },
     stopping: stopping.signal,
@@ -47,7 +47,7 @@ async function start(faults: Setup["faults"] = {}): Promise<Setup> {
     }),
   );
   stopping.signal.addEventListener("abort", () => server.streamsEnd.abort(shuttingDown()));
-  return { server, readiness, faults, stopping };
+  return { server, readiness, unavailable, stopping };
 }
 
 describe("Health", () => {
@@ -78,9 +78,9 @@ describe("Health", () => {
     const setup = await start();
     const statuses = clientOf(setup).watch({ service: SEARCH })[Symbol.asyncIterator]();
     expect((await statuses.next()).value).toMatchObject({ status: Status.SERVING });
-    setup.faults.postgresql = "away";
+    setup.unavailable.postgresql = "away";
     expect((await statuses.next()).value).toMatchObject({ status: Status.NOT_SERVING });
-    delete setup.faults.postgresql;
+    delete setup.unavailable.postgresql;
     expect((await statuses.next()).value).toMatchObject({ status: Status.SERVING });
     setup.stopping.abort();
     expect((await statuses.next()).value).toMatchObject({ status: Status.NOT_SERVING });
@@ -149,8 +149,8 @@ describe("GET", () => {
   });
 
   it("/readyz is 503 while no service is ready, and from the moment of the stop", async () => {
-    const away = await start({ kafka: "away", postgresql: "away" });
-    expect(await get(away, "/readyz")).toMatchObject([503, { status: "not_ready" }]);
+    const down = await start({ kafka: "away", postgresql: "away" });
+    expect(await get(down, "/readyz")).toMatchObject([503, { status: "not_ready" }]);
     const stopped = await start();
     stopped.stopping.abort();
     expect(await get(stopped, "/readyz")).toMatchObject([503, { status: "stopping" }]);

@@ -5,7 +5,7 @@ import * as http2 from "node:http2";
 import { type Case } from "./cases.ts";
 
 /** What came back of a case. */
-export interface Answer {
+export interface Reply {
   /** 0: no answer, the connection was closed. */
   readonly status: number;
   /** Of gRPC and gRPC-Web; undefined where there was none. */
@@ -16,10 +16,10 @@ export interface Answer {
 /** Sends cases as they are. */
 export interface Sender extends Disposable {
   /** Rejects where no answer comes in time. */
-  send(request: Case): Promise<Answer>;
+  send(request: Case): Promise<Reply>;
 }
 
-const ANSWER_MS = 15_000;
+const TIMEOUT_MS = 15_000;
 
 /** A sender with as many connections as cases are in flight, and one of HTTP/2. */
 export function createSender(baseUrl: string): Sender {
@@ -27,7 +27,7 @@ export function createSender(baseUrl: string): Sender {
   const agent = new http.Agent({ keepAlive: true, maxSockets: 64 });
   let session: http2.ClientHttp2Session | undefined;
 
-  const send1 = async ({ method, path, headers, body }: Case): Promise<Answer> => {
+  const send1 = async ({ method, path, headers, body }: Case): Promise<Reply> => {
     const lengths = { "content-length": String(body.length) };
     const request = http.request({
       hostname,
@@ -37,7 +37,7 @@ export function createSender(baseUrl: string): Sender {
       path,
       headers: { ...headers, ...lengths },
     });
-    request.setTimeout(ANSWER_MS, () => request.destroy(new Error("no answer in time")));
+    request.setTimeout(TIMEOUT_MS, () => request.destroy(new Error("no answer in time")));
     const { promise, resolve, reject } = Promise.withResolvers<http.IncomingMessage>();
     request.once("response", resolve).once("error", reject);
     request.end(body);
@@ -46,13 +46,13 @@ export function createSender(baseUrl: string): Sender {
     return { status: response.statusCode ?? 0, grpcStatus: grpcStatusOf(response.headers, text), text };
   };
 
-  const send2 = async ({ method, path, headers, body }: Case): Promise<Answer> => {
+  const send2 = async ({ method, path, headers, body }: Case): Promise<Reply> => {
     if (session === undefined || session.closed || session.destroyed) {
       session = http2.connect(baseUrl);
       session.on("error", () => undefined);
     }
     const stream = session.request({ ...headers, ":method": method, ":path": path }, { endStream: false });
-    stream.setTimeout(ANSWER_MS, () => stream.destroy(new Error("no answer in time")));
+    stream.setTimeout(TIMEOUT_MS, () => stream.destroy(new Error("no answer in time")));
     let received: http2.IncomingHttpHeaders & http2.IncomingHttpStatusHeader = {};
     let trailers: http2.IncomingHttpHeaders = {};
     stream.on("response", (each) => (received = each)).on("trailers", (each) => (trailers = each));

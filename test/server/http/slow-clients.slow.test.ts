@@ -28,7 +28,7 @@ const large: RequestHandler = (_, response) => {
 };
 const IDLE_MS = 500;
 /** How long an answer may stand still. */
-const PATIENCE_MS = 4 * IDLE_MS;
+const STALL_MS = 4 * IDLE_MS;
 
 describe("a client that takes nothing of its answer", () => {
   const GET = Buffer.from([0x82, 0x84, 0x86, 0x41, 0x01, 0x61]);
@@ -48,20 +48,20 @@ describe("a client that takes nothing of its answer", () => {
   ];
 
   it.each(clients)("does not hold its connection by %s", async (_, handler, request) => {
-    const answered = Promise.withResolvers<void>();
+    const responded = Promise.withResolvers<void>();
     const listener = await serve(
       (...call) => {
         handler(...call);
-        answered.resolve();
+        responded.resolve();
       },
       { idleTimeoutMs: IDLE_MS },
     );
     // It does not even read that the server has ended its side.
     connect(listener.port).write(request);
-    await answered.promise;
+    await responded.promise;
     const startedAt = performance.now();
     await expect.poll(() => listener.connections, { timeout: 15_000 }).toEqual({ "http/1.1": 0, h2: 0 });
-    expect(performance.now() - startedAt).toBeGreaterThan(PATIENCE_MS - 50);
+    expect(performance.now() - startedAt).toBeGreaterThan(STALL_MS - 50);
   });
 
   it("may pause while its stream goes on", async () => {
@@ -76,7 +76,7 @@ describe("a client that takes nothing of its answer", () => {
     );
     const stream = connectH2(`http://127.0.0.1:${port}`).request({ ":path": "/" });
     await once(stream, "response");
-    await sleep(PATIENCE_MS * 2);
+    await sleep(STALL_MS * 2);
     finish.resolve();
     let end = "";
     for await (const chunk of stream) end = (end + String(chunk)).slice(-7);
@@ -97,16 +97,16 @@ describe("a client that takes its answer slowly", () => {
       tls: secure ? () => ({ certificate: ca, key }) : undefined,
     });
     const url = `${secure ? "https" : "http"}://127.0.0.1:${port}`;
-    const answer = protocol.startsWith("HTTP/2")
+    const body = protocol.startsWith("HTTP/2")
       ? connectH2(url, { ca }).request({ ":path": "/" })
       : await new Promise<AsyncIterable<Buffer>>((resolve) =>
           secure ? https.get(url, { ca }, resolve) : http.get(url, resolve),
         );
     let size = 0;
     const startedAt = performance.now();
-    for await (const chunk of answer as AsyncIterable<Buffer>) {
+    for await (const chunk of body as AsyncIterable<Buffer>) {
       size += chunk.length;
-      const early = startedAt + (size / LARGE) * PATIENCE_MS * 2 - performance.now();
+      const early = startedAt + (size / LARGE) * STALL_MS * 2 - performance.now();
       if (early > 0) await sleep(early);
     }
     expect(size).toBe(LARGE);
@@ -188,18 +188,18 @@ describe("slow clients", () => {
     let isClosed = false;
     socket.once("close", () => (isClosed = true));
     const pings: Buffer[] = [];
-    const asked = Promise.withResolvers<void>();
+    const pinged = Promise.withResolvers<void>();
     socket.on("data", (chunk: Buffer) => {
       for (let at = 0; at + 9 <= chunk.length; at += 9 + chunk.readUIntBE(at, 3)) {
         if (chunk[at + 3] !== 6 || chunk[at + 4] !== 0) continue;
         pings.push(chunk.subarray(at + 9, at + 17));
         socket.write(frame(6, 1, 0, pings.at(-1)!));
-        asked.resolve();
+        pinged.resolve();
       }
     });
     // The second request has a method and no path.
     socket.write(Buffer.concat([FIRST, frame(1, 0x5, 3, GET.subarray(0, 1))]));
-    await asked.promise;
+    await pinged.promise;
     // Longer than it would be kept without the answer, and it is asked once.
     await new Promise((resolve) => setTimeout(resolve, HEADER_TIMEOUT_MS * 3));
     expect(isClosed).toBe(false);

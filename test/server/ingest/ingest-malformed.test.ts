@@ -7,7 +7,7 @@ import { CreateEventRequestSchema, IngestService } from "#gen/weir/v1/ingest_pb.
 import { type CloudEvent_CloudEventAttributeValue as AttributeValue } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, httpRefusalOf, PROTOCOLS, refusalOf } from "../clients.ts";
+import { createClients, httpRejectionOf, PROTOCOLS, rejectionOf } from "../clients.ts";
 import { sketch, toBinaryMode, toMessage, toStructured } from "../events.ts";
 
 let weir: Weir;
@@ -32,58 +32,59 @@ const structured = toStructured(sketch({ ext: "1" }, '{"a":[1,"b"]}'));
 const binary = toBinaryMode(sketch({ datacontenttype: "text/plain" }, "x"));
 
 /** Every way in, with a request that is sound. */
-const EDGES: Readonly<Record<string, { path: string; headers: Record<string, string>; sound: Uint8Array }>> =
-  {
-    "Connect JSON": {
-      path: CREATE,
-      headers: { "content-type": "application/json" },
-      sound: Buffer.from(toJsonString(CreateEventRequestSchema, request)),
-    },
-    "Connect binary": {
-      path: CREATE,
-      headers: { "content-type": "application/proto" },
-      sound: toBinary(CreateEventRequestSchema, request),
-    },
-    "gRPC-Web": {
-      path: CREATE,
-      headers: { "content-type": "application/grpc-web+proto" },
-      sound: frame(toBinary(CreateEventRequestSchema, request)),
-    },
-    structured: { path: "/v1/events", headers: structured.headers, sound: Buffer.from(structured.body) },
-    binary: { path: "/v1/events", headers: binary.headers, sound: Buffer.from(binary.body) },
-  };
+const ENDPOINTS: Readonly<
+  Record<string, { path: string; headers: Record<string, string>; valid: Uint8Array }>
+> = {
+  "Connect JSON": {
+    path: CREATE,
+    headers: { "content-type": "application/json" },
+    valid: Buffer.from(toJsonString(CreateEventRequestSchema, request)),
+  },
+  "Connect binary": {
+    path: CREATE,
+    headers: { "content-type": "application/proto" },
+    valid: toBinary(CreateEventRequestSchema, request),
+  },
+  "gRPC-Web": {
+    path: CREATE,
+    headers: { "content-type": "application/grpc-web+proto" },
+    valid: frame(toBinary(CreateEventRequestSchema, request)),
+  },
+  structured: { path: "/v1/events", headers: structured.headers, valid: Buffer.from(structured.body) },
+  binary: { path: "/v1/events", headers: binary.headers, valid: Buffer.from(binary.body) },
+};
 
 async function send(
-  edge: (typeof EDGES)[string],
+  endpoint: (typeof ENDPOINTS)[string],
   body: Uint8Array,
 ): Promise<{ status: number; text: string }> {
-  const headers = { ...edge.headers, authorization: `Bearer ${token}` };
+  const headers = { ...endpoint.headers, authorization: `Bearer ${token}` };
   const init = { method: "POST", headers, body: Buffer.from(body), signal: AbortSignal.timeout(10_000) };
-  const response = await fetch(`${weir.baseUrl}${edge.path}`, init);
+  const response = await fetch(`${weir.baseUrl}${endpoint.path}`, init);
   return { status: response.status, text: await response.text() };
 }
 
 /** A body with some of its bytes changed, left out or put in. */
-function mutations(sound: Uint8Array): fc.Arbitrary<Uint8Array> {
-  const edit = fc.record({ at: fc.nat(sound.length), cut: fc.nat(4), put: fc.uint8Array({ maxLength: 4 }) });
+function mutations(valid: Uint8Array): fc.Arbitrary<Uint8Array> {
+  const edit = fc.record({ at: fc.nat(valid.length), cut: fc.nat(4), put: fc.uint8Array({ maxLength: 4 }) });
   return fc.array(edit, { minLength: 1, maxLength: 4 }).map((edits) =>
     edits.reduce((bytes: Uint8Array, { at, cut, put }) => {
       return Buffer.concat([bytes.subarray(0, at), put, bytes.subarray(at + cut)]);
-    }, sound),
+    }, valid),
   );
 }
 
-describe.each(Object.entries(EDGES))("whatever comes in by %s", (_, edge) => {
+describe.each(Object.entries(ENDPOINTS))("whatever comes in by %s", (_, endpoint) => {
   test("is answered, and is never a fault of ours", async () => {
-    expect((await send(edge, edge.sound)).status).toBe(200);
+    expect((await send(endpoint, endpoint.valid)).status).toBe(200);
     const bodies = fc.oneof(
-      mutations(edge.sound),
+      mutations(endpoint.valid),
       fc.uint8Array({ maxLength: 64 }),
       fc.json().map((text) => Buffer.from(text)),
     );
     await fc.assert(
       fc.asyncProperty(bodies, async (body) => {
-        const { status, text } = await send(edge, body);
+        const { status, text } = await send(endpoint, body);
         // 501: the bytes have come to ask for a stage that is not served.
         expect([200, 400, 413, 415, 429, 501]).toContain(status);
         expect(text).not.toContain("INTERNAL");
@@ -107,10 +108,10 @@ describe.each(PROTOCOLS)("what is made to be large, by %s,", (protocol) => {
       event.attributes[`ÄÖÜ${"€".repeat(60)}${index}`] = text("\u0001");
     const error = await ingest.createEvent({ event }).catch((reason: unknown) => ConnectError.from(reason));
     if (!(error instanceof ConnectError)) throw new Error("The call was answered.");
-    const refusal = await refusalOf(Promise.reject(error));
-    expect(refusal).toMatchObject({ reason: "INVALID_ATTRIBUTES" });
-    expect(refusal.violations.map(({ field }) => field)).toContain("event.id");
-    expect(Number(refusal.metadata["faults"])).toBeGreaterThan(refusal.violations.length);
+    const rejection = await rejectionOf(Promise.reject(error));
+    expect(rejection).toMatchObject({ reason: "INVALID_ATTRIBUTES" });
+    expect(rejection.violations.map(({ field }) => field)).toContain("event.id");
+    expect(Number(rejection.metadata["faults"])).toBeGreaterThan(rejection.violations.length);
     // gRPC sends errors in trailers, of which Java's and C's clients take 8 KiB.
     const details = error.details.reduce((sum, each) => sum + ("type" in each ? each.value.length : 0), 0);
     const encoded = Math.ceil((details * 4) / 3) + encodeURIComponent(error.rawMessage).length;
@@ -122,19 +123,19 @@ describe.each(PROTOCOLS)("what is made to be large, by %s,", (protocol) => {
     const { ingest } = createClients(weir.baseUrl, token, protocol);
     const event = toMessage(sketch({ subject: "\u0001".repeat(100_000) }));
     event.attributes["N".repeat(100_000)] = text("1");
-    const refusal = await refusalOf(ingest.createEvent({ event }));
-    expect(JSON.stringify(refusal).length).toBeLessThan(4_000);
+    const rejection = await rejectionOf(ingest.createEvent({ event }));
+    expect(JSON.stringify(rejection).length).toBeLessThan(4_000);
   });
 });
 
 test("a header block full of attributes is refused, and the connection's next request is served", async () => {
   const headers = Object.fromEntries(Array.from({ length: 150 }, (_, index) => [`ce-x${index}`, "%"]));
-  const refusal = await httpRefusalOf(
+  const rejection = await httpRejectionOf(
     await fetch(`${weir.baseUrl}/v1/events`, {
       method: "POST",
       headers: { ...headers, "ce-specversion": "1.0", authorization: `Bearer ${token}` },
     }),
   );
-  expect(refusal).toMatchObject({ status: 400, reason: "INVALID_ATTRIBUTES" });
-  expect((await send(EDGES["binary"]!, EDGES["binary"]!.sound)).status).toBe(200);
+  expect(rejection).toMatchObject({ status: 400, reason: "INVALID_ATTRIBUTES" });
+  expect((await send(ENDPOINTS["binary"]!, ENDPOINTS["binary"]!.valid)).status).toBe(200);
 });

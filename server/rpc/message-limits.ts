@@ -6,7 +6,7 @@ import { quote } from "#core/violations.ts";
 import { type Hold } from "../http/body-budget.ts";
 import { toConnectError } from "./errors.ts";
 import { type Coding, inflate, isCoding } from "../http/inflate.ts";
-import { repeatedName } from "./repeated-names.ts";
+import { findDuplicateKey } from "./duplicate-keys.ts";
 
 /**
  * How many parts a message may have: fields and elements in protobuf, values in JSON. Far above what a whole batch has. A
@@ -17,7 +17,7 @@ export const MAX_PARTS = 150_000;
 /** What is smaller cannot have more: a part takes two bytes at the least. */
 const SMALL = MAX_PARTS * 2;
 
-interface Wire {
+interface WireFormat {
   /** Messages stand in frames: a byte of flags, four of length (gRPC, gRPC-Web, streams of Connect). */
   readonly framed: boolean;
   readonly json: boolean;
@@ -35,27 +35,27 @@ interface Wire {
  * @throws ConnectError INVALID_ARGUMENT: TOO_LARGE for a message with more, INVALID_REQUEST for JSON that is
  * otherwise; what `inflate` and `hold` say.
  */
-export function boundMessages(
+export function checkMessages(
   body: AsyncIterable<Uint8Array>,
   header: Headers,
   input: DescMessage,
   readLimitBytes: number,
   hold: Hold,
 ): AsyncIterable<Uint8Array> {
-  const wire = wireOf(header);
-  if (wire === undefined) return body;
-  const { framed, json, coding } = wire;
+  const wireFormat = wireFormatOf(header);
+  if (wireFormat === undefined) return body;
+  const { framed, json, coding } = wireFormat;
   // Nearly every request: HTTP holds it to its length.
   if (!framed && !json && coding === undefined && Number(header.get("content-length") ?? SMALL) < SMALL)
     return body;
-  const demand = async (bytes: Uint8Array, isCompressed: boolean): Promise<void> => {
+  const check = async (bytes: Uint8Array, isCompressed: boolean): Promise<void> => {
     const message =
       isCompressed && coding !== undefined ? await inflate(coding, bytes, readLimitBytes, hold) : bytes;
-    demandMessage(message, json, input);
+    checkMessage(message, json, input);
   };
   return framed
-    ? boundFrames(body, demand, json ? 0 : SMALL, readLimitBytes, hold)
-    : boundWhole(body, (bytes) => demand(bytes, coding !== undefined), readLimitBytes);
+    ? checkFrames(body, check, json ? 0 : SMALL, readLimitBytes, hold)
+    : checkWholeBody(body, (bytes) => check(bytes, coding !== undefined), readLimitBytes);
 }
 
 /**
@@ -63,7 +63,7 @@ export function boundMessages(
  *
  * @throws ConnectError as boundMessages does.
  */
-export async function boundQuery(
+export async function checkQuery(
   url: string,
   input: DescMessage,
   readLimitBytes: number,
@@ -85,11 +85,11 @@ export async function boundQuery(
     return;
   }
   const message = isCoding(coding) ? await inflate(coding, bytes, readLimitBytes, hold) : bytes;
-  demandMessage(message, query.get("encoding") === "json", input);
+  checkMessage(message, query.get("encoding") === "json", input);
 }
 
-/** @throws ConnectError INVALID_ARGUMENT for a whole message that is not as {@link boundMessages} has it. */
-export function demandMessage(message: Uint8Array, isJson: boolean, input: DescMessage): void {
+/** @throws ConnectError INVALID_ARGUMENT for a whole message that is not as {@link checkMessages} has it. */
+export function checkMessage(message: Uint8Array, isJson: boolean, input: DescMessage): void {
   if (!isJson) {
     if (hasTooManyParts(message, input)) throw tooManyParts();
     return;
@@ -98,13 +98,13 @@ export function demandMessage(message: Uint8Array, isJson: boolean, input: DescM
   // repeat of the first.
   if (!isUtf8(message)) throw notUtf8("The message");
   if (message.length >= SMALL && jsonParts(message) > MAX_PARTS) throw tooManyParts();
-  const name = repeatedName(message);
-  if (name !== undefined) throw repeated(name);
+  const name = findDuplicateKey(message);
+  if (name !== undefined) throw duplicateKey(name);
 }
 
-async function* boundWhole(
+async function* checkWholeBody(
   body: AsyncIterable<Uint8Array>,
-  demand: (bytes: Uint8Array) => Promise<void>,
+  check: (bytes: Uint8Array) => Promise<void>,
   readLimitBytes: number,
 ): AsyncGenerator<Uint8Array> {
   const chunks: Uint8Array[] = [];
@@ -114,16 +114,16 @@ async function* boundWhole(
     size += chunk.length;
     if (size > readLimitBytes) yield* chunks.splice(0);
   }
-  if (size <= readLimitBytes) await demand(Buffer.concat(chunks));
+  if (size <= readLimitBytes) await check(Buffer.concat(chunks));
   yield* chunks;
 }
 
 /** Whether the messages of a request stand in frames. */
 export function isFramed(header: Headers): boolean {
-  return wireOf(header)?.framed === true;
+  return wireFormatOf(header)?.framed === true;
 }
 
-function wireOf(header: Headers): Wire | undefined {
+function wireFormatOf(header: Headers): WireFormat | undefined {
   const [, kind, stream, format] =
     /^application\/(?:(grpc-web|grpc)|(connect)\+)?\+?(proto|json)?(?:$|[ ;])/i.exec(
       header.get("content-type") ?? "",
@@ -145,11 +145,11 @@ function wireOf(header: Headers): Wire | undefined {
 
 const HEAD_BYTES = 5;
 
-async function* boundFrames(
+async function* checkFrames(
   body: AsyncIterable<Uint8Array>,
-  demand: (bytes: Uint8Array, isCompressed: boolean) => Promise<void>,
+  check: (bytes: Uint8Array, isCompressed: boolean) => Promise<void>,
   /** A smaller message is not looked at. */
-  leastBytes: number,
+  minBytes: number,
   readLimitBytes: number,
   hold: Hold,
 ): AsyncGenerator<Uint8Array> {
@@ -176,13 +176,13 @@ async function* boundFrames(
       if (rest.length < HEAD_BYTES) break;
       const isCompressed = (rest[0]! & 1) === 1;
       const end = HEAD_BYTES + rest.readUInt32BE(1);
-      if (end > readLimitBytes + HEAD_BYTES || (!isCompressed && end < leastBytes)) {
+      if (end > readLimitBytes + HEAD_BYTES || (!isCompressed && end < minBytes)) {
         passing = end;
       } else if (rest.length < end) {
         needed = end;
         break;
       } else {
-        await demand(rest.subarray(HEAD_BYTES, end), isCompressed);
+        await check(rest.subarray(HEAD_BYTES, end), isCompressed);
         yield rest.subarray(0, end);
         // Who asks for more has inflated and read it.
         hold(0);
@@ -266,7 +266,7 @@ function notUtf8(what: string): Error {
   });
 }
 
-function repeated(name: string): Error {
+function duplicateKey(name: string): Error {
   return toConnectError({
     code: Code.InvalidArgument,
     reason: "INVALID_REQUEST",

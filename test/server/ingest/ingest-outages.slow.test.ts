@@ -17,7 +17,7 @@ import { createEmptyDatabase, createTestDatabase } from "../../support/database.
 import { silentLogger } from "../../support/logger.ts";
 import { deleteTopics, readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { createClients, httpRefusalOf, PROTOCOLS, refusalOf, statusRefusalOf } from "../clients.ts";
+import { createClients, httpRejectionOf, PROTOCOLS, rejectionOf, statusRejectionOf } from "../clients.ts";
 import { sketch, toMessage, toStructured } from "../events.ts";
 
 async function post(weir: Weir, token: string, event = sketch()): Promise<Response> {
@@ -52,9 +52,9 @@ test("events are taken in while PostgreSQL is away, reads are refused, and both 
   expect(receipt?.position?.offset).toBeGreaterThanOrEqual(0n);
   expect((await post(weir, token)).status).toBe(200);
   for (const read of [() => search.searchEvents({}), () => search.getEvent({ name: "events/a:b" })]) {
-    const refusal = await refusalOf(read());
-    expect(refusal).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
-    expect(refusal.retryAfterMs).toBeGreaterThan(0);
+    const rejection = await rejectionOf(read());
+    expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
+    expect(rejection.retryAfterMs).toBeGreaterThan(0);
   }
 
   await proxy.restore();
@@ -87,11 +87,11 @@ test("a database without the schema is told of, with what to run, until it is mi
     () => search.getEvent({ name: "events/a:b" }),
     () => deadLetters.listDeadLetters({}),
   ]) {
-    const refusal = await refusalOf(read());
-    expect(refusal).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
-    expect(refusal.message).toContain("the schema is behind");
-    expect(refusal.message).toContain("npm run migrate");
-    expect(refusal.retryAfterMs).toBeGreaterThan(0);
+    const rejection = await rejectionOf(read());
+    expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
+    expect(rejection.message).toContain("the schema is behind");
+    expect(rejection.message).toContain("npm run migrate");
+    expect(rejection.retryAfterMs).toBeGreaterThan(0);
   }
   expect((await ingest.createEvent({ event: toMessage(sketch()) })).receipt?.position?.offset).toBe(0n);
 
@@ -120,18 +120,18 @@ describe("without a broker", () => {
     "an event is refused with the promise that nothing was published, by %s",
     async (protocol) => {
       const { ingest } = createClients(weir.baseUrl, token, protocol);
-      const refusal = await refusalOf(ingest.createEvent({ event: toMessage(sketch()) }));
-      expect(refusal).toMatchObject({ code: Code.Unavailable, reason: "PRODUCER_UNAVAILABLE" });
-      expect(refusal.message).toContain("Nothing was published");
-      expect(refusal.metadata).toEqual({ cause: "BROKER_AWAY" });
-      expect(refusal.retryAfterMs).toBe(1_000);
+      const rejection = await rejectionOf(ingest.createEvent({ event: toMessage(sketch()) }));
+      expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "PRODUCER_UNAVAILABLE" });
+      expect(rejection.message).toContain("Nothing was published");
+      expect(rejection.metadata).toEqual({ cause: "BROKER_AWAY" });
+      expect(rejection.retryAfterMs).toBe(1_000);
     },
   );
 
   test("an event is refused with 503 and Retry-After by HTTP", async () => {
     const response = await post(weir, token);
     expect(response.headers.get("retry-after")).toBe("1");
-    expect(await httpRefusalOf(response)).toMatchObject({
+    expect(await httpRejectionOf(response)).toMatchObject({
       status: 503,
       reason: "PRODUCER_UNAVAILABLE",
       retryAfterMs: 1_000,
@@ -140,8 +140,8 @@ describe("without a broker", () => {
 
   test("an event is still judged", async () => {
     const { ingest } = createClients(weir.baseUrl, token);
-    const refusal = await refusalOf(ingest.createEvent({ event: toMessage(sketch({ id: "" })) }));
-    expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_ATTRIBUTES" });
+    const rejection = await rejectionOf(ingest.createEvent({ event: toMessage(sketch({ id: "" })) }));
+    expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_ATTRIBUTES" });
     expect(await ingest.validateEvent({ event: toMessage(sketch()) })).toMatchObject({ valid: true });
   });
 });
@@ -155,14 +155,14 @@ test("what the broker itself refuses is told as what it is", async () => {
 
   await broker.admin.changeTopic(weir.topic, { "max.message.bytes": "10000" });
   const tooLarge = { code: Code.InvalidArgument, reason: "TOO_LARGE", retryAfterMs: undefined };
-  const call = await refusalOf(ingest.createEvent({ event: toMessage(large) }));
+  const call = await rejectionOf(ingest.createEvent({ event: toMessage(large) }));
   expect(call).toMatchObject(tooLarge);
   expect(call.violations.map(({ field }) => field)).toEqual(["event"]);
-  expect(await httpRefusalOf(await post(weir, token, large))).toMatchObject({ ...tooLarge, status: 413 });
+  expect(await httpRejectionOf(await post(weir, token, large))).toMatchObject({ ...tooLarge, status: 413 });
   await ingest.createEvent({ event: toMessage(sketch()) });
 
   await deleteTopics(weir.brokers, [weir.topic]);
-  const missing = await refusalOf(ingest.createEvent({ event: toMessage(sketch()) }));
+  const missing = await rejectionOf(ingest.createEvent({ event: toMessage(sketch()) }));
   expect(missing).toMatchObject({
     code: Code.Unavailable,
     reason: "PRODUCER_UNAVAILABLE",
@@ -179,16 +179,16 @@ test("a broker that takes no record at all is seen in the readiness of ingest, u
     await post(weir, token);
     return (await readyServices(weir))["weir.v1.IngestService"] === true;
   };
-  const bound = "message.timestamp.before.max.ms";
+  const setting = "message.timestamp.before.max.ms";
 
-  await broker.admin.changeTopic(weir.topic, { [bound]: "0" });
+  await broker.admin.changeTopic(weir.topic, { [setting]: "0" });
   await untilReady(weir.server, async () => !(await isIngestReady()), { timeoutMs: 10_000 });
   const report = await fetch(`${weir.baseUrl}/readyz?service=weir.v1.IngestService`);
   expect(await report.json()).toMatchObject({
     reasons: [expect.stringMatching(/^kafka: .*INVALID_TIMESTAMP: its clock and that of this server/)],
   });
 
-  await broker.admin.changeTopic(weir.topic, { [bound]: "3600000" });
+  await broker.admin.changeTopic(weir.topic, { [setting]: "3600000" });
   await untilReady(weir.server, isIngestReady, { timeoutMs: 10_000 });
   expect((await post(weir, token)).status).toBe(200);
 });
@@ -231,13 +231,13 @@ describe("with a broker that stops answering", () => {
 
     process.kill(broker.pid, "SIGSTOP");
     try {
-      const sentCall = refusalOf(ingest.createEvent({ event: sent }));
+      const sentCall = rejectionOf(ingest.createEvent({ event: sent }));
       await untilReady(weir.server, async () => (await queued(weir)) === 1, { timeoutMs: 2_500 });
-      const waitingCall = refusalOf(ingest.createEvent({ event: waiting }));
-      const waitingPost = post(weir, token).then(httpRefusalOf);
+      const waitingCall = rejectionOf(ingest.createEvent({ event: waiting }));
+      const waitingPost = post(weir, token).then(httpRejectionOf);
       await untilReady(weir.server, async () => (await queued(weir)) === 3, { timeoutMs: 2_500 });
 
-      const overflow = await refusalOf(ingest.createEvent({ event: toMessage(sketch()) }));
+      const overflow = await rejectionOf(ingest.createEvent({ event: toMessage(sketch()) }));
       expect(overflow).toMatchObject({
         code: Code.Unavailable,
         reason: "PRODUCER_UNAVAILABLE",
@@ -279,11 +279,11 @@ describe("with a broker that stops answering", () => {
     process.kill(broker.pid, "SIGSTOP");
     try {
       const { results } = await ingest.batchCreateEvents({ events });
-      const refusals = results.map(({ outcome }) =>
-        outcome.case === "error" ? statusRefusalOf(outcome.value) : undefined,
+      const rejections = results.map(({ outcome }) =>
+        outcome.case === "error" ? statusRejectionOf(outcome.value) : undefined,
       );
       const unknown = { code: Code.Unavailable, reason: "PUBLISH_OUTCOME_UNKNOWN", retryAfterMs: 1_000 };
-      expect(refusals).toMatchObject([
+      expect(rejections).toMatchObject([
         unknown,
         { code: Code.InvalidArgument, reason: "INVALID_ATTRIBUTES" },
         unknown,

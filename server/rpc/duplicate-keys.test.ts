@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { repeatedName } from "./repeated-names.ts";
+import { findDuplicateKey } from "./duplicate-keys.ts";
 
 function find(text: string): string | undefined {
-  return repeatedName(Buffer.from(text));
+  return findDuplicateKey(Buffer.from(text));
 }
 
 const LONG = "n".repeat(100);
@@ -40,7 +40,7 @@ test.each([
 /** Any JSON, written with names as they come, and whether one comes twice. */
 interface Written {
   readonly text: string;
-  readonly isRepeated: boolean;
+  readonly hasDuplicate: boolean;
 }
 
 const string = fc
@@ -53,23 +53,23 @@ const name = fc.oneof(fc.constantFrom('"a"', '"\\u0061"', '"b"', '"c"', '"d"'), 
 const { value } = fc.letrec<{ value: Written }>((tie) => ({
   value: fc.oneof(
     { maxDepth: 4 },
-    string.map((text): Written => ({ text, isRepeated: false })),
+    string.map((text): Written => ({ text, hasDuplicate: false })),
     fc.array(tie("value"), { maxLength: 4 }).map((items) => ({
       text: `[${items.map(({ text }) => text).join(" , ")}]`,
-      isRepeated: items.some(({ isRepeated }) => isRepeated),
+      isRepeated: items.some(({ hasDuplicate: isRepeated }) => isRepeated),
     })),
     fc.array(fc.tuple(name, tie("value")), { maxLength: 5 }).map((members) => ({
       text: `{${members.map(([key, { text }]) => `${key} : ${text}`).join()}}`,
       isRepeated:
         new Set(members.map(([key]) => JSON.parse(key) as string)).size < members.length ||
-        members.some(([, { isRepeated }]) => isRepeated),
+        members.some(([, { hasDuplicate: isRepeated }]) => isRepeated),
     })),
   ),
 }));
 
 test("whatever the JSON, a name is found if, and only if, an object has it twice", () => {
   fc.assert(
-    fc.property(value, ({ text, isRepeated }) => {
+    fc.property(value, ({ text, hasDuplicate: isRepeated }) => {
       expect(find(text) !== undefined).toBe(isRepeated);
     }),
     { numRuns: 3_000 },

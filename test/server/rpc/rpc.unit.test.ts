@@ -62,11 +62,11 @@ async function authorization(
 }
 
 /** What a call is refused with. */
-async function refusalOf(
+async function rejectionOf(
   call: Promise<unknown>,
 ): Promise<{ code: string; reason: string; error: ConnectError }> {
   const error = await call.then(
-    (answer) => expect.fail(`answered ${JSON.stringify(answer)}`),
+    (response) => expect.fail(`answered ${JSON.stringify(response)}`),
     (reason: unknown) => ConnectError.from(reason),
   );
   return { code: Code[error.code], reason: error.findDetails(ErrorInfoSchema)[0]?.reason ?? "none", error };
@@ -99,14 +99,14 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
         }),
     });
     const client = createClient(IngestService, transportOf(protocol, url));
-    const missing = await refusalOf(client.validateEvent({}));
+    const missing = await rejectionOf(client.validateEvent({}));
     expect(missing).toMatchObject({ code: "Unauthenticated", reason: "TOKEN_MISSING" });
     expect(missing.error.metadata.get("www-authenticate")).toBe('Bearer realm="weir"');
-    const bad = await refusalOf(client.validateEvent({}, { headers: { authorization: "Bearer a.b.c" } }));
+    const bad = await rejectionOf(client.validateEvent({}, { headers: { authorization: "Bearer a.b.c" } }));
     expect(bad).toMatchObject({ code: "Unauthenticated", reason: "TOKEN_INVALID" });
-    const poor = await refusalOf(client.validateEvent({}, await authorization("events.read")));
-    expect(poor).toMatchObject({ code: "PermissionDenied", reason: "SCOPE_MISSING" });
-    expect(poor.error.rawMessage).toContain("events.write");
+    const wrongScope = await rejectionOf(client.validateEvent({}, await authorization("events.read")));
+    expect(wrongScope).toMatchObject({ code: "PermissionDenied", reason: "SCOPE_MISSING" });
+    expect(wrongScope.error.rawMessage).toContain("events.write");
     expect(called).toBe(0);
     const { body } = await telemetry.page();
     const labels = 'method="weir.v1.IngestService/ValidateEvent"';
@@ -131,10 +131,10 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
         [grpc ? "grpc-timeout" : "connect-timeout-ms"]: `${timeout}${grpc ? "S" : ""}`,
       };
       const startedAt = performance.now();
-      const refusal = await refusalOf(
+      const rejection = await rejectionOf(
         client.validateEvent({}, { headers: { ...options.headers, ...headers } }),
       );
-      expect(refusal).toMatchObject({ code: "DeadlineExceeded", reason: "DEADLINE_EXCEEDED" });
+      expect(rejection).toMatchObject({ code: "DeadlineExceeded", reason: "DEADLINE_EXCEEDED" });
       expect(performance.now() - startedAt).toBeGreaterThan(ms - 20);
       expect(performance.now() - startedAt).toBeLessThan(ms + 600);
     }
@@ -158,9 +158,9 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
       deadlines: { defaultMs: 100 },
     });
     const client = createClient(IngestService, transportOf(protocol, url));
-    const refusal = await refusalOf(client.createEvent({}, await authorization()));
-    expect(refusal).toMatchObject({ code: "Unavailable", reason: "PUBLISH_OUTCOME_UNKNOWN" });
-    expect(refusal.error.findDetails(RetryInfoSchema)).toHaveLength(1);
+    const rejection = await rejectionOf(client.createEvent({}, await authorization()));
+    expect(rejection).toMatchObject({ code: "Unavailable", reason: "PUBLISH_OUTCOME_UNKNOWN" });
+    expect(rejection.error.findDetails(RetryInfoSchema)).toHaveLength(1);
   });
 
   it("hides an unexpected error behind a correlation id and logs it", async () => {
@@ -173,7 +173,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
         }),
     });
     const client = createClient(IngestService, transportOf(protocol, url));
-    const { code, reason, error } = await refusalOf(client.validateEvent({}, await authorization()));
+    const { code, reason, error } = await rejectionOf(client.validateEvent({}, await authorization()));
     expect({ code, reason }).toEqual({ code: "Internal", reason: "INTERNAL" });
     expect(JSON.stringify([error, error.message, [...error.metadata]])).not.toContain("hunter2");
     const id = error.findDetails(ErrorInfoSchema)[0]?.metadata["correlationId"];
@@ -189,24 +189,24 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     const client = createClient(SearchService, transportOf(protocol, url));
     const options = await authorization();
     await client.getEvent({ name: "x".repeat(1_500) }, options);
-    const refusal = await refusalOf(client.getEvent({ name: "x".repeat(2_000) }, options));
-    expect(refusal).toMatchObject({ code: "ResourceExhausted", reason: "MESSAGE_TOO_LARGE" });
-    expect(refusal.error.findDetails(ErrorInfoSchema)[0]?.metadata).toMatchObject({
+    const rejection = await rejectionOf(client.getEvent({ name: "x".repeat(2_000) }, options));
+    expect(rejection).toMatchObject({ code: "ResourceExhausted", reason: "MESSAGE_TOO_LARGE" });
+    expect(rejection.error.findDetails(ErrorInfoSchema)[0]?.metadata).toMatchObject({
       limit: "2000",
       unit: "bytes",
     });
-    expect(refusal.error.rawMessage).toMatch(/^The message .* 2000 bytes that are read\.$/);
+    expect(rejection.error.rawMessage).toMatch(/^The message .* 2000 bytes that are read\.$/);
   });
 
   it("says its reason for a method that is not there", async () => {
     const { url } = await start({ routes: (router) => router.service(SearchService, {}) });
     const options = await authorization();
-    const bare = await refusalOf(
+    const bare = await rejectionOf(
       createClient(SearchService, transportOf(protocol, url)).getEvent({}, options),
     );
     expect(bare).toMatchObject({ code: "Unimplemented", reason: "UNIMPLEMENTED" });
     const unknown = createClient(IngestService, transportOf(protocol, url));
-    expect(await refusalOf(unknown.validateEvent({}, options))).toMatchObject({ code: "Unimplemented" });
+    expect(await rejectionOf(unknown.validateEvent({}, options))).toMatchObject({ code: "Unimplemented" });
   });
 
   it("ends streams when the server stops, and bounds how many there are", async () => {
@@ -232,17 +232,17 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     const first = await open();
     const leaving = new AbortController();
     const second = await open(leaving.signal);
-    const third = await refusalOf(open());
+    const third = await rejectionOf(open());
     expect(third).toMatchObject({ code: "Unavailable", reason: "STREAM_CAPACITY" });
     expect(third.error.findDetails(RetryInfoSchema)).toHaveLength(1);
     expect(third.error.findDetails(ErrorInfoSchema)[0]?.metadata).toMatchObject({ limit: "2" });
 
     leaving.abort();
-    await refusalOf(second.next());
+    await rejectionOf(second.next());
     await expect.poll(() => rpc.streams).toBe(1);
     expect(released).toBe(1);
 
-    const ended = refusalOf(first.next());
+    const ended = rejectionOf(first.next());
     streamsEnd.abort(shuttingDown());
     expect(await ended).toMatchObject({ code: "Unavailable", reason: "SHUTTING_DOWN" });
     await expect.poll(() => rpc.streams).toBe(0);
@@ -260,7 +260,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
           },
         }),
     });
-    const call = refusalOf(
+    const call = rejectionOf(
       createClient(IngestService, transportOf(protocol, url)).validateEvent({}, await authorization()),
     );
     await called.promise;
@@ -284,7 +284,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     const leaving = new AbortController();
     const client = createClient(IngestService, transportOf(protocol, url));
     const options = { ...(await authorization()), signal: leaving.signal };
-    const call = refusalOf(client.validateEvent({}, options));
+    const call = rejectionOf(client.validateEvent({}, options));
     await called.promise;
     leaving.abort();
     expect(await call).toMatchObject({ code: "Canceled" });

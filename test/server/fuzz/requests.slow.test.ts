@@ -5,7 +5,7 @@ import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Case, createCase } from "./cases.ts";
 import { INSPECTED, readMemory } from "./memory.ts";
-import { type Answer, createSender } from "./sender.ts";
+import { type Reply, createSender } from "./sender.ts";
 
 // A million of them: npm run fuzz. WEIR_FUZZ_SEED has a run again that failed.
 const CASES = Number(process.env["WEIR_FUZZ_CASES"] ?? 20_000);
@@ -20,14 +20,14 @@ const MIB = 1024 * 1024;
  */
 const OLD_SPACE_MIB = 160;
 /** Live after all garbage is collected, above what was at the start: compiled code and metrics, 5.5 MiB as measured. */
-const MOST_GROWTH_BYTES = 10 * MIB;
+const MAX_GROWTH_BYTES = 10 * MIB;
 /**
  * Resident at the worst, in MiB: 180 when it has started (57 of Node's own code, 48 young generation, 35 live), 16 by which
  * the young generation still grows, 125 of garbage in the old one (OLD_SPACE_MIB without what is live), 96 for the three
  * bodies of 16 in flight (as they came, and in one piece), 64 of buffers that V8 lets lie before it collects. That is 481;
  * 245 were measured. Without the bound on a message's parts it took 1.9 GB.
  */
-const MOST_RESIDENT_BYTES = 500 * MIB;
+const MAX_RESIDENT_BYTES = 500 * MIB;
 
 let weir: Weir;
 let token: string;
@@ -42,7 +42,7 @@ beforeAll(async () => {
 afterAll(() => weir[Symbol.asyncDispose]());
 
 /** gRPC: unknown, internal, data loss. None may come of what a client sends. */
-const GRPC_FAULTS = [2, 13, 15];
+const GRPC_SERVER_ERRORS = [2, 13, 15];
 /** What asks for something that is not served, or for less time than there was; and bounds. Each says its reason. */
 const EXPECTED_5XX: Readonly<Record<number, RegExp>> = {
   501: /"(UNIMPLEMENTED|STAGE_UNSUPPORTED)"/,
@@ -52,11 +52,11 @@ const EXPECTED_5XX: Readonly<Record<number, RegExp>> = {
 };
 
 /** What is wrong with an answer; undefined where nothing is. */
-function faultOf({ isSound }: Case, { status, grpcStatus, text }: Answer): string | undefined {
+function problemOf({ isValid }: Case, { status, grpcStatus, text }: Reply): string | undefined {
   if (text.includes('"INTERNAL"')) return "INTERNAL";
-  if (grpcStatus !== undefined && GRPC_FAULTS.includes(grpcStatus)) return `grpc-status ${grpcStatus}`;
+  if (grpcStatus !== undefined && GRPC_SERVER_ERRORS.includes(grpcStatus)) return `grpc-status ${grpcStatus}`;
   if (status >= 500 && EXPECTED_5XX[status]?.test(text) !== true) return `status ${status}`;
-  if (isSound && (status !== 200 || (grpcStatus ?? 0) !== 0))
+  if (isValid && (status !== 200 || (grpcStatus ?? 0) !== 0))
     return `a sound event was refused with ${status}`;
   return undefined;
 }
@@ -64,7 +64,7 @@ function faultOf({ isSound }: Case, { status, grpcStatus, text }: Answer): strin
 test(`${CASES.toLocaleString("en")} hostile requests: each is answered, and none as a fault of ours`, async () => {
   using sender = createSender(weir.baseUrl);
   const counts: Record<string, number> = {};
-  const faults: string[] = [];
+  const problems: string[] = [];
   let next = 0;
   const began = performance.now();
   const report = (): void => {
@@ -72,7 +72,7 @@ test(`${CASES.toLocaleString("en")} hostile requests: each is answered, and none
     process.stderr.write(`  hostile: seed ${SEED}, ${next} at ${rate}/s, ${JSON.stringify(counts)}\n`);
   };
   const work = async (): Promise<void> => {
-    while (next < CASES && faults.length < 20) {
+    while (next < CASES && problems.length < 20) {
       const index = next;
       next += 1;
       if (index > 0 && index % 100_000 === 0) {
@@ -81,23 +81,23 @@ test(`${CASES.toLocaleString("en")} hostile requests: each is answered, and none
         token = await weir.token();
       }
       const request = createCase(SEED, index, token);
-      const name = `${request.edge}, case ${index} of seed ${SEED}`;
+      const name = `${request.endpoint}, case ${index} of seed ${SEED}`;
       try {
-        const answer = await sender.send(request);
+        const reply = await sender.send(request);
         const outcome =
-          answer.grpcStatus === undefined ? `${answer.status}` : `${answer.status}/${answer.grpcStatus}`;
+          reply.grpcStatus === undefined ? `${reply.status}` : `${reply.status}/${reply.grpcStatus}`;
         counts[outcome] = (counts[outcome] ?? 0) + 1;
-        const fault = faultOf(request, answer);
-        if (fault !== undefined) faults.push(`${name}: ${fault}: ${answer.text.slice(0, 300)}`);
+        const problem = problemOf(request, reply);
+        if (problem !== undefined) problems.push(`${name}: ${problem}: ${reply.text.slice(0, 300)}`);
       } catch (error) {
-        faults.push(`${name}: ${String(error)}`);
+        problems.push(`${name}: ${String(error)}`);
       }
     }
   };
   await Promise.all(Array.from({ length: IN_FLIGHT }, work));
   report();
 
-  expect(faults).toEqual([]);
+  expect(problems).toEqual([]);
   expect(weir.log().filter(({ level }) => level === "error")).toEqual([]);
   await expectLittleMemory();
   // Most was refused, and a good part was taken, or the cases are no test.
@@ -130,8 +130,10 @@ test.each<[keyof typeof TYPES, Buffer]>([
       headers: { "content-type": type, authorization: `Bearer ${token}` },
       body,
     };
-    const answers = await Promise.all(Array.from({ length: 3 }, () => fetch(`${weir.baseUrl}${path}`, init)));
-    for (const { status } of answers) expect([400, 413]).toContain(status);
+    const responses = await Promise.all(
+      Array.from({ length: 3 }, () => fetch(`${weir.baseUrl}${path}`, init)),
+    );
+    for (const { status } of responses) expect([400, 413]).toContain(status);
     await expectLittleMemory();
   },
   60_000,
@@ -141,8 +143,8 @@ test.each<[keyof typeof TYPES, Buffer]>([
 async function expectLittleMemory(): Promise<void> {
   await expect.poll(bodyBytes, { timeout: 10_000 }).toBe(0);
   const { liveBytes, peakBytes } = await readMemory(weir.server.logFile);
-  expect(liveBytes - liveAtStart).toBeLessThan(MOST_GROWTH_BYTES);
-  expect(peakBytes).toBeLessThan(MOST_RESIDENT_BYTES);
+  expect(liveBytes - liveAtStart).toBeLessThan(MAX_GROWTH_BYTES);
+  expect(peakBytes).toBeLessThan(MAX_RESIDENT_BYTES);
 }
 
 /** What the budget of bodies says that they hold. */

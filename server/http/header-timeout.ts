@@ -8,9 +8,9 @@ export interface HeaderWatch {
 
 interface Watched {
   /** Up to this stream, the headers of every request are known to be whole. */
-  whole: number;
+  complete: number;
   /** The stream whose headers are asked about by a PING, and since when. */
-  asked: { readonly stream: number; readonly since: number } | undefined;
+  pinged: { readonly stream: number; readonly since: number } | undefined;
 }
 
 const CHECK_INTERVAL_MS = 1_000;
@@ -31,13 +31,13 @@ export function createHeaderWatch(timeoutMs: number): HeaderWatch {
   const check = (): void => {
     for (const [session, watched] of sessions) {
       const stream = session.state.lastProcStreamID ?? 0;
-      if (watched.asked !== undefined) {
-        if (performance.now() - watched.asked.since >= timeoutMs) session.destroy();
-      } else if (stream > watched.whole) {
-        watched.asked = { stream, since: performance.now() };
+      if (watched.pinged !== undefined) {
+        if (performance.now() - watched.pinged.since >= timeoutMs) session.destroy();
+      } else if (stream > watched.complete) {
+        watched.pinged = { stream, since: performance.now() };
         session.ping((error) => {
-          watched.asked = undefined;
-          if (error === null) watched.whole = Math.max(watched.whole, stream);
+          watched.pinged = undefined;
+          if (error === null) watched.complete = Math.max(watched.complete, stream);
         });
       }
     }
@@ -45,11 +45,11 @@ export function createHeaderWatch(timeoutMs: number): HeaderWatch {
 
   return {
     add(session) {
-      const watched: Watched = { whole: 0, asked: undefined };
+      const watched: Watched = { complete: 0, pinged: undefined };
       sessions.set(session, watched);
       timer ??= setInterval(check, Math.min(CHECK_INTERVAL_MS, timeoutMs)).unref();
       session.on("stream", ({ id = 0 }) => {
-        watched.whole = Math.max(watched.whole, id);
+        watched.complete = Math.max(watched.complete, id);
       });
       session.once("close", () => {
         sessions.delete(session);

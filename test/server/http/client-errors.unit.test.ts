@@ -4,7 +4,7 @@ import * as net from "node:net";
 import { afterEach, describe, expect, it } from "vitest";
 import { type ConnectRouter } from "@connectrpc/connect";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
-import { jsonAnswer } from "../../../server/http/http-answer.ts";
+import { jsonResponse } from "../../../server/http/response.ts";
 import { type HttpRoute } from "../../../server/http/http-routes.ts";
 import {
   createToken,
@@ -47,7 +47,7 @@ async function held(): Promise<{
     maxBodyBytes: 10_000,
     async handle({ body }) {
       await publish(Buffer.from(body).toString());
-      return jsonAnswer(200, { published: Buffer.from(body).toString() });
+      return jsonResponse(200, { published: Buffer.from(body).toString() });
     },
   };
   const routes = (router: ConnectRouter): unknown =>
@@ -61,20 +61,20 @@ async function held(): Promise<{
   return { server, published, called: called.promise, finish: () => finish.resolve() };
 }
 
-interface Spoken {
+interface RawConnection {
   readonly socket: net.Socket;
   /** All that the server says until it closes. */
-  readonly told: Promise<string>;
+  readonly received: Promise<string>;
 }
 
-function speak({ port }: RpcServer, text: string): Spoken {
+function sendRaw({ port }: RpcServer, text: string): RawConnection {
   const socket = net.connect({ host: "127.0.0.1", port });
   stack.defer(() => void socket.destroy());
-  let told = "";
-  socket.on("data", (chunk: Buffer) => (told += chunk.toString("latin1")));
+  let received = "";
+  socket.on("data", (chunk: Buffer) => (received += chunk.toString("latin1")));
   socket.on("error", () => undefined);
   socket.write(Buffer.from(text, "latin1"));
-  return { socket, told: once(socket, "close").then(() => told) };
+  return { socket, received: once(socket, "close").then(() => received) };
 }
 
 async function post(path: string, headers: string, body: string): Promise<string> {
@@ -82,8 +82,8 @@ async function post(path: string, headers: string, body: string): Promise<string
   return `POST ${path} HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer ${token}\r\n${headers}\r\n${body}`;
 }
 
-function statuses(told: string): string[] {
-  return [...told.matchAll(/HTTP\/1\.1 (\d+) /g)].map(([, status = ""]) => status);
+function statuses(received: string): string[] {
+  return [...received.matchAll(/HTTP\/1\.1 (\d+) /g)].map(([, status = ""]) => status);
 }
 
 describe("bytes that are no HTTP, behind a request that is being served,", () => {
@@ -111,45 +111,45 @@ describe("bytes that are no HTTP, behind a request that is being served,", () =>
     ],
   ])("do not take its answer: %s", async (_, text, expected) => {
     const { server, published, called, finish } = await held();
-    const { told } = speak(server, await text());
+    const { received } = sendRaw(server, await text());
     await called;
     finish();
-    const answer = await told;
+    const reply = await received;
     expect(published).toEqual(expected);
-    expect(statuses(answer)).toEqual(expected.map(() => "200"));
-    for (const each of expected) expect(answer).toContain(each);
+    expect(statuses(reply)).toEqual(expected.map(() => "200"));
+    for (const each of expected) expect(reply).toContain(each);
     expect(server.errors).toEqual([]);
   });
 
   it("get a 400 of their own once nothing else is due", async () => {
     const { server, finish } = await held();
     finish();
-    const { socket, told } = speak(server, await plain());
+    const { socket, received } = sendRaw(server, await plain());
     await once(socket, "data");
     socket.write("!!!\r\n\r\n");
-    const answer = await told;
-    expect(statuses(answer)).toEqual(["200", "400"]);
-    expect(answer).toContain("INVALID_REQUEST");
+    const reply = await received;
+    expect(statuses(reply)).toEqual(["200", "400"]);
+    expect(reply).toContain("INVALID_REQUEST");
   });
 
   it("in a chunked body are that request's own fault, behind the answers that are due", async () => {
     const { server, published, called, finish } = await held();
     const bad = await post("/v1/events", "Transfer-Encoding: chunked\r\n", "3\r\nabc\r\nnot a chunk\r\n");
-    const { told } = speak(server, `${await plain()}${bad}`);
+    const { received } = sendRaw(server, `${await plain()}${bad}`);
     await called;
     finish();
-    const answer = await told;
+    const reply = await received;
     expect(published).toEqual(["abc"]);
-    expect(statuses(answer)).toEqual(["200", "400"]);
-    expect(answer).toContain("INVALID_REQUEST");
+    expect(statuses(reply)).toEqual(["200", "400"]);
+    expect(reply).toContain("INVALID_REQUEST");
     expect(server.errors).toEqual([]);
   });
 
   it("in the body of an RPC that the library serves end that call", async () => {
     const { server, published } = await held();
     const headers = "Content-Type: application/json\r\nTransfer-Encoding: chunked\r\n";
-    const { told } = speak(server, await post(RPC, headers, "3\r\nabc\r\nnot a chunk\r\n"));
-    expect(statuses(await told)).toEqual(["400"]);
+    const { received } = sendRaw(server, await post(RPC, headers, "3\r\nabc\r\nnot a chunk\r\n"));
+    expect(statuses(await received)).toEqual(["400"]);
     expect(published).toEqual([]);
     expect(server.errors).toEqual([]);
   });
@@ -157,10 +157,10 @@ describe("bytes that are no HTTP, behind a request that is being served,", () =>
   it("in a body that was refused by its headers get no second answer", async () => {
     const { server } = await held();
     const text = `POST /v1/events HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n`;
-    const { socket, told } = speak(server, text);
+    const { socket, received } = sendRaw(server, text);
     await once(socket, "data");
     socket.write("not a chunk\r\n");
-    expect(statuses(await told)).toEqual(["401"]);
+    expect(statuses(await received)).toEqual(["401"]);
   });
 });
 
@@ -199,10 +199,10 @@ describe("the error model holds for what Node's parser refuses:", () => {
     ],
   ])("%s", async (_, text, status, code, reason) => {
     const server = await start({ listener: { headerTimeoutMs: 300 } });
-    const { socket, told } = speak(server, text);
-    void told;
-    const [answer = ""] = ((await once(socket, "data")) as [Buffer]).map(String);
-    const [head = "", body = ""] = answer.split("\r\n\r\n");
+    const { socket, received } = sendRaw(server, text);
+    void received;
+    const [reply = ""] = ((await once(socket, "data")) as [Buffer]).map(String);
+    const [head = "", body = ""] = reply.split("\r\n\r\n");
     expect(head).toMatch(new RegExp(`^HTTP/1\\.1 ${status} \\w`));
     expect(head.toLowerCase()).toContain("content-type: application/json");
     expect(JSON.parse(body)).toMatchObject({
@@ -233,7 +233,7 @@ describe("large headers", () => {
     scope: "events.write",
     maxBodyBytes: 100,
     handle: ({ headers }) =>
-      jsonAnswer(200, { bytes: headers.flat().join("").length, count: headers.length }),
+      jsonResponse(200, { bytes: headers.flat().join("").length, count: headers.length }),
   };
 
   it("are taken up to the limit, over either protocol, and none of them is dropped", async () => {
@@ -269,7 +269,7 @@ describe("a client that waits for `100 Continue`", () => {
   it.each(["/v1/events", RPC])("is refused by its token before it sends the body: %s", async (path) => {
     const { server } = await held();
     const head = `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n${EXPECT}Content-Length: 9\r\n\r\n`;
-    expect(statuses(await speak(server, head).told)).toEqual(["401"]);
+    expect(statuses(await sendRaw(server, head).received)).toEqual(["401"]);
   });
 
   it.each<[string, string]>([
@@ -280,7 +280,7 @@ describe("a client that waits for `100 Continue`", () => {
     const { server, published, finish } = await held();
     finish();
     const headers = `Content-Type: application/json\r\n${EXPECT}${more}Content-Length: 2\r\n`;
-    const { socket } = speak(server, await post(path, headers, ""));
+    const { socket } = sendRaw(server, await post(path, headers, ""));
     const [first] = (await once(socket, "data")) as [Buffer];
     expect(first.toString()).toBe("HTTP/1.1 100 Continue\r\n\r\n");
     socket.write("{}");
@@ -295,39 +295,45 @@ describe("a request in a form for proxies", () => {
     const { server, published, finish } = await held();
     finish();
     const url = `HTTP://weir.example:8080/v1/events?a=b`;
-    const { told } = speak(server, await post(url, "Connection: close\r\nContent-Length: 5\r\n", "taken"));
-    expect(await told).toMatch(/^HTTP\/1\.1 200 /);
+    const { received } = sendRaw(
+      server,
+      await post(url, "Connection: close\r\nContent-Length: 5\r\n", "taken"),
+    );
+    expect(await received).toMatch(/^HTTP\/1\.1 200 /);
     expect(published).toEqual(["taken"]);
     const rpc = await post(
       `http://weir.example${RPC}`,
       "Connection: close\r\nContent-Type: application/json\r\nContent-Length: 2\r\n",
       "{}",
     );
-    expect(await speak(server, rpc).told).toMatch(/^HTTP\/1\.1 200 /);
-    const root = speak(server, "GET http://weir.example?a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-    expect(await root.told).toContain("There is nothing at /.");
+    expect(await sendRaw(server, rpc).received).toMatch(/^HTTP\/1\.1 200 /);
+    const root = sendRaw(
+      server,
+      "GET http://weir.example?a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
+    );
+    expect(await root.received).toContain("There is nothing at /.");
   });
 
   it("is told that there is no tunnel, and its connection is closed", async () => {
     const { server } = await held();
-    const { told } = speak(
+    const { received } = sendRaw(
       server,
       "CONNECT other.example:443 HTTP/1.1\r\nHost: other.example:443\r\n\r\nbytes",
     );
-    const answer = await told;
-    expect(answer).toMatch(/^HTTP\/1\.1 501 Not Implemented\r\n/);
-    expect(answer).toContain("this server is no proxy");
-    expect(answer).toMatch(/connection: close/);
+    const reply = await received;
+    expect(reply).toMatch(/^HTTP\/1\.1 501 Not Implemented\r\n/);
+    expect(reply).toContain("this server is no proxy");
+    expect(reply).toMatch(/connection: close/);
   });
 
   it("behind one that is being served closes the connection after the answer to that one", async () => {
     const { server, called, finish, published } = await held();
     const first = await post("/v1/events", "Content-Length: 5\r\n", "first");
     const connect = "CONNECT other.example:443 HTTP/1.1\r\nHost: other.example:443\r\n\r\n";
-    const { told } = speak(server, `${first}${connect}`);
+    const { received } = sendRaw(server, `${first}${connect}`);
     await called;
     finish();
-    expect((await told).match(/HTTP\/1\.1 \d+/g)).toEqual(["HTTP/1.1 200"]);
+    expect((await received).match(/HTTP\/1\.1 \d+/g)).toEqual(["HTTP/1.1 200"]);
     expect(published).toEqual(["first"]);
   });
 });

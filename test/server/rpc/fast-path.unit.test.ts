@@ -13,16 +13,16 @@ import {
 import { failureOf, toConnectError } from "../../../server/rpc/errors.ts";
 import { createToken, type RpcServer, startRpcServer } from "../../support/rpc-server.ts";
 
-// What server/rpc/unary.ts answers itself, against what the RPC library answers to the same request: a content-encoding, even
+// What server/rpc/fast-path.ts answers itself, against what the RPC library answers to the same request: a content-encoding, even
 // `identity`, makes a call the library's.
 
 let server: RpcServer;
 let token: string;
-let poorToken: string;
+let wrongScopeToken: string;
 
 beforeAll(async () => {
   server = await startRpcServer({ routes });
-  [token, poorToken] = [await createToken("events.write"), await createToken("events.read")];
+  [token, wrongScopeToken] = [await createToken("events.write"), await createToken("events.read")];
 });
 afterAll(() => server[Symbol.asyncDispose]());
 
@@ -45,8 +45,8 @@ function routes(router: ConnectRouter): void {
           return await new Promise(() => {});
         default:
       }
-      const told = [requestMethod, new URL(url).pathname, protocolName, requestHeader.get("x-told")];
-      return { receipt: { name: told.join(" "), partitionKey: "x".repeat(Number(event?.type || "0")) } };
+      const reply = [requestMethod, new URL(url).pathname, protocolName, requestHeader.get("x-told")];
+      return { receipt: { name: reply.join(" "), partitionKey: "x".repeat(Number(event?.type || "0")) } };
     },
     validateEvent: () => create(ValidateEventResponseSchema, { valid: true }),
   });
@@ -70,7 +70,7 @@ interface Call {
   readonly path?: string;
 }
 
-interface Told {
+interface Reply {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;
@@ -79,7 +79,7 @@ interface Told {
 async function post(
   { body = request("good"), headers, path = PATH }: Call,
   byLibrary: boolean,
-): Promise<Told> {
+): Promise<Reply> {
   const response = await fetch(server.url + path, {
     method: "POST",
     headers: {
@@ -141,7 +141,7 @@ describe("a plain unary call is answered as the RPC library answers it:", () => 
     ["another media type", { headers: { "content-type": "text/plain" } }, 415],
   ])("%s", async (_, call, status) => {
     const authorization =
-      call.headers?.["authorization"] === "poor" ? { authorization: `Bearer ${poorToken}` } : undefined;
+      call.headers?.["authorization"] === "poor" ? { authorization: `Bearer ${wrongScopeToken}` } : undefined;
     const mine = { ...call, headers: { ...call.headers, ...authorization } };
     const [own, theirs] = [await post(mine, false), await post(mine, true)];
     expect(own).toEqual(theirs);
@@ -154,13 +154,13 @@ describe("a plain unary call is answered as the RPC library answers it:", () => 
       ["2000", "gzip"],
     ] as const) {
       for (const byLibrary of [false, true]) {
-        const told = await post(
+        const reply = await post(
           { body: request("good", type), headers: { "accept-encoding": "gzip" } },
           byLibrary,
         );
         // fetch inflates, and leaves the header.
-        expect(told.headers["content-encoding"] ?? null).toBe(encoding);
-        const { receipt } = fromBinary(CreateEventResponseSchema, Buffer.from(told.body, "latin1"));
+        expect(reply.headers["content-encoding"] ?? null).toBe(encoding);
+        const { receipt } = fromBinary(CreateEventResponseSchema, Buffer.from(reply.body, "latin1"));
         expect(receipt?.partitionKey).toHaveLength(Number(type));
       }
     }
