@@ -5,12 +5,12 @@ const never = new AbortController().signal;
 
 async function acquire(semaphore: ReturnType<typeof createSemaphore>): Promise<Disposable> {
   const permit = await semaphore.acquire(never);
-  if (permit === undefined) throw new Error("There was no turn.");
+  if (permit === undefined) throw new Error("No permit was available.");
   return permit;
 }
 
-describe("turns", () => {
-  test("run at once up to the bound, then one after the other in the order of asking", async () => {
+describe("a semaphore", () => {
+  test("grants permits up to the limit, then serves waiters in order", async () => {
     const semaphore = createSemaphore({ concurrency: 2, queue: 2, waitMs: 10_000 });
     const [first, second] = [await acquire(semaphore), await acquire(semaphore)];
     const order: string[] = [];
@@ -19,7 +19,7 @@ describe("turns", () => {
     expect(semaphore.waiting).toBe(2);
 
     first[Symbol.dispose]();
-    first[Symbol.dispose](); // a second time frees nothing
+    first[Symbol.dispose](); // releasing twice has no effect
     const held = await third;
     expect(order).toEqual(["third"]);
     expect(semaphore.waiting).toBe(1);
@@ -32,7 +32,7 @@ describe("turns", () => {
     expect(semaphore.waiting).toBe(0);
   });
 
-  test("come later where that was said, however early they were asked for", async () => {
+  test("serves low-priority waiters last, even if they came first", async () => {
     const semaphore = createSemaphore({ concurrency: 1, queue: 3, waitMs: 10_000 });
     const held = await acquire(semaphore);
     const order: string[] = [];
@@ -47,7 +47,7 @@ describe("turns", () => {
     expect(order).toEqual(["page", "further page", "summary"]);
   });
 
-  test("that may come later make room in a full queue for one that may not, the last of them first", async () => {
+  test("evicts the newest low-priority waiter from a full queue for a high-priority one", async () => {
     const semaphore = createSemaphore({ concurrency: 1, queue: 2, waitMs: 10_000 });
     const held = await acquire(semaphore);
     const [first, second] = [semaphore.acquire(never, "later"), semaphore.acquire(never, "later")];
@@ -59,7 +59,7 @@ describe("turns", () => {
     expect(await first).toBeDefined();
   });
 
-  test("are refused at once where the queue is full", async () => {
+  test("rejects immediately if the queue is full", async () => {
     const semaphore = createSemaphore({ concurrency: 1, queue: 1, waitMs: 10_000 });
     const held = await acquire(semaphore);
     const waiting = acquire(semaphore);
@@ -68,7 +68,7 @@ describe("turns", () => {
     expect(await waiting).toBeDefined();
   });
 
-  test("are refused after the wait, and the place in the queue is free again", async () => {
+  test("times out a waiter and frees its queue slot", async () => {
     const semaphore = createSemaphore({ concurrency: 1, queue: 1, waitMs: 20 });
     const held = await acquire(semaphore);
     expect(await semaphore.acquire(never)).toBeUndefined();
@@ -77,7 +77,7 @@ describe("turns", () => {
     expect(await semaphore.acquire(never)).toBeDefined();
   });
 
-  test("are given up by the signal, before the wait and during it", async () => {
+  test("rejects if the signal is aborted before or during the wait", async () => {
     const semaphore = createSemaphore({ concurrency: 1, queue: 1, waitMs: 10_000 });
     const held = await acquire(semaphore);
     const caller = new AbortController();

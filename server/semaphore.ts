@@ -1,33 +1,33 @@
-/** What holds a number of things back to so many at once. Times are milliseconds. */
+/** The limits of a {@link Semaphore}. */
 export interface SemaphoreOptions {
-  /** How many run at once. */
+  /** The number of permits. */
   readonly concurrency: number;
-  /** How many may wait for their turn. */
+  /** How many callers may wait for a permit. */
   readonly queue: number;
-  /** How long one may wait. */
+  /** How long a caller may wait, in milliseconds. */
   readonly waitMs: number;
 }
 
-/** What may wait: whatever is "later" goes after all that is "soon", and gives its place in a full queue to it. */
+/** "soon" waiters are served first, and one evicts the newest "later" waiter if the queue is full. */
 export type Priority = "soon" | "later";
 
-/** Gives turns in the order of asking, the urgent ones first. */
+/** A semaphore with a limited wait queue, first in, first out within each priority. */
 export interface Semaphore {
   /**
-   * Waits for a turn, which lasts until it is disposed of; undefined where the queue is full or the wait was too long.
-   * Rejects with the signal's reason where that is raised first.
+   * Waits for a permit; dispose it to release it. Resolves to undefined if the queue is full or the wait times out.
+   * Rejects with the signal's reason if it is aborted first.
    *
-   * @param priority "soon" unless said otherwise.
+   * @param priority defaults to "soon".
    */
   acquire(signal: AbortSignal, priority?: Priority): Promise<Disposable | undefined>;
-  /** How many wait now. */
+  /** The number of waiting callers. */
   readonly waiting: number;
 }
 
-/** Ends a wait, with a turn or without. */
+/** Ends a wait, with or without a permit. */
 type Waiter = (permit?: Disposable) => void;
 
-/** Turns, none of which is taken. */
+/** Creates a semaphore with all permits available. */
 export function createSemaphore({ concurrency, queue, waitMs }: SemaphoreOptions): Semaphore {
   let running = 0;
   const waiting: Readonly<Record<Priority, Set<Waiter>>> = { soon: new Set(), later: new Set() };

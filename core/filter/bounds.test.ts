@@ -8,7 +8,7 @@ import { withoutField } from "./without-field.ts";
 
 function filterOf(text: string): Filter {
   const parsed = parseFilter(text);
-  if (!parsed.ok || parsed.value === undefined) throw new Error(`${text} is no filter`);
+  if (!parsed.ok || parsed.value === undefined) throw new Error(`Invalid or empty filter: ${text}`);
   return parsed.value;
 }
 
@@ -28,7 +28,7 @@ test.each<[string, ReturnType<typeof timeBounds>]>([
   ["NOT time >= now", {}],
   ["receive_time >= now", {}],
   ["time:*", {}],
-])("%s bounds the time", (text, bounds) => {
+])("derives the time bounds of %s", (text, bounds) => {
   expect(timeBounds(filterOf(text), NOW)).toEqual(bounds);
 });
 
@@ -46,7 +46,7 @@ test.each<[string, Field, string | undefined]>([
   ["ext.tenant = a ext.region = b", TENANT, "ext.region = b"],
   ["severity >= WARN type = a", { kind: "severity" }, "type = a"],
   ["tags:a NOT tags:b type = a", { kind: "tags" }, "type = a"],
-])("%s without what it says of %o by itself", (text, field, left) => {
+])("removes from %s the conditions on %o alone", (text, field, left) => {
   const found = withoutField(filterOf(text), field);
   expect(found && printFilter(found)).toBe(left && printFilter(filterOf(left)));
 });

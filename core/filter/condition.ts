@@ -13,10 +13,10 @@ import {
 } from "./tree.ts";
 import { isNumeric, meantNumber, numberValue, plainText, severityValue, timeValue } from "./values.ts";
 
-/** An operator as it is written; `:` is has. */
+/** An operator as written in a filter; `:` means "has". */
 export type WrittenOperator = Operator | "!=" | ":";
 
-/** A condition as it is written, which ends at the place reached. */
+/** The parts of a condition that ends at the scanner's current position. */
 export interface Parts {
   readonly position: number;
   readonly field: Field;
@@ -24,13 +24,13 @@ export interface Parts {
   readonly value: Written;
 }
 
-/** What a condition means; undefined where it means nothing, which is noted. */
+/** Builds the filter tree for a condition. Reports an error and returns undefined if the condition is invalid. */
 export function filterOf(scan: Scan, { position, field, op, value }: Parts): Filter | undefined {
   if (op === ":" && !value.isQuoted && plainText(value) === "*") return { kind: "present", field };
   if (field.kind === "tags" && op !== ":") {
     const has = `tags:${scan.text.slice(value.position, scan.at)}`;
     const suggestion = op === "=" ? has : op === "!=" ? `NOT ${has}` : undefined;
-    scan.fault(position, "An event has many tags: one is looked for with a colon.", {
+    scan.fault(position, 'The tags field is a list, so it only supports the ":" operator.', {
       expected: "tags:VALUE",
       ...(suggestion !== undefined && { suggestion }),
     });
@@ -41,11 +41,15 @@ export function filterOf(scan: Scan, { position, field, op, value }: Parts): Fil
   return op === "!=" && condition !== undefined ? { kind: "not", of: condition } : condition;
 }
 
-/** That a value is there, or an element of the array that is there. */
+/** Expands `data.PATH:VALUE`, which matches the value at the path or any element of an array at the path. */
 function hasFilter(scan: Scan, position: number, field: DataField, value: Written): Filter | undefined {
   if (field.path.length === MAX_PATH) {
     const metadata = { limit: String(MAX_PATH), actual: String(MAX_PATH + 1), unit: "segments" };
-    scan.fault(position, `This path has no room for the elements that : looks at; there is =.`, metadata);
+    scan.fault(
+      position,
+      `The ":" operator adds an array segment, which exceeds the limit of ${MAX_PATH} path segments. Use "=" instead.`,
+      metadata,
+    );
     return undefined;
   }
   const own = conditionOf(scan, field, "=", value);
@@ -88,9 +92,9 @@ function wrongPosition(scan: Scan, name: string, value: Written): undefined {
   const isQuotedNumber = isNumeric({ ...value, isQuoted: false });
   scan.fault(
     value.position,
-    `${name} is a number, and ${quote(text)} is ${isQuotedNumber ? "text" : "none"}.`,
+    `The ${name} field takes a number, not ${isQuotedNumber ? "the string " : ""}${quote(text)}.`,
     {
-      expected: "a number without quotes",
+      expected: "an unquoted number",
       ...(isQuotedNumber && { suggestion: text }),
     },
   );
@@ -98,7 +102,7 @@ function wrongPosition(scan: Scan, name: string, value: Written): undefined {
 
 const CONSTANTS: Readonly<Record<string, boolean | null>> = { true: true, false: false, null: null };
 
-/** Of a value without quotes: a number, true, false, null, or else text. */
+/** An unquoted value is a number, true, false or null if it parses as one, and a string otherwise. */
 function bareDataCondition(
   scan: Scan,
   field: DataField,
@@ -113,7 +117,7 @@ function bareDataCondition(
   const name = text.toLowerCase();
   if (!Object.hasOwn(CONSTANTS, name)) return stringCondition(scan, field, op, value);
   if (text !== name) {
-    scan.fault(value.position, `${quote(text)} is written in lower case, or in quotes where it is text.`, {
+    scan.fault(value.position, `Write ${quote(text)} in lower case, or quote it to match a string.`, {
       expected: "true, false, null or a quoted string",
       suggestion: name,
     });
@@ -121,7 +125,7 @@ function bareDataCondition(
   }
   if (op === "=")
     return { kind: "compare", field, op, value: { kind: "constant", value: CONSTANTS[name] ?? null } };
-  scan.fault(value.position, `Nothing is smaller or larger than ${name}.`, {
+  scan.fault(value.position, `The value ${name} cannot be compared with <, <=, > or >=. Use "=" or "!=".`, {
     expected: "a number or a string",
   });
   return undefined;
@@ -137,7 +141,7 @@ function stringCondition(
     if (op === "=") return { kind: "glob", field, runs: value.runs };
     scan.fault(
       value.position,
-      String.raw`A star stands for anything with = and != only; the character is \*.`,
+      String.raw`Wildcards only work with "=", "!=" and ":". For a literal asterisk, write \* inside quotes.`,
       {
         expected: "a string without *",
       },
@@ -152,22 +156,26 @@ function stringCondition(
 }
 
 /**
- * Notes a value that would be ordered as text, though a number or a moment is meant: no number would match it, and any time that
- * begins with a digit.
+ * Reports a value that looks like a number or a relative time but would be compared as a string. The results would be
+ * misleading: no number would match, and timestamps would all sort before "now".
  */
 function isMistaken(scan: Scan, value: Written): boolean {
   const text = plainText(value);
   const number = meantNumber(text);
   if (number !== undefined)
-    scan.fault(value.position, `${quote(text)} is no number, and text to compare with stands in quotes.`, {
-      expected: "a number as in JSON, or a quoted string",
-      suggestion: number,
-    });
+    scan.fault(
+      value.position,
+      `${quote(text)} is not a valid JSON number. Quote it to compare it as a string.`,
+      {
+        expected: "a JSON number or a quoted string",
+        suggestion: number,
+      },
+    );
   else if (/^now(?:[+-]|$)/i.test(text))
     scan.fault(
       value.position,
-      `${quote(text)} is a moment for time and receive_time alone. Give one as it stands there, such as "2026-11-01T09:30:00Z".`,
-      { expected: "an RFC 3339 time in quotes, or another quoted string" },
+      `Relative times such as ${quote(text)} only work with time and receive_time. Use a timestamp in the format that the events use, such as "2026-11-01T09:30:00Z".`,
+      { expected: "a quoted RFC 3339 timestamp or another quoted string" },
     );
   else return false;
   return true;

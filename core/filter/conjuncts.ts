@@ -1,6 +1,6 @@
 import { type Filter } from "./tree.ts";
 
-/** The parts of a filter that every match fulfils: those that AND joins at its top, else itself. */
+/** The operands of a top-level AND, or else the filter itself. Every matching event satisfies all of them. */
 export function conjunctsOf(filter: Filter): readonly Filter[] {
   return filter.kind === "and" ? filter.of : [filter];
 }

@@ -1,9 +1,9 @@
 import { type Filter } from "./tree.ts";
 
-/** What it takes to look at an event: its attributes, its payload, all of its texts. */
+/** How much of an event a condition must read: its attributes (0), its payload (1) or all of its text (2). */
 export type Cost = 0 | 1 | 2;
 
-/** The cost of the dearest condition of a filter. */
+/** The cost of the filter's most expensive condition. */
 export function costOf(filter: Filter): Cost {
   switch (filter.kind) {
     case "and":
@@ -18,7 +18,7 @@ export function costOf(filter: Filter): Cost {
   }
 }
 
-/** Those first that may spare looking at more; in their order where they cost the same. */
+/** Sorts filters by cost, so that short-circuit evaluation can skip the expensive ones. The sort is stable. */
 export function cheapestFirst(filters: readonly Filter[]): readonly Filter[] {
   return filters.toSorted((a, b) => costOf(a) - costOf(b));
 }

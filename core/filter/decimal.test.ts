@@ -5,7 +5,7 @@ import { compareDecimals, decimalOf, plainLength, toPlain } from "./decimal.ts";
 
 const read = (text: string) => {
   const decimal = decimalOf(text);
-  if (decimal === undefined) throw new Error(`${text} is no number`);
+  if (decimal === undefined) throw new Error(`${text} is not a number`);
   return decimal;
 };
 
@@ -27,13 +27,13 @@ test.each([
 });
 
 test.each(["", "-", "+1", "01", "1.", ".5", "1e", "0x10", "1_000", " 1", "1 ", "NaN", "Infinity", "١"])(
-  "%j is no number",
+  "%j is not a number",
   (text) => {
     expect(decimalOf(text)).toBeUndefined();
   },
 );
 
-/** A number as a fraction of whole numbers, and one of the ways to write it. */
+/** A number as a scaled integer, and one way to write it. */
 const number = fc
   .record({
     unscaled: fc.oneof(
@@ -51,7 +51,7 @@ const number = fc
     return { text, scaled: unscaled * 10n ** BigInt(21 - scale + shift) };
   });
 
-test("numbers are in the order of their values, however they are written", () => {
+test("numbers compare by value, however they are written", () => {
   fc.assert(
     fc.property(number, number, (a, b) => {
       const order = a.scaled < b.scaled ? -1 : a.scaled > b.scaled ? 1 : 0;

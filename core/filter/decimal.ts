@@ -1,18 +1,18 @@
 const DECIMAL: unique symbol = Symbol("decimal");
 
-/** A decimal number, exactly: 0.DIGITS × 10^exponent. Never mistaken for a value that JSON.parse made. */
+/** An exact decimal number: 0.DIGITS × 10^exponent. The symbol distinguishes it from objects made by JSON.parse. */
 export interface Decimal {
   readonly [DECIMAL]: true;
   readonly isNegative: boolean;
-  /** Neither begins nor ends with 0; "" is zero. */
+  /** No leading or trailing zeros. Zero is "". */
   readonly digits: string;
   readonly exponent: number;
 }
 
-// RFC 8259 § 6; the parts are the sign, the whole digits, the fraction's, the exponent.
+// RFC 8259 § 6. Groups: sign, integer digits, fraction digits, exponent.
 const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
 
-/** The exact value of a JSON number; undefined where the text is none. Linear time. */
+/** Parses a JSON number exactly, in linear time. Returns undefined if the text is not a JSON number. */
 export function decimalOf(text: string): Decimal | undefined {
   const match = NUMBER.exec(text);
   if (match === null) return undefined;
@@ -30,12 +30,12 @@ export function decimalOf(text: string): Decimal | undefined {
   };
 }
 
-/** Whether a value is what {@link decimalOf} gave. */
+/** Whether the value came from {@link decimalOf}. */
 export function isDecimal(value: object): value is Decimal {
   return DECIMAL in value;
 }
 
-/** Negative, 0 or positive, as the first is smaller, equal or larger. */
+/** Returns a negative number if a < b, 0 if they are equal, and a positive number if a > b. */
 export function compareDecimals(a: Decimal, b: Decimal): number {
   const sign = signOf(a);
   if (sign !== signOf(b)) return sign - signOf(b);
@@ -51,12 +51,15 @@ function compareSizes(a: Decimal, b: Decimal): number {
   return a.digits === b.digits ? 0 : a.digits < b.digits ? -1 : 1;
 }
 
-/** How many digits plain notation needs; the 0 before a point is not counted. */
+/** The number of digits in plain notation, not counting a leading "0.". */
 export function plainLength({ digits, exponent }: Decimal): number {
   return Math.max(1, digits.length, exponent, digits.length - exponent);
 }
 
-/** Plain notation, without superfluous zeros: "0", "-1.5", "1000". As long as {@link plainLength} says. */
+/**
+ * Formats in plain notation without redundant zeros: "0", "-1.5", "1000". Check {@link plainLength} first: a large
+ * exponent makes a long string.
+ */
 export function toPlain({ isNegative, digits, exponent }: Decimal): string {
   const sign = isNegative ? "-" : "";
   if (digits === "") return "0";

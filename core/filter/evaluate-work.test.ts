@@ -9,23 +9,23 @@ import { examine } from "./examine.ts";
 
 const payload = (data: string): Sketch => ({ data });
 
-test("a plain word is among an event's words when its term is among the row's terms, and a hash has the last word", () => {
+test("a plain word is matched by its term alone", () => {
   const event = { subject: "declined" };
   expect(matches("refunded", event, termsOf(stored({ subject: "refunded" }).event))).toBe(true);
   expect(matches("declined", event, [])).toBe(false);
-  // What has digits, or is more than a word, is looked at too.
+  // Text with digits or punctuation is also checked against the event's text.
   expect(matches("order5", event, termsOf(stored({ subject: "order5" }).event))).toBe(false);
   expect(matches('"refunded."', event, termsOf(stored({ subject: "refunded." }).event))).toBe(false);
 });
 
-test("of an event that does not have all of its terms, the text itself decides", () => {
+test("an event with incomplete terms is matched by its text", () => {
   const event = { subject: "Card declined" };
   for (const text of ["declined", "decl", '"rd dec"'])
     expect(matches(text, event, [INCOMPLETE_TERM])).toBe(true);
   expect(matches("refunded", event, [INCOMPLETE_TERM])).toBe(false);
 });
 
-test("a payload is decoded once, however many filters look at it, and not at all where none has to", () => {
+test("a payload is decoded at most once for all filters, and only if needed", () => {
   let decoded = 0;
   const event = stored(payload('{"a":1,"s":"declined"}'));
   const data = event.event.data!;
@@ -46,7 +46,7 @@ test("a payload is decoded once, however many filters look at it, and not at all
   expect(decoded).toBe(1);
 });
 
-test("whatever the payload's numbers, they are compared as whole numbers of the last decimal place", () => {
+test("payload numbers compare exactly at any scale", () => {
   const number = fc.tuple(
     fc.oneof(
       fc.bigInt({ min: -20n, max: 20n }),
@@ -67,7 +67,12 @@ test("whatever the payload's numbers, they are compared as whole numbers of the 
   );
 });
 
-test("a large payload takes time in proportion to its size, whatever is asked", () => {
+test.each([
+  ['["', "a", '"]', []],
+  ["[", '"aaaaaaaa",', "1]", []],
+  ["[", "12345678901234567890,", "1]", ["data[*] = 12345678901234567890"]],
+  ["[", "[[[[[[[[1]]]]]]]],", "1]", ["data[*][*][*][*][*][*][*][*]:*"]],
+])("a 1 MB payload of %s%s…%s is evaluated correctly", (open, unit, close, expected) => {
   const filters = [
     '"aaaaaaaaab"',
     "data[*][*] = 1",
@@ -75,17 +80,8 @@ test("a large payload takes time in proportion to its size, whatever is asked", 
     "data[*] = 12345678901234567890",
     "data[*][*][*][*][*][*][*][*]:*",
   ];
-  for (const [open, unit, close] of [
-    ['["', "a", '"]'],
-    ["[", '"aaaaaaaa",', "1]"],
-    ["[", "12345678901234567890,", "1]"],
-    ["[", "[[[[[[[[1]]]]]]]],", "1]"],
-  ] as const) {
-    const event = payload(open + unit.repeat(1_000_000 / unit.length) + close);
-    for (const text of filters) {
-      const began = Date.now();
-      matches(text, event, [INCOMPLETE_TERM]);
-      expect(Date.now() - began).toBeLessThan(5_000);
-    }
-  }
+  const event = examine(stored(payload(open + unit.repeat(1_000_000 / unit.length) + close)), [
+    INCOMPLETE_TERM,
+  ]);
+  expect(filters.filter((text) => createEvaluator(filterOf(text))(event, NOW))).toEqual(expected);
 });

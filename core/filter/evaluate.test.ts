@@ -6,7 +6,7 @@ const payload = (data: string): Sketch => ({ data });
 
 describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
   [
-    "attributes, exactly",
+    "attributes match exactly",
     { subject: "Order 5", datacontenttype: "application/json" },
     [
       "type = com.acme.order.paid",
@@ -68,13 +68,13 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ],
   ],
   [
-    "tags, each by itself",
+    "tags match one by one",
     { extensions: { tags: " eu ,b2b, card declined" } },
     ["tags:eu", "tags:b*", 'tags:"card declined"', "tags:*", "-tags:us", 'ext.tags = "*b2b*"'],
     ["tags:card", "tags:EU", "tags:eux", "-tags:eu", 'tags:""'],
   ],
   [
-    "the severity, by number and by name",
+    "severity, by number and by name",
     { extensions: { severitytext: "WARN2" } },
     [
       "severity = WARN",
@@ -95,7 +95,7 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ["severity >= 1", "severity <= 24"],
   ],
   [
-    "the time, to the microsecond",
+    "time, to the microsecond",
     { time: "2026-11-30T11:00:00.0000019Z" },
     [
       "time = 2026-11-30T11:00:00.000001Z",
@@ -108,13 +108,13 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ["time = 2026-11-30T11:00:00Z", "time < now-1h", "receive_time < now-1m", "time = now"],
   ],
   [
-    "no time: it is the one of receiving",
+    "an event without a time uses its receive time",
     {},
     ["time = now-60s", "receive_time:*", "-time:*"],
     ["time:*", "time > now-60s"],
   ],
   [
-    "the position, whose numbers may be larger than a double holds exactly",
+    "positions, including offsets too large for a double",
     {},
     [
       "partition = 3",
@@ -126,7 +126,7 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ["partition = 4", "offset = 9007199254740992", "offset < 9007199254740993", "offset = 9007199254740994"],
   ],
   [
-    "a payload by its paths",
+    "payload paths",
     payload(
       '{"a":{"b c":[1,{"d":"x"},[7]]},"0":"zero","s":"5","t":true,"z":null,"e":"","__proto__":{"p":1},"r":1,"r":2}',
     ),
@@ -168,13 +168,13 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ],
   ],
   [
-    "strings of a payload in the order of their code points",
+    "payload strings compare in code point order",
     payload('{"s":"\\ud83d\\ude00"}'),
     ['data.s > "\uffff"', 'data.s >= "😀"', "data.s > zzz"],
     ['data.s < "\uffff"', "data.s > 1", "data.s = '😁'"],
   ],
   [
-    "numbers of a payload, exactly",
+    "payload numbers compare exactly",
     payload(
       '{"small":0.1,"big":12345678901234567890123456789012345678,"near":9007199254740993,"e":1e400,"tiny":1e-400,"f":0.1000000000000000055511151231257827,"neg":-5.50}',
     ),
@@ -202,7 +202,7 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ],
   ],
   [
-    "numbers of a payload that has short ones alone",
+    "a payload with only short numbers",
     payload("[0.1,100,-0,123456789012345,1e20]"),
     [
       "data[0] = 0.1",
@@ -221,7 +221,7 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ],
   ],
   [
-    "full text: words of attributes and of the payload's strings, in any case",
+    "full text matches words in attributes and payload strings, ignoring case",
     {
       subject: "Order 5",
       extensions: { note: "see Attachment" },
@@ -245,31 +245,31 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ["decline", '"declined card"', '"ard declined"', "status", '"card  declined"', "05e82c3301"],
   ],
   [
-    "full text of an id of several words, whole or in part",
+    "full text matches all or part of a multi-word id",
     { id: "INV-2026-001" },
     ["INV-2026-001", '"inv-2026"', "INV", "2026"],
     ["INV-2026-002", "20"],
   ],
   [
-    "full text of Greek in capitals, whatever follows",
+    "full text ignores the difference between sigma and final sigma",
     { subject: "ΛΟΓΑΡΙΑΣΜΟΣ.PDF" },
     ["ΛΟΓΑΡΙΑΣΜΟΣ", "λογαριασμος", '"λογαριασμοσ.pdf"'],
     ["ΛΟΓΑΡΙΑΣΜΟ"],
   ],
   [
-    "full text of signs alone and of single letters is what stands there",
+    "full text matches symbols and single letters literally",
     { subject: "x + y" },
     ['"+"', '" + "', "x", '"x +"'],
     ['"-+"', "z", '"x+"', '"++"'],
   ],
   [
-    "full text of a payload of text",
+    "full text matches a plain-text payload",
     { datacontenttype: "text/plain", data: "Disk full\non node 7" },
     ['"disk full"', '"full\non"', '"node 7"'],
     ["data.x:*", '"full on"'],
   ],
   [
-    "a payload that is no searchable JSON has no paths",
+    "a payload that is not searchable JSON has no paths",
     payload('{"a":1,"b":"\\u0000"}'),
     ["-data.a:*"],
     ["data.a = 1", "data.b:*"],
@@ -280,12 +280,7 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ["data.a != 1"],
     ["data.a = 1"],
   ],
-  [
-    "a payload that is a value alone has no paths",
-    payload('"a"'),
-    ["a"],
-    ["data.a:*", "data[0]:*", "data[*]:*"],
-  ],
+  ["a scalar payload has no paths", payload('"a"'), ["a"], ["data.a:*", "data[0]:*", "data[*]:*"]],
   [
     "AND, OR and NOT",
     { extensions: { a: "1", b: "2" } },

@@ -19,12 +19,12 @@ import {
   type TimeField,
 } from "./tree.ts";
 
-/** Whether an event matches, asked at a moment (milliseconds since 1970) from which relative times count. */
+/** Tests whether an event matches. Relative times are resolved against `now`, in milliseconds since 1970. */
 export type Evaluator = (event: ExaminedEvent, now: number) => boolean;
 
 /**
- * Makes a filter ready to be asked about many events; without a filter every event matches. It says of every event what the
- * compiled SQL says of its row. Never throws; takes time linear in the event's size for each condition.
+ * Prepares a filter for evaluation against many events. Without a filter, every event matches. The result for an event
+ * always agrees with the compiled SQL for its row. Never throws. Each condition takes time linear in the event's size.
  */
 export function createEvaluator(filter: Filter | undefined): Evaluator {
   if (filter === undefined) return () => true;
@@ -153,7 +153,7 @@ function severityEvaluator(op: Operator, value: Comparison["value"]): Evaluator 
   };
 }
 
-/** Whether the test holds of one of the places that the path leads to. */
+/** Matches if any value at the path passes the test. */
 function dataEvaluator({ path }: DataField, test: (node: JsonNode) => boolean): Evaluator {
   return (event) => {
     const root = event.json();

@@ -8,8 +8,8 @@ import { type Decimal, decimalOf } from "./decimal.ts";
 import { foldCase } from "./fold-case.ts";
 
 /**
- * A value of a JSON payload. A number is a Decimal where a double might not hold it exactly, so the shortest text of every
- * other is the one that was sent.
+ * A value in a JSON payload. A number that a double might not represent exactly is a Decimal, so every plain number
+ * prints back to the value that was sent.
  */
 export type JsonNode =
   | string
@@ -21,26 +21,26 @@ export type JsonNode =
   | { readonly [name: string]: JsonNode };
 
 /**
- * An event that filters look at, made once however many they are: what they ask for is read when the first asks, and kept.
+ * An event prepared for filtering and shared by all filters. Each derived value is computed on first use and cached.
  */
 export interface ExaminedEvent {
   readonly stored: StoredEvent;
-  /** Microseconds since 1970; of an event without time its {@link receiveTime}. */
+  /** Microseconds since 1970. Falls back to {@link receiveTime} if the event has no time. */
   time(): bigint;
   receiveTime(): bigint;
   severity(): number | undefined;
   tags(): readonly string[];
   terms(): ReadonlySet<number>;
-  /** The payload, where it is searchable JSON. */
+  /** The payload, if it is searchable JSON. */
   json(): JsonNode | undefined;
   /**
-   * What full text looks into, by foldCase: id, source, type, subject, the extensions' values, the payload's strings or text.
-   * Between them stands U+0000, which none of them has.
+   * The case-folded text for full-text search: id, source, type, subject, extension values, and the payload's strings
+   * or text. The parts are joined with U+0000, which none of them can contain.
    */
   foldedTexts(): string;
 }
 
-/** @param terms those of the event's row, where it was read from one; else they are computed when they are asked for. */
+/** @param terms the terms stored in the event's row, if it was read from one. Otherwise they are computed on demand. */
 export function examine(stored: StoredEvent, terms?: readonly number[]): ExaminedEvent {
   const { event } = stored;
   const receiveTime = lazily(() => BigInt(stored.acceptTime) * 1_000n);
@@ -72,8 +72,8 @@ function lazily<T>(make: () => T): () => T {
   return () => (made ??= { value: make() }).value;
 }
 
-// Up to 15 digits, any two decimals are two doubles, and the order is the same. It is asked of the whole text, strings
-// included: nearly always no, and then that is all there is to do.
+// Doubles keep decimals of up to 15 digits distinct and in order. The pattern is first run on the whole payload,
+// strings included. It rarely matches, which avoids a second parse.
 const MAY_BE_INEXACT = /\d[\d.]{15}|\d[eE][+-]?\d{3}/;
 
 declare const JSON: {

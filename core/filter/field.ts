@@ -20,7 +20,7 @@ const FIELDS: Readonly<Record<string, Field>> = {
 };
 const NAMES = [...Object.keys(FIELDS), "ext", "data"];
 
-/** Reads the field at the place reached, a name and what belongs to it; undefined where there is none such, which is noted. */
+/** Reads a field name and its path. Reports an error and returns undefined if the field is invalid. */
 export function takeField(scan: Scan): Field | undefined {
   const position = scan.at;
   const name = take(scan, NAME) ?? "";
@@ -28,10 +28,10 @@ export function takeField(scan: Scan): Field | undefined {
   return path && fieldOf(scan, position, name, path);
 }
 
-/** As the parser's WORD, without points. */
+/** Like the parser's WORD, but excludes dots. */
 const NAME = /(?:[^\s()"'=<>!:,[\]\\&|~.]|&(?!&)|\|(?!\|))+/y;
 
-/** The segments up to where no further one begins; undefined where one is wrong. */
+/** Reads all path segments. Returns undefined if any of them is invalid. */
 function takePath(scan: Scan): Segment[] | undefined {
   const path: Segment[] = [];
   let isSound = true;
@@ -49,15 +49,20 @@ function takeMember(scan: Scan, position: number): string | undefined {
   if (/["']/.test(scan.text[scan.at] ?? "")) {
     const { runs } = takeQuoted(scan);
     if (runs.length === 1) return runs[0];
-    scan.fault(position + 1, String.raw`In a name a star is written \*.`);
+    scan.fault(
+      position + 1,
+      String.raw`Wildcards are not supported in field names. For a literal asterisk, write \*.`,
+    );
     return undefined;
   }
   const name = take(scan, NAME);
   if (name?.includes("*") === false) return name;
   if (name !== undefined)
-    scan.fault(position, "No star stands for any name; [*] is any element of an array.");
+    scan.fault(position, "Wildcards are not supported in field names. Use [*] to match any array element.");
   else
-    scan.fault(position, "After this point a name is missing.", { expected: "a name, in quotes if need be" });
+    scan.fault(position, 'Missing field name after ".".', {
+      expected: "a name, quoted if it contains special characters",
+    });
   return undefined;
 }
 
@@ -68,8 +73,8 @@ function takeIndex(scan: Scan, position: number): Segment | undefined {
   if (index !== undefined) return index === "*" ? ANY_ELEMENT : Number(index);
   const inside = take(scan, /(?:"[^"]*"|'[^']*'|[^\s()"'=<>!:,[\]&|]*)\]?/y) ?? "";
   const name = /^["']?([^"'\]]+)["']?\]$/.exec(inside)?.[1];
-  scan.fault(position, "This bracket holds no index of an array.", {
-    expected: "[0], another index of up to 9 digits, or [*] for any element",
+  scan.fault(position, "Invalid array index.", {
+    expected: "an index of up to 9 digits, such as [0], or [*] for any element",
     ...(name !== undefined &&
       !/^-?\d+$/.test(name) && { suggestion: /\s/.test(name) ? `."${name}"` : `.${name}` }),
   });
@@ -79,7 +84,7 @@ function takeIndex(scan: Scan, position: number): Segment | undefined {
 function fieldOf(scan: Scan, position: number, name: string, path: readonly Segment[]): Field | undefined {
   if (scan.only?.includes(name) === false && NAMES.includes(name)) {
     const fields = scan.only.join(", ");
-    scan.fault(position, `The field ${name} cannot be asked about here; there are ${fields}.`, {
+    scan.fault(position, `The field ${name} is not supported here. Available fields: ${fields}.`, {
       expected: fields,
     });
     return undefined;
@@ -90,16 +95,16 @@ function fieldOf(scan: Scan, position: number, name: string, path: readonly Segm
   if (field === undefined) {
     const near = nearest(name, scan.only ?? NAMES);
     const fields = scan.only?.join(", ") ?? `${NAMES.slice(0, -2).join(", ")}, ext.NAME, data.PATH`;
-    // As of a URL that was pasted.
+    // Probably a pasted URL.
     const isText = scan.only === undefined && scan.text[position + name.length] === ":";
-    const hint = isText ? ". A text that has a colon is looked for in quotes" : "";
+    const hint = isText ? ". To search for text that contains a colon, put it in quotes" : "";
     scan.fault(
       position,
-      `There is no field ${quote(name)}${near === undefined ? `; there are ${fields}${hint}` : ""}.`,
+      `Unknown field ${quote(name)}${near === undefined ? `. Available fields: ${fields}${hint}` : ""}.`,
       { expected: fields, ...(near !== undefined && { suggestion: near }) },
     );
   } else if (path.length > 0) {
-    scan.fault(position, `The field ${name} has nothing inside.`, { suggestion: name });
+    scan.fault(position, `The field ${name} has no subfields.`, { suggestion: name });
     return undefined;
   }
   return field;
@@ -108,10 +113,10 @@ function fieldOf(scan: Scan, position: number, name: string, path: readonly Segm
 function dataField(scan: Scan, position: number, path: readonly Segment[]): Field | undefined {
   if (path.length > 0 && path.length <= MAX_PATH) return { kind: "data", path };
   if (path.length === 0) {
-    scan.fault(position, "A path is missing after data.", { expected: "a path, such as data.order.amount" });
+    scan.fault(position, 'Missing path after "data".', { expected: "a path, such as data.order.amount" });
   } else {
     const metadata = { limit: String(MAX_PATH), actual: String(path.length), unit: "segments" };
-    scan.fault(position, `This path has ${path.length} segments; at most ${MAX_PATH} are taken.`, metadata);
+    scan.fault(position, `The path has ${path.length} segments; the limit is ${MAX_PATH}.`, metadata);
   }
   return undefined;
 }
@@ -121,8 +126,8 @@ function extensionField(scan: Scan, position: number, path: readonly Segment[]):
   if (path.length === 1 && typeof name === "string" && /^[a-z0-9]+$/.test(name))
     return { kind: "extension", name };
   const plain = typeof name === "string" ? name.toLowerCase().replaceAll(/[^a-z0-9]/g, "") : "";
-  scan.fault(position, "This is the name of no extension: it has lower-case letters a–z and digits only.", {
-    expected: "ext. and a name, such as ext.tenant",
+  scan.fault(position, "Invalid extension name. Use only lower-case letters a–z and digits.", {
+    expected: "ext.NAME, such as ext.tenant",
     ...(path.length === 1 && plain !== "" && { suggestion: `ext.${plain.slice(0, 40)}` }),
   });
   return undefined;

@@ -2,20 +2,20 @@ import { wordTerms } from "../search/terms.ts";
 import { wordsOf } from "../search/words.ts";
 import { foldCase } from "./fold-case.ts";
 
-/** What an event must have to fulfil a text condition: the terms, and the text itself where they do not say it all. */
+/** What an event must contain to match a full-text condition. */
 export interface FullText {
-  /** Of its words, those of one unit left out: all must be among the event's. */
+  /** The terms of the words, except one-character words. The event must have all of them. */
   readonly terms: readonly number[];
-  /** By {@link foldCase}; it must occur in one of the event's texts, unless the terms suffice. */
+  /** The text after {@link foldCase}. It must occur in the event's text, unless `isPlainWord` is true. */
   readonly folded: string;
   /**
-   * One word of two units or more, without digits: its term says it all. Of an event without all of its terms
-   * (INCOMPLETE_TERM) the text decides, also here.
+   * True for a single word of two or more UTF-16 units without digits, where matching the term is enough. An event with
+   * INCOMPLETE_TERM is still matched by `folded`.
    */
   readonly isPlainWord: boolean;
 }
 
-/** Reads the text of a condition. */
+/** Analyses the text of a full-text condition. */
 export function fullTextOf(text: string): FullText {
   const folded = foldCase(text);
   const words = wordsOf(text);

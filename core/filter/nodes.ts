@@ -4,7 +4,7 @@ import { type JsonNode } from "./examine.ts";
 import { compareStrings } from "./strings.ts";
 import { type Comparison, type NumberValue, type Operator, type Segment } from "./tree.ts";
 
-/** Whether an operator holds of what stands so to its value: negative is smaller, positive larger. */
+/** For each operator, whether a three-way comparison result (negative, 0 or positive) satisfies it. */
 export const HOLDS: Readonly<Record<Operator, (order: number) => boolean>> = {
   "=": (order) => order === 0,
   "<": (order) => order < 0,
@@ -13,7 +13,7 @@ export const HOLDS: Readonly<Record<Operator, (order: number) => boolean>> = {
   ">=": (order) => order >= 0,
 };
 
-/** Whether something fulfils a comparison, where both are of one kind. */
+/** Builds a test for `node op value`. A node of a different type never passes. */
 export function nodeTest(op: Operator, value: Comparison["value"]): (node: JsonNode | undefined) => boolean {
   const holds = HOLDS[op];
   switch (value.kind) {
@@ -35,11 +35,11 @@ function isNumber(node: JsonNode | undefined): node is number | Decimal {
   return typeof node === "number" || (typeof node === "object" && node !== null && isDecimal(node));
 }
 
-/** How a number stands to the given one, exactly. */
+/** Builds an exact three-way comparison of a node with the given number. */
 function orderTo({ decimal }: NumberValue): (node: number | Decimal) => number {
   const exact = decimalOf(decimal);
   if (exact === undefined) return () => Number.NaN;
-  // The double of a payload says exactly what was sent, and so does that of so few digits.
+  // Plain numbers in a payload are exact, and so is a double of up to 15 digits, so they can be compared directly.
   const double = exact.digits.length <= 15 ? Number(decimal) : undefined;
   return (node) => {
     if (typeof node !== "number") return compareDecimals(node, exact);
@@ -51,16 +51,13 @@ function orderTo({ decimal }: NumberValue): (node: number | Decimal) => number {
 const MAX_NUMERIC_EXTENSION = 100;
 const LONG_EXPONENT = /[eE][+-]?\d{4}/;
 
-/** What the text of an extension says as a number. */
+/** Parses an extension's value as a number. Returns undefined if it is not one, or is too long. */
 export function numberOf(text: string | undefined): Decimal | undefined {
   if (text === undefined || text.length > MAX_NUMERIC_EXTENSION || LONG_EXPONENT.test(text)) return undefined;
   return decimalOf(text);
 }
 
-/**
- * Whether the test holds of one of the places that the path, from its segment `depth` on, leads to. It comes to each place once
- * at most, for only one path leads there.
- */
+/** Whether any value at the path, starting from segment `depth`, passes the test. Visits each node at most once. */
 export function someAt(
   node: JsonNode,
   path: readonly Segment[],

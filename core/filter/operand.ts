@@ -2,7 +2,7 @@ import { quote } from "../violations.ts";
 import { type WrittenOperator } from "./condition.ts";
 import { peek, type Scan, skipSpace, take, takeQuoted, type Written, written } from "./scan.ts";
 
-/** The operators that there are, for messages. */
+/** The list of operators, for error messages. */
 export const OPERATORS = "one of = != < <= > >= : (has)";
 const MEANT: Readonly<Record<string, WrittenOperator>> = {
   "=>": ">=",
@@ -11,7 +11,10 @@ const MEANT: Readonly<Record<string, WrittenOperator>> = {
   "!==": "!=",
 };
 
-/** Reads an operator, or what is meant for one, which is noted; undefined where there is none. */
+/**
+ * Reads an operator. A mistyped one is reported and replaced by the likely intent. Returns undefined if there is no
+ * operator.
+ */
 export function takeOperator(scan: Scan): WrittenOperator | undefined {
   skipSpace(scan);
   const position = scan.at;
@@ -19,14 +22,14 @@ export function takeOperator(scan: Scan): WrittenOperator | undefined {
   if (found === undefined) return undefined;
   if (/^(?:[=:<>]|!=|<=|>=)$/.test(found)) return found as WrittenOperator;
   const meant = MEANT[found] ?? (/^=+$/.test(found) ? "=" : undefined);
-  scan.fault(position, `There is no operator ${quote(found)}.`, {
+  scan.fault(position, `Unknown operator ${quote(found)}.`, {
     expected: OPERATORS,
     ...(meant !== undefined && { suggestion: meant }),
   });
   return meant ?? "=";
 }
 
-/** Reads the value of a condition; undefined where there is none, which is noted. */
+/** Reads a condition's value. Reports an error and returns undefined if it is missing or invalid. */
 export function takeValue(scan: Scan): Written | undefined {
   skipSpace(scan);
   const position = scan.at;
@@ -39,15 +42,17 @@ export function takeValue(scan: Scan): Written | undefined {
     if (rest === undefined) return written(value, position);
     scan.at += rest.length;
     const suggestion = `now${rest.replaceAll(/\s/g, "")}`;
-    scan.fault(position, "A relative time has no spaces.", { suggestion });
+    scan.fault(position, "A relative time cannot contain spaces.", { suggestion });
     return undefined;
   }
-  const hint = first === "(" ? " A field has one value: a = x OR a = y." : "";
-  scan.fault(position, `A value is missing.${hint}`, { expected: "a word, a number or a quoted string" });
-  // What stands in its place is passed over, so that it is no fault of its own.
+  const hint = first === "(" ? " Value lists are not supported; write a = x OR a = y." : "";
+  scan.fault(position, `Missing value after the operator.${hint}`, {
+    expected: "a word, a number or a quoted string",
+  });
+  // Skip whatever is there instead, so that it does not cause a second error.
   take(scan, /\([^()]*\)?|(?:[=<>!:~,]+\s*)+[^\s()"']*/y);
   return undefined;
 }
 
-/** What a value without quotes may consist of. */
+/** An unquoted value. */
 const VALUE = /(?:[^\s()"'=<>!,[\]\\&|]|&(?!&)|\|(?!\|))+/y;

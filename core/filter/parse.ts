@@ -8,28 +8,29 @@ import { printFilter } from "./print.ts";
 import { createScan, peek, type Scan, skipSpace, take, takeQuoted, type Written, written } from "./scan.ts";
 import { type Filter } from "./tree.ts";
 
-/** The most bytes of UTF-8 of a filter's text, as it is written and in its canonical form. */
+/** The size limit of a filter in UTF-8 bytes. It applies to the text as written and to its canonical form. */
 export const MAX_FILTER_BYTES = 4_096;
-/** How deep a filter's tree, a condition being one level, and its brackets nest at most. */
+/** The depth limit for the filter tree (a single condition has depth 1) and for nested parentheses. */
 export const MAX_DEPTH = 16;
-/** The most conditions of a filter; `data.PATH:VALUE` is two. */
+/** The limit on conditions in a filter. `data.PATH:VALUE` counts as two. */
 export const MAX_CONDITIONS = 64;
 
 /**
- * Reads a filter (docs/filter.md has the language); undefined for a text without any condition. A refusal tells all faults
- * that were found, each with its `position` in the metadata (the offset in UTF-16 units), and where there is something to
- * say with what was `expected` there and a `suggestion` to write instead. Never throws, linear time.
+ * Parses a filter (see docs/filter.md). The value is undefined if the text is blank. Never throws, and takes linear
+ * time.
  *
- * @param only the names of the fields that there are, where not all are; then there is no full text either.
+ * On failure, returns every error found. Each has `position` in its metadata (an offset in UTF-16 units) and, if
+ * applicable, `expected` and `suggestion`.
+ *
+ * @param allowedFields restricts the filter to these fields and disables full-text search.
  */
 export function parseFilter(text: string, only?: readonly string[]): Result<Filter | undefined> {
   const scan = createScan(text, only);
   const bytes = utf8Length(text);
   const strange = text.isWellFormed() ? text.indexOf("\0") : 0;
   if (bytes > MAX_FILTER_BYTES)
-    tooLarge(scan, `The filter has ${bytes} bytes`, bytes, MAX_FILTER_BYTES, "bytes");
-  else if (strange >= 0)
-    scan.fault(strange, "The filter has the character U+0000 or half of a surrogate pair.");
+    tooLarge(scan, `The filter is ${bytes} bytes long`, bytes, MAX_FILTER_BYTES, "bytes");
+  else if (strange >= 0) scan.fault(strange, "The filter cannot contain U+0000 or an unpaired surrogate.");
   else {
     const filter = takeExpression(scan, 0);
     if (filter !== undefined) checkSize(scan, filter);
@@ -40,7 +41,7 @@ export function parseFilter(text: string, only?: readonly string[]): Result<Filt
 
 function tooLarge(scan: Scan, what: string, actual: number, limit: number, unit: string): void {
   const metadata = { limit: String(limit), actual: String(actual), unit };
-  scan.fault(0, `${what}; at most ${limit} are taken.`, metadata);
+  scan.fault(0, `${what}; the limit is ${limit}.`, metadata);
 }
 
 function checkSize(scan: Scan, filter: Filter): void {
@@ -48,10 +49,11 @@ function checkSize(scan: Scan, filter: Filter): void {
   const depth = depthOf(filter);
   if (conditions > MAX_CONDITIONS)
     tooLarge(scan, `The filter has ${conditions} conditions`, conditions, MAX_CONDITIONS, "conditions");
-  if (depth > MAX_DEPTH) tooLarge(scan, `The filter nests ${depth} levels deep`, depth, MAX_DEPTH, "levels");
+  if (depth > MAX_DEPTH)
+    tooLarge(scan, `The filter is nested ${depth} levels deep`, depth, MAX_DEPTH, "levels");
   const bytes = utf8Length(printFilter(filter));
   if (bytes > MAX_FILTER_BYTES)
-    tooLarge(scan, `The filter in its canonical form has ${bytes} bytes`, bytes, MAX_FILTER_BYTES, "bytes");
+    tooLarge(scan, `The filter's canonical form is ${bytes} bytes long`, bytes, MAX_FILTER_BYTES, "bytes");
 }
 
 function conditionsOf(filter: Filter): number {
@@ -65,7 +67,7 @@ function depthOf(filter: Filter): number {
   return "of" in filter ? 1 + Math.max(...filter.of.map(depthOf)) : 1;
 }
 
-/** Reads up to the bracket that closes or the end of the text; undefined where no condition is sound. */
+/** Reads up to the closing parenthesis or the end of the text. Returns undefined if no condition is valid. */
 function takeExpression(scan: Scan, depth: number): Filter | undefined {
   const all: Filter[][] = [];
   let open: { readonly word: string; readonly position: number } | undefined;
@@ -75,13 +77,13 @@ function takeExpression(scan: Scan, depth: number): Filter | undefined {
     if (scan.text[position] === ")") {
       if (depth > 0) break;
       scan.at += 1;
-      scan.fault(position, "No bracket is open that this one closes.");
+      scan.fault(position, "Unmatched closing parenthesis.");
       continue;
     }
     const word = takeJoint(scan);
     if (word !== undefined) {
       if (!hasLeft || open !== undefined)
-        scan.fault(position, `A condition is missing before ${word}.`, { expected: "a condition" });
+        scan.fault(position, `Missing condition before ${word}.`, { expected: "a condition" });
       open = { word, position };
       continue;
     }
@@ -93,7 +95,7 @@ function takeExpression(scan: Scan, depth: number): Filter | undefined {
     checkEndOfTerm(scan);
   }
   if (open !== undefined)
-    scan.fault(open.position, `A condition is missing after ${open.word}.`, { expected: "a condition" });
+    scan.fault(open.position, `Missing condition after ${open.word}.`, { expected: "a condition" });
   return joined(
     "and",
     all.map((each) => joined("or", each)).filter((each) => each !== undefined),
@@ -107,7 +109,7 @@ function joined(kind: "and" | "or", filters: readonly Filter[]): Filter | undefi
 
 const JOINTS: Readonly<Record<string, "AND" | "OR">> = { and: "AND", or: "OR", "&&": "AND", "||": "OR" };
 
-/** Reads AND or OR, or what is meant for one, which is noted. */
+/** Reads AND or OR. Other spellings, such as "and" or "||", are reported and treated as the keyword. */
 function takeJoint(scan: Scan): "AND" | "OR" | undefined {
   const position = scan.at;
   const found = peek(scan, /(?:and|or)(?=[\s()]|$)(?!\s*(?:[=<>:~]|!=))|&&|\|\|/iy);
@@ -115,13 +117,15 @@ function takeJoint(scan: Scan): "AND" | "OR" | undefined {
   if (found === undefined || joint === undefined) return undefined;
   scan.at += found.length;
   if (found !== joint) {
-    const words = /\w/.test(found) ? ", or in quotes where it is a word to look for" : "";
-    scan.fault(position, `Conditions are joined by ${joint} in capitals${words}.`, { suggestion: joint });
+    const words = /\w/.test(found) ? " To search for this word, put it in quotes." : "";
+    scan.fault(position, `Use upper-case ${joint} to combine conditions.${words}`, { suggestion: joint });
   }
   return joint;
 }
 
-/** Reads a condition or a bracket with what negates it; undefined where it is not sound, which is noted. */
+/**
+ * Reads a condition or a group, with any negation before it. Reports an error and returns undefined if it is invalid.
+ */
 function takeTerm(scan: Scan, depth: number): Filter | undefined {
   let isNegated = false;
   for (;;) {
@@ -129,12 +133,12 @@ function takeTerm(scan: Scan, depth: number): Filter | undefined {
     const sign = take(scan, /-(?=[^\s)])|not(?=[\s()"']|$)(?!\s*(?:[=<>:~]|!=))|!(?![=~])/iy);
     if (sign === undefined) break;
     if (sign !== "-" && sign !== "NOT")
-      scan.fault(position, `What is not wanted begins with NOT in capitals, or with -.`, {
+      scan.fault(position, 'Use upper-case NOT or "-" to negate a condition.', {
         suggestion: "NOT",
       });
     skipSpace(scan);
     if (/^[)]?$/.test(scan.text[scan.at] ?? "")) {
-      scan.fault(position, `A condition is missing after ${sign}.`, { expected: "a condition" });
+      scan.fault(position, `Missing condition after ${sign}.`, { expected: "a condition" });
       return undefined;
     }
     isNegated = !isNegated;
@@ -152,7 +156,7 @@ function takeSimple(scan: Scan, depth: number): Filter | undefined {
   const word = peek(scan, WORD);
   if (word === undefined || /^-+$/.test(word)) {
     const stray = take(scan, STRAY) ?? "";
-    scan.fault(position, `Nothing can begin with ${quote(stray)} here.`, { expected: "a condition" });
+    scan.fault(position, `A condition cannot start with ${quote(stray)}.`, { expected: "a condition" });
     return undefined;
   }
   scan.at += word.length;
@@ -164,7 +168,7 @@ function takeSimple(scan: Scan, depth: number): Filter | undefined {
   return takeCondition(scan);
 }
 
-/** What a bare word, the name of a field with its points, may consist of. */
+/** A bare word, or a field name including its dots. */
 const WORD = /(?:[^\s()"'=<>!:,[\]\\&|~]|&(?!&)|\|(?!\|))+/y;
 const STRAY = /[-=<>!:~]+|[^]/y;
 
@@ -172,7 +176,7 @@ function takeBracket(scan: Scan, depth: number): Filter | undefined {
   const position = scan.at;
   if (depth >= MAX_DEPTH) {
     const metadata = { limit: String(MAX_DEPTH), unit: "levels" };
-    scan.fault(position, `Brackets nest ${MAX_DEPTH} levels deep at most.`, metadata);
+    scan.fault(position, `Parentheses are nested too deeply; the limit is ${MAX_DEPTH} levels.`, metadata);
     passBracket(scan);
     return undefined;
   }
@@ -180,8 +184,9 @@ function takeBracket(scan: Scan, depth: number): Filter | undefined {
   skipSpace(scan);
   const isEmpty = scan.text[scan.at] === ")";
   const filter = takeExpression(scan, depth + 1);
-  if (isEmpty) scan.fault(position, "There is nothing in these brackets.", { expected: "a condition" });
-  if (take(scan, /\)/y) === undefined) scan.fault(position, "This bracket is not closed.", { expected: ")" });
+  if (isEmpty) scan.fault(position, "Empty parentheses.", { expected: "a condition" });
+  if (take(scan, /\)/y) === undefined)
+    scan.fault(position, "Missing closing parenthesis.", { expected: ")" });
   return filter;
 }
 
@@ -198,7 +203,7 @@ function takePhrase(scan: Scan): Filter | undefined {
   const phrase = takeQuoted(scan);
   const follows = peek(scan, /\s*(?:[=<>:~]+|!=)|\.|\[/y);
   if (follows === undefined) return textFilter(scan, phrase);
-  scan.fault(phrase.position, "The name of a field stands without quotes.", {
+  scan.fault(phrase.position, "Field names cannot be quoted.", {
     suggestion: phrase.runs.join("*"),
   });
   take(scan, /[.[][^\s=<>:]*/y);
@@ -209,15 +214,17 @@ function takePhrase(scan: Scan): Filter | undefined {
 function textFilter(scan: Scan, { position, runs }: Written): Filter | undefined {
   if (scan.only !== undefined) {
     const expected = `a condition on one of ${scan.only.join(", ")}`;
-    scan.fault(position, "Full text cannot be looked for here.", { expected });
+    scan.fault(position, "Full-text search is not supported here.", { expected });
     return undefined;
   }
   if (runs.length === 1 && runs[0] !== "") return { kind: "text", text: runs[0] ?? "" };
   const problem =
     runs.length === 1
-      ? "There is nothing in these quotes to look for."
-      : String.raw`Full text finds whole words, without *; the character is \* in quotes.`;
-  scan.fault(position, problem, { expected: "words, or a field with = and a string with *" });
+      ? "The search phrase is empty."
+      : String.raw`Full-text search matches whole words and does not support wildcards. For a literal asterisk, write \* inside quotes.`;
+  scan.fault(position, problem, {
+    expected: "whole words, or a wildcard on a field, such as type = com.acme.*",
+  });
   return undefined;
 }
 
@@ -228,14 +235,14 @@ function takeCondition(scan: Scan): Filter | undefined {
   const missing = scan.at;
   const op = takeOperator(scan);
   if (op === undefined) {
-    scan.fault(missing, "An operator is missing after this field.", { expected: OPERATORS });
+    scan.fault(missing, "Missing operator after the field.", { expected: OPERATORS });
     return undefined;
   }
   const value = takeValue(scan);
   return value && field && filterOf(scan, { position, field, op, value });
 }
 
-/** After a condition without brackets there is a space, a closing bracket or the end; anything else is noted and passed over. */
+/** A condition must be followed by a space, a closing parenthesis or the end. Reports and skips anything else. */
 function checkEndOfTerm(scan: Scan): void {
   const position = scan.at;
   if (/[\s)]/.test(scan.text[position - 1] ?? "")) return;
@@ -243,7 +250,7 @@ function checkEndOfTerm(scan: Scan): void {
   if (rest === undefined) return;
   const isCall = rest.startsWith("(");
   const description = isCall
-    ? "There are no functions; a space is missing before this bracket."
-    : `${quote(rest)} cannot follow here; what holds such characters is put in quotes.`;
-  scan.fault(position, description, { expected: "a space, a closing bracket or the end" });
+    ? "Functions are not supported. To start a group, put a space before the parenthesis."
+    : `Unexpected ${quote(rest)}. Put text with special characters in quotes.`;
+  scan.fault(position, description, { expected: "a space, a closing parenthesis or the end of the filter" });
 }

@@ -120,13 +120,13 @@ const tree = fc.letrec<{ filter: Filter; other: Filter }>((tie) => {
   };
 }).filter;
 
-test("what is printed is read as the same tree, whatever the tree", () => {
+test("every printed tree parses back to the same tree", () => {
   let read = 0;
   fc.assert(
     fc.property(tree, (filter) => {
       const printed = printFilter(filter);
       const parsed = parseFilter(printed);
-      // Generated trees may be larger than a filter may be, and nothing else may be wrong with them.
+      // A generated tree may exceed a size limit, but must have no other error.
       const isTooLarge =
         !parsed.ok && parsed.violations.every(({ metadata }) => metadata?.["limit"] !== undefined);
       if (isTooLarge) return;
@@ -138,7 +138,7 @@ test("what is printed is read as the same tree, whatever the tree", () => {
   expect(read).toBeGreaterThan(4_000);
 });
 
-test("whatever is read is printed within the bounds, as a text that is read as the same", () => {
+test("every parsed filter prints within the size limit and parses back to the same tree", () => {
   const word = fc.constantFrom(
     ...'type = x|source:"a*b"|-tags:noise|NOT|AND|OR|(|)|((|))|data.a[*]."b c" >= -1.50e3|data.n:5|ext.n != 05'.split(
       "|",
@@ -162,7 +162,7 @@ test("whatever is read is printed within the bounds, as a text that is read as t
   expect(read).toBeGreaterThan(200);
 });
 
-test("the largest filters that are read are printed and read again", () => {
+test("filters at the size limits survive a round trip", () => {
   const conditions = Array.from({ length: MAX_CONDITIONS }, (_, at) => `a${at}`).join(" ");
   let nested = "a";
   for (let depth = 2; depth <= MAX_DEPTH; depth += 1)

@@ -5,8 +5,8 @@ import { TIME_UNITS } from "./time-units.ts";
 import { type Comparison, type Condition, type Field, type Filter, type Segment } from "./tree.ts";
 
 /**
- * The canonical text of a filter: the same for all texts that mean the same tree, and `parseFilter` of it gives the tree.
- * The canonical text of no filter is "".
+ * Returns a filter's canonical text, or "" for no filter. Equal trees print the same, and `parseFilter` turns the text
+ * back into the tree.
  */
 export function printFilter(filter: Filter | undefined): string {
   return filter === undefined ? "" : printed(filter);
@@ -29,7 +29,7 @@ function printed(filter: Filter): string {
   }
 }
 
-/** OR binds tighter than AND, which surprises, so brackets stand around either. */
+/** OR binds tighter than AND, which surprises people, so nested groups always get parentheses. */
 function printedInside(filter: Filter): string {
   const text = printed(filter);
   return filter.kind === "and" || filter.kind === "or" ? `(${text})` : text;
@@ -50,7 +50,7 @@ function printedCondition(condition: Condition): string {
   }
 }
 
-/** A field as it is written in a filter, such as `data.lines[*].sku`. */
+/** Prints a field in filter syntax, such as `data.lines[*].sku`. */
 export function printedField(field: Field): string {
   switch (field.kind) {
     case "extension":
@@ -103,7 +103,7 @@ function printedMoment(plusMs: number): string {
   return `now${plusMs < 0 ? "-" : "+"}${Math.abs(plusMs / ms)}${unit}`;
 }
 
-// A run is what stands between two stars.
+// `runs` are the literal parts between wildcards.
 function quoted(runs: readonly string[]): string {
   return `"${runs.map(escaped).join("*")}"`;
 }

@@ -1,29 +1,31 @@
 import { createViolationCollector, quote } from "../violations.ts";
 import { type Result } from "../reason.ts";
 
-/** A filter's text that is being read, and what was found wrong with it. Positions are offsets in UTF-16 units from 0. */
+/**
+ * A filter's text, the current position in it, and the errors so far. Positions are 0-based offsets in UTF-16 units.
+ */
 export interface Scan {
   readonly text: string;
-  /** The names of the fields that there are where not all are; then there is no full text either. */
+  /** If set, only these fields may be used and full-text search is disabled. */
   readonly only: readonly string[] | undefined;
   at: number;
-  /** Notes a fault of the text at a position; reading goes on. */
+  /** Records an error at a position. Parsing continues. */
   fault(position: number, description: string, hints?: Hints): void;
   result<T>(value: () => T): Result<T>;
 }
 
-/** What a fault says for programs, beside its position. */
+/** Machine-readable details of an error. */
 export interface Hints {
-  /** What would have been right there. */
+  /** What would have been valid at the position. */
   readonly expected?: string;
-  /** What is probably meant, to be written in place of what is wrong. */
+  /** A likely replacement for the invalid text. */
   readonly suggestion?: string;
   readonly limit?: string;
   readonly actual?: string;
   readonly unit?: string;
 }
 
-/** Begins to read a text. */
+/** Creates a scanner at the start of the text. */
 export function createScan(text: string, only?: readonly string[]): Scan {
   const faults = createViolationCollector();
   return {
@@ -39,32 +41,35 @@ export function createScan(text: string, only?: readonly string[]): Scan {
   };
 }
 
-/** A string as it was written: the runs around each `*` that stands for anything. */
+/** A value as written in a filter. `runs` are the literal parts around each `*` wildcard. */
 export interface Written {
   readonly position: number;
   readonly isQuoted: boolean;
   readonly runs: readonly string[];
 }
 
-/** Of unquoted text: `*` apart, there is nothing to decode. */
+/** Makes a literal from unquoted text, which has wildcards but no escapes. */
 export function written(text: string, position: number): Written {
-  // Two stars beside each other say what one says.
+  // Consecutive wildcards are equivalent to one.
   return { position, isQuoted: false, runs: text.replaceAll(/\*+/g, "*").split("*") };
 }
 
-/** Leads over white space. */
+/** Advances past white space. */
 export function skipSpace(scan: Scan): void {
   take(scan, /\s*/y);
 }
 
-/** Reads what the expression, which must be sticky, matches at the place reached; undefined where it does not. */
+/**
+ * Consumes and returns what a sticky regular expression matches at the current position, or undefined if it does not
+ * match.
+ */
 export function take(scan: Scan, expression: RegExp): string | undefined {
   const found = peek(scan, expression);
   scan.at += found?.length ?? 0;
   return found;
 }
 
-/** As {@link take}, and stays there. */
+/** Like {@link take}, but does not advance. */
 export function peek({ text, at }: Scan, expression: RegExp): string | undefined {
   expression.lastIndex = at;
   return expression.exec(text)?.[0];
@@ -72,7 +77,7 @@ export function peek({ text, at }: Scan, expression: RegExp): string | undefined
 
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t" };
 
-/** Reads the string whose opening quote is at the place reached. */
+/** Reads a quoted string. The scanner must be at the opening quote. */
 export function takeQuoted(scan: Scan): Written {
   const position = scan.at;
   const opening = scan.text[position] ?? "";
@@ -88,11 +93,11 @@ export function takeQuoted(scan: Scan): Written {
     else {
       scan.at += 1;
       if (!runs.every((run) => run.isWellFormed()))
-        scan.fault(position, "Half of a surrogate pair stands alone.");
+        scan.fault(position, "The string contains an unpaired surrogate.");
       return { position, isQuoted: true, runs };
     }
   }
-  scan.fault(position, "This quote is not closed.", { expected: opening });
+  scan.fault(position, "Missing closing quote.", { expected: opening });
   return { position, isQuoted: true, runs };
 }
 
@@ -101,14 +106,14 @@ function takeEscape(scan: Scan): string {
   const hex = take(scan, /\\u[0-9a-fA-F]{4}/y);
   if (hex !== undefined) {
     const unit = Number.parseInt(hex.slice(2), 16);
-    if (unit === 0) scan.fault(position, "No event can have the character U+0000.");
+    if (unit === 0) scan.fault(position, "A string cannot contain U+0000.");
     return String.fromCharCode(unit);
   }
   const escape = take(scan, /\\[^]?/y)?.slice(1) ?? "";
   if (/^[\\"'*]$/.test(escape)) return escape;
   const control = ESCAPES[escape];
   if (control !== undefined) return control;
-  scan.fault(position, `There is no escape ${quote(`\\${escape}`)}.`, {
+  scan.fault(position, `Unknown escape sequence ${quote(`\\${escape}`)}.`, {
     expected: String.raw`\\ \" \' \* \n \r \t or \u and four hexadecimal digits`,
     suggestion: String.raw`\\` + escape,
   });

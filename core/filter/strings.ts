@@ -1,4 +1,4 @@
-/** Negative, 0 or positive, by the order of UTF-8 bytes, which is that of code points (not JavaScript's own). */
+/** Three-way comparison in UTF-8 byte order, which is code point order. JavaScript's own order (UTF-16) differs. */
 export function compareStrings(a: string, b: string): number {
   const length = Math.min(a.length, b.length);
   for (let at = 0; at < length; at += 1) {
@@ -8,18 +8,18 @@ export function compareStrings(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** Surrogates stand for the code points above all others, yet their units lie below U+E000. */
+/** Surrogates encode the highest code points, but their code units are below U+E000. */
 function rankOf(unit: number): number {
   return unit >= 0xd800 && unit < 0xe000 ? unit + 0x10000 : unit;
 }
 
-/** Finds where a string first occurs in a text, at an offset or after it; -1 where it does not. */
+/** Returns the index of the first occurrence at or after `from`, or -1. */
 export type Finder = (text: string, from: number) => number;
 
-/** The engine's own search is fast, but multiplies the lengths where the text nearly matches all along. */
+/** indexOf is fast, but takes O(text × pattern) time on near matches, so longer patterns use Knuth–Morris–Pratt. */
 const LONG = 32;
 
-/** Makes the search for a string, which takes time linear in the text, whatever both hold. */
+/** Builds a substring search that takes time linear in the text for any input. */
 export function createFinder(part: string): Finder {
   if (part.length <= LONG) return (text, from) => text.indexOf(part, from);
   const fallbacks = fallbacksOf(part);
@@ -35,7 +35,7 @@ export function createFinder(part: string): Finder {
   };
 }
 
-// Knuth, Morris and Pratt: how much of the part's beginning still matches where the next unit after so much does not.
+// The Knuth–Morris–Pratt failure table: for each prefix, how much of the pattern still matches after a mismatch.
 function fallbacksOf(part: string): Uint16Array {
   const fallbacks = new Uint16Array(part.length);
   for (let at = 1, matched = 0; at < part.length; at += 1) {
@@ -47,8 +47,8 @@ function fallbacksOf(part: string): Uint16Array {
 }
 
 /**
- * Makes the test whether a text consists of the runs in their order with anything between them. Each is taken where it first
- * occurs, which never loses a match, so nothing is tried twice.
+ * Builds a wildcard matcher: the text must consist of the runs in order, with anything between them. Taking the first
+ * occurrence of each run never loses a match, so there is no backtracking.
  */
 export function createGlob(runs: readonly string[]): (text: string) => boolean {
   const first = runs[0] ?? "";

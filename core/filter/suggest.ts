@@ -1,4 +1,4 @@
-/** The name that is nearest to a mistyped one: equal but for case and separators, or one or two slips away. */
+/** Finds the name closest to a mistyped one, ignoring case and separators and allowing up to two edits. */
 export function nearest(typed: string, names: readonly string[]): string | undefined {
   if (typed.length > MAX_LENGTH) return undefined;
   const plain = simplified(typed);
@@ -11,14 +11,14 @@ export function nearest(typed: string, names: readonly string[]): string | undef
   return best;
 }
 
-/** Longer than any name with its slips. */
+/** Longer than any known name plus the allowed edits. */
 const MAX_LENGTH = 24;
 
 function simplified(name: string): string {
   return name.toLowerCase().replaceAll(/[_-]/g, "");
 }
 
-/** How many letters must be put in, left out, replaced or swapped with the next one to come from one to the other. */
+/** The number of insertions, deletions, substitutions and adjacent swaps that turn one string into the other. */
 function slipsBetween(a: string, b: string): number {
   let [beforeLast, last] = [[] as number[], Array.from({ length: b.length + 1 }, (_, at) => at)];
   for (let i = 1; i <= a.length; i += 1) {

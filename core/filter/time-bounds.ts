@@ -1,19 +1,22 @@
 import { type Filter, type TimeField, type TimeValue } from "./tree.ts";
 
-/** A stretch of time in microseconds since 1970. */
+/** A time range in microseconds since 1970. */
 export interface TimeBounds {
-  /** The first moment of it; undefined: none is too early. */
+  /** Inclusive start, or undefined if unbounded. */
   readonly from?: bigint;
-  /** The first moment after it; undefined: none is too late. */
+  /** Exclusive end, or undefined if unbounded. */
   readonly before?: bigint;
 }
 
-/** When a moment of a filter is, in microseconds since 1970, asked at `now`, milliseconds since 1970. */
+/** Resolves a time value to microseconds since 1970. `now` is in milliseconds since 1970. */
 export function microsOf(value: TimeValue, now: number): bigint {
   return value.kind === "time" ? value.micros : BigInt(now + value.plusMs) * 1_000n;
 }
 
-/** The `time`, or `receive_time`, that every event has that the filter matches; a stretch without bounds where the filter does not say. */
+/**
+ * A range that contains the `time` (or `receive_time`) of every matching event. Unbounded if the filter does not
+ * restrict it.
+ */
 export function timeBounds(filter: Filter, now: number, name: TimeField["name"] = "time"): TimeBounds {
   switch (filter.kind) {
     case "and":

@@ -1,4 +1,4 @@
-/** The units of relative times and how many milliseconds they have, the largest first. */
+/** The units of relative times with their length in milliseconds, largest first. */
 export const TIME_UNITS: readonly (readonly [unit: string, ms: number])[] = [
   ["w", 604_800_000],
   ["d", 86_400_000],

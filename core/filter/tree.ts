@@ -1,19 +1,22 @@
 import { type ANY_ELEMENT } from "../search/terms.ts";
 
-// What a filter means: the one tree that is parsed from text, printed in canonical form, evaluated in the process and compiled
-// to SQL. It is two-valued: a comparison with what is absent or of another type is false, and `not` inverts. `a != b` is
-// `not (a = b)`.
+// The filter syntax tree. It is parsed from text, printed in canonical form, evaluated in memory and compiled to SQL.
+// The logic is two-valued: a comparison with a missing value or a value of another type is false, and `not` inverts
+// that. `a != b` is `not (a = b)`.
 
-/** A filter; see docs/filter.md for the language. Without one (undefined, where a filter is optional) all events match. */
+/** A filter; see docs/filter.md for the language. If a filter is optional, undefined matches all events. */
 export type Filter =
-  | { readonly kind: "and" | "or"; /** Two or more, none of the same kind. */ readonly of: readonly Filter[] }
-  | { readonly kind: "not"; /** No `not`. */ readonly of: Filter }
+  | {
+      readonly kind: "and" | "or";
+      /** Two or more, none of the parent's kind. */ readonly of: readonly Filter[];
+    }
+  | { readonly kind: "not"; /** Never another `not`. */ readonly of: Filter }
   | Condition;
 
-/** A filter without and, or, not. */
+/** A leaf of the filter tree. */
 export type Condition = Comparison | Glob | Presence | Text;
 
-/** `field op value`, where the field and the value are of one kind; anything else is false. */
+/** `field op value`. False if the event's value has a different type. */
 export type Comparison =
   | {
       readonly kind: "compare";
@@ -50,21 +53,21 @@ export type Comparison =
   | {
       readonly kind: "compare";
       readonly field: TagsField;
-      /** Of any of the tags. */ readonly op: "=";
+      /** True if any tag is equal. */ readonly op: "=";
       readonly value: StringValue;
     };
 
 /** Strings are ordered by their UTF-8 bytes. */
 export type Operator = "=" | "<" | "<=" | ">" | ">=";
 
-/** A string with `*` in it: the literal runs around each `*`, two or more, the first and the last often empty. */
+/** A wildcard match. `runs` are the literal parts around each `*`: two or more, and the first and last may be empty. */
 export interface Glob {
   readonly kind: "glob";
   readonly field: StringField | ExtensionField | DataField | TagsField;
   readonly runs: readonly string[];
 }
 
-/** `field:*`: the event has one. For data: the path leads somewhere, be it to null. For tags: there is one at least. */
+/** `field:*`: the event has the field. A data path that leads to null counts, and `tags` needs at least one tag. */
 export interface Presence {
   readonly kind: "present";
   readonly field: Field;
@@ -76,7 +79,7 @@ export interface Text {
   readonly text: string;
 }
 
-/** What can be asked about. */
+/** A field that a filter can test. */
 export type Field =
   | StringField
   | ExtensionField
@@ -86,28 +89,28 @@ export type Field =
   | PositionField
   | TagsField;
 
-/** Attributes that are text. */
+/** A string attribute. */
 export interface StringField {
   readonly kind: "string";
   readonly name: "id" | "source" | "type" | "subject" | "dataschema" | "datacontenttype";
 }
 
-/** An extension attribute. With a number it is compared as one, where its text is a JSON number. */
+/** An extension attribute. It can be compared with a number if its text is a JSON number. */
 export interface ExtensionField {
   readonly kind: "extension";
   readonly name: string;
 }
 
-/** A place in a JSON payload. With `[*]` in the path, whatever is true of one of the places is true. */
+/** A path into a JSON payload. With `[*]` in the path, a condition is true if it is true for any element. */
 export interface DataField {
   readonly kind: "data";
   readonly path: readonly Segment[];
 }
 
-/** A member of an object, an element of an array counted from 0, or any element. */
+/** An object member's name, a 0-based array index, or any element. */
 export type Segment = string | number | typeof ANY_ELEMENT;
 
-/** Compared to the microsecond; `time` of an event without one is its receive_time. */
+/** Compared to the microsecond. If an event has no `time`, its `receive_time` is used. */
 export interface TimeField {
   readonly kind: "time";
   readonly name: "time" | "receive_time";
@@ -118,13 +121,13 @@ export interface SeverityField {
   readonly kind: "severity";
 }
 
-/** Where the event stands on the log. */
+/** The event's position in the log. */
 export interface PositionField {
   readonly kind: "position";
   readonly name: "partition" | "offset";
 }
 
-/** The tags, of which each is looked at. */
+/** The event's tags, tested one by one. */
 export interface TagsField {
   readonly kind: "tags";
 }
@@ -138,7 +141,7 @@ export interface StringValue {
 /** A number of up to 38 digits, compared exactly. */
 export interface NumberValue {
   readonly kind: "number";
-  /** Plain decimal notation without superfluous zeros or sign: "0", "-1.5", "1000". */
+  /** Plain decimal notation without redundant zeros or a plus sign: "0", "-1.5", "1000". */
   readonly decimal: string;
 }
 
@@ -148,15 +151,18 @@ export interface ConstantValue {
   readonly value: boolean | null;
 }
 
-/** A moment. */
+/** An absolute or relative time. */
 export type TimeValue =
   | { readonly kind: "time"; /** Microseconds since 1970. */ readonly micros: bigint }
   | {
       readonly kind: "now";
-      /** Milliseconds from the moment of asking; negative is earlier. */ readonly plusMs: number;
+      /** Milliseconds from now; negative is in the past. */ readonly plusMs: number;
     };
 
-/** A severity by its number (`low` = `high`) or the range of a name: equal is within, below and above are outside. */
+/**
+ * A severity number (`low` = `high`) or the range that a name covers. `=` means inside the range; `<` and `>` mean
+ * outside it.
+ */
 export interface SeverityValue {
   readonly kind: "severity";
   readonly low: number;

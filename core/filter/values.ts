@@ -7,37 +7,33 @@ import { nearest } from "./suggest.ts";
 import { TIME_UNITS } from "./time-units.ts";
 import { type NumberValue, type SeverityValue, type TimeValue } from "./tree.ts";
 
-/** The most digits of a number in plain notation. */
+/** The limit on a number's digits in plain notation. */
 export const MAX_DIGITS = 38;
-/** How far a relative time may lie from the moment of asking: a hundred years of 365 days. */
+/** How far a relative time may be from now: 100 years of 365 days. */
 const MAX_RELATIVE_MS = 36_500 * 86_400_000;
 
-/** The text of a value in which no star has a meaning; as it was written, without its quotes. */
+/** The literal's text without quotes, treating `*` as an ordinary character. */
 export function plainText({ runs }: Written): string {
   return runs.join("*");
 }
 
-/** What is written without quotes and is a number in JSON's notation is one. undefined: it is none, or too long, which is noted. */
+/** Parses an unquoted JSON number. Returns undefined if it is not one, or if it is too long, which is also reported. */
 export function numberValue(scan: Scan, value: Written): NumberValue | undefined {
   const decimal = decimalOf(plainText(value));
   if (value.isQuoted || decimal === undefined) return undefined;
   const digits = plainLength(decimal);
   if (digits <= MAX_DIGITS) return { kind: "number", decimal: toPlain(decimal) };
   const metadata = { limit: String(MAX_DIGITS), actual: String(digits), unit: "digits" };
-  scan.fault(
-    value.position,
-    `This number has ${digits} digits; at most ${MAX_DIGITS} are compared.`,
-    metadata,
-  );
+  scan.fault(value.position, `The number has ${digits} digits; the limit is ${MAX_DIGITS}.`, metadata);
   return undefined;
 }
 
-/** Whether a value has the form of a number, however long. */
+/** Whether a literal is an unquoted JSON number of any length. */
 export function isNumeric(value: Written): boolean {
   return !value.isQuoted && decimalOf(plainText(value)) !== undefined;
 }
 
-/** The number for which a text is probably meant that is none in JSON's notation: of +5, .5, 5., 007 or 1_000. */
+/** Suggests the JSON spelling of a number written like +5, .5, 5., 007 or 1_000. */
 export function meantNumber(text: string): string | undefined {
   const number = text
     .replaceAll("_", "")
@@ -50,7 +46,7 @@ export function meantNumber(text: string): string | undefined {
 
 const RELATIVE = /^now(?:([+-])(\d{1,12})([a-z]))?$/;
 
-/** A moment, quoted or not; undefined where it is none, which is noted. */
+/** Parses a time, quoted or not. Reports an error and returns undefined if it is invalid. */
 export function timeValue(scan: Scan, value: Written): TimeValue | undefined {
   const text = plainText(value);
   const relative = RELATIVE.exec(text);
@@ -61,10 +57,10 @@ export function timeValue(scan: Scan, value: Written): TimeValue | undefined {
     if (ms !== undefined && Math.abs(plusMs) <= MAX_RELATIVE_MS) return { kind: "now", plusMs: plusMs || 0 };
     const problem =
       ms === undefined
-        ? `There is no unit of time ${quote(unit)}`
-        : "This is more than a hundred years from now";
+        ? `Unknown time unit ${quote(unit)}`
+        : "A relative time must be within 100 years of now";
     scan.fault(value.position, `${problem}.`, {
-      expected: "s, m, h, d or w, up to a hundred years, such as now-15m",
+      expected: "a unit of s, m, h, d or w and at most 100 years, such as now-15m",
     });
     return undefined;
   }
@@ -72,13 +68,13 @@ export function timeValue(scan: Scan, value: Written): TimeValue | undefined {
   if (typeof time !== "string") return { kind: "time", micros: toMicros(time) };
   const full = completed(text);
   scan.fault(value.position, `The time ${quote(text)} ${time}.`, {
-    expected: "an RFC 3339 date and time, or now, now-15m, now+1h",
+    expected: "an RFC 3339 timestamp, or a relative time such as now, now-15m or now+1h",
     ...(full !== undefined && { suggestion: full }),
   });
   return undefined;
 }
 
-/** A time from which only parts that may be guessed are missing. */
+/** Suggests a full timestamp for one that only lacks the time of day, the seconds or the time zone. */
 function completed(text: string): string | undefined {
   const match = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)?)?(Z)?$/i.exec(text);
   if (match === null) return undefined;
@@ -87,7 +83,7 @@ function completed(text: string): string | undefined {
   return typeof readTimestamp(full) === "string" ? undefined : `"${full}"`;
 }
 
-/** A severity by its number or its name, quoted or not; undefined where it is none, which is noted. */
+/** Parses a severity name or number, quoted or not. Reports an error and returns undefined if it is invalid. */
 export function severityValue(scan: Scan, value: Written): SeverityValue | undefined {
   const text = plainText(value);
   const [, name = "", step] = /^([A-Za-z]+)([2-4])?$/.exec(text) ?? [];
@@ -97,7 +93,7 @@ export function severityValue(scan: Scan, value: Written): SeverityValue | undef
   if (number >= 1 && number <= 24) return { kind: "severity", low: number, high: number };
   const near =
     nearest(text, SEVERITY_NAMES) ?? SEVERITY_NAMES.find((each) => text.toUpperCase().startsWith(each));
-  scan.fault(value.position, `There is no severity ${quote(text)}.`, {
+  scan.fault(value.position, `Unknown severity ${quote(text)}.`, {
     expected: `${SEVERITY_NAMES.join(", ")} or a number from 1 to 24`,
     ...(near !== undefined && { suggestion: near }),
   });

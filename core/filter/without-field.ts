@@ -1,8 +1,8 @@
 import { type Field, type Filter } from "./tree.ts";
 
 /**
- * What is left of a filter without what it says of a field by itself: of conditions that are joined by AND at the top, those on
- * that field alone (also joined by OR, or negated) go. undefined where nothing is left.
+ * Removes the top-level AND operands that test only the given field, including ones built with OR or NOT. Returns
+ * undefined if nothing remains.
  */
 export function withoutField(filter: Filter | undefined, field: Field): Filter | undefined {
   if (filter === undefined || isAbout(filter, field)) return undefined;
@@ -12,7 +12,7 @@ export function withoutField(filter: Filter | undefined, field: Field): Filter |
   return left.length > 1 ? { kind: "and", of: left } : left[0];
 }
 
-/** Whether every condition of a filter is on the field. */
+/** Whether every condition in the filter tests the field. */
 function isAbout(filter: Filter, field: Field): boolean {
   switch (filter.kind) {
     case "and":

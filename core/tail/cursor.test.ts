@@ -23,8 +23,8 @@ const PLACE = {
   ]),
 };
 
-describe("the cursor of a tail", () => {
-  test("gives its place back, is safe in a URL, and is one for each place", () => {
+describe("a tail cursor", () => {
+  test("round-trips, is URL-safe and is unique for each position", () => {
     fc.assert(
       fc.property(logPlaces, topics, (place, topic) => {
         const cursor = encodeTailCursor(place, topic);
@@ -38,7 +38,7 @@ describe("the cursor of a tail", () => {
     );
   });
 
-  test("is moved on past the events that a client got since", () => {
+  test("advances past the events that the client appended", () => {
     const cursor = encodeTailCursor(PLACE, "t");
     const moving = (since: string): unknown => decodeTailCursor(cursor + since, "t");
     const moved = new Map([...PLACE.offsets, [7, 305n], [12, 1n]]);
@@ -49,7 +49,7 @@ describe("the cursor of a tail", () => {
     expect(decodeTailCursor("~7.1", "t")).toMatchObject(REFUSED);
   });
 
-  test("has a place for every partition that there may be", () => {
+  test("fits the maximum number of partitions", () => {
     const every = Array.from({ length: 1_000 }, (_, partition) => [partition, 2n ** 63n - 1n] as const);
     const place = { offsets: new Map(every), since: Date.now() };
     const cursor = encodeTailCursor(place, "t");
@@ -58,7 +58,7 @@ describe("the cursor of a tail", () => {
     expect(encodeTailCursor({ offsets: new Map(), since: Date.now() }, "t").length).toBeLessThan(16);
   });
 
-  test("is refused for another topic", () => {
+  test("is rejected for another topic", () => {
     fc.assert(
       fc.property(logPlaces, topics, topics, (place, topic, other) => {
         fc.pre(topic !== other);
@@ -67,7 +67,7 @@ describe("the cursor of a tail", () => {
     );
   });
 
-  test("is refused where any bit of it was altered", () => {
+  test("is rejected if any bit was changed", () => {
     const bytes = decodeBase64(encodeTailCursor(PLACE, "t"), "url")!;
     for (let bit = 0; bit < bytes.length * 8; bit += 1) {
       const altered = bytes.slice();
@@ -76,7 +76,7 @@ describe("the cursor of a tail", () => {
     }
   });
 
-  test("is refused where it is none, whatever it is", () => {
+  test("is rejected if it is arbitrary text", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         expect(decodeTailCursor(text, "t")).toMatchObject(REFUSED);
@@ -85,7 +85,7 @@ describe("the cursor of a tail", () => {
     expect(decodeTailCursor("A".repeat(16_385), "t")).toMatchObject(REFUSED);
   });
 
-  test("is refused where its check is right and what it holds is none", () => {
+  test("is rejected if its checksum is right but its content is malformed", () => {
     const cursorOf = (...place: readonly number[]): string => {
       const bytes = Uint8Array.from(place);
       const check = new Uint8Array(4);
@@ -99,7 +99,7 @@ describe("the cursor of a tail", () => {
     const ones = Array<number>(9).fill(0xff);
     for (const place of [
       [2],
-      // Later than a number can say exactly.
+      // A time above Number.MAX_SAFE_INTEGER.
       [2, ...ones.slice(1), 0x01],
       [2, 9, 3],
       [2, 9, 3, 0x80],

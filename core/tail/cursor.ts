@@ -5,17 +5,17 @@ import { type Result } from "../reason.ts";
 import { concatBytes, encodeUtf8 } from "../encoding/utf8.ts";
 
 /**
- * A place in all partitions of a topic: of each the offset that comes next. A partition that is absent is at 0, its first; so one
- * that is added later is followed from its beginning.
+ * The next offset to read in each partition of a topic. A missing partition is at offset 0, so a partition that is
+ * added later is read from its beginning.
  */
 export type LogOffsets = ReadonlyMap<number, bigint>;
 
-/** A place, and which log it is of. */
+/** A tail's offsets, and which incarnation of the topic they belong to. */
 export interface LogPlace {
   readonly offsets: LogOffsets;
   /**
-   * When the newest of the partitions' logs began to be read, in milliseconds since 1970. Of a partition whose log began later the
-   * offset says nothing: its topic was made anew, and other records stand there.
+   * When Weir started reading the newest of the partitions' logs, in milliseconds since 1970. If a partition's log
+   * started after this time, the topic was recreated and its offset no longer means anything.
    */
   readonly since: number;
 }
@@ -24,12 +24,15 @@ const VERSION = 2;
 const CHECK_BYTES = 4;
 const MAX_PARTITION = 2 ** 31 - 1;
 const MAX_OFFSET = 2n ** 63n - 1n;
-/** More than a thousand partitions take. */
+/** Enough for 1,000 partitions. */
 const MAX_CHARACTERS = 16_384;
-/** Before each event that a client has got since the cursor: `~PARTITION.OFFSET`. */
+/** Separates the `~PARTITION.OFFSET` suffixes that a client appends for events received after the cursor. */
 const GOTTEN = "~";
 
-/** The cursor of a place: opaque, safe in a URL, bound to the topic; of equal places the same. */
+/**
+ * Encodes a position as an opaque, URL-safe cursor that is valid only for this topic. Equal positions give equal
+ * cursors.
+ */
 export function encodeTailCursor({ offsets, since }: LogPlace, topic: string): string {
   const bytes: number[] = [VERSION];
   addInteger(bytes, BigInt(since));
@@ -47,24 +50,26 @@ export function encodeTailCursor({ offsets, since }: LogPlace, topic: string): s
 }
 
 /**
- * The place of a cursor, moved on past the events that its client says it got since: it has no cursor between those of one
- * message. Refused with INVALID_CURSOR, field "cursor", where it is none of ours, belongs to another topic, or was
- * altered (a check of 32 bits: against mistakes, not against forgery, for a cursor grants nothing).
+ * Decodes a cursor and advances it past any events that the client appended. Clients append events to resume in the
+ * middle of a message, which has only one cursor.
+ *
+ * Fails with INVALID_CURSOR on the field "cursor" if the cursor is malformed, belongs to another topic or was modified.
+ * The 32-bit checksum catches mistakes, not forgery; a cursor grants no access.
  */
 export function decodeTailCursor(cursor: string, topic: string): Result<LogPlace> {
   const [text = "", ...gotten] = cursor.length > MAX_CHARACTERS ? [] : cursor.split(GOTTEN);
   const bytes = decodeBase64(text, "url");
   if (bytes === undefined || bytes.length < 1 + CHECK_BYTES || bytes[0] !== VERSION)
-    return refusal("The cursor is none that this service gives.");
+    return refusal("The cursor is malformed.");
   const place = bytes.subarray(0, bytes.length - CHECK_BYTES);
   const check = new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getInt32(place.length);
   const found = check === checkOf(place, topic) ? placeIn(place) : undefined;
   return found !== undefined && moveOn(found.offsets, gotten)
     ? { ok: true, value: found }
-    : refusal("The cursor belongs to another topic, or was altered.");
+    : refusal("The cursor belongs to another topic or was modified.");
 }
 
-/** Moves a place past events; false where one of them is none. */
+/** Advances the offsets past each `PARTITION.OFFSET`. Returns false if one is malformed. */
 function moveOn(offsets: Map<number, bigint>, events: readonly string[]): boolean {
   return events.every((event) => {
     const [, partition, digits] = /^(\d{1,10})\.(\d{1,19})$/.exec(event) ?? [];
@@ -92,7 +97,7 @@ function placeIn(place: Uint8Array): (LogPlace & { readonly offsets: Map<number,
   return { offsets, since: Number(since) };
 }
 
-// Integers are base 128, the lowest seven bits first, as in Protocol Buffers.
+// Base-128 varints, as in Protocol Buffers.
 
 function addInteger(bytes: number[], value: bigint): void {
   let rest = value;
@@ -116,7 +121,7 @@ function refusal(what: string): Result<never> {
   return reject(
     "cursor",
     "INVALID_CURSOR",
-    `${what} Give the cursor of the last message that you got, or begin anew without one.`,
+    `${what} Pass the cursor from the last message you received, or start again without a cursor.`,
   );
 }
 

@@ -6,12 +6,12 @@ import { examine } from "../filter/examine.ts";
 import { parseFilter } from "../filter/parse.ts";
 import { type Filter } from "../filter/tree.ts";
 
-// What the tests of the evaluator share.
+// Fixtures for the filter evaluator's tests.
 
-/** The moment of asking. */
+/** The value of `now` in filters. */
 export const NOW: number = Date.UTC(2026, 10, 30, 12);
 
-/** An event by what differs from a plain one; `data` as text or bytes. */
+/** Overrides for a default event. `data` may be text or bytes. */
 export interface Sketch extends Partial<Omit<CloudEvent, "data" | "time" | "extensions">> {
   readonly time?: string;
   readonly extensions?: Readonly<Record<string, string>>;
@@ -19,7 +19,7 @@ export interface Sketch extends Partial<Omit<CloudEvent, "data" | "time" | "exte
   readonly protoType?: string;
 }
 
-/** The event of a sketch, received a minute before {@link NOW}, at an offset that no double holds. */
+/** Builds an event received a minute before {@link NOW}, at an offset too large for a double. */
 export function stored({ data, time, extensions = {}, protoType, ...attributes }: Sketch): StoredEvent {
   return {
     event: {
@@ -45,13 +45,13 @@ export function stored({ data, time, extensions = {}, protoType, ...attributes }
   };
 }
 
-/** The filter of a text that is known to be sound. */
+/** Parses a filter, and throws if it is invalid. */
 export function filterOf(text: string): Filter | undefined {
   const parsed = parseFilter(text);
   if (!parsed.ok) throw new Error(`${text}: ${parsed.violations[0].description}`);
   return parsed.value;
 }
 
-/** Whether the event matches at {@link NOW}, with the terms of a row where they are given. */
+/** Whether the event matches at {@link NOW}. `terms` stands in for the terms stored in its row. */
 export const matches = (text: string, event: Sketch, terms?: readonly number[]): boolean =>
   createEvaluator(filterOf(text))(examine(stored(event), terms), NOW);

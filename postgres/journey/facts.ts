@@ -11,14 +11,14 @@ import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { truncateText, DEAD_LETTER_TEXT_BYTES, replaceNul } from "../persist/record-values.ts";
 
-// What the store knows of one event. Every statement reads ranges of indexes, each of at most MOST rows. Times are microseconds
-// since 1970; `key` is the time that tells events of one name apart.
+// Queries for everything the database knows about one event. Each reads limited index ranges. Times are microseconds
+// since 1970. `key` is the event time, which distinguishes events with the same name.
 
-/** The most rows of a kind that are told of. */
+/** The limit on returned rows of each kind. */
 export const MOST = 100;
-/** Repeats of one name that are looked at for the first ones; they come about in the order of their recording. */
+/** How many duplicates of a name are read to find the earliest. The index returns them in roughly recording order. */
 const MOST_REPEATS = 1_000;
-/** Skips that are looked at for {@link countUnread}. */
+/** The limit on skip rows summed by {@link countUnread}. */
 const MOST_SKIPS = 100_000;
 
 /** A row of events.event. */
@@ -45,17 +45,17 @@ export interface LetterFact {
   readonly principal: string;
   readonly time: bigint;
   readonly recordedAt: bigint;
-  /** The record's own timestamp: when it was accepted, where it came by Weir and is no replay. */
+  /** The Kafka record's timestamp. This is the accept time if Weir produced the record and it is not a replay. */
   readonly recordTime: bigint;
   readonly replays: number;
   readonly lastReplay: bigint | undefined;
-  /** Of the event, where the record had one. */
+  /** Undefined if the record could not be decoded as an event. */
   readonly event: EventIdentity | undefined;
-  /** undefined where the record had no event. */
+  /** Undefined if the record could not be decoded as an event. */
   readonly key: bigint | undefined;
 }
 
-/** Whether what the index of the dead letters keeps of a name is of this one: of a name that is too long its beginning. */
+/** Whether a name stored with a dead letter matches `name`. Long names are stored truncated. */
 export function isKeptOf(kept: EventIdentity, name: EventIdentity): boolean {
   return (["source", "id"] as const).every(
     (part) => kept[part] === truncateText(replaceNul(name[part]), DEAD_LETTER_TEXT_BYTES[part]),
@@ -75,29 +75,29 @@ export interface ReplayFact {
 /** A row of consumer.skip. */
 export interface SkipFact {
   readonly from: bigint;
-  /** One past the last. */
+  /** Exclusive. */
   readonly to: bigint;
   readonly kind: string;
   readonly recordedAt: bigint;
 }
 
-/** What is known by an event's name. */
+/** Rows found by an event's name. */
 export interface NamedFacts {
   /** In the order of acceptance. */
   readonly stored: readonly StoredFact[];
-  /** The first ones. */
+  /** The earliest duplicates. */
   readonly repeats: readonly RepeatFact[];
   readonly letters: readonly LetterFact[];
-  /** There is more of one of them. */
+  /** At least one of the lists was cut off. */
   readonly truncated: boolean;
 }
 
-/** What is known of places on the log. */
+/** Rows found by log position. */
 export interface PlacedFacts {
   readonly stored: readonly StoredFact[];
   readonly repeats: readonly RepeatFact[];
   readonly letters: readonly LetterFact[];
-  /** Of the letters at the places, and of the records at the places that are replays. */
+  /** Replays from or to these positions. */
   readonly replays: readonly ReplayFact[];
   readonly truncated: boolean;
 }
@@ -113,40 +113,40 @@ const LETTER = `group_id, topic, partition, "offset", reason, detail, attempt, p
 const REPLAY = `group_id, topic, partition, "offset", attempt, to_topic, to_partition, to_offset, principal, cause,
   ${MICROS("replayed_at", "time")}`;
 
-const AT = `unnest($1::text[], $2::int[], $3::bigint[]) as place (t, p, o)`;
-/** Rows at places: one look into the index for each, whatever PostgreSQL expects of the tables. */
+const AT = `unnest($1::text[], $2::int[], $3::bigint[]) as wanted (t, p, o)`;
+/** Selects rows by position. The lateral join forces one index lookup per position, whatever the planner estimates. */
 function eachAt(columns: string, from: string): string {
   return `select ${columns} from ${AT} cross join lateral (select * from ${from} limit ${MOST}) as found limit ${MOST + 1}`;
 }
 
-/** What a statement looks for. */
+/** The names of the journey statements. */
 export type StatementName =
   | "named"
   | "keyed"
-  | "repeats"
-  | "letters"
+  | "duplicates"
+  | "deadLetters"
   | "storedAt"
-  | "repeatsAt"
-  | "lettersAt"
+  | "duplicatesAt"
+  | "deadLettersAt"
   | "replaysOf"
   | "replaysTo"
   | "skip"
   | "unread";
 
-/** The statements, for the tests of their plans. */
+/** Exported so that tests can check the query plans. */
 export const STATEMENTS: Readonly<Record<StatementName, string>> = {
-  // The term leads to the rows with the id, but to those that have not all of their terms.
+  // The id's term finds the rows through the term index. Rows with incomplete terms must be checked as well.
   named: `select ${STORED} from events.event
     where source = $1 and id = $2 and (terms @> $3::int4[] or ${INCOMPLETE})
     order by receive_time, partition, "offset" limit ${MOST + 1}`,
   keyed: `select ${STORED} from events.event where source = $1 and id = $2 and occurred_at = $3::timestamptz`,
-  repeats: `select ${REPEAT} from (
+  duplicates: `select ${REPEAT} from (
       select * from events.duplicate where source = $1 and id = $2 limit ${MOST_REPEATS}
     ) as found order by recorded_at, topic, partition, "offset" limit ${MOST + 1}`,
-  letters: `select ${LETTER} from consumer.dead_letter where source = $1 and id = $2 limit ${MOST + 1}`,
+  deadLetters: `select ${LETTER} from consumer.dead_letter where source = $1 and id = $2 limit ${MOST + 1}`,
   storedAt: eachAt(STORED, `events.event where partition = p and "offset" = o and topic = t`),
-  repeatsAt: eachAt(REPEAT, `events.duplicate where partition = p and "offset" = o and topic = t`),
-  lettersAt: eachAt(
+  duplicatesAt: eachAt(REPEAT, `events.duplicate where partition = p and "offset" = o and topic = t`),
+  deadLettersAt: eachAt(
     LETTER,
     `consumer.dead_letter where group_id = $4 and topic = t and partition = p and "offset" = o`,
   ),
@@ -155,7 +155,7 @@ export const STATEMENTS: Readonly<Record<StatementName, string>> = {
     `consumer.replay where group_id = $4 and topic = t and partition = p and "offset" = o`,
   ),
   replaysTo: eachAt(REPLAY, `consumer.replay where to_topic = t and to_partition = p and to_offset = o`),
-  // Ranges may lie in each other, where a stretch was read anew in other portions.
+  // Ranges can overlap if offsets were read again in different batches.
   skip: `select from_offset, to_offset, kind, ${MICROS("recorded_at", "recorded_micros")} from (
       select * from consumer.skip where group_id = $1 and topic = $2 and partition = $3 and from_offset <= $4
       order by from_offset desc limit ${MOST}
@@ -166,9 +166,9 @@ export const STATEMENTS: Readonly<Record<StatementName, string>> = {
 };
 
 /**
- * What is known of an event by its name, and by its time where that is given: one more row, if need be.
+ * Looks up rows by an event's name. If `time` is given, that event's row is included even beyond the row limit.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function factsByName(
   db: Database,
@@ -180,8 +180,8 @@ export async function factsByName(
   const named = await query<StoredRow>("named", [source, id, [idTerm(id)]]);
   const keyed =
     time === undefined ? [] : await query<StoredRow>("keyed", [source, id, encodeTimestamptz(time)]);
-  const repeats = await query<RepeatRow>("repeats", [source, id]);
-  const letters = await query<LetterRow>("letters", [source, id]);
+  const repeats = await query<RepeatRow>("duplicates", [source, id]);
+  const letters = await query<LetterRow>("deadLetters", [source, id]);
   const isKnown = ({ key }: StoredRow): boolean => named.slice(0, MOST).some((row) => row.key === key);
   return {
     stored: [...named.slice(0, MOST), ...keyed.filter((row) => !isKnown(row))].map(toStored),
@@ -192,10 +192,10 @@ export async function factsByName(
 }
 
 /**
- * What is known of places on the log, and of the replays that lead there and away.
+ * Looks up the rows at these positions, and the replays from and to them.
  *
- * @param group whose dead letters are meant.
- * @throws QueryTimeoutError as {@link factsByName}.
+ * @param group the consumer group whose dead letters are read.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function factsByPlace(
   db: Database,
@@ -220,8 +220,8 @@ export async function factsByPlace(
   const query = <R extends object>(name: StatementName, ...more: readonly string[]) =>
     read<R>(db, { name: `journey.${name}`, text: STATEMENTS[name], values: [...at, ...more] }, signal);
   const stored = await query<StoredRow>("storedAt");
-  const repeats = await query<RepeatRow>("repeatsAt");
-  const letters = await query<LetterRow>("lettersAt", group);
+  const repeats = await query<RepeatRow>("duplicatesAt");
+  const letters = await query<LetterRow>("deadLettersAt", group);
   const onward = await query<ReplayRow>("replaysOf", group);
   const backward = await query<ReplayRow>("replaysTo");
   const all = [stored, repeats, letters, onward, backward];
@@ -234,7 +234,7 @@ export async function factsByPlace(
   };
 }
 
-/** The last skip of a group that covers a place; undefined where none does. */
+/** The group's most recent skip that covers the position, if any. */
 export async function skipAt(
   db: Database,
   group: string,
@@ -254,14 +254,17 @@ export async function skipAt(
   );
 }
 
-/** How many records a group has passed without reading them, of which there may have been any: restarts, and what left the log before. */
+/**
+ * Counts the offsets that a group skipped and that may have held records: those passed by a restart or deleted before
+ * they were read.
+ */
 export async function countUnread(db: Database, group: string, signal: AbortSignal): Promise<bigint> {
   const statement = { name: "journey.unread", text: STATEMENTS.unread, values: [group] };
   const [row] = await read<{ readonly records: string | null }>(db, statement, signal);
   return BigInt(row?.records ?? 0);
 }
 
-/** The first month of which events are kept, such as "2026-08"; undefined where there are no months. */
+/** The month of the oldest table partition, such as "2026-08", or undefined if there are none. */
 export async function firstMonth(db: Database, signal: AbortSignal): Promise<string | undefined> {
   const [row] = await read<{ readonly month: string | null }>(
     db,

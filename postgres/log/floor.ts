@@ -5,8 +5,9 @@ import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
 
-// An era's row is there for each partition that was ever stored, and stays. So the last event of each is one probe of the index; but of
-// a month with nothing of a log that was made anew all of a partition would be gone through.
+// events.rollup_era has a permanent row for every Kafka partition that was ever stored, so finding each one's last
+// event takes one index probe. The `exists` check avoids scanning a whole Kafka partition when the table has no rows
+// from a recreated topic.
 const raiseFrom = (month: string): string => `
 insert into events.log_floor as floor (topic, partition, log_since, next_offset, receive_time)
 select log.topic, log.partition, log.log_since, last."offset" + 1, last.receive_time
@@ -27,23 +28,25 @@ set log_since = excluded.log_since, next_offset = excluded.next_offset,
 where (floor.log_since, floor.next_offset) < (excluded.log_since, excluded.next_offset)`;
 
 /**
- * Writes down that the events of a monthly table are taken out of events.event, in the transaction that does it.
+ * Records that a monthly partition's events are being removed from events.event. Call it in the same transaction.
  *
- * @param month its name, one of ours.
+ * @param month the table's name. It is interpolated into SQL, so it must never come from a user.
  */
 export async function raiseFloor(tx: Tx, month: string): Promise<void> {
   await tx.query({ text: raiseFrom(month) });
 }
 
-/** How far retention has come into a topic. */
+/** How far retention has advanced in a topic. */
 export interface LogFloor {
-  /** By partition, from where on no event is missing; a partition of which none is missing is absent. */
+  /**
+   * For each partition, the offset from which no event has been removed. Partitions that have lost nothing are omitted.
+   */
   readonly offsets: LogOffsets;
-  /** When the last event was accepted that is missing, in milliseconds since 1970; undefined where none is. */
+  /** The accept time of the last removed event in milliseconds since 1970, or undefined if none was removed. */
   readonly receiveTime: number | undefined;
 }
 
-/** @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout. */
+/** @throws QueryTimeoutError if the pool's statement timeout is exceeded. */
 export async function logFloor(db: Database, topic: string, signal?: AbortSignal): Promise<LogFloor> {
   const rows = await read<{ partition: number; next_offset: string; millis: string }>(
     db,

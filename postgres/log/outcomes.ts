@@ -6,29 +6,31 @@ import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 
 /**
- * What became of a record that the checkpoint has passed: its event has a row (its own, or the one that it repeats); its row is
- * another event's, of the same source, id and time, so that it is on the log alone; it is a dead letter; or the checkpoint went past
- * it without looking at it.
+ * The outcome of a record that the checkpoint has passed:
+ * - stored: its event has a row, written from this record or from one that it duplicates.
+ * - conflict: a different event with the same source, id and time has the row, so this one exists only in Kafka.
+ * - dead_lettered: it became a dead letter.
+ * - skipped: the checkpoint moved past it without reading it.
  */
 export type Fate = "stored" | "conflict" | "dead_lettered" | "skipped";
 
-// A checkpoint alone does not tell of a record: it may be of the log that was there before the topic was made anew. So it is looked for,
-// and what was written before the present log does not count.
+// The checkpoint alone proves nothing, because it may predate a recreation of the topic. So look for the record's row,
+// and ignore rows written before the current log started.
 const FATES = `
-select place.nth::int, coalesce(
-    (select 'stored' from events.event where topic = $2 and partition = place.partition and "offset" = place."offset" and ${IS_OF_LOG} limit 1),
+select wanted.nth::int, coalesce(
+    (select 'stored' from events.event where topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and ${IS_OF_LOG} limit 1),
     (select case when differs then 'conflict' else 'stored' end from events.duplicate
-      where topic = $2 and partition = place.partition and "offset" = place."offset" and recorded_at >= log.log_since),
+      where topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
     (select 'dead_lettered' from consumer.dead_letter
-      where group_id = $1 and topic = $2 and partition = place.partition and "offset" = place."offset" and recorded_at >= log.log_since),
-    'skipped') as fate
-from unnest($3::int4[], $4::int8[]) with ordinality as place (partition, "offset", nth)
-left join ${logBegins("$2")} as log on log_partition = place.partition`;
+      where group_id = $1 and topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
+    'skipped') as outcome
+from unnest($3::int4[], $4::int8[]) with ordinality as wanted (partition, "offset", nth)
+left join ${logBegins("$2")} as log on log_partition = wanted.partition`;
 
 /**
- * What became of records of a topic that its consumer group's checkpoint has passed, by their index: one statement.
+ * Returns the outcome at each position, in order, with one statement. The group's checkpoint must have passed them all.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function fatesOf(
   db: Database,
@@ -37,12 +39,12 @@ export async function fatesOf(
 ): Promise<readonly Fate[]> {
   const partitions = positions.map(({ partition }) => partition);
   const offsets = positions.map(({ offset }) => offset);
-  const rows = await read<{ readonly nth: number; readonly fate: Fate }>(db, {
-    name: "fates.of",
+  const rows = await read<{ readonly nth: number; readonly outcome: Fate }>(db, {
+    name: "outcomes.read",
     text: FATES,
     values: [group, topic, encodeArray("int4", partitions), encodeArray("int8", offsets)],
   });
   const fates: Fate[] = positions.map(() => "skipped");
-  for (const { nth, fate } of rows) fates[nth - 1] = fate;
+  for (const { nth, outcome } of rows) fates[nth - 1] = outcome;
   return fates;
 }

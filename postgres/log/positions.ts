@@ -3,24 +3,26 @@ import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 
-/** How far a group has come in a topic. A partition of which nothing was ever stored is absent. */
+/** A consumer group's progress in a topic. Partitions from which nothing was ever stored are omitted. */
 export interface LogProgress {
-  /** In each partition all below its offset is accounted for. */
+  /** In each partition, every record below this offset is accounted for. */
   readonly passed: LogOffsets;
   /**
-   * Since when the log of each is read, in milliseconds since 1970: what stood at its offsets before was of another. Of the
-   * first log that is since this database was made, so that a place of another database is told from one of this.
+   * When Weir started reading each partition's current log, in milliseconds since 1970. Earlier rows at the same
+   * offsets came from a deleted topic. For the first log this is when the database was created, so that cursors from an
+   * earlier database are recognised.
    */
   readonly began: ReadonlyMap<number, number>;
-  /** The newest of these times; where nothing was stored, when this database was made. */
+  /** The latest time in `began`, or the database's creation time if nothing is stored. */
   readonly since: number;
 }
 
-// A row at least, be there a checkpoint or not. A checkpoint that was cleared, perhaps by the group before this one, says nothing of how
-// far the log was stored; that is where the eras of the sums ended on this log, each at the high water of then.
+// Always returns at least one row, even without checkpoints. A cleared checkpoint, possibly from a previous group, does
+// not show how far the log was stored. In that case use the end of the log's last closed segment, which was the
+// high-water mark at that time.
 const PROGRESS = `
-select partition, greatest(high_water, ended) as passed, floor(extract(epoch from greatest(log_since, made)) * 1000)::float8 as began
-from (select min(applied_at) as made from migration.applied) as database
+select partition, greatest(high_water, ended) as passed, floor(extract(epoch from greatest(log_since, created)) * 1000)::float8 as began
+from (select min(applied_at) as created from migration.applied) as database
 left join consumer.checkpoint on topic = $2 and (group_id = $1 or next_offset is null)
 left join lateral (
   select end_offset as ended from events.rollup_era as era
@@ -28,7 +30,7 @@ left join lateral (
   order by end_offset desc limit 1
 ) as last_era on true`;
 
-/** @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout. */
+/** @throws QueryTimeoutError if the pool's statement timeout is exceeded. */
 export async function logProgress(
   db: Database,
   { group, topic }: { readonly group: string; readonly topic: string },

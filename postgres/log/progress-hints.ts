@@ -3,25 +3,25 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Logger } from "#runtime/log.ts";
 import { type Database } from "../db/pool.ts";
 
-/** The channel of PostgreSQL on which it is said that a checkpoint has moved. */
+/** The PostgreSQL NOTIFY channel that announces checkpoint progress. */
 export const PROGRESS_CHANNEL = "weir_progress";
 
-/** Tells whoever listens that checkpoints have moved. */
+/** Notifies listeners that checkpoints have advanced. */
 export interface ProgressHints {
-  /** That the checkpoint of a partition has moved to an offset, and is committed. Returns at once and never throws. */
+  /** Announces a committed checkpoint. Returns immediately and never throws. */
   passed(partition: number, nextOffset: bigint): void;
 }
 
-/** From one statement of hints to the next, in milliseconds. */
+/** The minimum time between NOTIFY statements. */
 const INTERVAL_MS = 25;
 
-// On its own, after the transaction that it tells of: NOTIFY takes a lock of the whole server until its commit, and a hint that
-// is lost costs nobody more than a poll's interval, so nothing waits for the disk either.
+// Sent after the batch's transaction, because NOTIFY holds a server-wide lock until commit. A lost hint costs at most
+// one poll interval, so the commit need not wait for the disk.
 const NOTIFY = `select set_config('synchronous_commit', 'off', true), pg_notify('${PROGRESS_CHANNEL}', hint) from unnest($1::text[]) as hint`;
 
 /**
- * Sends hints, `partition:offset` each: the first at once, then what came together every 25 ms, by the connection of the probes.
- * What cannot be sent is let go: whoever listens looks for itself from time to time.
+ * Sends `partition:offset` hints on the probe connection: the first immediately, then coalesced every 25 ms. Hints that
+ * fail are dropped, because listeners also poll.
  */
 export function createProgressHints(db: Pick<Database, "probes">, log: Pick<Logger, "debug">): ProgressHints {
   const due = new Map<number, bigint>();
@@ -35,7 +35,7 @@ export function createProgressHints(db: Pick<Database, "probes">, log: Pick<Logg
       const rest = sleep(INTERVAL_MS, undefined, { ref: false });
       await db.probes
         .query({ name: "progress.notify", text: NOTIFY, values: [hints] })
-        .catch((error: unknown) => log.debug("A hint of progress was not sent", { error }));
+        .catch((error: unknown) => log.debug("Failed to send a progress hint", { error }));
       await rest;
     }
     isResting = false;

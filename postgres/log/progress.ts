@@ -8,40 +8,39 @@ import { type LogProgress, logProgress } from "./positions.ts";
 import { type Database } from "../db/pool.ts";
 import { PROGRESS_CHANNEL } from "./progress-hints.ts";
 
-/** Who is told of progress. */
+/** Receives progress updates. */
 export type Follower = (progress: LogProgress) => void;
 
-/** Watches how far a consumer group has come in its topic, for all of a process. */
+/** Watches a consumer group's progress in its topic. One instance serves the whole process. */
 export interface Progress extends Service {
   /**
-   * Tells the follower how far the group has come: soon, and from then on whenever that was looked up, be it the same as before.
-   * Until the answer is disposed of. While nobody follows nothing is looked up.
+   * Calls the follower soon and then after every lookup, even if nothing changed, until the result is disposed. With no
+   * followers, no lookups run.
    */
   follow(follower: Follower): Disposable;
 }
 
-/** What {@link createProgress} needs. */
+/** Options of {@link createProgress}. */
 export interface ProgressOptions {
-  /** Where the checkpoints are looked up: where their rows are read. */
+  /** Where checkpoints are read. Must be the database from which followers read events. */
   readonly database: Database;
-  /** Where notifications come from: the primary. */
+  /** The primary's URL, for LISTEN. */
   readonly url: string;
   readonly group: string;
   readonly topic: string;
-  /** The longest time from one look to the next, in milliseconds. */
+  /** The maximum time between lookups. */
   readonly pollMs: number;
   readonly log: Logger;
 }
 
-/** The shortest time from one look to the next, in milliseconds, however many notifications come. */
+/** The minimum time between lookups, however many notifications arrive. */
 const REST_MS = 10;
-/** How long the connection stays after the last follower has gone, in milliseconds. */
+/** How long the LISTEN connection stays open after the last follower leaves. */
 const LINGER_MS = 60_000;
 
 /**
- * One connection listens for the workers' hints and one statement looks up all checkpoints, whoever and however many follow. A
- * hint only wakes; without any (a replica's delay, a pooler in between, a lost connection) there is the poll. Where the
- * database does not answer, followers hear nothing until it does.
+ * Uses one LISTEN connection and one query for all followers. A hint only triggers a lookup; polling covers replica
+ * lag, connection poolers and lost connections. While the database is unavailable, followers get no updates.
  */
 export function createProgress(options: ProgressOptions): Progress {
   const { database, group, topic, pollMs, log } = options;
@@ -61,7 +60,7 @@ export function createProgress(options: ProgressOptions): Progress {
     try {
       found = await logProgress(database, { group, topic });
     } catch (error) {
-      if (!isAway) log.warn("How far the store has come cannot be looked up at the moment", { error });
+      if (!isAway) log.warn("Failed to read the consumer group's progress; retrying", { error });
       isAway = true;
       return;
     }
@@ -73,7 +72,7 @@ export function createProgress(options: ProgressOptions): Progress {
     name: "progress",
     ready: Promise.resolve(),
     follow(follower) {
-      // A function may follow more than once.
+      // Wrapped so that the same function can follow more than once.
       const own: Follower = (found) => follower(found);
       followers.add(own);
       bell.notify();

@@ -7,34 +7,34 @@ import { IS_OF_LOG, logBegins } from "./resets.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 
-/** A stored event, with what its row says of it. */
+/** A stored event and the search terms from its row. */
 export interface LogEvent {
   readonly stored: StoredEvent;
   readonly terms: readonly number[];
 }
 
-/** Some events of the log. */
+/** The result of one log read. */
 export interface LogStretch {
-  /** Those of a partition in the order of the log; of several partitions mixed, about as they were accepted. */
+  /** In offset order within each partition. Partitions are interleaved roughly by accept time. */
   readonly events: readonly LogEvent[];
-  /** Where to go on. */
+  /** The offsets to continue from. */
   readonly next: LogOffsets;
 }
 
-/** What a row counts beside its payload, in bytes. */
+/** The bytes counted for each row in addition to its payload. */
 const ROW_BYTES = 1_024;
 
-// Of each partition the next rows, along event_log_idx; then from all of them in turns as many as there is room for. That is a
-// beginning of the rows of each partition.
+// Reads the next rows of each partition through event_log_idx, then takes them round-robin up to the byte limit. The
+// result is a prefix of each partition's rows.
 const READ = `
 select ${EVENT_COLUMNS}, terms, total::float8
 from (
   select event.*, sum(data_size::int8 + ${ROW_BYTES}) over (order by nth, partition) as total
-  from unnest($2::int4[], $3::int8[], $4::int8[]) as span (place, low, high)
-  left join ${logBegins("$1")} as log on log_partition = place
+  from unnest($2::int4[], $3::int8[], $4::int8[]) as span (part, low, high)
+  left join ${logBegins("$1")} as log on log_partition = part
   cross join lateral (
     select *, row_number() over (order by "offset") as nth from events.event
-    where topic = $1 and partition = place and "offset" >= low and "offset" < high and ${IS_OF_LOG}
+    where topic = $1 and partition = part and "offset" >= low and "offset" < high and ${IS_OF_LOG}
     order by "offset" limit $5
   ) as event
 ) as summed
@@ -44,11 +44,11 @@ order by partition, "offset"`;
 type LogRow = EventRow & { readonly terms: readonly number[]; readonly total: number };
 
 /**
- * The events between two places of a topic, in one statement: all of them, or the first where they are more than `bytes`
- * (each counts 1 KiB beside its payload). At least one where there is any.
+ * Reads the events between two sets of offsets with one statement, stopping at about `bytes` (each event counts as its
+ * payload plus 1 KiB). Returns at least one event if there are any.
  *
- * @param to below what the checkpoints have passed: above that there may be holes that are filled later.
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @param to must not exceed the checkpoints. Beyond them there may be holes that are filled later.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function readLog(
   db: Database,
@@ -86,13 +86,13 @@ export async function readLog(
     if (!isCut && (counts.get(partition) ?? 0) < limit) next.set(partition, high);
   }
   for (const { partition, offset } of rows) {
-    // By their order the last one of each partition stays.
+    // Rows are in offset order, so each partition's last row wins.
     if (isCut || counts.get(partition) === limit) next.set(partition, BigInt(offset) + 1n);
   }
   return { events: mixed(rows), next };
 }
 
-/** By the time of acceptance, as far as the order of each partition lets it: clocks differ. */
+/** Sorts by accept time but keeps each partition in offset order, which can differ because of clock skew. */
 function mixed(rows: readonly LogRow[]): LogEvent[] {
   let [partition, latest] = [-1, 0];
   const timed = rows.map((row) => {

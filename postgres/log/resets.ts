@@ -1,12 +1,12 @@
 /**
- * Of each partition of a topic since when its log is read, as columns `log_partition` and `log_since`: what was stored before is of
- * another log, and other records stand at its offsets now. A partition without a checkpoint is absent.
+ * A subquery that returns when each partition's current log started, as `log_partition` and `log_since`. Rows stored
+ * earlier came from a deleted topic whose offsets have been reused. Partitions without a checkpoint are omitted.
  *
- * @param topic the parameter that has it, such as "$1".
+ * @param topic the SQL parameter that holds the topic name, such as "$1".
  */
 export function logBegins(topic: string): string {
   return `(select partition as log_partition, max(log_since) as log_since from consumer.checkpoint where topic = ${topic} group by partition)`;
 }
 
-/** That a row of events.event, `event`, is of the log that begins at `log.log_since`, where there is such a row. */
+/** SQL condition: the row aliased `event` belongs to the log that started at `log.log_since`. True if that is null. */
 export const IS_OF_LOG = "event.stored_at >= coalesce(log.log_since, '-infinity')";

@@ -8,12 +8,13 @@ import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 
-// Halves the offsets of all partitions at once, some forty times at most, with one probe of event_log_idx each time. By stored_at, for
-// what stands before a record was accepted before that was stored; its own accept time may be a replayed record's, of long ago.
+// A binary search over the offsets of all partitions at once: about 40 steps at most, each one probe of event_log_idx.
+// It uses stored_at because all earlier records were accepted before a record was stored, whereas a replayed record
+// keeps its old accept time.
 const STORED_SINCE = `
 with recursive search (partition, low, high, log_since) as (
-  select place, 0::int8, high, log_since
-  from unnest($2::int4[], $3::int8[]) as span (place, high) left join ${logBegins("$1")} as log on log_partition = place
+  select part, 0::int8, high, log_since
+  from unnest($2::int4[], $3::int8[]) as span (part, high) left join ${logBegins("$1")} as log on log_partition = part
   union all
   select log.partition, case when stored_at < $4::timestamptz then found + 1 else low end,
     case when stored_at < $4::timestamptz then high else middle end, log_since
@@ -28,42 +29,43 @@ with recursive search (partition, low, high, log_since) as (
 )
 select partition, max(low) as "offset" from search group by partition`;
 
-/** Rows of each partition that are looked at for the first that was accepted since: by the first statement, and by one at most. */
+/** Rows per partition that each statement of the linear scan reads: initially, and at most. */
 const PORTION = { first: 250, most: 4_000 };
 
-// The limit is a subquery, so that it is not planned by: PostgreSQL takes the span for short, and would read all of it to sort it.
+// The limit is a subquery to hide it from the planner, which would assume a short range, read all of it and sort.
 const ACCEPTED_SINCE = `
-select place as partition, first is not null or seen < $6 as found,
+select part as partition, first is not null or seen < $6 as found,
   coalesce(first, case when seen < $6 then high else last + 1 end) as "offset"
-from unnest($2::int4[], $3::int8[], $4::int8[]) as span (place, low, high)
-left join ${logBegins("$1")} as log on log_partition = place
+from unnest($2::int4[], $3::int8[], $4::int8[]) as span (part, low, high)
+left join ${logBegins("$1")} as log on log_partition = part
 cross join lateral (
   select min("offset") filter (where receive_time >= $5::timestamptz) as first, max("offset") as last, count(*) as seen
   from (
     select "offset", receive_time from events.event
-    where topic = $1 and partition = place and "offset" >= low and "offset" < high and ${IS_OF_LOG}
+    where topic = $1 and partition = part and "offset" >= low and "offset" < high and ${IS_OF_LOG}
     order by "offset" limit (select $6::int8)
   ) as event
-) as portion`;
+) as batch`;
 
-/** How long the first that was accepted since is looked for, in milliseconds. */
+/** The time limit of the linear scan. */
 const LOOK_MS = 2_000;
 
-/** Which events are the first since a time. */
+/** Options of {@link offsetsSince}. */
 export interface Since {
   /** In milliseconds since 1970. */
   readonly time: number;
-  /** By how much the clocks of servers and of PostgreSQL differ at most, in milliseconds. */
+  /** The maximum clock skew between the servers and PostgreSQL, in milliseconds. */
   readonly skew: number;
-  /** The place that they are before. */
+  /** The exclusive end of the search. */
   readonly to: LogOffsets;
 }
 
 /**
- * For each partition the place of the first event that was accepted at a time or later; where there is none, the end. Never a later
- * one. An earlier one only where very much was stored since that had been accepted before, as when the database was made anew from the log.
+ * Finds, in each partition, the offset of the first event accepted at or after a time, or the end if there is none. The
+ * result is never too late. It can be too early if many events accepted before that time were stored after it, such as
+ * when the database was rebuilt from Kafka.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function placesSince(
   db: Database,
@@ -75,7 +77,7 @@ export async function placesSince(
   const stored = await read<{ partition: number; offset: string }>(
     db,
     {
-      name: "log-places.stored-since",
+      name: "log-seek.stored-since",
       text: STORED_SINCE,
       values: [
         topic,
@@ -94,7 +96,7 @@ export async function placesSince(
     const rows = await read<{ partition: number; offset: string; found: boolean }>(
       db,
       {
-        name: "log-places.accepted-since",
+        name: "log-seek.accepted-since",
         text: ACCEPTED_SINCE,
         values: [
           topic,
@@ -120,25 +122,25 @@ export async function placesSince(
   return places;
 }
 
-/** Which events are the newest. */
+/** Options of {@link offsetsOfNewest}. */
 export interface Newest {
-  /** undefined: all. */
+  /** Undefined matches all events. */
   readonly filter: Filter | undefined;
-  /** What `now` is in it, in milliseconds since 1970. */
+  /** The value of `now` in the filter, in milliseconds since 1970. */
   readonly now: number;
-  /** How many. */
+  /** How many events to find. */
   readonly count: number;
-  /** The place that they are before. */
+  /** The exclusive end of the search. */
   readonly to: LogOffsets;
-  /** How many records of each partition are looked at, at most. */
+  /** The limit on records searched in each partition. */
   readonly lookBack: bigint;
 }
 
 /**
- * The place from which on there are the newest events that match, so many of them or fewer: those that were accepted last, where one
- * counts as accepted no earlier than those before it on its partition.
+ * Finds the offsets at which the newest `count` matching events start (fewer, if there are not enough). Events are
+ * ranked by accept time, but never as older than an earlier event in the same partition.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function placesOfNewest(
   db: Database,
@@ -148,18 +150,18 @@ export async function placesOfNewest(
 ): Promise<LogOffsets> {
   const parameters = createParameters();
   const { bind } = parameters;
-  const spans = `unnest(${bind(encodeArray("int4", [...to.keys()]), "int4[]")}, ${bind(encodeArray("int8", [...to.values()]), "int8[]")}) as span (place, high)`;
+  const spans = `unnest(${bind(encodeArray("int4", [...to.keys()]), "int4[]")}, ${bind(encodeArray("int8", [...to.values()]), "int8[]")}) as span (part, high)`;
   const matches = filter === undefined ? "true" : `(${compileFilter(filter, { parameters, now })}) is true`;
-  // `offset 0`: the rows are walked from the newest on, whatever the filter, until there are enough. By `latest`, what is taken of a
-  // partition is its end, and nothing else stands after it.
+  // `offset 0` forces a backward index scan that stops once there are enough matches, whatever the filter. Ranking by
+  // `latest` selects a suffix of each partition's matches, so no extra match follows the returned offset.
   const name = bind(topic, "text");
   const text = `
     select partition, min("offset") as "offset" from (
-      select partition, "offset", max(receive_time) over (partition by partition order by "offset") as latest from ${spans} left join ${logBegins(name)} as log on log_partition = place
+      select partition, "offset", max(receive_time) over (partition by partition order by "offset") as latest from ${spans} left join ${logBegins(name)} as log on log_partition = part
       cross join lateral (
         select partition, "offset", receive_time from (
           select * from events.event
-          where topic = ${name} and partition = place and ${IS_OF_LOG} and "offset" < high and "offset" >= high - ${bind(lookBack, "int8")}
+          where topic = ${name} and partition = part and ${IS_OF_LOG} and "offset" < high and "offset" >= high - ${bind(lookBack, "int8")}
           order by "offset" desc offset 0
         ) as event where ${matches} limit ${bind(count, "int8")}
       ) as found

@@ -11,46 +11,48 @@ import {
 } from "#postgres/journey/facts.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
-/** What the store has of an event and of the records that it came by, each row once; by {@link placeKey} where it has a place. */
+/** The database rows about an event and the records that carried it, keyed by {@link positionKey}. */
 export interface Facts {
   readonly stored: Map<string, StoredFact>;
   readonly repeats: Map<string, RepeatFact>;
   readonly letters: Map<string, LetterFact>;
-  /** By where the record stands since. */
+  /** Keyed by the position of the republished record. */
   readonly replays: Map<string, ReplayFact>;
-  /** There is more. */
+  /** A limit was reached, so rows may be missing. */
   truncated: boolean;
 }
 
-/** What is looked for. */
+/** The event whose journey is requested. */
 export interface Sought extends EventIdentity {
   readonly time: bigint | undefined;
   readonly position: LogPosition | undefined;
 }
 
-/** What is looked for, and when the group began on the log that the position is of; undefined: it is the first one. */
+/**
+ * `since` is when the group started reading the position's current log, or undefined if the topic was never recreated.
+ */
 interface SoughtOnLog extends Sought {
   readonly since: bigint | undefined;
 }
 
-/** A letter's record can be replayed three times, and its replays stand one behind the other at the worst. */
+/** A record can be replayed three times. In the worst case the replays form a chain, followed one step per round. */
 const MOST_ROUNDS = 8;
-/** Places at most that are looked at. */
+/** The limit on positions looked up for one journey. */
 const MOST_PLACES = 500;
 
-/** A place on the log as a key. */
+/** Formats a position as a map key. */
 export function placeKey({ topic, partition, offset }: LogPosition): string {
   return `${partition}/${offset}/${topic}`;
 }
 
-/** A place on the log for a person. */
+/** Formats a position for messages. */
 export function placeText({ topic, partition, offset }: LogPosition): string {
   return `${quote(topic)} partition ${partition} offset ${offset}`;
 }
 
 /**
- * Looks up what is known by the name and at the position, and follows the replays of the records there, forwards and
- * backwards, until nothing new is found.
+ * Looks up rows by the event's name and position, then follows replays forwards and backwards until nothing new is
+ * found.
  */
 export async function collectFacts(
   db: Database,
@@ -78,7 +80,7 @@ export async function collectFacts(
   };
   const place = sought.position && placeKey(sought.position);
   const isNamed = ({ source, id }: EventIdentity): boolean => source === sought.source && id === sought.id;
-  /** Where a log was made anew, others have had the position before. */
+  /** If the topic was recreated, older rows at the same position belong to other events. */
   const isThere = (at: LogPosition, recordedAt: bigint): boolean =>
     placeKey(at) === place && (sought.since === undefined || recordedAt >= sought.since);
   const add = ({ stored, repeats, letters }: Pick<typeof named, "stored" | "repeats" | "letters">): void => {
@@ -95,7 +97,7 @@ export async function collectFacts(
     }
     for (const fact of letters) {
       const { letter, event, recordedAt } = fact;
-      // One without an event is met at the position, or by a replay.
+      // A dead letter without an event is reached through the requested position or through a replay.
       const isOwn = event === undefined ? placeKey(letter) !== place : isNamed(event);
       if (!isOwn && !isThere(letter, recordedAt)) continue;
       facts.letters.set(placeKey(letter), fact);
@@ -128,10 +130,10 @@ export async function collectFacts(
 }
 
 /**
- * The time that tells the sought event from others of its name: the one asked for, else that of the record at the position,
- * else that of the event that was accepted first. undefined where there is none.
+ * The time that distinguishes the target from other events with the same name: the requested time, else that of the
+ * record at the position, else that of the event accepted first. Returns undefined if there is none.
  *
- * @param onLog of the record that the log has at the position.
+ * @param logTime the event time of the Kafka record at the position.
  */
 export function keyOf(
   { stored, repeats, letters }: Facts,
@@ -153,12 +155,12 @@ export function keyOf(
   return time ?? there ?? onLog ?? first?.key ?? others.toSorted((a, b) => (a < b ? -1 : 1))[0];
 }
 
-/** The facts of the one event of the name that has this time, with those of its records that hold none. */
+/** Narrows the facts to the event with this time, plus its records that could not be decoded as an event. */
 export function factsOf(facts: Facts, key: bigint | undefined, position: LogPosition | undefined): Facts {
   const own = new Set<string>(position && [placeKey(position)]);
   for (const rows of [facts.stored, facts.repeats, facts.letters])
     for (const [place, row] of rows) if (row.key === key && key !== undefined) own.add(place);
-  // Replays lead from place to place: of any that is the event's, both ends are.
+  // If either end of a replay belongs to the event, both do.
   for (let before = -1; before !== own.size;) {
     before = own.size;
     for (const [place, { letter }] of facts.replays) {
@@ -179,7 +181,7 @@ export function factsOf(facts: Facts, key: bigint | undefined, position: LogPosi
   };
 }
 
-/** The times of other events of the name, oldest first. */
+/** The times of other events with the same name, oldest first. */
 export function otherTimes({ stored, repeats, letters }: Facts, key: bigint | undefined): readonly bigint[] {
   const times = new Set<bigint>();
   for (const rows of [stored, repeats, letters])

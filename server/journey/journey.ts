@@ -32,7 +32,7 @@ import { notFound } from "./not-found.ts";
 import { type Acceptance, type Skipped, stationsOf } from "./stations.ts";
 import { type InReadTurn } from "../search/reads.ts";
 
-/** What GetEventJourney needs. */
+/** Dependencies of GetEventJourney. */
 export interface JourneyOptions extends Omit<LogOptions, "turns"> {
   readonly database: Database;
   readonly inReadTurn: InReadTurn;
@@ -42,20 +42,22 @@ export interface JourneyOptions extends Omit<LogOptions, "turns"> {
 
 type Answer = MessageInitShape<typeof GetEventJourneyResponseSchema>;
 
-/** What the store says. */
+/** What the database knows about the event. */
 interface StoreLook {
   readonly facts: Facts;
-  /** How far the group had come in each partition before the facts were looked up. */
+  /** The group's progress in each partition, read before the facts. */
   readonly passed: ReadonlyMap<number, Passed>;
   readonly skips: readonly Skipped[];
 }
 
-/** Journeys that ask Kafka at once, and that wait for it. */
+/** Limits concurrent Kafka lookups across all journeys. */
 const KAFKA_TURNS = { concurrency: 8, queue: 64, waitMs: 1_000 };
-/** Records without an outcome that are told of at most. */
+/** The limit on reported records that have no outcome yet. */
 const MOST_OPEN = 10;
 
-/** SearchService/GetEventJourney: what the store knows of an event, then what only the log does. */
+/**
+ * Implements SearchService/GetEventJourney. Queries the database first, then Kafka for what the database cannot know.
+ */
 export function createGetEventJourney(options: JourneyOptions) {
   const log = { ...options, turns: createSemaphore(KAFKA_TURNS) };
   return async (request: GetEventJourneyRequest, { signal }: HandlerContext): Promise<Answer> => {
@@ -77,26 +79,30 @@ export function createGetEventJourney(options: JourneyOptions) {
   };
 }
 
-/** @throws ConnectError with every fault of the request. */
+/** @throws ConnectError listing every violation in the request. */
 function readSought({ name, time, position }: GetEventJourneyRequest): Sought {
   const identity = parseEventName(name);
   const faults: Violation[] = identity.ok ? [] : [...identity.violations];
   const invalid = (field: string, description: string): void =>
     void faults.push({ field, reason: "INVALID_REQUEST", description });
   if (identity.ok && (identity.value.source.includes("\0") || identity.value.id.includes("\0")))
-    faults.push({ field: "name", reason: "INVALID_NAME", description: "No event has a NUL in its name." });
+    faults.push({
+      field: "name",
+      reason: "INVALID_NAME",
+      description: "An event name cannot contain a NUL character.",
+    });
   const micros = time && toMicros(time);
   if (time !== undefined && micros === undefined)
-    invalid("time", "The time must lie in the years 0001 to 9999, with nanos from 0 to 999,999,999.");
+    invalid("time", "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.");
   if (position !== undefined) {
     const { topic, partition, offset } = position;
     if (topic === "" || topic.includes("\0"))
-      invalid("position.topic", "A position has the name of a topic.");
-    if (partition < 0) invalid("position.partition", "A partition is 0 or above.");
-    if (offset < 0n) invalid("position.offset", "An offset is 0 or above.");
+      invalid("position.topic", "The position must have a valid topic name.");
+    if (partition < 0) invalid("position.partition", "The partition cannot be negative.");
+    if (offset < 0n) invalid("position.offset", "The offset cannot be negative.");
   }
   throwIfInvalid(faults);
-  if (!identity.ok) throw new Error("A name that is none is a fault.");
+  if (!identity.ok) throw new Error("An invalid name should have been rejected.");
   return { ...identity.value, time: micros, position: position && toPosition(position) };
 }
 
@@ -109,7 +115,7 @@ async function lookUp(
   sought: Sought,
   signal: AbortSignal,
 ): Promise<StoreLook> {
-  // First how far the group has come: what is below that has an outcome in all that is read after it.
+  // Read progress first, so that the later queries see an outcome for every offset below it.
   const passed = await passedBy(database, { group, topic }, signal);
   const { position } = sought;
   const since = position?.topic === topic ? passed.get(position.partition)?.logSinceMicros : undefined;
@@ -125,7 +131,7 @@ async function lookUp(
   return { facts, passed, skips };
 }
 
-/** Where a record is, or may be, of which the store has no outcome. */
+/** Positions that hold, or may hold, a record of the event with no outcome in the database. */
 function openPlaces(
   { stored, repeats, letters, replays }: Facts,
   position: LogPosition | undefined,
@@ -142,7 +148,7 @@ function isPassed(passed: StoreLook["passed"], topic: string, place: LogPosition
   return place.topic === topic && place.offset < (passed.get(place.partition)?.highWater ?? 0n);
 }
 
-/** The record at the position, where the log alone can tell of its acceptance. */
+/** Reads the record at the position from Kafka, unless the database already knows when it was accepted. */
 async function acceptanceOnLog(
   look: LogLook,
   { facts }: StoreLook,
@@ -157,7 +163,7 @@ function eventOf(onLog: LogAnswer | undefined): StoredEvent | undefined {
   return onLog?.record?.event.ok === true ? onLog.record.event.value : undefined;
 }
 
-/** @throws ConnectError where another event than the one that is sought stands at its position. */
+/** @throws ConnectError if the requested position holds a different event. */
 function refuseAnother(
   { source, id, time, position }: Sought,
   { stored, repeats, letters }: Facts,
@@ -176,13 +182,15 @@ function refuseAnother(
     throwIfInvalid([{ field: "position", reason: "INVALID_REQUEST", description }]);
   if (there !== undefined && !isSame)
     refuse(
-      `Another event stands there: ${formatEventName(there.source, there.id)}. If the topic was made anew since, that one is of the log before: ask without the position.`,
+      `The position holds a different event: ${formatEventName(there.source, there.id)}. If the topic has been recreated, retry without the position.`,
     );
   if (time !== undefined && key !== undefined && key !== time)
-    refuse(`The event there has another time: ${new Date(Number(key / 1_000n)).toISOString()}.`);
+    refuse(
+      `The event at this position has a different time: ${new Date(Number(key / 1_000n)).toISOString()}.`,
+    );
 }
 
-/** What is known of the event, as the answer; undefined where nothing is. */
+/** Builds the response. Returns undefined if nothing is known about the event. */
 async function understand(
   { topic }: JourneyOptions,
   sought: Sought,
@@ -204,7 +212,7 @@ async function understand(
   const open = openPlaces(own, position);
   const ownSkips = skips.filter((skip) => open.some((place) => placeKey(place) === placeKey(skip.position)));
   const stations = stationsOf({ facts: own, accepted, skips: ownSkips });
-  // Of a replay it is noted that it is on the log; of the position it is only said.
+  // A recorded replay proves that its record exists. A position from the caller must be confirmed by Kafka.
   const waiting = open.filter(
     (place) =>
       place.topic === topic &&
@@ -226,25 +234,25 @@ async function understand(
     unknown: [
       ...unknownAt(position, onLog, own),
       ...(waiting.length > 0 && ranges === undefined
-        ? ["How far the log goes beyond what is in flight: Kafka did not say."]
+        ? ["The consumer lag is unknown: Kafka did not return the log end offsets."]
         : []),
       ...waiting
         .filter(hasLeft)
         .map(
           (place) =>
-            `What becomes of the record at ${placeText(place)}: it left the log before the group had come to it.`,
+            `The outcome of the record at ${placeText(place)} is unknown: Kafka deleted it before the consumer group read it.`,
         ),
       ...open
         .filter((place) => isPassed(passed, topic, place) && !skips.some((skip) => skip.position === place))
         .map(
           (place) =>
-            `What became of the record at ${placeText(place)}: the group has passed it, and the store has nothing of it. Retention took it, or the log was made anew.`,
+            `The outcome of the record at ${placeText(place)} is unknown: the consumer group has passed it, but the database has no trace of it. Either retention removed it or the topic was recreated.`,
         ),
     ],
   };
 }
 
-/** What the log did not tell of the position. */
+/** Explains what could not be learned from Kafka about the position. */
 function unknownAt(
   position: LogPosition | undefined,
   onLog: LogAnswer | undefined,
@@ -254,18 +262,19 @@ function unknownAt(
   const { record, why } = onLog;
   const place = placeText(position);
   if (why !== undefined)
-    return [`Whether the log has the record at ${place}, and when it was accepted: ${why}.`];
-  if (record === undefined) return [`When the record at ${place} was accepted: the log has it no longer.`];
+    return [`Could not check whether the record at ${place} exists or when it was accepted: ${why}.`];
+  if (record === undefined)
+    return [`The accept time of the record at ${place} is unknown: Kafka no longer has it.`];
   if (!record.event.ok)
     return [
-      `Whether the record at ${place} is this event: it cannot be read. ${record.event.violations[0].description}`,
+      `Could not check whether the record at ${place} is this event, because it cannot be decoded. ${record.event.violations[0].description}`,
     ];
   if (record.isReplay && !replays.has(placeKey(position)))
-    return [`Who replayed the record at ${place}: that was not noted.`];
+    return [`The record at ${place} is a replay, but who replayed it was not recorded.`];
   return [];
 }
 
-/** Without its data. */
+/** The event without its payload. */
 function eventMessage({ stored }: Facts, logged: StoredEvent | undefined): Event | undefined {
   const [row] = stored.values();
   if (row !== undefined) return toEventMessage(row.event);

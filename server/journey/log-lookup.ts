@@ -6,47 +6,47 @@ import { decodeRecord } from "#kafka/record.ts";
 import { abortable } from "../http/deadlines.ts";
 import { type Semaphore } from "../semaphore.ts";
 
-/** What asking the log needs. */
+/** Dependencies of a Kafka lookup. */
 export interface LogOptions {
   readonly admin: Pick<Admin, "logRanges" | "readAt">;
-  /** The only topic that is read, and its partitions. */
+  /** The only topic that may be read, and its partition count. */
   readonly topic: string;
   readonly partitions: number;
-  /** How many journeys ask at once. */
+  /** Limits concurrent lookups. */
   readonly turns: Semaphore;
 }
 
-/** The log as one call asks it, for 5 s in all. */
+/** The Kafka lookups of one request. They share a 5 s timeout. */
 export interface LogLook {
-  /** The record at a place. */
+  /** Reads the record at a position. */
   recordAt(position: LogPosition): Promise<LogAnswer>;
-  /** The ends of the partitions; undefined where they could not be found out. */
+  /** The offset range of each partition, or undefined if Kafka could not be queried. */
   ranges(): Promise<Ranges | undefined>;
 }
 
-/** By partition. */
+/** Offset ranges by partition. */
 export type Ranges = ReadonlyMap<number, Pick<LogRange, "start" | "end" | "topicId">>;
 
-/** What the log says of a place. */
+/** The result of reading one position from Kafka. */
 export interface LogAnswer {
-  /** undefined where there is none, and where that could not be found out. */
+  /** Undefined if there is no record or the lookup failed. */
   readonly record: LogRecord | undefined;
-  /** Why it could not be found out, as the end of a sentence. */
+  /** Why the lookup failed, phrased to end a sentence. */
   readonly why?: string;
-  /** Another time it may be. */
+  /** A retry may succeed. */
   readonly isPassing?: boolean;
 }
 
-/** A record of the log. */
+/** A decoded Kafka record. */
 export interface LogRecord {
   readonly event: Result<StoredEvent>;
-  /** It was published out of a dead letter. */
+  /** The record was republished from a dead letter. */
   readonly isReplay: boolean;
 }
 
 const MOST_MS = 5_000;
 
-/** Looks at the log for one call. Rejects with the reason of the signal where that is raised. */
+/** Creates the lookup for one request. Its methods reject with the signal's reason if it is aborted. */
 export function lookAtLog({ admin, topic, partitions, turns }: LogOptions, signal: AbortSignal): LogLook {
   let limit: AbortSignal | undefined;
   const ask = async <T>(question: () => Promise<T>): Promise<{ readonly value: T } | string> => {
@@ -54,12 +54,12 @@ export function lookAtLog({ admin, topic, partitions, turns }: LogOptions, signa
     const either = AbortSignal.any([signal, limit]);
     try {
       using turn = await turns.acquire(either);
-      if (turn === undefined) return "as many journeys ask Kafka as this server allows";
+      if (turn === undefined) return "too many concurrent Kafka lookups";
       return { value: await abortable(question(), either) };
     } catch (error) {
       signal.throwIfAborted();
-      if (limit.aborted) return "Kafka did not answer in time";
-      if (error instanceof KafkaError) return "Kafka cannot be reached";
+      if (limit.aborted) return "Kafka did not respond in time";
+      if (error instanceof KafkaError) return "Kafka is unavailable";
       throw error;
     }
   };
@@ -68,7 +68,7 @@ export function lookAtLog({ admin, topic, partitions, turns }: LogOptions, signa
       if (position.topic !== topic || position.partition >= partitions)
         return {
           record: undefined,
-          why: `this server reads ${topic} alone, partitions 0 to ${partitions - 1}`,
+          why: `this server only reads ${topic}, partitions 0 to ${partitions - 1}`,
         };
       const answer = await ask(() => admin.readAt(position, position.offset));
       if (typeof answer === "string") return { record: undefined, why: answer, isPassing: true };

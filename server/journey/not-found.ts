@@ -10,18 +10,18 @@ import { type Facts, otherTimes, placeText, type Sought } from "./facts.ts";
 import { type LogAnswer, type LogLook, type Ranges } from "./log-lookup.ts";
 import { type InReadTurn } from "../search/reads.ts";
 
-/** What was looked at in vain. */
+/** The results of a lookup that did not find the event. */
 export interface Vain {
   readonly sought: Sought;
   readonly facts: Facts;
-  /** How far the group has come, by partition. */
+  /** The group's progress by partition. */
   readonly passed: ReadonlyMap<number, Passed>;
-  /** What the log has at the position. */
+  /** What Kafka has at the requested position. */
   readonly onLog: LogAnswer | undefined;
   readonly look: LogLook;
 }
 
-/** The error of an event of which nothing was seen, with what is known beside that. */
+/** Builds the error for an event that was not found, with hints about where it might be. */
 export async function notFound(
   {
     database,
@@ -36,7 +36,7 @@ export async function notFound(
     return toConnectError({
       code: Code.Unavailable,
       reason: "KAFKA_UNAVAILABLE",
-      message: `The store has seen nothing of ${name}, and whether the log has it at ${placeText(sought.position)} cannot be found out: ${onLog.why}. Try again.`,
+      message: `The database has no trace of ${name}, and the record at ${placeText(sought.position)} could not be read: ${onLog.why}. Retry later.`,
       retryAfterMs: 1_000,
     });
   const ranges = await look.ranges();
@@ -47,20 +47,20 @@ export async function notFound(
   const waiting = ranges && inFlight(ranges, passed);
   const others = otherTimes(facts, sought.time).length;
   const told = [
-    `Nothing has been seen of ${name}${sought.time === undefined ? "" : " with this time"}: it is not stored, and no dead letter has its name.`,
-    ...(others > 0 ? [`Events of this name at other times: ${others}.`] : []),
+    `Event ${name}${sought.time === undefined ? "" : " with this time"} was not found among stored events or dead letters.`,
+    ...(others > 0 ? [`Events with this name and a different time: ${others}.`] : []),
     ...(sought.position === undefined ? [] : [atPosition(sought.position, onLog, ranges)]),
     waiting === undefined
-      ? `How many records are still to be consumed is not known: ${ranges === undefined ? "Kafka did not say" : "the group has no checkpoint of some partitions"}.`
+      ? `The consumer lag is unknown: ${ranges === undefined ? "Kafka did not return the log end offsets" : "the consumer group has no checkpoint for some partitions"}.`
       : waiting === 0n
-        ? "All records of the log have been consumed."
-        : `${waiting} records of the log are still to be consumed, and it may be among them: ask again, or with the position of its receipt.`,
+        ? "All records in the topic have been consumed."
+        : `${waiting} records have not been consumed yet, and the event may be one of them. Retry later, or pass the position from its receipt.`,
     ...(unread === 0n
       ? []
       : [
-          `${unread} records were passed over without being read (a restart of the group, or they left the log before): it may be among them, and the position of its receipt tells.`,
+          `${unread} records were skipped without being read (the consumer group was restarted, or Kafka deleted them first), and the event may be one of them. Pass the position from its receipt to check.`,
         ]),
-    ...(month === undefined ? [] : [`Events are kept that occurred since ${month}.`]),
+    ...(month === undefined ? [] : [`Events are retained from ${month} onwards.`]),
   ];
   return toConnectError({
     code: Code.NotFound,
@@ -75,14 +75,17 @@ export async function notFound(
   });
 }
 
-/** How many records the log has that were not consumed; undefined where the group may have consumed some without a checkpoint. */
+/**
+ * Counts unconsumed records. Returns undefined if a non-empty partition has no checkpoint, because its progress is
+ * unknown.
+ */
 function inFlight(ranges: Ranges, passed: Vain["passed"]): bigint | undefined {
   let sum = 0n;
   for (const [partition, { start, end, topicId }] of ranges) {
     if (start === end) continue;
     const known = passed.get(partition);
     if (known === undefined) return undefined;
-    // Of a topic that was made anew nothing was consumed, however far the group had come.
+    // If the topic was recreated, the checkpoint belongs to the old topic and nothing has been consumed.
     const at = isDifferentLog(known.logId, topicId) ? start : known.highWater;
     const from = at > start ? at : start;
     if (end > from) sum += end - from;
@@ -96,8 +99,9 @@ function atPosition(
   ranges: Ranges | undefined,
 ): string {
   const place = placeText(position);
-  if (onLog?.why !== undefined) return `What stands at ${place} is not known: ${onLog.why}.`;
+  if (onLog?.why !== undefined) return `The record at ${place} could not be read: ${onLog.why}.`;
   const range = ranges?.get(position.partition);
-  const holds = range && ` The log holds the offsets from ${range.start} to below ${range.end} there.`;
+  const holds =
+    range && ` The partition's log start offset is ${range.start} and its log end offset is ${range.end}.`;
   return `There is no record at ${place}.${holds ?? ""}`;
 }

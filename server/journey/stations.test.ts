@@ -76,7 +76,7 @@ function told(facts: Facts): string[] {
   );
 }
 
-test("cause comes before effect, whatever their clocks say", () => {
+test("causes come before effects, even if clocks disagree", () => {
   const facts = factsWith({
     letters: [letter(1n, 0, 900n, { replays: 2 }), letter(5n, 1, 500n, { replays: 1 })],
     replays: [replay(1n, 5n, 1, 400n), replay(5n, 9n, 2, 300n), replay(1n, 7n, 2, 2_000n)],
@@ -95,7 +95,7 @@ test("cause comes before effect, whatever their clocks say", () => {
   ]);
 });
 
-test("a row that a replay brought was accepted once, also where the replay was not noted", () => {
+test("a replayed event is accepted only once, even if the replay was not recorded", () => {
   const letters = [letter(1n, 0, 2_000n, { replays: 1, lastReplay: 3_000n })];
   const rows = [stored(9n, 1, 4_000n)];
   expect(told(factsWith({ letters, stored: rows }))).toEqual([
@@ -104,7 +104,7 @@ test("a row that a replay brought was accepted once, also where the replay was n
     "replayed ?",
     "stored 9",
   ]);
-  // One that was sent again is accepted twice.
+  // An event that the producer sent again is accepted twice.
   expect(told(factsWith({ letters: [letter(1n, 0, 2_000n)], stored: [stored(9n, 3, 4_000n)] }))).toEqual([
     "accepted 1",
     "deadLettered 1",
@@ -113,13 +113,13 @@ test("a row that a replay brought was accepted once, also where the replay was n
   ]);
 });
 
-test("replays that lead in a circle end", () => {
+test("a cycle of replays terminates", () => {
   const letters = [letter(1n, 1, 1n), letter(2n, 1, 2n)];
   const replays = [replay(1n, 2n, 2, 3n), replay(2n, 1n, 2, 4n)];
   expect(told(factsWith({ letters, replays }))).toHaveLength(4);
 });
 
-test("a dead letter whose record was read again and stored comes before the row", () => {
+test("a record that was dead-lettered, read again and stored lists the dead letter first", () => {
   const facts = factsWith({ stored: [stored(1n, 1, 9_000n)], letters: [letter(1n, 0, 5_000n)] });
   const cases = stationsOf({ facts, accepted: [], skips: [] }).map(({ station }) => station!.case);
   expect(cases).toEqual(["accepted", "deadLettered", "stored"]);

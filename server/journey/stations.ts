@@ -6,10 +6,10 @@ import { type LetterFact, type SkipFact } from "#postgres/journey/facts.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 import { type Facts, placeKey } from "./facts.ts";
 
-/** A station as a message. */
+/** One step of a journey, as a protobuf message. */
 export type Station = MessageInitShape<typeof StationSchema>;
 
-/** A record as it was accepted, by what the log has of it. */
+/** When a record was accepted, and from whom. */
 export interface Acceptance {
   readonly position: LogPosition;
   /** Microseconds since 1970. */
@@ -17,18 +17,18 @@ export interface Acceptance {
   readonly principal: string;
 }
 
-/** A place that was passed without its record. */
+/** A position that the consumer skipped without reading a record. */
 export type Skipped = SkipFact & { readonly position: LogPosition };
 
-/** Everything that is known of one event. */
+/** Everything known about one event. */
 export interface Known {
   readonly facts: Facts;
-  /** Of records that the log alone has. */
+  /** Acceptances known only from Kafka. */
   readonly accepted: readonly Acceptance[];
   readonly skips: readonly Skipped[];
 }
 
-/** When something happened, and after how many other things at the least. */
+/** A sort key: the time, with the length of the chain of causes as a tie-breaker. */
 interface Moment {
   readonly time: bigint;
   readonly depth: number;
@@ -36,7 +36,7 @@ interface Moment {
 
 const NOTHING_BEFORE: Moment = { time: -(2n ** 63n), depth: 0 };
 
-/** What happened, in its order: by time, but never an effect before its cause, however their clocks differ. */
+/** Lists the stations by time, but never puts an effect before its cause, even if clocks disagree. */
 export function stationsOf({ facts, accepted, skips }: Known): Station[] {
   const { stored, repeats, letters, replays } = facts;
   const found: { readonly station: Station; readonly moment: Moment }[] = [];
@@ -87,7 +87,7 @@ export function stationsOf({ facts, accepted, skips }: Known): Station[] {
   return found.toSorted((a, b) => compare(a.moment, b.moment)).map(({ station }) => station);
 }
 
-/** By place. A record that is a replay was not accepted anew; nor is it where the store lacks the note of that. */
+/** Acceptances by position. A replayed record does not count as a new acceptance, even if its replay row is missing. */
 function acceptancesOf(
   { stored, letters, replays }: Facts,
   fromLog: readonly Acceptance[],
@@ -109,7 +109,9 @@ function acceptancesOf(
   return found;
 }
 
-/** When, of each replay that only the letter tells of. The letter has the time of the last one. */
+/**
+ * The times of replays that the dead letter counts but that have no replay row. Only the last replay's time is known.
+ */
 function unnoted({ replays }: Facts, { letter, replays: count, lastReplay }: LetterFact) {
   const noted = [...replays.values()].filter((each) => placeKey(each.letter) === placeKey(letter));
   const missing = Array<bigint | undefined>(Math.max(0, count - noted.length)).fill(undefined);
@@ -118,13 +120,13 @@ function unnoted({ replays }: Facts, { letter, replays: count, lastReplay }: Let
 }
 
 interface Moments {
-  /** Of what brought a record to a place: its acceptance, or a replay. */
+  /** The acceptance or replay that put the record at this position. */
   origin(place: string): Moment;
-  /** Of the letter that the record at a place became. */
+  /** When the record at this position was dead-lettered. */
   setAside(place: string): Moment;
-  /** Of what became of the record at a place in the end: a restart of the group may read again, and store, what was a dead letter. */
+  /** The record's final outcome. After a consumer restart, a dead-lettered record may be read again and stored. */
   outcome(place: string): Moment;
-  /** Of the replay that brought a record to a place. */
+  /** The replay that put the record at this position. */
   replay(place: string): Moment;
 }
 
@@ -132,7 +134,7 @@ function createMoments(
   { stored, letters, replays }: Facts,
   acceptances: ReadonlyMap<string, Acceptance>,
 ): Moments {
-  // A log that was made anew may have replays that lead in a circle.
+  // After a topic is recreated, replays may form a cycle.
   const open = new Set<string>();
   const replay = (place: string): Moment => {
     const fact = replays.get(place);
@@ -162,7 +164,7 @@ function at(time: bigint): Moment {
   return { time, depth: 0 };
 }
 
-/** Of what came after something, as it says of itself. */
+/** The sort key of an effect: its own time, but always after its cause. */
 function after(cause: Moment, own: Moment = NOTHING_BEFORE): Moment {
   return {
     time: cause.time > own.time ? cause.time : own.time,

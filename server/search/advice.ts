@@ -2,7 +2,7 @@ import { type Filter } from "#core/filter/tree.ts";
 import { timeBounds } from "#core/filter/time-bounds.ts";
 import { termNeeds } from "#postgres/search/index.ts";
 
-/** What to do where a read with this filter took too long, a sentence: what to narrow it by, of what it does not have yet. */
+/** Suggests how to narrow a filter whose query timed out. Only mentions what the filter lacks. */
 export function adviceFor({
   filter,
   now,
@@ -15,12 +15,12 @@ export function adviceFor({
     filter === undefined ||
     (timeBounds(filter, now).from ?? timeBounds(filter, now, "receive_time").from) === undefined
   )
-    advice.push("bound the time, such as time >= now-1d");
+    advice.push("add a time range, such as time >= now-1d");
   if (filter === undefined || termNeeds(filter) === undefined) {
     advice.push(
-      "add a condition that an index serves: = on type, source, subject, severity, ext.NAME or data.PATH, data.PATH > NUMBER, tags:VALUE, or a word",
+      "add an indexed condition (= on type, source, subject, severity, ext.NAME or data.PATH, data.PATH > NUMBER, tags:VALUE, or a word)",
     );
   }
-  if (advice.length === 0) advice.push("bound the time more closely, or add a further condition");
+  if (advice.length === 0) advice.push("shorten the time range or add another condition");
   return `Narrow the filter: ${advice.join("; ")}.`;
 }

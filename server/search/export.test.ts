@@ -39,8 +39,8 @@ async function* eachOf<T>(items: readonly T[]): AsyncGenerator<T> {
   for (const item of items) yield item;
 }
 
-describe("the messages of an export", () => {
-  test("have every event once, in order, each message with the token after its last", async () => {
+describe("export messages", () => {
+  test("contain every event once, in order, with a token that resumes after the message", async () => {
     const chunks = [[0, 1, 2], [], [3], [4, 5]].map((chunk) => chunk.map((offset) => exported(offset, 10)));
     const messages = await messagesOf(...chunks);
     expect(
@@ -55,12 +55,12 @@ describe("the messages of an export", () => {
     ]);
   });
 
-  test("have at most 500 events", async () => {
+  test("contain at most 500 events", async () => {
     const chunk = Array.from({ length: 1_001 }, (_, offset) => exported(offset, 0));
     expect((await messagesOf(chunk)).map(({ events }) => events.length)).toEqual([500, 500, 1]);
   });
 
-  test("are at most 1 MiB long, whatever the payloads and attributes are, but where one event is longer", async () => {
+  test("are at most 1 MiB unless a single event is larger", async () => {
     const long = Array.from({ length: 60 }, (_, at): [string, string] => [`ext${at}`, "ü".repeat(2_000)]);
     const sizes = [400_000, 600_000, 100_000, 1_048_500, 10, 10, 2_000_000, 10];
     const chunk = sizes.map((bytes, offset) => exported(offset, bytes, offset === 2 ? long : []));

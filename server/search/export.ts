@@ -7,16 +7,16 @@ import { toConnectError } from "../rpc/errors.ts";
 import { toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { type Question } from "./query.ts";
 
-/** What a message of an export holds at most, in bytes of protobuf: a quarter of what gRPC's clients read by default. */
+/** The size limit of an export message in protobuf bytes: a quarter of the default limit of gRPC clients. */
 const MESSAGE_BYTES = 1024 * 1024;
 const MESSAGE_EVENTS = 500;
 const RETRY_AFTER_MS = 10_000;
 
 /**
- * The messages of an export: the events of each chunk in as few as there can be, each with the token to go on after it. A
- * message is at most {@link MESSAGE_BYTES} long, but where it has a single event.
+ * Packs each chunk of events into as few messages as possible, each with a token for resuming after it. Only a message
+ * with a single event can exceed {@link MESSAGE_BYTES}.
  *
- * @param json whether they go out as JSON.
+ * @param json whether the messages will be sent as JSON.
  */
 export async function* exportMessages(
   chunks: AsyncIterable<readonly StoredEvent[]>,
@@ -42,12 +42,12 @@ export async function* exportMessages(
   }
 }
 
-/** The error of an export beyond as many as may run at once. */
+/** The error for an export over the concurrency limit. */
 export function exportCapacityReached(): ConnectError {
   return toConnectError({
     code: Code.Unavailable,
     reason: "STREAM_CAPACITY",
-    message: "As many exports run as this server allows. Try again once one has ended.",
+    message: "Too many concurrent exports. Retry after one has finished.",
     metadata: { setting: "WEIR_SEARCH_EXPORTS" },
     retryAfterMs: RETRY_AFTER_MS,
   });

@@ -11,23 +11,23 @@ import { createInReadTurn, type ReadsOptions } from "./reads.ts";
 import { toHistogramMessage } from "./summary-mappers.ts";
 import { fromMicros, toDuration, toEventMessage, toMicros } from "../rpc/mappers.ts";
 
-/** What OverviewService needs. */
+/** Dependencies of OverviewService. */
 export interface OverviewServiceOptions extends ReadsOptions {
-  /** For reading alone, with a bound on every statement. */
+  /** Read-only, with a statement timeout. */
   readonly database: Database;
 }
 
 const HOUR = 3_600_000_000n;
 const DEFAULT_HOURS = 24;
 const MAX_HOURS = 400 * 24;
-/** The lengths of an interval, in hours. */
+/** The possible histogram intervals, in hours. */
 const INTERVALS: readonly number[] = [1, 3, 6, 12, 24, 7 * 24, 30 * 24];
 const VALUES = 20;
 const ALERTS = 20;
-/** The severity numbers of ERROR, from which on an event is an alert. */
+/** The severity range of ERROR. Events at or above it are alerts. */
 const ERROR = { kind: "severity", low: 17, high: 20 } as const;
 
-/** weir.v1.OverviewService over the sums by hour. */
+/** Implements weir.v1.OverviewService on the hourly rollups. */
 export function createOverviewService(options: OverviewServiceOptions): ServiceImpl<typeof OverviewService> {
   const { database } = options;
   const inReadTurn = createInReadTurn(options);
@@ -39,7 +39,7 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
       const intervalHours = INTERVALS.find(
         (each) => Math.ceil(endHour / each) - Math.floor(firstHour / each) <= MAX_BUCKETS,
       )!;
-      const advice = "Ask for a shorter range.";
+      const advice = "Request a shorter time range.";
       const [sums, alerts] = await inReadTurn({ method: "overview", signal, advice }, async () => [
         await readOverview(database, { ...range, intervalHours, values: VALUES }, signal),
         await searchEvents(
@@ -72,17 +72,17 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
 /** Whole hours since 1970. */
 interface HourRange {
   readonly firstHour: number;
-  /** One past the last. */
+  /** Exclusive. */
   readonly endHour: number;
 }
 
-/** @throws ConnectError with every fault of the request. */
+/** @throws ConnectError listing every violation in the request. */
 function readRange({ startTime, endTime }: GetOverviewRequest, now: number): HourRange {
   const faults: Violation[] = [];
   const microsOf = (field: string, time: typeof startTime): bigint | undefined => {
     const micros = time && toMicros(time);
     if (time !== undefined && micros === undefined) {
-      const description = "The time must lie in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
+      const description = "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
       faults.push({ field, reason: "INVALID_REQUEST", description });
     }
     return micros;
@@ -93,8 +93,8 @@ function readRange({ startTime, endTime }: GetOverviewRequest, now: number): Hou
   if (faults.length === 0 && (endHour <= firstHour || endHour - firstHour > MAX_HOURS)) {
     const description =
       endHour <= firstHour
-        ? "The range is empty: start_time must lie before end_time, which is now where it is not given."
-        : `The range is longer than 400 days: it has ${Math.ceil((endHour - firstHour) / 24)}.`;
+        ? "The time range is empty: start_time must be before end_time, which defaults to now."
+        : `The time range is ${Math.ceil((endHour - firstHour) / 24)} days long; the limit is 400 days.`;
     faults.push({ field: "start_time", reason: "INVALID_REQUEST", description });
   }
   const [first, ...others] = faults;
@@ -102,7 +102,7 @@ function readRange({ startTime, endTime }: GetOverviewRequest, now: number): Hou
   return { firstHour, endHour };
 }
 
-/** The hours since 1970 of a time in microseconds, rounded towards the past. */
+/** Converts microseconds since 1970 to hours, rounding down. */
 function floorHour(micros: bigint): number {
   return Number(floorMicros(micros, HOUR) / HOUR);
 }

@@ -7,25 +7,25 @@ import { occurredAt } from "#postgres/persist/events.ts";
 import { type Cursor, type EventOrder } from "#postgres/search/index.ts";
 import { readFilter } from "../rpc/filter.ts";
 
-/** Which events a request asks for, in what order and from where on. */
+/** A validated search: which events, in what order, and where to resume. */
 export interface Question {
-  /** undefined: all. */
+  /** Undefined matches all events. */
   readonly filter: Filter | undefined;
-  /** What `now` is in the filter, in milliseconds since 1970: when the first page was asked for. */
+  /** The value of `now` in the filter: when the first page was requested, in milliseconds since 1970. */
   readonly now: number;
   readonly order: EventOrder;
-  /** undefined: from the first on. */
+  /** Undefined for the first page. */
   readonly after: Cursor | undefined;
-  /** The token to go on with after an event. */
+  /** Returns the page token for resuming after an event. */
   tokenAfter(this: void, event: Placed): string;
 }
 
-/** An event in the order of a search. */
+/** The fields of an event that determine its sort order. */
 export type Placed = Pick<StoredEvent, "acceptTime" | "position"> & {
   readonly event: Pick<StoredEvent["event"], "time">;
 };
 
-/** The fields of a request that say it. */
+/** The request fields that define a query. */
 export interface QuestionFields {
   readonly filter: string;
   readonly orderBy: string;
@@ -35,7 +35,10 @@ export interface QuestionFields {
 const DEFAULT_ORDER = "time desc";
 const ORDERS: readonly EventOrder[] = ["time desc", "time"];
 
-/** The question, or every fault of it. Where one part has a fault, the others are looked at as far as they can be alone. */
+/**
+ * Validates a query and returns all violations. If one field is invalid, the others are still checked as far as
+ * possible.
+ */
 export function readQuestion(fields: QuestionFields): Result<Question> {
   const faults: Violation[] = [];
   const asked = readFilter(fields.filter);
@@ -43,7 +46,7 @@ export function readQuestion(fields: QuestionFields): Result<Question> {
   const wanted = fields.orderBy.trim().replace(/\s+/g, " ") || DEFAULT_ORDER;
   const order = ORDERS.find((each) => each === wanted);
   if (order === undefined) {
-    const description = `${quote(fields.orderBy)} is no order: give "time desc" (the default: newest first) or "time".`;
+    const description = `Unsupported order ${quote(fields.orderBy)}. Use "time desc" (newest first, the default) or "time".`;
     faults.push({ field: "order_by", reason: "INVALID_ORDER_BY", description });
   }
   const { pageToken } = fields;

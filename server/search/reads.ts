@@ -7,36 +7,36 @@ import { toReadError } from "../rpc/read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
 import { type Semaphore, type Priority } from "../semaphore.ts";
 
-/** What reads of the store need. */
+/** Dependencies of the read runner. */
 export interface ReadsOptions {
   readonly schema: Pick<SchemaWatch, "behind">;
-  /** How many reads may run at once and wait: one for each connection that reads have. */
+  /** Limits concurrent reads: one permit per connection in the read pool. */
   readonly turns: Semaphore;
   readonly telemetry: Telemetry;
 }
 
-/** A read of the store. */
+/** Describes one database read. */
 export interface Read {
-  /** What it is measured as. */
+  /** The `method` label of the duration metric. */
   readonly method: "search" | "get" | "facets" | "histogram" | "total" | "overview" | "journey";
-  /** Raised when nobody waits for it any more. */
+  /** Aborted when the caller no longer needs the result. */
   readonly signal: AbortSignal;
-  /** "soon" unless said otherwise. */
+  /** Defaults to "soon". */
   readonly urgency?: Priority;
-  /** What to do where it takes too long, a sentence. */
+  /** A sentence of advice for the timeout error. */
   readonly advice?: string;
 }
 
 /**
- * Waits for a turn, reads, and measures both; a read that fails is measured too.
+ * Waits for a permit, runs the read and records the total duration, including for failures.
  *
- * @throws ConnectError for every failure that a caller is told of.
+ * @throws ConnectError for every expected failure.
  */
 export type InReadTurn = <T>(read: Read, work: () => Promise<T>) => Promise<T>;
 
 const RETRY_AFTER_MS = 1_000;
 
-/** The turns of the reads of a server. */
+/** Creates a runner that limits and measures database reads. */
 export function createInReadTurn({ turns, schema, telemetry }: ReadsOptions): InReadTurn {
   return async ({ method, signal, urgency = "soon", advice }, work) => {
     const startedAt = performance.now();
@@ -62,7 +62,7 @@ function capacityReached(): ConnectError {
   return toConnectError({
     code: Code.Unavailable,
     reason: "SEARCH_CAPACITY",
-    message: "As many reads run and wait as this server allows. Try again.",
+    message: "Too many concurrent searches. Retry later.",
     metadata: { setting: "WEIR_SEARCH_CONCURRENCY" },
     retryAfterMs: RETRY_AFTER_MS,
   });

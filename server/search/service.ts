@@ -24,29 +24,29 @@ import { readSummaries, summarize, type Wanted } from "./summaries.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { fromMicros, toEventMessage, toMicros, viewOf } from "../rpc/mappers.ts";
 
-/** What SearchService needs. */
+/** Dependencies of SearchService. */
 export interface SearchServiceOptions {
-  /** For reading alone, with a bound on every statement. */
+  /** Read-only, with a statement timeout. */
   readonly database: Database;
-  /** As `database`, for exports, which have connections of their own. */
+  /** Like `database`, but a separate pool for exports. */
   readonly exportDatabase: Database;
   readonly schema: Pick<SchemaWatch, "behind">;
-  /** How many reads may run at once and wait: one for each connection of `database`. */
+  /** Limits concurrent reads: one permit per connection of `database`. */
   readonly turns: Semaphore;
-  /** How many exports may run at once: one for each connection of `exportDatabase`. */
+  /** Limits concurrent exports: one permit per connection of `exportDatabase`. */
   readonly exportTurns: Semaphore;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
   readonly telemetry: Telemetry;
   readonly funnel: ErrorMapper;
-  /** The log, and the consumer group that stores it: for journeys. */
+  /** The events topic and the consumer group that stores it, for GetEventJourney. */
   readonly log: Pick<JourneyOptions, "admin" | "topic" | "partitions" | "group">;
 }
 
 const DEFAULT_PAGE_SIZE = 50;
 const MAX_PAGE_SIZE = 500;
 
-/** weir.v1.SearchService over the store. A page is one statement, and so is each of its summaries. */
+/** Implements weir.v1.SearchService. A page takes one SQL statement, and so does each summary. */
 export function createSearchService(options: SearchServiceOptions): ServiceImpl<typeof SearchService> {
   const { database, exportDatabase, schema, exportTurns } = options;
   const inReadTurn = createInReadTurn(options);
@@ -57,10 +57,10 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       using work = abortable(context.signal);
       const { signal } = work;
       const page = inReadTurn({ method: "search", signal, advice: adviceFor(question) }, () =>
-        // One more than asked for says whether there is a page after this one.
+        // The extra row shows whether there is a next page.
         searchEvents(database, { ...question, limit: size + 1 }, signal),
       );
-      // The page has asked for its turn by now, so none of its summaries goes before it.
+      // The page has already requested its permit, so its summaries cannot overtake it.
       const summed = summarize(summaries, question, wanted, signal);
       const found = await page;
       const events = found.slice(0, size);
@@ -105,7 +105,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
   };
 }
 
-/** A signal that is raised with another one, and when it is disposed of: what still runs then is wanted no more. */
+/** Derives a signal that is also aborted on disposal, to cancel any work still running. */
 function abortable(signal: AbortSignal): Disposable & { readonly signal: AbortSignal } {
   const controller = new AbortController();
   return {
@@ -114,24 +114,24 @@ function abortable(signal: AbortSignal): Disposable & { readonly signal: AbortSi
   };
 }
 
-/** Nobody hears it. Without a reason there would be a new one with a stack for each search: 0.1 ms. */
+/** Never reaches a caller. A shared abort reason avoids capturing a stack trace for every search. */
 const ENDED = new Error("The search has ended.");
 
 interface Search {
   readonly question: Question;
-  /** Events on the page at most. */
+  /** The page size. */
   readonly size: number;
   readonly wanted: readonly Wanted[];
 }
 
-/** @throws ConnectError with every fault of the request. */
+/** @throws ConnectError listing every violation in the request. */
 function readSearch(request: SearchEventsRequest): Search {
   const { pageSize, pageToken } = request;
   const question = readQuestion(request);
   const { wanted, faults } = readSummaries(request.summaries, pageToken === "");
   const sizeFaults: Violation[] = [];
   if (pageSize < 0) {
-    const description = `A page cannot have ${pageSize} events: give 1 to ${MAX_PAGE_SIZE}, or 0 for ${DEFAULT_PAGE_SIZE}.`;
+    const description = `Invalid page size ${pageSize}. Use 1 to ${MAX_PAGE_SIZE}, or 0 for the default of ${DEFAULT_PAGE_SIZE}.`;
     sizeFaults.push({ field: "page_size", reason: "INVALID_PAGE_SIZE", description });
   }
   const all = [...(question.ok ? [] : question.violations), ...sizeFaults, ...faults];
@@ -140,41 +140,41 @@ function readSearch(request: SearchEventsRequest): Search {
   return { question: question.value, size, wanted };
 }
 
-/** @throws ConnectError with every fault of the request. */
+/** @throws ConnectError listing every violation in the request. */
 function readKey({ name, time }: GetEventRequest): EventKey {
   const identity = parseEventName(name);
   const faults: Violation[] = identity.ok ? [] : [...identity.violations];
   const micros = time && toMicros(time);
   if (time !== undefined && micros === undefined) {
-    const description = "The time must lie in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
+    const description = "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
     faults.push({ field: "time", reason: "INVALID_REQUEST", description });
   }
   if (!identity.ok || faults.length > 0) throw refusal(faults);
   return { ...identity.value, time: micros };
 }
 
-/** @param faults at least one */
+/** @param violations must not be empty. */
 function refusal(faults: readonly Violation[]): ConnectError {
   return toConnectError(failureOf(faults as [Violation, ...Violation[]]));
 }
 
-/** PostgreSQL has no text with a NUL, and no event has one either. */
+/** PostgreSQL text cannot contain NUL, so no stored event's name does. */
 function isStorable({ source, id }: EventKey): boolean {
   return !source.includes("\0") && !id.includes("\0");
 }
 
 function notFound({ name, time }: GetEventRequest): ConnectError {
-  const which = time === undefined ? "" : " and this time";
+  const which = time === undefined ? "" : " with this time";
   return toConnectError({
     code: Code.NotFound,
     reason: "EVENT_NOT_FOUND",
-    message: `No event with the name ${quote(name)}${which} is stored. One that was accepted a moment ago may be stored in the next.`,
+    message: `Event ${quote(name)}${which} was not found. If it was just accepted, it may not be stored yet.`,
   });
 }
 
 /**
- * Whether the answer goes out as JSON, by the rules of Connect, gRPC and gRPC-Web for a request's media type and of
- * Connect for a GET.
+ * Whether the response will be encoded as JSON. Connect, gRPC and gRPC-Web use the request's content type; a Connect
+ * GET uses the `encoding` parameter.
  */
 export function speaksJson({ requestHeader, requestMethod, url }: HandlerContext): boolean {
   if (requestMethod === "GET") return new URL(url).searchParams.get("encoding") === "json";

@@ -15,7 +15,7 @@ import { type Question } from "./query.ts";
 import { type InReadTurn, type Read } from "./reads.ts";
 import { toFacetMessage, toHistogramMessage } from "./summary-mappers.ts";
 
-/** A summary that can be asked for. */
+/** A summary that a search can request. */
 export type Wanted = typeof Summary.FACETS | typeof Summary.HISTOGRAM | typeof Summary.TOTAL;
 
 const ALL: readonly Wanted[] = [Summary.FACETS, Summary.HISTOGRAM, Summary.TOTAL];
@@ -24,32 +24,32 @@ const KNOWN: readonly Summary[] = [...ALL, Summary.NONE];
 
 const FACET_FIELDS: readonly FacetField[] = ["type", "source", "subject", "severity", "tags"];
 /**
- * How many values a facet has; up to how many events all are counted, and how many of the newest where there are more: 5,000 took 27 ms of CPU
- * for seven fields, longer than all else of a first page without a filter.
+ * A facet lists up to FACET_VALUES values. Counts are exact for up to FACET_CANDIDATES matching events; above that,
+ * only the newest FACET_SAMPLE are counted. A larger sample would dominate the cost of an unfiltered first page.
  */
 const FACET_VALUES = 20;
 const FACET_CANDIDATES = 50_000;
 const FACET_SAMPLE = 3_000;
-/** How far a total is counted. */
+/** Counting stops here. */
 const TOTAL_LIMIT = 10_001;
 
-/** Which summaries a request wants, and every fault of it. Without any said: all on a first page, else none. */
+/** Validates the requested summaries. The default is all of them on a first page and none on later pages. */
 export function readSummaries(
   asked: readonly Summary[],
   isFirstPage: boolean,
 ): { readonly wanted: readonly Wanted[]; readonly faults: readonly Violation[] } {
   const faults = asked.flatMap((each, index): Violation[] => {
     if (KNOWN.includes(each)) return [];
-    const description = `There is no summary ${each}: give SUMMARY_FACETS, SUMMARY_HISTOGRAM, SUMMARY_TOTAL or SUMMARY_NONE.`;
+    const description = `Unknown summary ${each}. Use SUMMARY_FACETS, SUMMARY_HISTOGRAM, SUMMARY_TOTAL or SUMMARY_NONE.`;
     return [{ field: `summaries[${index}]`, reason: "INVALID_REQUEST", description }];
   });
   if (asked.length === 0) return { wanted: isFirstPage ? ALL : [], faults };
   return { wanted: ALL.filter((each) => asked.includes(each)), faults };
 }
 
-/** What summaries need. */
+/** Dependencies of {@link summarize}. */
 export interface SummariesOptions {
-  /** For reading alone. */
+  /** Read-only. */
   readonly database: Database;
   readonly inReadTurn: InReadTurn;
   readonly funnel: ErrorMapper;
@@ -57,15 +57,15 @@ export interface SummariesOptions {
   readonly facetExtensions: readonly string[];
 }
 
-/** What an answer says of all events that match. */
+/** The summary fields of a search response. */
 export type SummariesMessage = Pick<
   MessageInitShape<typeof SearchEventsResponseSchema>,
   "facets" | "histogram" | "total" | "missing"
 >;
 
 /**
- * Sums up what a question matches: a statement for each summary, all at once, each in a turn of its own behind those of
- * pages. One that fails is among `missing`, and leaves the others alone. Never rejects.
+ * Computes the summaries concurrently, each with its own statement and permit, at a lower priority than pages. A
+ * summary that fails is listed in `missing` and does not affect the others. Never rejects.
  */
 export async function summarize(
   { database, inReadTurn, funnel, facetExtensions }: SummariesOptions,

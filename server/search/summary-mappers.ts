@@ -4,7 +4,7 @@ import { type FacetSchema, type HistogramSchema } from "#gen/weir/v1/search_pb.t
 import { type Facet, type Histogram } from "#postgres/search/index.ts";
 import { fromMicros, toSeverity } from "../rpc/mappers.ts";
 
-/** A facet as a message. */
+/** Maps a facet to its protobuf message. */
 export function toFacetMessage({ field, values, capped }: Facet): MessageInitShape<typeof FacetSchema> {
   const nameOf = (value: string): string =>
     field === "severity" ? (SEVERITY_NAMES[Math.floor((Number(value) - 1) / 4)] ?? value) : value;
@@ -15,7 +15,7 @@ export function toFacetMessage({ field, values, capped }: Facet): MessageInitSha
   };
 }
 
-/** A histogram as a message. */
+/** Maps a histogram to its protobuf message. */
 export function toHistogramMessage({
   interval,
   buckets,

@@ -5,7 +5,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { createStretch } from "./chunk.ts";
 
 const data = vi.fn<() => Uint8Array<ArrayBuffer>>(() => new TextEncoder().encode('{"n": 7}'));
-/** An event whose payload says how often it was taken. */
+/** An event that counts reads of its payload. */
 const stored = (offset: bigint): StoredEvent => ({
   event: {
     id: String(offset),
@@ -30,7 +30,7 @@ const stored = (offset: bigint): StoredEvent => ({
   position: { topic: "t", partition: 0, offset },
 });
 
-test("however many tails look at an event, a filter is asked once, and a message made once of each form", () => {
+test("tails share filter results and messages for an event", () => {
   const events = [0n, 1n, 2n].map((offset) => ({ stored: stored(offset), terms: [] }));
   const stretch = createStretch(new Map(), { events, next: new Map([[0, 3n]]) });
   const matches = vi.fn<(event: { readonly stored: StoredEvent }) => boolean>(
@@ -38,7 +38,7 @@ test("however many tails look at an event, a filter is asked once, and a message
   );
   data.mockClear();
   for (let tail = 0; tail < 1_000; tail += 1) {
-    // Each has a filter of its own that says the same.
+    // Each tail has its own copy of the same filter.
     expect([...stretch.matching({ canonical: "same", matches: (event) => matches(event) }, 0)]).toEqual([
       0, 2,
     ]);
@@ -50,7 +50,7 @@ test("however many tails look at an event, a filter is asked once, and a message
   expect(data.mock.calls.length).toBeLessThan(10);
 });
 
-test("what is remembered of the answers has a bound, however many filters ask", () => {
+test("the match cache is limited, however many filters there are", () => {
   const events = [{ stored: stored(0n), terms: [] }];
   const stretch = createStretch(new Map(), { events, next: new Map([[0, 1n]]) });
   let asked = 0;
@@ -64,7 +64,7 @@ test("what is remembered of the answers has a bound, however many filters ask", 
   expect(2_000 - asked).toBeLessThan(10);
 });
 
-test("of an answer that is not remembered no more is asked than is taken, wherever that begins", () => {
+test("an uncached filter is evaluated only for the events that are consumed", () => {
   const events = Array.from({ length: 100 }, (_, offset) => ({ stored: stored(BigInt(offset)), terms: [] }));
   const stretch = createStretch(new Map(), { events, next: new Map([[0, 100n]]) });
   const odd = ({ stored: { position } }: { readonly stored: StoredEvent }): boolean =>

@@ -6,16 +6,16 @@ import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { type LogEvent, type LogStretch } from "#postgres/log/reader.ts";
 import { toEventMessage, viewOf } from "../rpc/mappers.ts";
 
-/** How events are shown: without data, with them, or with them in what goes out as JSON. */
+/** How an event is sent: without its payload, with it, or with it in a JSON response. */
 export type Form = "summary" | "data" | "json";
 
-/** A message with its size in protobuf, in bytes. */
+/** A message with its protobuf size in bytes. */
 export interface SizedMessage {
   readonly message: Event;
   readonly size: number;
 }
 
-/** An event that tails look at. What they make of it is made once, however many they are. */
+/** An event shared by all tails. Its messages are built once and cached. */
 export interface TailEvent {
   readonly examined: ExaminedEvent;
   readonly partition: number;
@@ -23,41 +23,41 @@ export interface TailEvent {
   shown(form: Form): SizedMessage;
 }
 
-/** A filter, by which stretches remember what it matches. */
+/** A filter, with the key under which chunks cache its matches. */
 export interface TailFilter {
-  /** In canonical form. */
+  /** The filter's canonical text. */
   readonly canonical: string;
   readonly matches: Evaluator;
 }
 
-/** A part of the log, from one place to another. */
+/** The events between two sets of offsets. */
 export interface Stretch {
   readonly start: LogOffsets;
   readonly end: LogOffsets;
   readonly events: readonly TailEvent[];
-  /** About how many bytes it takes. */
+  /** Estimated memory use in bytes. */
   readonly weight: number;
   /**
-   * Which events a filter matches from one on, by their indices, in order. The answers for the first filters are remembered, by the time of then; for
-   * others each event is looked at when it is its turn.
+   * The indices of the matching events from `first` on, in order. Results for the first few filters are cached, with
+   * `now` fixed at the first call. Other filters are evaluated lazily.
    */
   matching(filter: TailFilter, first: number): Iterable<number>;
 }
 
-/** What a stretch weighs without an event: its places, one for each partition. */
+/** The estimated size of an empty chunk, which holds offsets for every partition. */
 const STRETCH_WEIGHT = 1_024;
-/** What an event is taken to weigh beside its payload and what is made of it: measured, with room to spare. */
+/** A generous estimate of an event's size, excluding its payload and values derived from the payload. */
 const EVENT_WEIGHT = 4_096;
 /**
- * What of that remembered answers may take, and what one takes beside its filter and its indices, in bytes. Without a bound a thousand tails with a
- * filter each took 500 MB.
+ * The part of each event's estimate that the match cache may use, and the fixed overhead of a cache entry, in bytes.
+ * Without a limit, memory would grow with the number of distinct filters.
  */
 const ANSWERS_WEIGHT = 512;
 const ANSWER_WEIGHT = 64;
-/** A payload stands there as it came, as text, as values, as folded text and as terms, which take 48 bytes each. */
+/** A payload may be held as bytes, text, parsed JSON, folded text and terms (48 bytes each). */
 const DATA_FACTOR = 7;
 
-/** A part of the log as it was read, from a place on. */
+/** Creates a chunk from the events that were read starting at `start`. */
 export function createStretch(start: LogOffsets, { events: read, next }: LogStretch): Stretch {
   const events = read.map(createTailEvent);
   const found = new Map<string, readonly number[]>();

@@ -1,9 +1,9 @@
 import { encodeTailCursor, type LogPlace } from "#core/tail/cursor.ts";
 
-/** The cursor of a place, made once for each: tails share places. */
+/** Encodes a position as a cursor. Results are cached, because many tails share the same position. */
 export type CursorOf = (place: LogPlace) => string;
 
-/** Cursors of a topic. */
+/** Creates the cursor encoder for a topic. */
 export function createCursorOf(topic: string): CursorOf {
   const cursors = new WeakMap<LogPlace["offsets"], { readonly since: number; readonly cursor: string }>();
   return (place) => {

@@ -13,10 +13,10 @@ import { type TailQuestion } from "./request.ts";
 import { type TailStore } from "./store.ts";
 import { type Form, type Stretch, type TailEvent } from "./chunk.ts";
 
-/** A message of a tail. */
+/** A response message of TailEvents. */
 export type TailMessage = MessageInitShape<typeof TailEventsResponseSchema>;
 
-/** What the messages of a tail are made of. */
+/** Dependencies of {@link tailMessages}. */
 export interface TailMessagesOptions {
   readonly reader: Pick<TailReader, "ring" | "logs">;
   readonly store: Pick<TailStore, "read">;
@@ -24,17 +24,17 @@ export interface TailMessagesOptions {
   readonly telemetry: Pick<Telemetry, "count" | "record">;
 }
 
-/** A batch at most. A stalled client holds about one, so it is small. */
+/** Batch limits. They are small because each stalled client holds about one batch in memory. */
 const BATCH_EVENTS = 100;
 const BATCH_BYTES = 64 * 1024;
-/** A tail that may be moved on reads so many records from the store before it is. */
+/** An ON_LAG_SKIP tail that is at most this many records behind catches up instead of skipping. */
 const SKIP_RECORDS = 10_000n;
-/** From one try to the next while the database is away, in milliseconds. */
+/** The retry interval while the database is unavailable. */
 const RETRY_MS = 1_000;
 
 /**
- * The messages of a tail from a place on, but for the first; each is made when the one before was taken, and meanwhile nothing is
- * held but the place. Goes on until the signal is raised, and then throws its reason.
+ * Generates a tail's messages after `opened`. Each is built only when the previous one has been consumed; in between,
+ * the tail holds only its position. Runs until the signal is aborted, then throws its reason.
  */
 export async function* tailMessages(
   options: TailMessagesOptions,
@@ -42,7 +42,7 @@ export async function* tailMessages(
   signal: AbortSignal,
 ): AsyncGenerator<TailMessage> {
   const next = createTail(options, question, signal);
-  // Held by nothing here while it goes out.
+  // No variable holds the message, so it can be garbage-collected while the client is stalled.
   for (;;) yield await next();
 }
 
@@ -54,15 +54,18 @@ function createTail(
   const own = {};
   const { ring } = reader;
   let { offsets: at, since } = from;
-  // The stretch of the ring that comes next, and the first of its events that was not looked at; undefined outside the ring.
+  // The number of the next chunk in the ring (undefined if the tail is outside the ring) and its first unread event.
   let number: number | undefined;
   let index = 0;
-  // Where it was asked for a beginning in the past, it is only behind once it has been at the front.
+  // A tail that asked to start in the past only counts as lagging after it has caught up once.
   let mayBeMoved = skips && (start.at === "cursor" || start.at === "latest");
 
   const cursor = (): string => cursorOf({ offsets: at, since });
 
-  /** The next events of a stretch that are to be sent, and goes on after them. Says whether those are the last. */
+  /**
+   * Takes the next batch from a chunk and advances past it. `rest` is the index to continue at, or undefined if the
+   * chunk is finished.
+   */
   function take(
     stretch: Stretch,
     first: number,
@@ -103,7 +106,7 @@ function createTail(
     return { message: { case: "gap", value: { missed, cursor: cursor(), reason, fromCursor } } };
   }
 
-  /** What there is to say where another log has begun. */
+  /** Handles a recreated topic: returns a gap or throws if this tail's offsets are affected. */
   function fromAnotherLog(): TailMessage | undefined {
     const present = presentPart({ offsets: at, since }, reader.logs.began);
     if (present !== at && skips) return gapTo(present, "EXPIRED");
@@ -113,7 +116,7 @@ function createTail(
     return undefined;
   }
 
-  /** What the ring has to send; undefined where there is nothing, or it does not reach so far back. */
+  /** The next batch from the ring, or undefined if there is nothing new or the tail is too far behind. */
   function fromRing(): TailMessage | undefined {
     for (;;) {
       if (number === undefined) {
@@ -135,7 +138,7 @@ function createTail(
     }
   }
 
-  /** What the store has to send to one that is behind; undefined where there is nothing to send for now. */
+  /** The next message from the database for a tail that is behind the ring, or undefined if there is none yet. */
   async function fromStore(to: LogOffsets): Promise<TailMessage | undefined> {
     if (mayBeMoved && distance(at, to) > SKIP_RECORDS) return gapTo(to, "LAG");
     const found = await store.read(own, at, to, signal);
@@ -145,7 +148,7 @@ function createTail(
       case "expired":
         if (!skips) throw cursorExpired(cursorOf({ offsets: found.oldest, since }), "RETENTION");
         return gapTo(found.oldest, "EXPIRED");
-      case "stretch": {
+      case "chunk": {
         const { events } = take(found.stretch, 0);
         return events.length > 0 ? batchOf(events, "store") : undefined;
       }

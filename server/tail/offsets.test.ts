@@ -9,15 +9,15 @@ const places = fc
 const at = (place: ReadonlyMap<number, bigint>): bigint[] =>
   [0, 1, 2, 3, 4].map((partition) => place.get(partition) ?? 0n);
 
-describe("places on the log", () => {
-  test("are compared in every partition, and the furthest of two has reached both", () => {
+describe("log offsets", () => {
+  test("are compared, merged and subtracted per partition", () => {
     fc.assert(
       fc.property(places, places, (a, b) => {
         expect(hasReached(a, b)).toBe(at(a).every((offset, partition) => offset >= at(b)[partition]!));
         expect(at(furthest(a, b))).toEqual(
           at(a).map((offset, partition) => (offset > at(b)[partition]! ? offset : at(b)[partition]!)),
         );
-        // A place is never made where one of the two will do.
+        // No new map is allocated if an argument is already the result.
         expect(furthest(a, b) === b).toBe(hasReached(b, a));
         const ahead = at(b).reduce((sum, offset, partition) => {
           const behind = offset - at(a)[partition]!;
@@ -28,7 +28,7 @@ describe("places on the log", () => {
     );
   });
 
-  test("are no longer those of a partition whose log began later", () => {
+  test("are dropped for a partition that was recreated", () => {
     const offsets = new Map([
       [0, 5n],
       [1, 7n],
@@ -37,7 +37,7 @@ describe("places on the log", () => {
     const place = { offsets, since: 100 };
     const began = (...times: readonly number[]) => new Map(times.entries());
     expect(presentPart(place, began(100, 50, 100, 200))).toBe(offsets);
-    // At its beginning a place is good on any log.
+    // Offset 0 is valid in any log.
     expect(presentPart(place, began(100, 50, 101))).toBe(offsets);
     expect(presentPart(place, began(100, 101))).toEqual(new Map([...offsets].filter(([each]) => each !== 1)));
   });

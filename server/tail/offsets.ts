@@ -1,12 +1,12 @@
 import { type LogOffsets, type LogPlace } from "#core/tail/cursor.ts";
 
-/** Whether a place has come to another in every partition, or past it. */
+/** Whether `offsets` is at or past `other` in every partition. */
 export function hasReached(place: LogOffsets, other: LogOffsets): boolean {
   for (const [partition, offset] of other) if ((place.get(partition) ?? 0n) < offset) return false;
   return true;
 }
 
-/** The later of two places in each partition: one of them, where it is so in all. */
+/** The maximum in each partition. Returns one of the arguments if it is already the maximum everywhere. */
 export function furthest(a: LogOffsets, b: LogOffsets): LogOffsets {
   if (hasReached(b, a)) return b;
   if (hasReached(a, b)) return a;
@@ -17,7 +17,7 @@ export function furthest(a: LogOffsets, b: LogOffsets): LogOffsets {
   return place;
 }
 
-/** How many records lie between a place and a later one. */
+/** The number of offsets by which `from` is behind `to`. */
 export function distance(from: LogOffsets, to: LogOffsets): bigint {
   let sum = 0n;
   for (const [partition, offset] of to) {
@@ -28,10 +28,10 @@ export function distance(from: LogOffsets, to: LogOffsets): bigint {
 }
 
 /**
- * What of a place is on the logs that are there now: the same, or without the partitions whose log began later. Those are at their
- * beginning.
+ * Drops the offsets of partitions that were recreated after the position was issued, so that they restart at 0. Returns
+ * the same map if there are none.
  *
- * @param began of each partition, in milliseconds since 1970.
+ * @param began when each partition's current log started, in milliseconds since 1970.
  */
 export function presentPart({ offsets, since }: LogPlace, began: ReadonlyMap<number, number>): LogOffsets {
   const isGone = ([partition, offset]: readonly [number, bigint]): boolean =>

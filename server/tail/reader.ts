@@ -9,32 +9,34 @@ import { furthest, hasReached } from "./offsets.ts";
 import { createRing, type Ring } from "./ring.ts";
 import { createStretch } from "./chunk.ts";
 
-/** The one reader of all tails of a process. */
+/** Reads new events into the ring. All tails in a process share one reader. */
 export interface TailReader {
   readonly ring: Ring;
-  /** Which logs it reads. */
+  /** When each partition's current log started. */
   readonly logs: Pick<LogProgress, "began" | "since">;
-  /** How many follow. */
+  /** The number of open tails. */
   readonly tails: number;
-  /** Keeps it reading until the answer is disposed of. While nobody follows it reads nothing and holds nothing. */
+  /**
+   * Keeps the reader running until the result is disposed. With no followers, it reads nothing and empties the ring.
+   */
   follow(): Disposable;
 }
 
-/** What the reader needs. */
+/** Dependencies of the reader. */
 export interface TailReaderOptions {
   readonly database: Database;
   readonly progress: Pick<Progress, "follow">;
   readonly topic: string;
-  /** What its ring may take, in bytes. */
+  /** The ring's capacity in bytes. */
   readonly ringBytes: number;
   readonly telemetry: Pick<Telemetry, "count">;
   readonly log: Logger;
 }
 
-/** About what one statement brings at most. */
+/** The approximate size limit of one read. */
 const READ_BYTES = 4 * 1024 * 1024;
 
-/** Reads each new row once, as soon as its checkpoint has passed it, in one statement for all partitions. */
+/** Reads each new row once, as soon as the checkpoint has passed it, with one statement for all partitions. */
 export function createTailReader(options: TailReaderOptions): TailReader {
   const { database, progress, topic, telemetry, log } = options;
   const ring = createRing(options.ringBytes);
@@ -46,7 +48,7 @@ export function createTailReader(options: TailReaderOptions): TailReader {
   let isAway = false;
 
   function heard({ passed, began, since }: LogProgress): void {
-    // Where another log has begun, the places on the one before say nothing.
+    // If the topic was recreated, the old offsets are meaningless.
     const isAnew = ring.end === undefined || since !== logs.since;
     logs = { began, since };
     target = isAnew ? passed : furthest(target, passed);
@@ -62,14 +64,14 @@ export function createTailReader(options: TailReaderOptions): TailReader {
         const from = ring.end;
         const stretch = await readLog(database, topic, { from, to: target, bytes: READ_BYTES });
         telemetry.count("weir.tail.reads", { by: "reader" });
-        if (isAway) log.info("New events are read for tails again");
+        if (isAway) log.info("Reading new events for tails has recovered");
         isAway = false;
-        // Whoever reads for others by now, or another log, has a ring of its own.
+        // Discard the result if the ring was cleared or reset during the read.
         if (following === own && ring.end === from) ring.push(createStretch(from, stretch));
       }
     } catch (error) {
-      // Each hint of progress tries it again, dozens a second.
-      if (!isAway) log.warn("New events cannot be read for tails at the moment; tried again soon", { error });
+      // Every progress hint retries, dozens of times a second, so log only the first failure.
+      if (!isAway) log.warn("Failed to read new events for tails; retrying", { error });
       isAway = true;
     } finally {
       if (reading === own) reading = undefined;

@@ -7,7 +7,7 @@ import { readFilter } from "../rpc/filter.ts";
 import { toMicros } from "../rpc/mappers.ts";
 import { type TailFilter } from "./chunk.ts";
 
-/** Where a tail is to begin. */
+/** Where a tail starts. */
 export type TailStart =
   | { readonly at: "cursor"; readonly place: LogPlace }
   | { readonly at: "latest" }
@@ -15,14 +15,14 @@ export type TailStart =
   | { readonly at: "time"; readonly time: number }
   | { readonly at: "last"; readonly count: number };
 
-/** What a tail is asked for. */
+/** A validated TailEvents request. */
 export interface TailQuestion {
-  /** undefined: all. */
+  /** Undefined matches all events. */
   readonly filter: Filter | undefined;
-  /** The same, ready to be asked. */
+  /** The same filter, prepared for evaluation. */
   readonly matching: TailFilter;
   readonly start: TailStart;
-  /** Whether it is moved on where it has fallen behind. */
+  /** Whether the tail skips ahead when it falls behind (ON_LAG_SKIP). */
   readonly skips: boolean;
   readonly heartbeatMs: number;
   readonly withData: boolean;
@@ -31,10 +31,10 @@ export interface TailQuestion {
 const MAX_LAST = 1_000;
 const DEFAULT_HEARTBEAT_MS = 15_000;
 const HEARTBEAT_MS = { least: 1_000, most: 60_000 };
-/** How far ahead of this server's clock from_time may be, for those whose own is ahead. */
+/** How far from_time may be in the future, to allow for clock skew. */
 const TIME_AHEAD_MS = 60_000;
 
-/** What a request asks for, or every fault of it. */
+/** Validates a request and returns all violations. */
 export function readTailRequest(
   request: TailEventsRequest,
   { topic, now }: { readonly topic: string; readonly now: number },
@@ -48,14 +48,14 @@ export function readTailRequest(
   const start = readStart(request.start, topic, now, faults);
   const { onLag } = request;
   if (OnLagSchema.value[onLag] === undefined)
-    invalid("on_lag", `${String(onLag)} is none: give ON_LAG_CATCH_UP or ON_LAG_SKIP.`);
+    invalid("on_lag", `Unknown value ${String(onLag)}. Use ON_LAG_CATCH_UP or ON_LAG_SKIP.`);
   const { heartbeatInterval: interval } = request;
   const heartbeatMs =
     interval === undefined
       ? DEFAULT_HEARTBEAT_MS
       : Number(interval.seconds) * 1_000 + interval.nanos / 1_000_000;
   if (!(heartbeatMs >= HEARTBEAT_MS.least && heartbeatMs <= HEARTBEAT_MS.most))
-    invalid("heartbeat_interval", "The interval must be 1 to 60 s.");
+    invalid("heartbeat_interval", "The interval must be between 1 and 60 seconds.");
   const [first, ...more] = faults;
   if (first !== undefined || !asked.ok) return { ok: false, violations: [first!, ...more] };
   const { filter, canonical } = asked.value;
@@ -91,19 +91,16 @@ function readStart(
     case "fromTime": {
       const micros = toMicros(start.value);
       if (micros === undefined)
-        invalid(
-          "from_time",
-          "The time must lie in the years 0001 to 9999, with nanos from 0 to 999,999,999.",
-        );
-      // Times of acceptance are in milliseconds.
+        invalid("from_time", "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.");
+      // Accept times have millisecond precision.
       else if (Number(micros) / 1_000 > now + TIME_AHEAD_MS)
-        invalid("from_time", "The time lies ahead, where nothing was accepted yet: begin with from_latest.");
+        invalid("from_time", "The time is in the future. To receive only new events, use from_latest.");
       else return { at: "time", time: Math.ceil(Number(micros) / 1_000) };
       break;
     }
     case "last":
       if (start.value >= 1 && start.value <= MAX_LAST) return { at: "last", count: start.value };
-      invalid("last", `${String(start.value)} is not 1 to ${String(MAX_LAST)}.`);
+      invalid("last", `The count must be between 1 and ${String(MAX_LAST)}, not ${String(start.value)}.`);
       break;
     default:
   }

@@ -16,7 +16,7 @@ const stretch = (start: Stretch["start"], end: Stretch["end"], weight = 10): Str
   matching: () => [],
 });
 
-/** A ring of 25 that begins at 5/0, with stretches of 10. */
+/** A ring of capacity 25 that starts at offsets 5 and 0, filled with chunks of size 10. */
 function fill(...ends: (readonly [number, number])[]) {
   const ring = createRing(25);
   ring.begin(place(5));
@@ -25,7 +25,7 @@ function fill(...ends: (readonly [number, number])[]) {
 }
 
 describe("the ring", () => {
-  test("keeps the newest, and the very newest whatever it weighs", () => {
+  test("evicts the oldest chunks but always keeps the newest", () => {
     const ring = fill([6, 0], [7, 0], [8, 0]);
     expect([0, 1, 2, 3].map((number) => ring.get(number)?.end)).toEqual([
       undefined,
@@ -40,12 +40,12 @@ describe("the ring", () => {
     expect([ring.get(3), ring.weight, ring.next]).toEqual([undefined, 10, 5]);
   });
 
-  test("knows with which stretch a place goes on without missing anything, or that it does not reach back so far", () => {
+  test("finds the chunk to continue from, unless it was evicted", () => {
     const ring = fill([6, 0], [6, 4]);
     expect(ring.numberFor(place(4))).toBeUndefined();
     expect(ring.numberFor(place(5))).toBe(0);
     expect(ring.numberFor(place(6))).toBe(1);
-    // Between the two ends, or ahead in one partition alone: from the last beginning that it has come to.
+    // Inside a chunk, or ahead in only one partition: use the last chunk whose start has been reached.
     expect(ring.numberFor(place(6, 2))).toBe(1);
     expect(ring.numberFor(place(5, 9))).toBe(0);
     expect(ring.numberFor(place(4, 9))).toBeUndefined();
@@ -54,7 +54,7 @@ describe("the ring", () => {
     expect(createRing(1).numberFor(place(9))).toBeUndefined();
   });
 
-  test("holds nothing once it is cleared, and numbers on", () => {
+  test("is empty after clear, and continues its numbering", () => {
     const ring = fill([6, 0], [7, 0]);
     ring.clear();
     expect([ring.end, ring.weight, ring.get(1), ring.next]).toEqual([undefined, 0, undefined, 2]);
@@ -62,7 +62,7 @@ describe("the ring", () => {
     expect([ring.numberFor(place(20)), ring.numberFor(place(7))]).toEqual([2, undefined]);
   });
 
-  test("wakes all who wait when there is something new, each at its time, and when its signal is raised", async () => {
+  test("wakes waiters on a new chunk, on timeout and on abort", async () => {
     const ring = fill();
     const gone = new AbortController();
     const ends: string[] = [];
@@ -72,10 +72,10 @@ describe("the ring", () => {
     ring.push(stretch(place(5), place(6)));
     await Promise.all(both);
     await note("timed", 10);
-    const last = note("given up", 60_000);
+    const last = note("aborted", 60_000);
     gone.abort();
     await last;
-    await note("too late", 60_000);
-    expect(ends).toEqual(["first", "second", "timed", "given up", "too late"]);
+    await note("already aborted", 60_000);
+    expect(ends).toEqual(["first", "second", "timed", "aborted", "already aborted"]);
   });
 });

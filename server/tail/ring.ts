@@ -2,32 +2,32 @@ import { type LogOffsets } from "#core/tail/cursor.ts";
 import { hasReached } from "./offsets.ts";
 import { type Stretch } from "./chunk.ts";
 
-/** The newest stretches of the log, one after the other, numbered. */
+/** A size-limited buffer of the newest chunks of the log. Chunks are contiguous and numbered in sequence. */
 export interface Ring {
-  /** Where the newest ends; undefined while it is not known where the log stands. */
+  /** The end of the newest chunk, or undefined until the log's end is known. */
   readonly end: LogOffsets | undefined;
-  /** The number that the next stretch will have. */
+  /** The number that the next chunk will get. */
   readonly next: number;
-  /** What the stretches take, in bytes. */
+  /** The estimated size of all chunks in bytes. */
   readonly weight: number;
-  /** Begins at a place, without a stretch. */
+  /** Resets the ring to be empty at the given offsets. */
   begin(place: LogOffsets): void;
-  /** Adds the stretch that begins at the end, and lets the oldest go where there is no room; wakes all who wait. */
+  /** Appends a chunk that starts at `end`, evicts the oldest chunks if over capacity, and wakes all waiters. */
   push(stretch: Stretch): void;
-  /** Lets all go. */
+  /** Drops all chunks and forgets the end. */
   clear(): void;
-  /** A stretch by its number; undefined where it was let go or is still to come. */
+  /** Returns undefined if the chunk was evicted or does not exist yet. */
   get(number: number): Stretch | undefined;
   /**
-   * The number of the stretch with which one goes on who has come to a place, so that it misses nothing; events before the place
-   * may be among those that follow. undefined where that was let go.
+   * The number of the chunk from which a tail at these offsets can continue without missing anything. That chunk and
+   * later ones may include events that the tail has already seen. Returns undefined if the chunk was evicted.
    */
   numberFor(place: LogOffsets): number | undefined;
-  /** Resolves when something has changed, after a time in milliseconds, or once the signal is raised. */
+  /** Resolves when the ring changes, after `ms` milliseconds, or when the signal is aborted. */
   wait(ms: number, signal: AbortSignal): Promise<void>;
 }
 
-/** @param capacity what the stretches may take, in bytes; the newest is kept in any case. */
+/** @param capacity in bytes. The newest chunk is kept even if it is larger. */
 export function createRing(capacity: number): Ring {
   let stretches: Stretch[] = [];
   let first = 0;

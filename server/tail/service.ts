@@ -18,26 +18,26 @@ import { findStart } from "./start.ts";
 import { createTailStore } from "./store.ts";
 import { createSemaphore } from "../semaphore.ts";
 
-/** What TailService needs. */
+/** Dependencies of TailService. */
 export interface TailServiceOptions {
-  /** For reading alone; it has a connection for each of `reads` and one for the reader. */
+  /** Read-only, with `reads` connections plus one for the reader. */
   readonly database: Database;
   readonly schema: Pick<SchemaWatch, "behind">;
   readonly reader: TailReader;
-  /** Of the events. */
+  /** The events topic. */
   readonly topic: string;
-  /** How many tails may be open. */
+  /** The limit on open tails. */
   readonly streams: number;
-  /** How many of them may read the store at once. */
+  /** The limit on tails reading from the database at once. */
   readonly reads: number;
   readonly telemetry: Telemetry;
 }
 
-/** How long a tail waits for its turn to read the store before it looks after its heartbeats, in milliseconds. */
+/** How long a tail waits for a read permit before it checks whether a heartbeat is due. */
 const TURN_MS = 500;
-const ADVICE = "Ask for fewer, or narrow the filter by a condition that most events do not fulfil.";
+const ADVICE = "Request fewer events, or narrow the filter with a more selective condition.";
 
-/** weir.v1.TailService over the one reader of the process and the store. */
+/** Implements weir.v1.TailService with the shared reader for new events and the database for older ones. */
 export function createTailService(options: TailServiceOptions): ServiceImpl<typeof TailService> {
   const { reader, schema, topic, streams, reads } = options;
   const turns = createSemaphore({ concurrency: reads, queue: streams, waitMs: TURN_MS });
@@ -51,9 +51,9 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
       const { signal, responseHeader } = context;
       if (reader.tails >= streams) throw tailCapacityReached(streams, "WEIR_TAIL_STREAMS");
       using following = reader.follow();
-      // However it ends: one that nobody reads any more may never be asked to go on.
+      // `using` is not enough: if the client is gone, the generator may never be resumed.
       onAbort(signal, () => following[Symbol.dispose]());
-      // Neither kept by caches nor gathered by proxies.
+      // Prevent caching and proxy buffering.
       responseHeader.set("cache-control", "no-store");
       responseHeader.set("x-accel-buffering", "no");
       try {
@@ -69,7 +69,6 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
   };
 }
 
-/** @param faults at least one */
 function refusal(faults: readonly [Violation, ...Violation[]]): ConnectError {
   return toConnectError(failureOf(faults));
 }

@@ -9,29 +9,29 @@ import { cursorAhead, cursorExpired, progressUnknown, tailCapacityReached } from
 import { type TailQuestion } from "./request.ts";
 import { type TailStore } from "./store.ts";
 
-/** What finding the beginning of a tail needs. */
+/** Dependencies of {@link findStart}. */
 export interface TailStartOptions {
   readonly database: Database;
   readonly topic: string;
   readonly reader: TailReader;
   readonly store: TailStore;
-  /** How many may look for their beginning and read the store at once, and how many that is. */
+  /** Limits database reads by tails to `reads` at once. */
   readonly turns: Semaphore;
   readonly reads: number;
   readonly cursorOf: CursorOf;
 }
 
-/** How long it may take until it is known how far the store has come, in milliseconds. */
+/** How long to wait for the consumer group's progress to be known and to reach the cursor. */
 const KNOWN_MS = 3_000;
-/** The clocks of servers and of PostgreSQL, by which events were accepted and stored, differ by less, in milliseconds. */
+/** The assumed maximum skew between the servers' clocks (accept times) and PostgreSQL's clock (store times). */
 const SKEW_MS = 60_000;
-/** How many records of a partition `last` looks at. */
+/** How many records per partition `last` searches. */
 const LOOK_BACK = 100_000n;
 
 /**
- * The place where a tail begins.
+ * Resolves the position at which a tail starts.
  *
- * @throws ConnectError as TailEvents says; what the database said.
+ * @throws ConnectError as documented for TailEvents, or a database error.
  */
 export async function findStart(
   options: TailStartOptions,
@@ -52,7 +52,7 @@ export async function findStart(
   const { since } = reader.logs;
   if (start.at === "latest") return { offsets: ring.end, since };
   if (start.at === "cursor") {
-    // A gap, where that was asked for, is told by the stream.
+    // With ON_LAG_SKIP, the stream itself reports the gap.
     const present = presentPart(start.place, reader.logs.began);
     if (present !== start.place.offsets) {
       if (skips) return start.place;
@@ -65,7 +65,7 @@ export async function findStart(
     start.at === "cursor" ? start.place.offsets : await search(options, question, ring.end, now, signal);
   const floor = await options.store.floor();
   const oldest = furthest(offsets, floor.offsets);
-  // What is gone is none of the newest.
+  // `last` only promises events that still exist, so retention is not an error.
   if (start.at === "last") return { offsets: oldest, since };
   const isExpired =
     !hasReached(offsets, floor.offsets) ||
@@ -75,8 +75,8 @@ export async function findStart(
 }
 
 /**
- * Waits until the store has come as far as a cursor, which another server may have given that reads it sooner. One that lies beyond what
- * there is would be waited for in silence, and hide what comes meanwhile.
+ * Waits until the database reaches the cursor, which may come from a server that is further ahead. Fails after the
+ * deadline, because a cursor beyond the log's end would silently hide new events.
  */
 async function untilReached(
   ring: TailReader["ring"],

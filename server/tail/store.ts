@@ -7,50 +7,50 @@ import { type Semaphore } from "../semaphore.ts";
 import { furthest, hasReached } from "./offsets.ts";
 import { createStretch, type Stretch } from "./chunk.ts";
 
-/** What reading the store for tails that are behind needs. */
+/** Dependencies of {@link createTailStore}. */
 export interface TailStoreOptions {
   readonly database: Database;
   readonly topic: string;
-  /** How many may read at once. */
+  /** Limits concurrent reads. */
   readonly turns: Semaphore;
   readonly telemetry: Pick<Telemetry, "count">;
 }
 
-/** What a tail that is behind gets. */
+/** The result of a catch-up read. */
 export type Found =
-  | { readonly outcome: "stretch"; readonly stretch: Stretch }
-  /** Retention has removed events from there on: `oldest` is the first place of which that is not so, from there on. */
+  | { readonly outcome: "chunk"; readonly stretch: Stretch }
+  /** Retention has removed some of the requested events. Nothing is missing from `oldest` onwards. */
   | { readonly outcome: "expired"; readonly oldest: LogOffsets }
-  /** Others read, as many as may. Ask again. */
+  /** No permit was available. Try again. */
   | { readonly outcome: "busy" };
 
-/** Reads the store for tails that the ring does not reach. */
+/** Reads from the database for tails that are behind the ring. */
 export interface TailStore {
   /**
-   * The stretch from a place on, towards another. It is kept for its tail for a while, so that a tail may hold no stretch itself
-   * and yet need not read it again to go on with it.
+   * Reads the next chunk from `from` towards `to`. The chunk is cached for this tail, so that the tail can continue in
+   * it without holding it or reading it again.
    */
   read(tail: object, from: LogOffsets, to: LogOffsets, signal: AbortSignal): Promise<Found>;
-  /** How far retention has come, as it was known a few seconds ago at least. */
+  /** How far retention has advanced. May be a few seconds stale. */
   floor(): Promise<LogFloor>;
 }
 
-/** About what one statement brings at most. */
+/** The approximate size limit of one read. */
 const READ_BYTES = 1024 * 1024;
-/** The same for a tail whose stretch is not kept: about what it sends in one message, so that nothing is read twice. */
+/** The limit when the chunk cannot be cached: about one message, so that little is read twice. */
 const MESSAGE_BYTES = 128 * 1024;
-/** How many stretches are kept, of all tails, and for how long another tail lets one be that is not asked for, in milliseconds. */
+/** How many chunks are cached across all tails, and how long one must be unused before another tail may evict it. */
 const MOST_KEPT = 16;
 const KEPT_MS = 1_000;
-/** How old an answer of `floor` may be, in milliseconds: many begin at once after a server was away. */
+/** How long `floor` is cached. Many tails reconnect at once after a server outage. */
 const FLOOR_MS = 5_000;
 
-/** The store, as tails read it: bounded in how many do at once, and in what is held for all of them. */
+/** Creates the catch-up reader, which limits both concurrent reads and the memory cached for all tails. */
 export function createTailStore({ database, topic, turns, telemetry }: TailStoreOptions): TailStore {
-  /** Those asked for last at the end. */
+  /** Least recently used first. */
   const kept = new Map<object, { readonly stretch: Stretch; readonly askedAt: number }>();
 
-  /** Whether there is room for the stretch of another tail, once the one that nobody has asked for longest has gone. */
+  /** Evicts the least recently used chunk if necessary and allowed. Returns whether there is room for another. */
   function makeRoom(): boolean {
     if (kept.size < MOST_KEPT) return true;
     const [oldest] = kept;
@@ -75,7 +75,7 @@ export function createTailStore({ database, topic, turns, telemetry }: TailStore
       kept.delete(tail);
       if (known !== undefined && hasReached(from, known.start) && !hasReached(from, known.end)) {
         kept.set(tail, { stretch: known, askedAt: performance.now() });
-        return { outcome: "stretch", stretch: known };
+        return { outcome: "chunk", stretch: known };
       }
       using turn = await turns.acquire(signal);
       if (turn === undefined) return { outcome: "busy" };
@@ -87,12 +87,12 @@ export function createTailStore({ database, topic, turns, telemetry }: TailStore
         signal,
       );
       telemetry.count("weir.tail.reads", { by: "catch_up" });
-      // Afterwards: what retention took away before the rows were read is seen here.
+      // Check after the read, to detect anything that retention removed before it.
       const { offsets: first } = await logFloor(database, topic, signal);
       if (!hasReached(from, first)) return { outcome: "expired", oldest: furthest(from, first) };
       const stretch = createStretch(from, read);
       if (isKept && stretch.events.length > 0) kept.set(tail, { stretch, askedAt: performance.now() });
-      return { outcome: "stretch", stretch };
+      return { outcome: "chunk", stretch };
     },
   };
 }

@@ -158,7 +158,7 @@ test("says what is wrong with the command, the filter and the cursor", async () 
     [["--from", "10"], "--from: give a time"],
     [["type = a", "type = b"], "Give one filter"],
     [["--last", "1", "--cursor", "x"], "begins at one place"],
-    [["--cursor", "made-up"], "cursor: The cursor is none"],
+    [["--cursor", "made-up"], "cursor: The cursor is malformed"],
     [["typ = x"], "Did you mean type?"],
   ] as const;
   const runs = await Promise.all(wrong.map(([args]) => run(...args)));

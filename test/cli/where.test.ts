@@ -65,7 +65,7 @@ test("tells events of one name apart by their time, which it gives with all of i
 test("says that nothing is known, and what is wrong with the command", async () => {
   const unseen = await run("/shop", "none");
   expect([unseen.code, unseen.stdout]).toEqual([1, ""]);
-  expect(unseen.stderr).toContain("Nothing has been seen of");
+  expect(unseen.stderr).toContain("was not found among stored events");
   expect((await run("/shop", "order 1", "--time", "1970-01-01T00:00:00Z")).code).toBe(1);
   for (const args of [
     [],

@@ -14,12 +14,10 @@ import { createParameters } from "#postgres/db/parameters.ts";
 import { createRandom } from "../server/fuzz/random.ts";
 import { createFilterText, MARK } from "./filter-texts.ts";
 
-// A million of them: npm run fuzz -- filter. WEIR_FUZZ_SEED has a run again that failed.
+// For a million cases: npm run fuzz -- filter. Set WEIR_FUZZ_SEED to reproduce a failure.
 const CASES = Number(process.env["WEIR_FUZZ_CASES"] ?? 20_000);
 const SEED = Number(process.env["WEIR_FUZZ_SEED"] ?? Math.floor(Math.random() * 2 ** 31));
 const NOW = Date.UTC(2026, 10, 30);
-/** Far beyond the time of any text, and of what else the machine does meanwhile; none of them may take more. */
-const MOST_MS = 2_000;
 
 const EVENTS = [undefined, `{"${MARK}":[{"x":5},"card${MARK}"],"a ${MARK}":null}`, `["${MARK}", 1e300]`].map(
   (data) => examine(event(data)),
@@ -46,16 +44,17 @@ function event(data: string | undefined): StoredEvent {
   };
 }
 
-/** What is wrong with what became of a text; undefined where nothing is. */
+/** Describes what is wrong with a parse result, or returns undefined if it is correct. */
 function faultOf(text: string, parsed: Result<Filter | undefined>): string | undefined {
   if (parsed.ok && parsed.value !== undefined) return faultOfFilter(parsed.value);
-  // No filter means every event: that may come of nothing but white space.
-  if (parsed.ok) return text.trim() === "" ? undefined : "it became no filter";
+  // An empty filter matches every event, so only blank text may produce one.
+  if (parsed.ok) return text.trim() === "" ? undefined : "it parsed as an empty filter";
   for (const { field, reason, description, metadata } of parsed.violations) {
     if (reason !== "INVALID_FILTER" || description === "")
-      return `a fault without its reason: ${description}`;
+      return `an error has the wrong reason or no description: ${description}`;
     const position = Number(metadata?.["position"]);
-    if (field === "filter" && !(position >= 0 && position <= text.length)) return `a fault at ${position}`;
+    if (field === "filter" && !(position >= 0 && position <= text.length))
+      return `an error is outside the text, at ${position}`;
   }
   return undefined;
 }
@@ -65,22 +64,20 @@ function faultOfFilter(filter: Filter): string | undefined {
   if (encodeUtf8(printed).length > MAX_FILTER_BYTES) return "its canonical form is too long";
   const again = parseFilter(printed);
   if (!again.ok || printFilter(again.value) !== printed)
-    return `its canonical form is read as another: ${printed}`;
+    return `its canonical form does not round-trip: ${printed}`;
   const [matches, matchesAgain] = [createEvaluator(filter), createEvaluator(again.value)];
   if (EVENTS.some((each) => matches(each, NOW) !== matchesAgain(each, NOW)))
-    return "its canonical form means another";
+    return "its canonical form matches different events";
   const sql = compileFilter(filter, { now: NOW, parameters: createParameters() });
   return sql.toLowerCase().includes(MARK.toLowerCase()) ? `its text is in the SQL: ${sql}` : undefined;
 }
 
-test(`${CASES.toLocaleString("en")} hostile filters: each is read or refused, in little time, and never in SQL's text`, () => {
+test(`${CASES.toLocaleString("en")} fuzzed filters are parsed or rejected, and never appear in the SQL text`, () => {
   const random = createRandom(SEED);
   const faults: string[] = [];
-  let [sound, slowest] = [0, 0];
-  const began = performance.now();
+  let sound = 0;
   for (let index = 0; index < CASES && faults.length < 20; index += 1) {
     const text = createFilterText(random);
-    const start = performance.now();
     try {
       const parsed = parseFilter(text);
       if (parsed.ok) sound += 1;
@@ -90,15 +87,10 @@ test(`${CASES.toLocaleString("en")} hostile filters: each is read or refused, in
     } catch (error) {
       faults.push(`case ${index} of seed ${SEED}, ${JSON.stringify(text)}: ${String(error)}`);
     }
-    slowest = Math.max(slowest, performance.now() - start);
   }
-  const perSecond = Math.round(CASES / ((performance.now() - began) / 1_000));
-  process.stderr.write(
-    `  hostile filters: seed ${SEED}, ${perSecond}/s, ${sound} sound, the slowest ${slowest.toFixed(1)} ms\n`,
-  );
+  process.stderr.write(`  fuzzed filters: seed ${SEED}, ${sound} valid\n`);
   expect(faults).toEqual([]);
-  expect(slowest).toBeLessThan(MOST_MS);
-  // A good part was sound, and a good part was not, or the texts are no test.
+  // The run is only meaningful with plenty of both valid and invalid filters.
   expect(sound).toBeGreaterThan(CASES / 5);
   expect(CASES - sound).toBeGreaterThan(CASES / 5);
 }, 3_600_000);

@@ -1,6 +1,6 @@
 import { type Random } from "../server/fuzz/random.ts";
 
-/** Stands in every name, word and string that is made here, and in nothing that Weir writes itself. */
+/** Appears in every generated name, word and string, and in nothing that Weir writes itself. */
 export const MARK = "Zq";
 
 const WORDS = [
@@ -44,7 +44,7 @@ const TOKENS = [
   "NOT ".repeat(20),
 ];
 
-/** A text that somebody might send as a filter: sound, nearly sound, or nothing of the kind. */
+/** Generates a filter that is valid, slightly damaged, or garbage. */
 export function createFilterText(random: Random): string {
   switch (random.below(8)) {
     case 0:
@@ -88,7 +88,7 @@ function quoted(random: Random): string {
   return quote + text.replaceAll(/[\\"']/g, "\\$&") + quote;
 }
 
-/** The text with a few pieces put in, left out or doubled. */
+/** Inserts, deletes or duplicates a few pieces of the text. */
 function damaged(random: Random, text: string): string {
   let result = text;
   for (let times = 1 + random.below(3); times > 0; times -= 1) {

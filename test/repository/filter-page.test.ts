@@ -8,7 +8,7 @@ import { type ExaminedEvent, examine } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 
-// docs/filter.md teaches by examples; they are read from the page, so that it says what is so.
+// Runs the examples in docs/filter.md, so that the page stays correct.
 
 const page = readFileSync(fileURLToPath(new URL("../../docs/filter.md", import.meta.url)), "utf8");
 const NOON = Date.UTC(2026, 10, 30, 12);
@@ -32,7 +32,7 @@ function readEvents(json: string): ExaminedEvent[] {
   });
 }
 
-/** The rows of the table with these heads, as their cells; the first is a filter. */
+/** The cells of each row in the table with these headings. The first cell is a filter. */
 function rowsOf(...heads: readonly string[]): string[][] {
   const lines = page.split("\n");
   const start = lines.indexOf(`| ${heads.join(" | ")} |`) + 2;
@@ -50,7 +50,7 @@ const examples = rowsOf("filter", "matches", "because");
 const refusals = rowsOf("refused", "because");
 
 describe("docs/filter.md", () => {
-  it("has events and twenty examples at least, most of which match some and not all", () => {
+  it("has its sample events and at least twenty examples that match some of them", () => {
     expect(events.map(({ stored }) => stored.event.id)).toEqual([
       "paid",
       "declined",
@@ -72,14 +72,14 @@ describe("docs/filter.md", () => {
     expect(found.join(", ") || "none").toBe(matches);
   });
 
-  it.each(refusals)("%s is refused", (text, because) => {
+  it.each(refusals)("%s is rejected", (text, because) => {
     const parsed = parseFilter(text);
     expect(parsed.ok ? [] : parsed.violations.map(({ description }) => description)).toEqual(
       because.split("<br>"),
     );
   });
 
-  it("says the canonical form of its first example", () => {
+  it("gives the correct canonical form of its first example", () => {
     const first = /^ {4}(type = .*)$/m.exec(page)?.[1] ?? "";
     const parsed = parseFilter(first);
     expect(/is `(type = [^`]*)`\.\n$/.exec(page)?.[1]).toBe(
@@ -87,7 +87,7 @@ describe("docs/filter.md", () => {
     );
   });
 
-  it("has filters in its text that are read", () => {
+  it("has valid filters in its introduction", () => {
     const filters = [...page.matchAll(/^ {4}((?:type|source) = .*)$/gm)].map(([, text]) => text ?? "");
     expect(filters).toHaveLength(2);
     for (const text of filters) expect(parseFilter(text).ok).toBe(true);

@@ -19,7 +19,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { plansOf } from "../plans.ts";
 
-// Which indexes serve a journey, on tables that are large enough that it matters; one name has 5,000 repeats.
+// Checks which indexes the journey queries use, on tables large enough to matter. One name has 5,000 duplicates.
 
 const suite = useDatabase();
 const EVENTS = 5_000;
@@ -59,33 +59,30 @@ const AT = [["events"], [3], [15]];
 const CASES: Readonly<Record<StatementName, readonly [values: readonly unknown[], index: RegExp]>> = {
   named: [["/a", "id15", [idTerm("id15")]], /^event_(\d{4}_\d{2}|default)_terms_blocks_of_idx$/],
   keyed: [["/a", "id0", new Date(NOW)], /^event_\d{4}_\d{2}_pkey$/],
-  repeats: [["/a", "often"], /^duplicate_event_idx$/],
-  letters: [["/a", "bad15"], /^dead_letter_event_idx$/],
+  duplicates: [["/a", "often"], /^duplicate_event_idx$/],
+  deadLetters: [["/a", "bad15"], /^dead_letter_event_idx$/],
   storedAt: [AT, /^event_(\d{4}_\d{2}|default)_partition_offset_idx$/],
-  repeatsAt: [AT, /^duplicate_pkey$/],
-  lettersAt: [[...AT, "g"], /^dead_letter_pkey$/],
+  duplicatesAt: [AT, /^duplicate_pkey$/],
+  deadLettersAt: [[...AT, "g"], /^dead_letter_pkey$/],
   replaysOf: [[...AT, "g"], /^replay_letter_idx$/],
   replaysTo: [[["events"], [3], [100_015]], /^replay_pkey$/],
   skip: [["g", "events", 0, 150_003], /^skip_pkey$/],
   unread: [["g"], /^skip_unread_idx$/],
 };
 
-test.each(Object.entries(CASES))(
-  "%s reads a range of its index and no more",
-  async (name, [values, index]) => {
-    const nodes = await plansOf(db, [{ name, text: STATEMENTS[name as StatementName], values: [...values] }]);
-    // Of a month without rows any index does.
-    const indexes = nodes
-      .filter((node) => node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0) > 0)
-      .flatMap((node) => node["Index Name"] ?? []);
-    expect(indexes.length).toBeGreaterThan(0);
-    for (const each of indexes) expect(each).toMatch(index);
-    expect(nodes.map((node) => node["Node Type"])).not.toContain("Seq Scan");
-    for (const node of nodes) expect(node["Actual Rows"] * node["Actual Loops"]).toBeLessThanOrEqual(1_000);
-  },
-);
+test.each(Object.entries(CASES))("%s reads only a range of its index", async (name, [values, index]) => {
+  const nodes = await plansOf(db, [{ name, text: STATEMENTS[name as StatementName], values: [...values] }]);
+  // Any index is fine for an empty monthly partition.
+  const indexes = nodes
+    .filter((node) => node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0) > 0)
+    .flatMap((node) => node["Index Name"] ?? []);
+  expect(indexes.length).toBeGreaterThan(0);
+  for (const each of indexes) expect(each).toMatch(index);
+  expect(nodes.map((node) => node["Node Type"])).not.toContain("Seq Scan");
+  for (const node of nodes) expect(node["Actual Rows"] * node["Actual Loops"]).toBeLessThanOrEqual(1_000);
+});
 
-test("of a name with thousands of repeats the first hundred are told, and that there are more", async () => {
+test("returns the first hundred of thousands of duplicates and sets truncated", async () => {
   const signal = AbortSignal.timeout(10_000);
   const facts = await factsByName(db, { source: "/a", id: "often", time: undefined }, signal);
   expect(facts.repeats.map(({ position }) => position.offset)).toEqual(
@@ -94,11 +91,11 @@ test("of a name with thousands of repeats the first hundred are told, and that t
   expect(facts.truncated).toBe(true);
 });
 
-test("what was passed unread is counted, however much had no record", async () => {
+test("counts unread skips, however many NO_RECORD skips there are", async () => {
   expect(await countUnread(db, "g", AbortSignal.timeout(10_000))).toBe(777n);
 });
 
-test("places are looked up together, a hundred of them in some milliseconds", async () => {
+test("looks up a hundred positions in one call", async () => {
   const places = Array.from({ length: MOST }, (_, index): LogPosition => ({
     topic: "events",
     partition: index % 12,

@@ -9,7 +9,7 @@ import { sketchEvent, useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 
-test("a repeat is stored with the event that it repeats, and one that differs from it is not", async () => {
+test("an identical duplicate counts as stored, and a different one as a conflict", async () => {
   const [group, topic] = ["weir.persist.v1", `events-${randomUUID()}`];
   const claim = await takeOver(suite.db, { group, topic, partition: 0, owner: "a" });
   const events = ["one", "one", "two"].map((data, offset) =>
@@ -26,7 +26,7 @@ test("a repeat is stored with the event that it repeats, and one that differs fr
   expect(await fatesOf(suite.db, { group, topic }, places)).toEqual(["stored", "stored", "conflict"]);
 });
 
-test("what became of a record is told by what the store has of it, and only of the log that there is", async () => {
+test("outcomes come from the rows of the current log only", async () => {
   const [group, topic] = ["weir.persist.v1", `events-${randomUUID()}`];
   const claim = await takeOver(suite.db, { group, topic, partition: 0, owner: "a" });
   const event = (offset: bigint, id: string) =>
@@ -58,7 +58,7 @@ test("what became of a record is told by what the store has of it, and only of t
     );
   expect(await fates()).toEqual(["stored", "stored", "dead_lettered", "skipped"]);
 
-  // The topic is made anew: other records stand at these offsets, of which one is stored.
+  // Recreate the topic: these offsets now hold other records, and one of them gets stored.
   await suite.db.pool.query({
     text: "update consumer.checkpoint set log_since = clock_timestamp() where topic = $1",
     values: [topic],

@@ -17,7 +17,7 @@ afterEach(async () => {
 const GROUP = "test.progress";
 const MINUTE_MS = 60_000;
 
-/** Moves a checkpoint, as a worker's transaction does. */
+/** Advances a checkpoint as a worker's transaction would. */
 async function moveTo(topic: string, partition: number, offset: number): Promise<void> {
   await takeOver(suite.db, { group: GROUP, topic, partition, owner: "test" });
   await suite.db.pool.query(
@@ -26,7 +26,7 @@ async function moveTo(topic: string, partition: number, offset: number): Promise
   );
 }
 
-/** Watches a topic, and answers the last thing that was heard. */
+/** Watches a topic and collects the progress updates. */
 function watch(topic: string, { pollMs = MINUTE_MS, url = suite.url } = {}) {
   const end = new AbortController();
   const log = { ...silentLogger, info: vi.fn<typeof silentLogger.info>() };
@@ -40,7 +40,7 @@ function watch(topic: string, { pollMs = MINUTE_MS, url = suite.url } = {}) {
   return { progress, log, heard, following: progress.follow(({ passed }) => heard.push(passed)) };
 }
 
-/** Resolves when somebody listens on the channel of hints of this database. */
+/** Resolves when a connection to this database is listening on the progress channel. */
 async function untilListening(): Promise<void> {
   await expect
     .poll(async () => {
@@ -53,8 +53,8 @@ async function untilListening(): Promise<void> {
     .toBe(1);
 }
 
-describe("hints of progress", () => {
-  test("are one at once and then few, however often a checkpoint moves, and the last one tells the last offset", async () => {
+describe("progress hints", () => {
+  test("are coalesced after the first, and end with the latest offset", async () => {
     const client = new pg.Client({ connectionString: suite.url });
     await client.connect();
     cleanUp.push(() => client.end());
@@ -73,7 +73,7 @@ describe("hints of progress", () => {
     expect(heard.length).toBeLessThan(20);
   });
 
-  test("harm nobody where they cannot be sent", async () => {
+  test("are dropped if they cannot be sent", async () => {
     const proxy = await createProxy(suite.url);
     const db = openDatabase(proxy.url);
     cleanUp.push(
@@ -93,7 +93,7 @@ describe("hints of progress", () => {
 });
 
 describe("progress", () => {
-  test("is told when it is first asked for, and at a hint", async () => {
+  test("is reported on first follow and after a hint", async () => {
     await moveTo("hinted", 0, 5);
     const { heard } = watch("hinted");
     await expect.poll(() => heard.at(-1)).toEqual(new Map([[0, 5n]]));
@@ -103,7 +103,7 @@ describe("progress", () => {
     await expect.poll(() => heard.at(-1)?.get(1)).toBe(9n);
   });
 
-  test("is looked up without any hint from time to time", async () => {
+  test("is polled when there are no hints", async () => {
     const { heard } = watch("polled", { pollMs: 50 });
     await expect.poll(() => heard.length).toBeGreaterThan(0);
     expect(heard[0]).toEqual(new Map());
@@ -111,7 +111,7 @@ describe("progress", () => {
     await expect.poll(() => heard.at(-1)?.get(0)).toBe(1n);
   });
 
-  test("is told at once after the connection was lost and is there again", async () => {
+  test("is reported immediately after the connection is restored", async () => {
     const proxy = await createProxy(suite.url);
     cleanUp.push(() => proxy[Symbol.asyncDispose]());
     const { heard, log } = watch("lost", { url: proxy.url });
@@ -123,13 +123,13 @@ describe("progress", () => {
     expect(log.info).toHaveBeenCalledWith("Notifications are heard again");
   });
 
-  test("costs no statement while nobody follows it", async () => {
+  test("runs no queries while there are no followers", async () => {
     const query = vi.spyOn(suite.db.pool, "query");
     cleanUp.push(() => Promise.resolve(query.mockRestore()));
     const { heard, following, progress } = watch("asleep", { pollMs: 50 });
     await expect.poll(() => heard.length).toBeGreaterThan(2);
     following[Symbol.dispose]();
-    // What was under way when it was let go may still come.
+    // A lookup that was already running may still finish.
     await new Promise((resolve) => setTimeout(resolve, 100));
     query.mockClear();
     await new Promise((resolve) => setTimeout(resolve, 300));

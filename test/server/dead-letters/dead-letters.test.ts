@@ -112,9 +112,9 @@ describe("dead letters", () => {
     expect(bound).toMatchObject({ reason: "INVALID_PAGE_TOKEN" });
     const refusal = await rejectionOf(api.listDeadLetters({ filter: 'word tags:a type = "unclosed' }));
     expect(refusal.violations.map(({ description }) => description)).toEqual([
-      expect.stringMatching(/^At 0: Full text/),
-      expect.stringMatching(/^At 5: The field tags .* there are id, source, type, subject, time,/),
-      expect.stringMatching(/^At 19: This quote is not closed/),
+      expect.stringMatching(/^At 0: Full-text/),
+      expect.stringMatching(/^At 5: The field tags .* Available fields: id, source, type, subject, time,/),
+      expect.stringMatching(/^At 19: Missing closing quote/),
     ]);
   });
 

@@ -8,8 +8,8 @@ import { sql, usePoisoned } from "../dead-letters/poison.ts";
 const soon = { timeout: 20_000, interval: 50 };
 const suite = usePoisoned();
 
-describe("nothing seen", () => {
-  test("says what is known: the lag, since when events are kept, what the position has", async () => {
+describe("the journey of an unknown event", () => {
+  test("reports the lag, the start of retention and what is at the position", async () => {
     const name = "events/%2Fnobody:nothing";
     const asked = (): ReturnType<typeof rejectionOf> =>
       rejectionOf(suite.clients.search.getEventJourney({ name }));
@@ -21,12 +21,12 @@ describe("nothing seen", () => {
       metadata: { in_flight: "0", kept_since: expect.stringMatching(/^\d{4}-\d{2}$/) as string },
     });
     expect(plain.message).toMatch(
-      /^Nothing has been seen of "events\/%2Fnobody:nothing": .*All records of the log have been consumed\. Events are kept that occurred since \d{4}-\d{2}\.$/,
+      /^Event "events\/%2Fnobody:nothing" was not found .*All records in the topic have been consumed\. Events are retained from \d{4}-\d{2} onwards\.$/,
     );
     const position = { topic: suite.weir.topic, partition: 0, offset: 2n ** 63n - 1n };
     const beyond = await rejectionOf(suite.clients.search.getEventJourney({ name, position }));
     expect(beyond.message).toMatch(
-      /There is no record at "\S+" partition 0 offset 9223372036854775807\. The log holds the offsets from 0 to below \d+ there\./,
+      /There is no record at "\S+" partition 0 offset 9223372036854775807\. The partition's log start offset is 0 and its log end offset is \d+\./,
     );
     const event = toMessage(sketch({ source: "/a", id: "stored" }));
     await suite.clients.ingest.createEvent({ event });
@@ -38,17 +38,17 @@ describe("nothing seen", () => {
       suite.clients.search.getEventJourney({ ...stored, time: { seconds: 1n } }),
     );
     expect(other).toMatchObject({ metadata: { other_times: "1" } });
-    expect(other.message).toContain("Events of this name at other times: 1.");
+    expect(other.message).toContain("Events with this name and a different time: 1.");
     const elsewhere = { topic: suite.weir.deadLetterTopic, partition: 0, offset: 0n };
     const foreign = await rejectionOf(suite.clients.search.getEventJourney({ name, position: elsewhere }));
-    expect(foreign.message).toContain(`this server reads ${suite.weir.topic} alone`);
+    expect(foreign.message).toContain(`this server only reads ${suite.weir.topic},`);
     const far = { topic: suite.weir.topic, partition: 2 ** 31 - 1, offset: 0n };
     expect((await rejectionOf(suite.clients.search.getEventJourney({ name, position: far }))).code).toBe(
       Code.NotFound,
     );
   });
 
-  test("makes up no lag where the checkpoints were cleared", async () => {
+  test("reports no lag if the checkpoints were cleared", async () => {
     const receipt = await suite.clients.ingest.createEvent({ event: toMessage(sketch({ source: "/a" })) });
     const { partition, offset } = receipt.receipt!.position!;
     const passed = (): Promise<readonly object[]> =>
@@ -61,16 +61,16 @@ describe("nothing seen", () => {
     const asked = { name: "events/%2Fnobody:nothing" };
     const refusal = await rejectionOf(suite.clients.search.getEventJourney(asked));
     expect(refusal.metadata["in_flight"]).toBeUndefined();
-    expect(refusal.message).toContain("is not known: the group has no checkpoint of some partitions");
+    expect(refusal.message).toContain("is unknown: the consumer group has no checkpoint for some partitions");
   });
 
   const NOT_NAMES = ["", "events/a", "events/a:b:c", "events/a%00:b", "events/a:%ff", "deadLetters/a:b:0:0"];
-  test.each(NOT_NAMES)("is not said of %j, which is no name", async (name) => {
+  test.each(NOT_NAMES)("is rejected for the invalid name %j", async (name) => {
     const refusal = await rejectionOf(suite.clients.search.getEventJourney({ name }));
     expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_NAME" });
   });
 
-  test("is not said where the request is wrong: every fault is told", async () => {
+  test("is rejected with every violation if the request is invalid", async () => {
     const position = { topic: "a\0b", partition: -1, offset: -1n };
     const refusal = await rejectionOf(
       suite.clients.search.getEventJourney({ name: "x", time: { seconds: 1n, nanos: -1 }, position }),
@@ -91,15 +91,15 @@ describe("nothing seen", () => {
 
   test.each([
     ["quotes", "events/%27%3B%20drop%20table%20x:%22"],
-    ["characters of four bytes", "events/%F0%9F%92%A9:a"],
-    ["an id that is too long to be one", `events/a:${"b".repeat(5_000)}`],
-  ])("is said of a name with %s", async (_, name) => {
+    ["four-byte characters", "events/%F0%9F%92%A9:a"],
+    ["an overlong id", `events/a:${"b".repeat(5_000)}`],
+  ])("is NOT_FOUND for a name with %s", async (_, name) => {
     const refusal = await rejectionOf(suite.clients.search.getEventJourney({ name }));
     expect(refusal).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
     expect(refusal.message.length).toBeLessThan(1_000);
   });
 
-  test("needs the scope events.read", async () => {
+  test("requires the events.read scope", async () => {
     const writer = createClients(suite.weir.baseUrl, await suite.weir.token({ scope: "events.write" }));
     const refusal = await rejectionOf(writer.search.getEventJourney({ name: "events/a:b" }));
     expect(refusal.code).toBe(Code.PermissionDenied);

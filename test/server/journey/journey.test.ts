@@ -13,7 +13,7 @@ import { publish, sql, usePoisoned } from "../dead-letters/poison.ts";
 const soon = { timeout: 20_000, interval: 50 };
 const suite = usePoisoned();
 
-/** Sends an event and answers where it is. */
+/** Sends an event and returns its position. */
 async function send(attributes: Record<string, string>, data?: string): Promise<LogPosition> {
   const { receipt } = await suite.clients.ingest.createEvent({ event: toMessage(sketch(attributes, data)) });
   return receipt!.position!;
@@ -25,7 +25,7 @@ const linesOf = async (name: string): Promise<readonly string[]> =>
     () => [],
   );
 
-/** Resolves with the lines of a journey once it has so many. */
+/** Waits until a journey has `count` stations and returns them as lines. */
 async function untilLines(name: string, count: number): Promise<readonly string[]> {
   await expect.poll(async () => (await linesOf(name)).length, soon).toBe(count);
   return linesOf(name);
@@ -40,7 +40,7 @@ beforeAll(async () => {
   );
 });
 
-/** Runs while the workers can store nothing: their checkpoints are locked. */
+/** Runs `work` while the checkpoints are locked, so that the workers cannot store anything. */
 async function whileHeld<T>(work: () => Promise<T>): Promise<T> {
   const holder = new pg.Client({ connectionString: suite.weir.databaseUrl });
   await holder.connect();
@@ -53,7 +53,7 @@ async function whileHeld<T>(work: () => Promise<T>): Promise<T> {
 }
 
 describe("a journey", () => {
-  test("of a stored event is its acceptance and its row, each with its time and place", async () => {
+  test("of a stored event has accepted and stored stations, each with a time and position", async () => {
     const time = new Date().toISOString();
     const position = await send({ source: "/a", id: "stored", time }, "hello");
     const place = placeOf(position);
@@ -68,8 +68,8 @@ describe("a journey", () => {
       Number(journey.event!.receiveTime!.seconds) * 1_000 + journey.event!.receiveTime!.nanos / 1e6,
     );
     expect(times[1]! - times[0]!).toBeGreaterThan(-1_000);
-    expect(times[1]! - times[0]!).toBeLessThan(20_000);
-    // By its position, and by its time, it is the same one.
+    expect(times[1]!).toBeLessThan(Date.now() + 1_000);
+    // Looking it up by position or by time gives the same journey.
     const again = await journeyOf(suite.clients, { name: "events/%2Fa:stored", position });
     expect([again.lines, again.unknown]).toEqual([journey.lines, []]);
     const seconds = BigInt(Math.floor(Date.parse(time) / 1_000));
@@ -77,7 +77,7 @@ describe("a journey", () => {
     expect((await journeyOf(suite.clients, asked)).lines).toEqual(journey.lines);
   });
 
-  test("has each repeat, and says which of them differ; the log tells when the one at the position came", async () => {
+  test("lists duplicates and conflicts, and gets the accept time at the requested position from Kafka", async () => {
     const time = new Date().toISOString();
     const first = await send({ source: "/a", id: "again", time }, "one");
     await untilLines("events/%2Fa:again", 2);
@@ -100,7 +100,7 @@ describe("a journey", () => {
     ]);
   });
 
-  test("is that of one event where several have its name, and tells the times of the others", async () => {
+  test("covers one of several events with the same name, and lists the times of the others", async () => {
     const now = Date.now();
     const at = (index: number): string => new Date(now - index * 60_000).toISOString();
     const first = await send({ source: "/a", id: "shared", time: at(1) });
@@ -121,7 +121,7 @@ describe("a journey", () => {
     }
   });
 
-  test("goes from a dead letter over who replayed it, and by what, up to the budget", async () => {
+  test("follows a dead letter through every allowed replay, with who requested each and how", async () => {
     const position = await send({ source: "/b", id: "spent", type: "com.example.unlucky" });
     const name = "events/%2Fb:spent";
     await untilLines(name, 2);
@@ -129,7 +129,7 @@ describe("a journey", () => {
     for (const attempt of [1, 2, 3]) {
       const { stations } = await journeyOf(suite.clients, { name });
       const last = stations.at(-1)!.station;
-      if (last.case !== "deadLettered") throw new Error("it is no dead letter");
+      if (last.case !== "deadLettered") throw new Error("The last station is not a dead letter.");
       await bob.deadLetters.replayDeadLetters({ names: [last.value.deadLetter], dryRun: false });
       await untilLines(name, 2 + 2 * attempt);
     }
@@ -150,7 +150,7 @@ describe("a journey", () => {
       reason: "UNPERSISTABLE",
       detail: expect.stringContaining("not yet") as string,
     });
-    // The evidence is there to be read.
+    // Each cause names an audit entry that exists.
     const { auditEntries } = await suite.clients.audit.listAuditEntries({ pageSize: 50 });
     const causes = stations.flatMap(({ station }) =>
       station.case === "replayed" ? station.value.cause : [],
@@ -164,7 +164,7 @@ describe("a journey", () => {
     }
   }, 60_000);
 
-  test("goes on from a redrive to the row, by whichever of the places it is asked for", async () => {
+  test("follows a redrive to the stored row, starting from either position", async () => {
     const name = "events/%2Fb:mended";
     const position = await send({ source: "/b", id: "mended", type: "com.example.unlucky" });
     await untilLines(name, 2);
@@ -190,10 +190,10 @@ describe("a journey", () => {
       expect((await journeyOf(suite.clients, { name, position: place })).lines).toEqual(expected);
   }, 60_000);
 
-  test("of an event without a time is that of one, and it is stored once, however often and late it is replayed", async () => {
+  test("of an event without a time shows it stored once, however often and late it is replayed", async () => {
     const name = "events/%2Fb:timeless";
     const headers = headersOf({ id: "timeless", source: "/b", type: "com.example.unlucky" });
-    // So old that the log would soon drop its replays, had they its timestamp.
+    // Old enough that Kafka would soon delete the replays if they kept this timestamp.
     const timestamp = Date.now() - 6 * 24 * 3_600_000;
     const [offset] = await publish(suite.weir, [{ partition: 1, headers, timestamp }]);
     const replay = async (letter: string, lines: number): Promise<void> => {
@@ -217,7 +217,7 @@ describe("a journey", () => {
     expect((await journeyOf(suite.clients, { name })).lines.join()).toMatch(/dead-lettered.*dead-lettered/);
   }, 60_000);
 
-  test("tells of a replay that its letter alone knows what there is: that it was, and when", async () => {
+  test("includes replays known only from the dead letter's replay count", async () => {
     const name = "events/%2Fb:unnoted";
     const position = await send({ source: "/b", id: "unnoted", type: "com.example.unlucky" });
     await untilLines(name, 2);
@@ -231,7 +231,7 @@ describe("a journey", () => {
     expect(lines[0]).toBe(`accepted ${placeOf(position)} from alice`);
   });
 
-  test("of what could not be read as an event is found by its position, and over its replay", async () => {
+  test("of an undecodable record is found by position and includes its replay", async () => {
     const [offset] = await publish(suite.weir, [{ partition: 2, value: Buffer.from("no event") }]);
     const position = { topic: suite.weir.topic, partition: 2, offset: offset! };
     const name = "events/%2Fwhoever:whatever";
@@ -245,7 +245,7 @@ describe("a journey", () => {
       expect.stringMatching(/^replayed 2\/\d+ attempt 1 by alice in auditEntries$/),
       expect.stringMatching(/^dead-lettered 2\/\d+ attempt 1$/),
     ]);
-    // From the replay's own place the way leads back.
+    // The replay's position leads back to the original record.
     const { lines, stations } = await journeyOf(suite.clients, asked);
     const back = await journeyOf(suite.clients, { name, position: stations[2]!.position! });
     expect(back.lines).toEqual(lines);
@@ -255,7 +255,7 @@ describe("a journey", () => {
     );
   });
 
-  test("of an id that is too long for the index of the dead letters is found by its position", async () => {
+  test("is found by position if the id is too long for the dead-letter index", async () => {
     const id = "x".repeat(600);
     const record = {
       partition: 2,
@@ -271,17 +271,17 @@ describe("a journey", () => {
     const other = await rejectionOf(
       suite.clients.search.getEventJourney({ ...asked, name: "events/%2Flong:y" }),
     );
-    expect(other.message).toContain("Another event stands there");
+    expect(other.message).toContain("The position holds a different event");
   });
 
-  test("says what passed over its position", async () => {
+  test("reports the skip that covers its position", async () => {
     const position = await send({ source: "/c", id: "passed" });
     await untilLines("events/%2Fc:passed", 2);
     await sql(suite.weir, "delete from events.event where id = 'passed'");
     const asked = { name: "events/%2Fc:passed", position };
     const gone = await journeyOf(suite.clients, asked);
     expect(gone.lines).toEqual([`accepted ${placeOf(position)} from alice`]);
-    expect(gone.unknown).toEqual([expect.stringContaining("the group has passed it") as string]);
+    expect(gone.unknown).toEqual([expect.stringContaining("the consumer group has passed it") as string]);
     await sql(
       suite.weir,
       `insert into consumer.skip (group_id, topic, partition, from_offset, to_offset, kind) values
@@ -301,7 +301,7 @@ describe("a journey", () => {
   });
 });
 
-test("what stood at the position on a log before this one is not the event's", async () => {
+test("rows from before the topic was recreated are not attributed to the event", async () => {
   const position = { topic: suite.weir.topic, partition: 1, offset: 1_000_000n };
   const name = "events/%2Fc:new";
   await publish(suite.weir, [{ partition: 1, value: Buffer.from("no event") }]);
@@ -316,7 +316,7 @@ test("what stood at the position on a log before this one is not the event's", a
   );
   const ask = (): ReturnType<typeof rejectionOf> =>
     rejectionOf(suite.clients.search.getEventJourney({ name, position }));
-  expect((await ask()).message).toContain("Another event stands there: events/%2Fc:old.");
+  expect((await ask()).message).toContain("The position holds a different event: events/%2Fc:old.");
   await suite.insertLetter({ offset: 1_000_000 });
   await sql(suite.weir, 'update consumer.dead_letter set partition = 1 where "offset" = 1000000');
   await sql(suite.weir, "delete from events.duplicate where id = 'old'");
@@ -327,7 +327,7 @@ test("what stood at the position on a log before this one is not the event's", a
 });
 
 describe("an event in flight", () => {
-  test("is found by its position, with the lag; without it the answer says how many it may be among", async () => {
+  test("is found by position with the lag; without a position, the error gives the number of unconsumed records", async () => {
     const before = await send({ source: "/d", id: "before", partitionkey: "d" });
     await untilLines("events/%2Fd:before", 2);
     await whileHeld(async () => {
@@ -351,7 +351,7 @@ describe("an event in flight", () => {
         reason: "EVENT_NOT_FOUND",
         metadata: { in_flight: "2" },
       });
-      expect(unseen.message).toContain("2 records of the log are still to be consumed");
+      expect(unseen.message).toContain("2 records have not been consumed yet");
       const asked = { name: "events/%2Fd:second", position: first };
       const wrong = await rejectionOf(suite.clients.search.getEventJourney(asked));
       expect(wrong).toMatchObject({ code: Code.InvalidArgument, violations: [{ field: "position" }] });
@@ -370,13 +370,13 @@ describe("an event in flight", () => {
       const { lines, inFlight, stations } = await journeyOf(suite.clients, { name });
       expect(lines).toHaveLength(3);
       expect(inFlight).toMatchObject([{ position: { offset: stations[2]!.position!.offset } }]);
-      // From the replay's own place it is the same journey.
+      // The replay's position gives the same journey.
       const again = await journeyOf(suite.clients, { name, position: stations[2]!.position! });
       expect([again.lines, again.inFlight.length]).toEqual([lines, 1]);
     });
   });
 
-  test("is told as in flight no longer once its record has left the log", async () => {
+  test("is no longer in flight once Kafka has deleted its record", async () => {
     const name = "events/%2Fd:late";
     const position = await send({ source: "/d", id: "late", type: "com.example.unlucky" });
     await untilLines(name, 2);
@@ -389,7 +389,7 @@ describe("an event in flight", () => {
       const journey = await journeyOf(suite.clients, { name });
       expect([journey.lines.length, journey.inFlight]).toEqual([3, []]);
       expect(journey.unknown).toEqual([
-        `What becomes of the record at "${topic}" partition ${partition} offset ${offset}: it left the log before the group had come to it.`,
+        `The outcome of the record at "${topic}" partition ${partition} offset ${offset} is unknown: Kafka deleted it before the consumer group read it.`,
       ]);
     });
   });

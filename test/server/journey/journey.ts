@@ -10,7 +10,7 @@ import { type RecordHeader } from "#kafka/ports.ts";
 
 import { type Clients } from "../clients.ts";
 
-/** A station in a line: what happened, to which record, and what tells it apart. */
+/** Formats a station as one line: its kind, its position and its distinguishing details. */
 export function lineOf({ position, station }: Station): string {
   const place = position === undefined ? "?" : placeOf(position);
   switch (station.case) {
@@ -33,12 +33,12 @@ export function lineOf({ position, station }: Station): string {
   }
 }
 
-/** A place in short. */
+/** Formats a position as "partition/offset". */
 export function placeOf({ partition, offset }: Pick<LogPosition, "partition" | "offset">): string {
   return `${partition}/${offset}`;
 }
 
-/** The journey of an event, and its stations in lines. */
+/** Fetches a journey and adds its stations as lines. */
 export async function journeyOf(
   { search }: Pick<Clients, "search">,
   request: MessageInitShape<typeof GetEventJourneyRequestSchema>,
@@ -47,7 +47,7 @@ export async function journeyOf(
   return { ...journey, lines: journey.stations.map(lineOf) };
 }
 
-/** Of an event that somebody writes to the topic without a time. */
+/** CloudEvents headers for a record written directly to the topic. */
 export const headersOf = (attributes: Record<string, string>): RecordHeader[] =>
   Object.entries({ specversion: "1.0", ...attributes }).map(([name, value]) => [
     `ce_${name}`,

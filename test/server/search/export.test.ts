@@ -34,7 +34,7 @@ beforeAll(async () => {
   await observer.connect();
   await using database = openDatabase(weir.databaseUrl, { statementTimeoutMs: 60_000 });
   await transaction(database, (tx) => insertEvents(tx, SMALL));
-  // 210 MB, in the store as they are: nothing shrinks them.
+  // 210 MB, stored without compression.
   await database.pool.query(`alter table events.event alter column data set storage external`);
   await database.pool.query(
     `insert into events.event (source, id, type, occurred_at, time_text, extensions, tags, terms, data_size, receive_time, principal,
@@ -49,7 +49,7 @@ afterAll(async () => {
   await weir[Symbol.asyncDispose]();
 });
 
-/** Three share each moment, in two partitions; payloads up to 60 KB. */
+/** Three events share each timestamp, across two partitions. Payloads are up to 60 KB. */
 const SMALL: readonly StoredEvent[] = Array.from({ length: COUNT }, (_, index) =>
   sketchEvent({
     id: `e${index}`,
@@ -83,10 +83,10 @@ async function allOf(messages: AsyncIterable<ExportEventsResponse>): Promise<Exp
 async function metric(line: string): Promise<number> {
   const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
   const found = page.split("\n").find((each) => each.startsWith(`${line} `));
-  if (found === undefined) throw new Error(`There is no ${line} on the page of metrics.`);
+  if (found === undefined) throw new Error(`The metrics page has no ${line}.`);
   return Number(found.slice(line.length + 1));
 }
-/** Until no export has a stream, a slot or a connection at work. */
+/** Waits until no export holds a stream, a permit or a connection. */
 async function untilFree(): Promise<void> {
   await expect.poll(() => metric("weir_streams_active"), { timeout: 10_000 }).toBe(0);
   await expect.poll(() => metric('weir_database_connections{pool="export",state="used"}')).toBe(0);
@@ -97,7 +97,7 @@ async function untilFree(): Promise<void> {
 
 describe("ExportEvents", () => {
   test.each(PROTOCOLS)(
-    "gives every event that matches once, in order, with its data, by %s",
+    "returns every matching event once, in order, with its data, over %s",
     async (protocol) => {
       const { search } = createClients(weir.baseUrl, token, protocol);
       const messages = await allOf(search.exportEvents(SMALL_ONES));
@@ -111,7 +111,7 @@ describe("ExportEvents", () => {
     },
   );
 
-  test("goes on from the token of any message, and of a page, to each event exactly once", async () => {
+  test("resumes from any message's token or a page token without gaps or duplicates", async () => {
     const order = { filter: "source = /small", orderBy: "time desc" };
     const newestFirst = expectedIds.toReversed();
     const messages = await allOf(clients.search.exportEvents(order));
@@ -135,7 +135,7 @@ describe("ExportEvents", () => {
     expect(idsOf(page.events)).toEqual(newestFirst.slice(messages[0]!.events.length).slice(0, 3));
   });
 
-  test("ends at once where nothing matches, and later goes on with what came since", async () => {
+  test("ends immediately if nothing matches, and a token later resumes with newer events", async () => {
     expect(await allOf(clients.search.exportEvents({ filter: "id = nowhere" }))).toEqual([]);
     const ordered = { filter: "source = /late", orderBy: "time" };
     await using database = openDatabase(weir.databaseUrl);
@@ -151,7 +151,7 @@ describe("ExportEvents", () => {
     expect(since.map(({ events }) => idsOf(events))).toEqual([["second"]]);
   });
 
-  test("says all that is wrong before it begins", async () => {
+  test("reports every violation before streaming", async () => {
     const next = (request: object): Promise<unknown> =>
       clients.search.exportEvents(request)[Symbol.asyncIterator]().next();
     const refusal = await rejectionOf(next({ filter: "typ = x", orderBy: "id", pageToken: "made-up" }));
@@ -163,7 +163,7 @@ describe("ExportEvents", () => {
     });
   });
 
-  test("is refused where as many run as may, and has a place once one has ended or was cancelled", async () => {
+  test("is rejected at the concurrency limit, and admitted once another export ends or is cancelled", async () => {
     const gone = new AbortController();
     const running = clients.search
       .exportEvents({ filter: "type = big" }, { signal: gone.signal })
@@ -181,7 +181,7 @@ describe("ExportEvents", () => {
     await untilFree();
   });
 
-  test("that is cancelled while it waits for PostgreSQL ends its statement there", async () => {
+  test("cancels its PostgreSQL statement when the call is cancelled", async () => {
     const blocker = new pg.Client({ connectionString: weir.databaseUrl });
     await blocker.connect();
     const active = async (): Promise<number> => {
@@ -205,9 +205,9 @@ describe("ExportEvents", () => {
     await untilFree();
   });
 
-  test("takes no more memory, however much there is", async () => {
+  test("uses constant memory for a large export", async () => {
     const hash = (bytes: Uint8Array): string => createHash("md5").update(bytes).digest("hex");
-    // The first third warms the process up; what it takes by then must do for the rest.
+    // The first third warms the process up. Memory must not grow much after that.
     let [seen, early, most] = [0, 0, 0];
     for await (const { events } of clients.search.exportEvents({ filter: "type = big", orderBy: "time" })) {
       for (const event of events) {
@@ -224,7 +224,7 @@ describe("ExportEvents", () => {
     expect(most - early).toBeLessThan(60_000_000);
   }, 120_000);
 
-  test("holds back for a reader that stands still, and gives its place up when that goes away", async () => {
+  test("pauses for a stalled client, and releases its permit when the client disconnects", async () => {
     const stalled = await openStalled();
     let [last, same] = ["", 0];
     const repeats = async (): Promise<number> => {
@@ -236,7 +236,7 @@ describe("ExportEvents", () => {
       last = at;
       return same;
     };
-    // Without it, the next statement follows the one before within a few milliseconds.
+    // Without backpressure, statements would follow each other within milliseconds.
     await expect.poll(repeats, { interval: 50, timeout: 20_000 }).toBeGreaterThan(20);
     expect(await metric("weir_streams_active")).toBe(1);
     expect(await metric('weir_database_connections{pool="export",state="used"}')).toBe(0);
@@ -245,7 +245,7 @@ describe("ExportEvents", () => {
   });
 });
 
-/** An export whose reader takes the head of the answer and nothing more. */
+/** Starts an export whose client reads the response headers and nothing else. */
 async function openStalled() {
   const message = Buffer.from(JSON.stringify({ filter: "type = big" }));
   const envelope = Buffer.alloc(5);

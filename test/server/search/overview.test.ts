@@ -15,7 +15,7 @@ import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
 
 const HOUR_MS = 3_600_000;
-/** The end of the present hour. */
+/** The end of the current hour. */
 const endNow = (): number => Math.ceil(Date.now() / HOUR_MS) * HOUR_MS;
 const END = endNow();
 const LAST_DAY = { endTime: timestampFromMs(END) };
@@ -52,7 +52,7 @@ async function rollUpAll(): Promise<void> {
   while ((await rollUp(database))!.lag > 0) continue;
 }
 
-/** So many hours before the end of the present one. */
+/** The time `hours` before the end of the current hour. */
 const at = (hours: number): string => new Date(END - hours * HOUR_MS).toISOString();
 const severity = (text: string): ReadonlyMap<string, string> => new Map([["severitytext", text]]);
 const values = (list: GetOverviewResponse["types"]): [string, bigint][] =>
@@ -74,9 +74,9 @@ const SOME: readonly Omit<EventSketch, "offset">[] = [
 ];
 
 describe.each([
-  ["nothing was summed up", async (): Promise<void> => store(SOME)],
+  ["no events are rolled up", async (): Promise<void> => store(SOME)],
   [
-    "some was",
+    "some events are rolled up",
     async (): Promise<void> => {
       await store(SOME.slice(0, 2));
       await rollUpAll();
@@ -84,16 +84,16 @@ describe.each([
     },
   ],
   [
-    "all was",
+    "all events are rolled up",
     async (): Promise<void> => {
       await store(SOME);
       await rollUpAll();
     },
   ],
-])("where %s", (_, fill) => {
+])("when %s", (_, fill) => {
   beforeEach(fill);
 
-  test("it has the 24 hours before the end, every event counted", async () => {
+  test("counts every event in the 24 hours before end_time", async () => {
     const overview = await clients.overview.getOverview(LAST_DAY);
     expect([overview.startTime, overview.endTime].map((time) => timestampMs(time!))).toEqual([
       END - 24 * HOUR_MS,
@@ -134,7 +134,7 @@ describe.each([
     ]);
   });
 
-  test("it has another range, in whole hours", async () => {
+  test("rounds a custom range to whole hours", async () => {
     const { count, errorCount, startTime, endTime, alerts } = await clients.overview.getOverview({
       startTime: timestampFromMs(END - 24.2 * HOUR_MS),
       endTime: timestampFromMs(END - 1.1 * HOUR_MS),
@@ -143,7 +143,7 @@ describe.each([
     expect({ count, errorCount, alerts: alerts.length }).toEqual({ count: 4n, errorCount: 2n, alerts: 2 });
   });
 
-  test("a long range has longer intervals, and a range without events nothing", async () => {
+  test("uses longer intervals for a long range, and returns zeros for a range without events", async () => {
     const long = await clients.overview.getOverview({
       ...LAST_DAY,
       startTime: timestampFromMs(END - 400 * 24 * HOUR_MS),
@@ -168,14 +168,14 @@ describe.each([
   });
 });
 
-test("without a range it has the hours up to now", async () => {
+test("defaults to the last 24 hours", async () => {
   const before = endNow();
   const { startTime, endTime } = await clients.overview.getOverview({});
   expect([before, endNow()]).toContain(timestampMs(endTime!));
   expect(timestampMs(endTime!) - timestampMs(startTime!)).toBe(24 * HOUR_MS);
 });
 
-test("types and sources are 20 at most, the most frequent first, and so are the alerts", async () => {
+test("returns the 20 most frequent types and sources, and at most 20 alerts", async () => {
   await store(
     Array.from({ length: 25 * 13 }, (_, index) => {
       const kind = Math.floor((Math.sqrt(8 * index + 1) - 1) / 2);
@@ -189,7 +189,7 @@ test("types and sources are 20 at most, the most frequent first, and so are the 
   expect(alerts).toHaveLength(20);
 });
 
-test("sources that are not kept apart are counted beside", async () => {
+test("counts sources beyond the hourly limit in other_sources_count", async () => {
   await store(
     Array.from({ length: MAX_VALUES + 7 }, (_, index) => ({ time: at(1.5), type: "t", source: `/${index}` })),
   );
@@ -203,7 +203,7 @@ test("sources that are not kept apart are counted beside", async () => {
   });
 });
 
-test("behind a backlog it says how old it is, or that nothing was ever complete", async () => {
+test("reports staleness during a backlog, and omits it if the rollups were never complete", async () => {
   await store([{ time: at(1.5) }], MAX_TAIL);
   const never = await clients.overview.getOverview(LAST_DAY);
   expect(never.count).toBe(0n);
@@ -224,28 +224,28 @@ test("behind a backlog it says how old it is, or that nothing was ever complete"
   });
 });
 
-test.each(PROTOCOLS)("it is served over %s", async (protocol) => {
+test.each(PROTOCOLS)("is served over %s", async (protocol) => {
   await store(SOME);
   const { overview } = createClients(weir.baseUrl, await weir.token({ scope: "events.read" }), protocol);
   expect(await overview.getOverview(LAST_DAY)).toMatchObject({ count: 4n });
 });
 
 test.each([
-  ["a range that is empty", { startTime: timestampFromMs(END), endTime: timestampFromMs(END) }, "empty"],
+  ["an empty range", { startTime: timestampFromMs(END), endTime: timestampFromMs(END) }, "empty"],
   ["a start in the future", { startTime: timestampFromMs(END + HOUR_MS) }, "empty"],
   [
     "a range of more than 400 days",
     { startTime: timestampFromMs(END - 9_601 * HOUR_MS), endTime: timestampFromMs(END) },
-    "longer than 400 days",
+    "the limit is 400 days",
   ],
   ["a time beyond the year 9999", { endTime: { seconds: 2n ** 40n, nanos: 0 } }, "years 0001 to 9999"],
-] as const)("%s is refused", async (_, request, text) => {
+] as const)("rejects %s", async (_, request, text) => {
   const refusal = await rejectionOf(clients.overview.getOverview(request));
   expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
   expect(JSON.stringify(refusal.violations)).toContain(text);
 });
 
-test("it wants the scope events.read", async () => {
+test("requires the events.read scope", async () => {
   const { overview } = createClients(weir.baseUrl, await weir.token({ scope: "events.write" }));
   expect(await rejectionOf(overview.getOverview(LAST_DAY))).toMatchObject({ code: Code.PermissionDenied });
 });

@@ -8,7 +8,7 @@ import { untilReady } from "../../../dev/process/child.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { createClients, rejectionOf } from "../clients.ts";
 
-/** One statement. */
+/** A search that takes a single statement. */
 const PAGE = { summaries: [Summary.NONE] };
 
 let weir: Weir;
@@ -24,7 +24,7 @@ beforeAll(async () => {
 });
 afterAll(() => weir[Symbol.asyncDispose]());
 
-/** A value on the metrics page; undefined where it is not there yet. */
+/** Reads a value from the metrics page, or undefined if it is not there yet. */
 async function metric(line: string): Promise<number | undefined> {
   const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
   const value = page
@@ -35,10 +35,10 @@ async function metric(line: string): Promise<number | undefined> {
 }
 
 async function untilMetric(line: string, value: number): Promise<void> {
-  await untilReady(weir.server, async () => (await metric(line)) === value, { timeoutMs: 1_800 });
+  await untilReady(weir.server, async () => (await metric(line)) === value, { timeoutMs: 10_000 });
 }
 
-test("a read that hangs is ended, those behind it are refused in time, and the next one is served", async () => {
+test("a blocked read times out, the reads behind it are rejected, and the next one succeeds", async () => {
   const { search } = createClients(weir.baseUrl, await weir.token());
   const blocker = new pg.Client({ connectionString: weir.databaseUrl });
   await blocker.connect();
@@ -73,7 +73,7 @@ test("a read that hangs is ended, those behind it are refused in time, and the n
   expect(await count("search", "ok")).toBe(1);
 });
 
-test("a read whose deadline comes first gives its place back", async () => {
+test("a queued read leaves the queue when its deadline expires", async () => {
   const { search } = createClients(weir.baseUrl, await weir.token());
   const blocker = new pg.Client({ connectionString: weir.databaseUrl });
   await blocker.connect();

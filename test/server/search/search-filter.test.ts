@@ -28,7 +28,7 @@ afterAll(async () => {
   await weir[Symbol.asyncDispose]();
 });
 
-/** An hour ago; events are a second apart from then on. */
+/** An hour ago. The events are one second apart from here. */
 const START = Math.floor(Date.now() / 60_000) * 60_000 - 3_600_000;
 const EVENTS: readonly StoredEvent[] = Array.from({ length: 60 }, (_, index) =>
   sketchEvent({
@@ -62,11 +62,11 @@ describe("SearchEvents with a filter", () => {
     ["tags:eu -source:/odd data.amount >= 39.5", ["e50", "e40"]],
     ["subject:* time > now-2h", ["e3", "e2", "e1", "e0"]],
     ["time < now-2h", []],
-  ])("finds what matches %s", async (filter, expected) => {
+  ])("finds the events that match %s", async (filter, expected) => {
     expect(await found(filter)).toEqual(expected);
   });
 
-  test("goes on page by page, however the filter is written, and with no other", async () => {
+  test("accepts a page token with an equivalent filter, but not with a different one", async () => {
     const filter = "source = /even AND ext.tenant = acme";
     const first = await clients.search.searchEvents({ filter, pageSize: 10 });
     const { nextPageToken: pageToken } = first;
@@ -82,8 +82,8 @@ describe("SearchEvents with a filter", () => {
     }
   });
 
-  test("means by now the moment of the first page, on every page", async () => {
-    // Of all events, those are within; a second later the oldest is no longer.
+  test("keeps the first page's value of now on later pages", async () => {
+    // The filter matches all events now, but will exclude the oldest in a second or two.
     const age = Math.ceil((Date.now() - START) / 1_000) + 1;
     const filter = `time >= now-${age}s`;
     const first = await clients.search.searchEvents({ filter, pageSize: 30 });
@@ -93,7 +93,7 @@ describe("SearchEvents with a filter", () => {
   });
 
   test.each(PROTOCOLS)(
-    "tells all that is wrong with a filter, and of other arguments, by %s",
+    "reports every violation in the filter and other fields, over %s",
     async (protocol) => {
       const { search } = createClients(weir.baseUrl, token, protocol);
       const filter = 'typ = "a" severity > BAD "unclosed';
@@ -115,7 +115,7 @@ describe("SearchEvents with a filter", () => {
         {
           field: "filter",
           reason: "INVALID_FILTER",
-          description: expect.stringMatching(/^At 25: .*not closed/) as string,
+          description: expect.stringMatching(/^At 25: .*Missing closing quote/) as string,
         },
         expect.objectContaining({ field: "order_by" }),
         expect.objectContaining({ field: "page_token", reason: "INVALID_PAGE_TOKEN" }),
@@ -130,15 +130,15 @@ describe("SearchEvents with a filter", () => {
   );
 });
 
-describe("the summaries of a search", () => {
+describe("search summaries", () => {
   const filter = "ext.tenant = acme";
-  /** Which of them there are. */
+  /** Shows which summaries a response has. */
   const parts = ({ facets, histogram, total, missing }: SearchEventsResponse): unknown => {
     return { facets: facets.length, buckets: histogram?.buckets.length, total: total?.count, missing };
   };
   const NONE = { facets: 0, buckets: undefined, total: undefined, missing: [] };
 
-  test("are all on a first page, none on a later one, unless it is said", async () => {
+  test("default to all on the first page and none on later pages", async () => {
     const first = await clients.search.searchEvents({ filter, pageSize: 1 });
     expect(first.facets.map(({ field }) => field)).toEqual([
       "type",
@@ -160,7 +160,7 @@ describe("the summaries of a search", () => {
     expect(await asked({ filter, summaries: two })).toEqual({ ...NONE, facets: 7, buckets: 50 });
   });
 
-  test("say which values are most frequent, each facet whatever the filter says of its own field", async () => {
+  test("list the most frequent values, each facet ignoring conditions on its own field", async () => {
     const { facets } = await clients.search.searchEvents({
       filter: `${filter} type = com.acme.order.placed`,
       pageSize: 1,
@@ -178,14 +178,14 @@ describe("the summaries of a search", () => {
       "ext.region": [],
     });
     expect(facets.every(({ capped }) => !capped)).toBe(true);
-    // What a facet gives, a filter takes.
+    // Facet values are valid in filters.
     expect(await found(`${filter} severity = ERROR tags:retail type = com.acme.order.placed`)).toEqual([
       "e30",
       "e0",
     ]);
   });
 
-  test("say when, by severity, without holes", async () => {
+  test("include a histogram by severity without gaps", async () => {
     const { histogram } = await clients.search.searchEvents({
       filter: "data.amount >= 10 data.amount <= 20 -tags:eu OR severity = ERROR data.amount < 30",
       pageSize: 1,
@@ -205,13 +205,13 @@ describe("the summaries of a search", () => {
     );
   });
 
-  test("of nothing are empty", async () => {
+  test("are empty if nothing matches", async () => {
     const answer = await clients.search.searchEvents({ filter: "id = none" });
     expect(parts(answer)).toEqual({ ...NONE, facets: 7, total: 0n });
     expect(answer.facets.flatMap(({ values }) => values)).toEqual([]);
   });
 
-  test("that there are not are refused, each by its place", async () => {
+  test("are rejected by index if unknown", async () => {
     const summaries = [Summary.TOTAL, Summary.UNSPECIFIED, 9 as Summary];
     const refusal = await rejectionOf(clients.search.searchEvents({ summaries }));
     expect(refusal.violations.map(({ field }) => field)).toEqual(["summaries[1]", "summaries[2]"]);

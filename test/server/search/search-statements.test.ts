@@ -19,7 +19,7 @@ import { isStatisticsQuery } from "../../support/recorded-statements.ts";
 import { createToken, startRpcServer } from "../../support/rpc-server.ts";
 import { rejectionOf } from "../clients.ts";
 
-// The service as the server has it, with its statements looked at on their way to PostgreSQL.
+// Runs the real SearchService and records the statements that it sends to PostgreSQL.
 
 const COUNT = 20_000;
 const APPLICATION = "weir statements";
@@ -45,16 +45,16 @@ afterAll(async () => {
 
 interface Searching extends AsyncDisposable {
   readonly search: Client<typeof SearchService>;
-  /** Every statement that there was, in order, and how many of them ran at once. */
+  /** Every statement in order, and the most that ran concurrently. */
   readonly statements: string[];
   atOnce: number;
   readonly errors: readonly unknown[];
 }
 
-/** No search asks the log. */
+/** Searches must not query Kafka. */
 const noLog = {
-  logRanges: () => Promise.reject(new Error("not to be asked")),
-  readAt: () => Promise.reject(new Error("not to be asked")),
+  logRanges: () => Promise.reject(new Error("Unexpected Kafka call.")),
+  readAt: () => Promise.reject(new Error("Unexpected Kafka call.")),
 };
 
 async function serve(
@@ -91,7 +91,7 @@ async function serve(
     }),
   );
   const token = await createToken("events.read");
-  // By fetch, a call is a plain unary one, whose end the service hears of by itself alone.
+  // With fetch, this is a plain unary call, so the service must detect its end by itself.
   const transport = createConnectTransport({
     baseUrl: server.url,
     useBinaryFormat: true,
@@ -104,7 +104,7 @@ async function serve(
   });
   const owned = stack.move();
   const search = createClient(SearchService, transport);
-  // What is estimated of the store is read by now.
+  // Warm up, so that the planner's statistics are already loaded.
   await search.searchEvents({ pageSize: 1 });
   watched.statements.length = 0;
   watched.atOnce = 0;
@@ -133,7 +133,7 @@ function watch(database: Database): { statements: string[]; atOnce: number } {
   return watched;
 }
 
-/** How many statements of the service PostgreSQL is at. */
+/** Counts the service's active statements in PostgreSQL. */
 async function activeStatements(): Promise<number> {
   const { rows } = await observer.query<{ count: number }>(
     "select count(*)::int as count from pg_stat_activity where application_name = $1 and state = 'active'",
@@ -144,7 +144,7 @@ async function activeStatements(): Promise<number> {
 const untilActive = (count: number): Promise<void> =>
   expect.poll(activeStatements, { interval: 10, timeout: 10_000 }).toBe(count);
 
-/** Holds every statement on events back until it is disposed of. */
+/** Blocks every statement on the events table until disposed. */
 async function lockEvents(): Promise<AsyncDisposable> {
   const blocker = new pg.Client({ connectionString: store.url });
   await blocker.connect();
@@ -154,10 +154,10 @@ async function lockEvents(): Promise<AsyncDisposable> {
 }
 
 describe("SearchEvents", () => {
-  test("is four statements at once for a first page, and exactly one for each later page", async () => {
+  test("runs four concurrent statements for a first page and exactly one for each later page", async () => {
     await using searching = await serve();
     const { search, statements } = searching;
-    // Of a partition row groups cannot tell, so that they are not asked first: this store has none.
+    // Row groups cannot answer a condition on partition, so they are not tried first. This database has none.
     const filter = "type = com.example.test partition = 0 time >= now-1d";
     const first = await search.searchEvents({ filter, pageSize: 10 });
     expect(first).toMatchObject({ missing: [], total: { count: 10_001n, capped: true } });
@@ -173,7 +173,7 @@ describe("SearchEvents", () => {
     }
   });
 
-  test("is whole without the summaries that take too long, which it names with what to narrow", async () => {
+  test("returns the page if summaries time out, and says how to narrow the filter", async () => {
     await using searching = await serve({ database: { statementTimeoutMs: 150 } });
     const slow = Array.from("abcdefghij", (letter) => `data.note = "*${letter}*j*"`).join(" ");
     const page = await searching.search.searchEvents({ filter: slow, pageSize: 10 });
@@ -186,11 +186,11 @@ describe("SearchEvents", () => {
       })),
     });
     for (const { message } of page.missing) {
-      expect(message).toMatch(/longer than a statement may.*time >= now-1d.*condition that an index serves/);
+      expect(message).toMatch(/longer than a statement may.*time >= now-1d.*indexed condition/);
     }
   });
 
-  test("is whole without a summary that fails, and the others are there", async () => {
+  test("returns the page and the other summaries if one summary fails", async () => {
     await using searching = await serve({ facetExtensions: ["no\0name"] });
     const page = await searching.search.searchEvents({ pageSize: 10 });
     expect(page.events).toHaveLength(10);
@@ -205,7 +205,7 @@ describe("SearchEvents", () => {
     expect(searching.errors).toHaveLength(2);
   });
 
-  test("leaves out the summaries that there is no turn for", async () => {
+  test("omits summaries that cannot get a permit", async () => {
     await using searching = await serve({ turns: { concurrency: 1, queue: 0 } });
     const page = await searching.search.searchEvents({ pageSize: 10 });
     expect(page.events).toHaveLength(10);
@@ -213,15 +213,15 @@ describe("SearchEvents", () => {
     expect(searching.statements).toHaveLength(1);
   });
 
-  test("that takes too long says what to narrow", async () => {
+  test("says how to narrow the filter if the page times out", async () => {
     await using searching = await serve({ database: { statementTimeoutMs: 500 } });
     await using _ = await lockEvents();
     const refusal = await rejectionOf(searching.search.searchEvents({ filter: "id = x" }));
     expect(refusal).toMatchObject({ code: Code.DeadlineExceeded, reason: "QUERY_TIMEOUT" });
-    expect(refusal.message).toContain("bound the time, such as time >= now-1d.");
+    expect(refusal.message).toContain("add a time range, such as time >= now-1d.");
   });
 
-  test("fails where its page does, and what still runs of it ends", async () => {
+  test("fails if the page fails, and cancels the summaries", async () => {
     await using searching = await serve({ database: { statementTimeoutMs: 60_000 } });
     await using _ = await lockEvents();
     const call = rejectionOf(searching.search.searchEvents({}));
@@ -235,7 +235,7 @@ describe("SearchEvents", () => {
     await untilActive(0);
   });
 
-  test("that is cancelled ends its statements in PostgreSQL", async () => {
+  test("cancels its PostgreSQL statements when the call is cancelled", async () => {
     await using searching = await serve({ database: { statementTimeoutMs: 60_000 } });
     await using _ = await lockEvents();
     const gone = new AbortController();
@@ -249,7 +249,7 @@ describe("SearchEvents", () => {
     await untilActive(0);
   });
 
-  test("runs twice at once, and a third waits for its turn as long as it may", async () => {
+  test("runs two searches at once and rejects a third after the queue wait", async () => {
     await using searching = await serve({ database: { statementTimeoutMs: 60_000 }, turns: { waitMs: 300 } });
     await using stack = new AsyncDisposableStack();
     const lock = stack.use(await lockEvents());

@@ -28,7 +28,7 @@ afterAll(async () => {
   await weir[Symbol.asyncDispose]();
 });
 
-/** Puts events into an empty store, as the persist role would. */
+/** Replaces all stored events, writing them as the persist role would. */
 async function store(...events: readonly StoredEvent[]): Promise<void> {
   await database.pool.query("truncate events.event");
   await transaction(database, (tx) => insertEvents(tx, events));
@@ -38,7 +38,7 @@ const nameOf = ({ event }: StoredEvent): string => formatEventName(event.source,
 
 describe("SearchEvents", () => {
   const moment = (seconds: number): string => new Date(Date.UTC(2026, 10, 20, 0, 0, seconds)).toISOString();
-  // Offsets 0 to 22 of two partitions; three events share each moment.
+  // Offsets 0 to 22 across two partitions. Three events share each timestamp.
   const sketches: EventSketch[] = Array.from({ length: 23 }, (_, index) => ({
     id: `e${index}`,
     time: moment(Math.floor(index / 3)),
@@ -74,20 +74,23 @@ describe("SearchEvents", () => {
     ["time desc", oldestFirst.toReversed()],
     [" time   desc ", oldestFirst.toReversed()],
     ["time", oldestFirst],
-  ])("in the order %j gives each event once, equal times by partition and offset", async (orderBy, names) => {
-    for (const pageSize of [1, 7, 22, 23, 24]) {
-      const pages = await pagesOf(orderBy, pageSize);
-      expect(pages.flat()).toEqual(names);
-      expect(pages.map(({ length }) => length).slice(0, -1)).toEqual(pages.slice(1).map(() => pageSize));
-    }
-  });
+  ])(
+    "with order %j returns each event once, breaking ties by partition and offset",
+    async (orderBy, names) => {
+      for (const pageSize of [1, 7, 22, 23, 24]) {
+        const pages = await pagesOf(orderBy, pageSize);
+        expect(pages.flat()).toEqual(names);
+        expect(pages.map(({ length }) => length).slice(0, -1)).toEqual(pages.slice(1).map(() => pageSize));
+      }
+    },
+  );
 
-  test("has no token after a last page that is full", async () => {
+  test("returns no token on a full last page", async () => {
     expect((await clients.search.searchEvents({ pageSize: 23 })).nextPageToken).toBe("");
     expect((await clients.search.searchEvents({ pageSize: 22 })).nextPageToken).not.toBe("");
   });
 
-  test("goes on where it was, whatever came in meanwhile", async () => {
+  test("resumes at the same position after new events arrive", async () => {
     const { nextPageToken } = await clients.search.searchEvents({ pageSize: 3 });
     const late = sketchEvent({ id: "late", time: moment(60), offset: 100n });
     await transaction(database, (tx) => insertEvents(tx, [late]));
@@ -99,7 +102,7 @@ describe("SearchEvents", () => {
     }
   });
 
-  test("has no data, and everything else", async () => {
+  test("returns every field except the data", async () => {
     const accepted = sketchEvent({
       id: "whole",
       source: "/ä:b",
@@ -148,7 +151,7 @@ describe("SearchEvents", () => {
     });
   });
 
-  test("takes a page size above 500 for 500, and 0 for 50", async () => {
+  test("caps the page size at 500 and defaults it to 50", async () => {
     const many = Array.from({ length: 501 }, (_, index) => sketchEvent({ offset: BigInt(index) }));
     await store(...many);
     try {
@@ -159,7 +162,7 @@ describe("SearchEvents", () => {
     }
   });
 
-  test.each(PROTOCOLS)("tells every fault of a request at once, by %s", async (protocol) => {
+  test.each(PROTOCOLS)("reports every violation at once, over %s", async (protocol) => {
     const { search } = createClients(weir.baseUrl, token, protocol);
     const request = { filter: 'typ = "a"', orderBy: "id", pageSize: -1, pageToken: "made-up" };
     const refusal = await rejectionOf(search.searchEvents(request));
@@ -172,7 +175,7 @@ describe("SearchEvents", () => {
     ]);
   });
 
-  test("refuses a token of another order, and one that was altered", async () => {
+  test("rejects a token that was modified or belongs to another order", async () => {
     const { nextPageToken } = await clients.search.searchEvents({ orderBy: "time", pageSize: 1 });
     const letter = nextPageToken[8] === "A" ? "B" : "A";
     const altered = `${nextPageToken.slice(0, 8)}${letter}${nextPageToken.slice(9)}`;
@@ -187,7 +190,7 @@ describe("SearchEvents", () => {
     }
   });
 
-  test("is a GET that may be repeated, by Connect", async () => {
+  test("supports Connect GET requests", async () => {
     const url = new URL(`${weir.baseUrl}/weir.v1.SearchService/SearchEvents`);
     url.search = new URLSearchParams({
       connect: "v1",
@@ -209,12 +212,12 @@ describe("GetEvent", () => {
   const plain = (data: Uint8Array): EventData => ({ bytes: data, protoType: undefined });
 
   test.each<[string, EventData | undefined, string | undefined]>([
-    ["none", undefined, undefined],
+    ["absent", undefined, undefined],
     ["empty", plain(bytes("")), "textData"],
     ["JSON, byte for byte", plain(bytes('{"n":1.0, "b":123456789012345678901}\r\n')), "textData"],
     ["text with a byte order mark", plain(bytes("\ufeffa")), "textData"],
     ["text with a NUL", plain(bytes("a\0b")), "textData"],
-    ["no UTF-8", plain(new Uint8Array([0xff, 0xfe, 0x00])), "binaryData"],
+    ["invalid UTF-8", plain(new Uint8Array([0xff, 0xfe, 0x00])), "binaryData"],
     ["half a character", plain(new Uint8Array([0x61, 0xc3])), "binaryData"],
     ["a surrogate in UTF-8", plain(new Uint8Array([0xed, 0xa0, 0x80])), "binaryData"],
     [
@@ -222,7 +225,7 @@ describe("GetEvent", () => {
       { bytes: new Uint8Array([8, 1]), protoType: "type.googleapis.com/a.B" },
       "protoData",
     ],
-  ])("gives data that are %s", async (_, data, kind) => {
+  ])("returns data that is %s", async (_, data, kind) => {
     const stored = withData(data);
     await store(stored);
     const { event } = await createClients(weir.baseUrl, token, "gRPC").search.getEvent({
@@ -237,7 +240,7 @@ describe("GetEvent", () => {
     expect(found?.case === "protoData" ? found.value.typeUrl : undefined).toBe(data?.protoType);
   });
 
-  test("gives a protobuf payload as binary data to who speaks JSON, also where its bytes could be text", async () => {
+  test("returns a protobuf payload as binary data to a JSON client, even if it is valid text", async () => {
     const stored = withData({ bytes: bytes("\n\u0005hello"), protoType: "type.googleapis.com/a.B" });
     await store(stored);
     const { search } = createClients(weir.baseUrl, token, "Connect JSON");
@@ -245,7 +248,7 @@ describe("GetEvent", () => {
     expect(event?.cloudEvent?.data).toEqual({ case: "binaryData", value: bytes("\n\u0005hello") });
   });
 
-  test("gives a protobuf payload as its bytes where the caller speaks JSON, and its type beside it", async () => {
+  test("returns a protobuf payload to a JSON client as bytes with a separate type URL", async () => {
     const stored = withData({ bytes: new Uint8Array([8, 200]), protoType: "type.googleapis.com/a.B" });
     await store(stored);
     const { search } = createClients(weir.baseUrl, token, "Connect JSON");
@@ -267,7 +270,7 @@ describe("GetEvent", () => {
     expect(await posted.json()).toMatchObject({ event: { cloudEvent: { binaryData: "CMg=" } } });
   });
 
-  test("gives the one that was accepted first, the times of the others, and any by its time", async () => {
+  test("returns the first accepted event with the times of the others, or any of them by time", async () => {
     const times = ["2026-11-20T00:00:00.000002Z", "2026-11-20T00:00:00.000001Z", "2026-11-19T00:00:00Z"];
     const stored = times.map((time, index) =>
       sketchEvent({
@@ -286,7 +289,7 @@ describe("GetEvent", () => {
     const others = [at("2026-11-19T00:00:00Z", 0), at("2026-11-20T00:00:00Z", 1_000)];
     expect(first.otherTimes.map(({ seconds, nanos }) => ({ seconds, nanos }))).toEqual(others);
 
-    // To the microsecond: what is below one does not tell events apart.
+    // Times are compared to the microsecond; nanoseconds are ignored.
     const second = await clients.search.getEvent({ name, time: at("2026-11-20T00:00:00Z", 1_999) });
     expect(second.event?.timeText).toBe(times[1]);
     expect(second.otherTimes).toHaveLength(2);
@@ -294,7 +297,7 @@ describe("GetEvent", () => {
     expect(refusal).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
   });
 
-  test.each(PROTOCOLS)("says what is not there, and what cannot be, by %s", async (protocol) => {
+  test.each(PROTOCOLS)("distinguishes missing events from invalid requests, over %s", async (protocol) => {
     const { search } = createClients(weir.baseUrl, token, protocol);
     for (const name of ["events/%2Fs:nowhere", "events/%00:%00"]) {
       const refusal = await rejectionOf(search.getEvent({ name }));
@@ -302,7 +305,7 @@ describe("GetEvent", () => {
       expect(refusal.message).toContain(name);
     }
     const time = { seconds: 253_402_300_800n, nanos: 0 };
-    // JSON cannot even write such a time.
+    // The JSON encoding cannot represent this time.
     const request = protocol === "Connect JSON" ? { name: "events/a" } : { name: "events/a", time };
     const refusal = await rejectionOf(search.getEvent(request));
     expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_NAME" });
@@ -321,7 +324,7 @@ describe("GetEvent", () => {
     "events/a b:c",
     "events/%zz:a",
     "events/%ff:a",
-  ])("refuses the name %j", async (name) => {
+  ])("rejects the name %j", async (name) => {
     expect(await rejectionOf(clients.search.getEvent({ name }))).toMatchObject({ reason: "INVALID_NAME" });
   });
 });

@@ -10,7 +10,7 @@ import { before, retirePartitions } from "#postgres/schema/retention.ts";
 import { rejectionOf } from "../clients.ts";
 import { openTail, placeOf, storedPlace, useTails } from "./tailing.ts";
 
-/** The smallest ring there may be: 256 events without data. */
+/** Uses the smallest allowed ring, which holds 256 events without data. */
 const suite = useTails({
   env: {
     WEIR_TAIL_RING: "1MiB",
@@ -22,7 +22,7 @@ const suite = useTails({
 const cleanUp: (() => void)[] = [];
 afterEach(async () => {
   for (const each of cleanUp.splice(0)) each();
-  // A slot that is not given back would be missed by the tests after it.
+  // A leaked slot would affect the following tests.
   const isFree = async (): Promise<boolean> =>
     (await suite.metric("weir_tail_streams")) + (await suite.metric("weir_tail_ring_size")) === 0;
   await vi.waitUntil(isFree, { timeout: 20_000 });
@@ -43,7 +43,7 @@ async function storeMany(source: string, count: number, size = 0): Promise<reado
 
 const ENVELOPE = Buffer.alloc(5);
 
-/** The body of a request for a tail, in JSON. */
+/** Encodes a TailEvents request body as Connect JSON. */
 function bodyOf(message: object): Buffer {
   const json = Buffer.from(JSON.stringify(message));
   const envelope = Buffer.from(ENVELOPE);
@@ -57,7 +57,7 @@ const headers = (): Record<string, string> => ({
   "content-type": "application/connect+json",
 });
 
-/** A tail over HTTP/1.1 whose client takes the head of the answer and nothing more. */
+/** Opens a tail over HTTP/1.1 whose client reads the response headers and nothing else. */
 async function openStalled(message: object = {}): Promise<ClientRequest> {
   const call = request(`${suite.weir.baseUrl}${PATH}`, {
     method: "POST",
@@ -88,40 +88,37 @@ async function openStalledH2(
   return stream;
 }
 
-describe("a tail that is slow", () => {
+describe("a slow tail", () => {
   test.each([
     ["Connect binary", 0],
     ["gRPC", 0],
     ["Connect binary", 5_000],
-  ] as const)(
-    "gets every event late and in order, by %s, with payloads of %d bytes",
-    async (protocol, size) => {
-      const source = `/slow/${protocol.replace(" ", "")}/${size}`;
-      const filter = `source = "${source}"`;
-      await using tail = await openTail(suite.clientsBy(protocol), { filter, withData: true });
-      const expected = await storeMany(source, 4_000, size);
-      const seen = (await tail.events(expected.length)).map(placeOf);
-      for (const partition of ["0", "1", "2"]) {
-        const own = (places: readonly string[]): string[] =>
-          places.filter((place) => place.startsWith(`${partition}:`));
-        expect(own(seen)).toEqual(own(expected));
-      }
-      const [next] = await storeMany(source, 1);
-      expect((await tail.events(1)).map(placeOf)).toEqual([next]);
-    },
-  );
+  ] as const)("receives every event in order over %s, with payloads of %d bytes", async (protocol, size) => {
+    const source = `/slow/${protocol.replace(" ", "")}/${size}`;
+    const filter = `source = "${source}"`;
+    await using tail = await openTail(suite.clientsBy(protocol), { filter, withData: true });
+    const expected = await storeMany(source, 4_000, size);
+    const seen = (await tail.events(expected.length)).map(placeOf);
+    for (const partition of ["0", "1", "2"]) {
+      const own = (places: readonly string[]): string[] =>
+        places.filter((place) => place.startsWith(`${partition}:`));
+      expect(own(seen)).toEqual(own(expected));
+    }
+    const [next] = await storeMany(source, 1);
+    expect((await tail.events(1)).map(placeOf)).toEqual([next]);
+  });
 
-  test("reads the store once the ring has moved on", async () => {
+  test("reads from the database once the ring has moved on", async () => {
     const before = await suite.metric('weir_tail_events_total{source="store"}');
     await using tail = await openTail(suite.clientsBy("gRPC"), { filter: "source = /store", withData: true });
     const expected = await storeMany("/store", 4_000, 2_000);
     expect((await tail.events(4_000)).map(placeOf).toSorted()).toEqual([...expected].toSorted());
-    // How many depends on how much is buffered on the way.
+    // The exact number depends on network buffering.
     expect(await suite.metric('weir_tail_events_total{source="store"}')).toBeGreaterThan(before);
   });
 
-  test("is moved to the newest where it asked for that, with a gap that says what it missed", async () => {
-    // Of HTTP/2's windows little is on its way.
+  test("skips ahead with ON_LAG_SKIP and reports the gap", async () => {
+    // HTTP/2 flow control keeps little data in transit.
     await using tail = await openTail(suite.clientsBy("gRPC"), {
       filter: "source = /skip",
       onLag: OnLag.SKIP,
@@ -132,24 +129,24 @@ describe("a tail that is slow", () => {
     let gap = await tail.next();
     const before: string[] = [];
     for (; gap.case === "batch"; gap = await tail.next()) before.push(...gap.value.events.map(placeOf));
-    if (gap.case !== "gap") throw new Error(`not expected: ${String(gap.case)}`);
+    if (gap.case !== "gap") throw new Error(`Unexpected message: ${String(gap.case)}`);
     expect(gap.value.reason).toBe("LAG");
-    // It was moved while they were being stored; what was stored since comes after.
+    // The tail skipped while events were still being stored. The later ones follow the gap.
     const since = 16_000 - before.length - Number(gap.value.missed);
     expect(Number(gap.value.missed)).toBeGreaterThan(10_000);
     const after = (await tail.events(since)).map(placeOf);
     const [next] = await storeMany("/skip", 1);
     expect((await tail.events(1)).map(placeOf)).toEqual([next]);
-    // What was passed by is there to be read, from where the gap begins.
+    // The skipped events can be read from the start of the gap.
     await using reader = await openTail(suite.clients, {
       filter: "source = /skip",
       start: { case: "cursor", value: gap.value.fromCursor },
     });
-    // Partitions keep their order, not each other's: the newest event need not be the last.
+    // Order is only kept within a partition, so the newest event need not come last.
     const read = (await reader.events(16_001 - before.length)).map(placeOf);
     expect(read).toEqual(expect.arrayContaining([...after, next!]));
     expect([...before, ...read].toSorted()).toEqual([...missed, next!].toSorted());
-    // Who comes back from far behind is moved too, and who is a little behind is not.
+    // A client that reconnects from far behind also skips.
     await using back = await openTail(suite.clients, {
       start: { case: "cursor", value: cursor },
       onLag: OnLag.SKIP,
@@ -157,7 +154,7 @@ describe("a tail that is slow", () => {
     expect((await back.next()).case).toBe("gap");
   }, 60_000);
 
-  test("reads what it missed where that is little, though it may be moved", async () => {
+  test("catches up despite ON_LAG_SKIP if it is only slightly behind", async () => {
     await using tail = await openTail(suite.clients, { filter: "source = /little" });
     const { cursor } = tail;
     const expected = await storeMany("/little", 3_000);
@@ -169,7 +166,7 @@ describe("a tail that is slow", () => {
     expect((await back.events(3_000)).map(placeOf).toSorted()).toEqual([...expected].toSorted());
   });
 
-  test("costs the server no memory, be they a thousand, and its slot returns when it vanishes", async () => {
+  test("does not grow the server's memory, even with a thousand stalled clients", async () => {
     const source = "/stalled";
     const filter = `source = "${source}"`;
     await using witness = await openTail(suite.clients, { filter });
@@ -182,11 +179,11 @@ describe("a tail that is slow", () => {
     expect(await suite.metric("weir_tail_streams")).toBe(1_001);
     let [early, most] = [0, 0];
     for (let round = 0; round < 12; round += 1) {
-      // Each round is 2 MB for every one of them.
+      // Each round is 2 MB for every tail.
       const places = await storeMany(source, 200, 10_000);
       expect((await witness.events(200)).map(placeOf).toSorted()).toEqual([...places].toSorted());
       const memory = await suite.metric("process_memory_usage");
-      // What their sockets take comes first.
+      // The first rounds fill the socket buffers.
       if (round < 6) early = Math.max(early, memory);
       else most = Math.max(most, memory);
     }
@@ -194,8 +191,8 @@ describe("a tail that is slow", () => {
   }, 120_000);
 });
 
-describe("the place of a tail is given up", () => {
-  test("when its client vanishes, over HTTP/1.1", async () => {
+describe("a tail's slot is released", () => {
+  test("when its client disconnects, over HTTP/1.1", async () => {
     const calls = await Promise.all([openStalled(), openStalled()]);
     expect(await suite.metric("weir_tail_streams")).toBe(2);
     calls[0].destroy();
@@ -206,8 +203,8 @@ describe("the place of a tail is given up", () => {
 
   test.each([
     ["by RST_STREAM", (stream: http2.ClientHttp2Stream) => stream.close(http2.constants.NGHTTP2_CANCEL)],
-    ["with its connection", (stream: http2.ClientHttp2Stream) => stream.session?.destroy()],
-  ])("when its client vanishes while it is stalled, over HTTP/2, %s", async (_, vanish) => {
+    ["by closing the connection", (stream: http2.ClientHttp2Stream) => stream.session?.destroy()],
+  ])("when a stalled client disconnects over HTTP/2 %s", async (_, vanish) => {
     const session = http2.connect(suite.weir.baseUrl);
     cleanUp.push(() => session.destroy());
     const stream = await openStalledH2(session, "source = /h2");
@@ -217,21 +214,21 @@ describe("the place of a tail is given up", () => {
     await expect.poll(() => suite.metric("weir_tail_streams"), { timeout: 10_000 }).toBe(0);
   });
 
-  test("when its client vanishes while nothing is to be sent but heartbeats, over HTTP/2", async () => {
+  test("when an idle client disconnects over HTTP/2", async () => {
     const session = http2.connect(suite.weir.baseUrl);
     await openStalledH2(session, "source = /h2/idle", { heartbeatInterval: "1s" });
     session.destroy();
     await expect.poll(() => suite.metric("weir_tail_streams"), { timeout: 10_000 }).toBe(0);
   });
 
-  test("when it is refused", async () => {
+  test("when the request is rejected", async () => {
     await rejectionOf(suite.clients.tail.tailEvents({ filter: "typ = x" })[Symbol.asyncIterator]().next());
     expect(await suite.metric("weir_tail_streams")).toBe(0);
   });
 });
 
-describe("a place from which retention has removed events", () => {
-  test("is refused with the oldest cursor that works, or is a gap where that was asked for", async () => {
+describe("a cursor that retention has passed", () => {
+  test("is rejected with the oldest valid cursor, or yields a gap with ON_LAG_SKIP", async () => {
     const old = {
       acceptTime: Date.now() - 200 * 86_400_000,
       time: new Date(Date.now() - 200 * 86_400_000).toISOString(),
@@ -246,10 +243,10 @@ describe("a place from which retention has removed events", () => {
       { source: "/old", partition: 7 },
     );
     expect((await tail.events(5)).map(placeOf)).toHaveLength(5);
-    // The ring must not reach back to it.
+    // Push those events out of the ring.
     await storeMany("/other", 1_000);
     const now = new Date();
-    // As the worker does; the old ones are in the default partition until their month is made.
+    // The old events stay in the default partition until their monthly partition is created, as the worker would do.
     const month = old.time.slice(0, 7);
     const { ensureMonth } = await import("#postgres/schema/partitions.ts");
     await ensureMonth(suite.db, month);
@@ -263,7 +260,7 @@ describe("a place from which retention has removed events", () => {
     const start = { case: "cursor", value: cursor } as const;
     const expired = async (request: object) =>
       rejectionOf(suite.clients.tail.tailEvents(request)[Symbol.asyncIterator]().next());
-    // How far retention has come is looked up every few seconds.
+    // The server caches the retention floor for a few seconds.
     await expect
       .poll(async () => (await expired({ start }).catch(() => undefined))?.reason, { timeout: 15_000 })
       .toBe("CURSOR_EXPIRED");
@@ -274,7 +271,7 @@ describe("a place from which retention has removed events", () => {
       filter: "source = /old",
       start: { case: "cursor", value: oldest },
     });
-    // Of partition 6 what was removed reaches up to the third; of 7 nothing is.
+    // Retention removed events up to offset 2 of partition 6, and none from partition 7.
     expect((await works.events(2)).map(placeOf).toSorted()).toEqual(["6:3", "7:0"]);
 
     await using skipping = await openTail(suite.clients, {
@@ -283,7 +280,7 @@ describe("a place from which retention has removed events", () => {
       onLag: OnLag.SKIP,
     });
     const gap = await skipping.next();
-    if (gap.case !== "gap") throw new Error(`not expected: ${String(gap.case)}`);
+    if (gap.case !== "gap") throw new Error(`Unexpected message: ${String(gap.case)}`);
     expect([gap.value.reason, gap.value.missed, gap.value.cursor]).toEqual(["EXPIRED", 3n, oldest]);
     expect((await skipping.events(2)).map(placeOf).toSorted()).toEqual(["6:3", "7:0"]);
   }, 60_000);

@@ -8,7 +8,7 @@ import { silentLogger } from "../../support/logger.ts";
 
 const suite = useDatabase();
 
-test("that new events cannot be read for tails is logged once, however often it is tried, and that they can again", async () => {
+test("logs repeated read failures once, and logs the recovery", async () => {
   await using proxy = await createProxy(suite.url);
   await using database = openDatabase(proxy.url);
   const connect = vi.spyOn(database.pool, "connect");
@@ -42,7 +42,7 @@ test("that new events cannot be read for tails is logged once, however often it 
   passed(4n);
   await expect.poll(() => reader.ring.end).toEqual(new Map([[0, 4n]]));
   expect(lines).toEqual([
-    "New events cannot be read for tails at the moment; tried again soon",
-    "New events are read for tails again",
+    "Failed to read new events for tails; retrying",
+    "Reading new events for tails has recovered",
   ]);
 });

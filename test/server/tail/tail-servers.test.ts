@@ -13,7 +13,7 @@ import { type Clients, createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
 import { createStore, groupOf, openTail, placeOf, storedPlace, type TailRequest } from "./tailing.ts";
 
-/** Sends events in batches, with clocks that are up to an hour wrong, and answers once they are stored. */
+/** Sends events in batches, with times up to an hour off, and waits until they are stored. */
 async function send({ ingest }: Clients, source: string, count: number): Promise<void> {
   for (let done = 0; done < count; done += 200) {
     const events = Array.from({ length: Math.min(200, count - done) }, (_, index) => {
@@ -29,7 +29,7 @@ async function send({ ingest }: Clients, source: string, count: number): Promise
   }
 }
 
-/** Reads a tail until it has so many events or ends, and answers the cursor to go on with. */
+/** Reads a tail until it has `count` events or ends, and returns the cursor to resume from. */
 async function readSome(
   clients: Clients,
   request: TailRequest,
@@ -46,13 +46,13 @@ async function readSome(
       ({ cursor } = tail);
     }
   } catch {
-    // The server has gone; the cursor of the last message is good anywhere.
+    // The server stopped. The last cursor is valid on any server.
   }
   await tail[Symbol.asyncDispose]();
   return cursor;
 }
 
-test("tails see each event exactly once and in order, across the end of a server and on another one", async () => {
+test("tails see each event exactly once and in order while switching servers and during a shutdown", async () => {
   const secret = randomBytes(32).toString("hex");
   await using first = await startWeir({ workers: true, env: { WEIR_JWT_SECRET: secret } });
   await using second = await startWeir({
@@ -75,7 +75,7 @@ test("tails see each event exactly once and in order, across the end of a server
   const COUNT = 4_000;
   const filter = "source = /many";
   const { cursor } = await openTail(one);
-  // Each goes from server to server, at places of its own; the last ones lose the first server under their feet.
+  // Each tail switches servers at different points. The first server stops while some are connected to it.
   const tails = Array.from({ length: 6 }, async (_, index) => {
     const seen: Event[] = [];
     let at = cursor;
@@ -103,7 +103,7 @@ test("tails see each event exactly once and in order, across the end of a server
   }
 }, 180_000);
 
-test("while PostgreSQL is away a tail is alive, and goes on where it was; none can be opened", async () => {
+test("during a PostgreSQL outage an open tail survives and resumes, but one that needs a query cannot open", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   await using proxy = await createProxy(database.url);
@@ -119,7 +119,7 @@ test("while PostgreSQL is away a tail is alive, and goes on where it was; none c
   await tail.heartbeat();
   await tail.heartbeat();
 
-  // The one that there is shows where the log stands, so another one opens; with a place that it does not know it cannot.
+  // The open tail keeps the log's end known, so only a start position that needs a query fails.
   const opened = clients.tail
     .tailEvents({ start: { case: "last", value: 1 } })
     [Symbol.asyncIterator]()
@@ -136,7 +136,7 @@ test("while PostgreSQL is away a tail is alive, and goes on where it was; none c
   for (const each of [tail, another])
     expect((await each.events(1)).map(placeOf)).toEqual(after.map(storedPlace));
 
-  // A server that stops says so.
+  // Stopping the server ends the stream with SHUTTING_DOWN.
   const ended = rejectionOf(tail.next());
   await weir.server.stop();
   expect(await ended).toMatchObject({ code: Code.Unavailable, reason: "SHUTTING_DOWN" });

@@ -13,12 +13,12 @@ const DAY_MS = 86_400_000;
 
 const fromTime = (time: number) => ({ case: "fromTime" as const, value: timestampFromMs(time) });
 
-/** As ClearCheckpoints does, once no tail is open any more or while one is. */
+/** Clears the checkpoints as ClearCheckpoints does. */
 const clear = () => transaction(suite.db, (tx) => clearCheckpoints(tx, groupOf(suite.weir)));
 const untilNobodyFollows = () => expect.poll(() => suite.metric("weir_tail_streams")).toBe(0);
 
-// The first, for a server remembers for some seconds how far retention has come.
-test("a time after all that retention has removed is good, be nothing left from before it", async () => {
+// Must run first, because the server caches the retention floor for a few seconds.
+test("from_time is valid after the last removed event, even if no earlier event remains", async () => {
   const removed = Date.now() - 200 * DAY_MS;
   const time = new Date(removed).toISOString();
   const own = { source: "/retired", partition: 6 };
@@ -40,10 +40,10 @@ test("a time after all that retention has removed is good, be nothing left from 
 });
 
 test.each([
-  ["as they came", 1],
-  ["all at once, from the log", 2],
+  ["as they arrived", 1],
+  ["all at once from Kafka", 2],
 ])(
-  "a time is one place for the first stream and the next, with replays after it, of events stored %s",
+  "from_time and its cursor give the same events, including later replays, for events stored %s",
   async (how, partition) => {
     const base = Date.now() - 3_000_000;
     const stored = await storeSeen(
@@ -51,11 +51,11 @@ test.each([
       ...Array.from({ length: 200 }, (_, index) => ({
         source: "/replayed",
         partition,
-        // A replayed record keeps the time at which it was accepted first.
+        // A replayed record keeps its original accept time.
         acceptTime: base + index * 10_000 - (index >= 100 && index < 120 ? 7 * DAY_MS : 0),
       })),
     );
-    if (how === "as they came")
+    if (how === "as they arrived")
       await suite.db.pool.query(
         `update events.event set stored_at = to_timestamp($1::float8 / 1000) + "offset" * interval '10 s'
        where topic = $2 and partition = $3`,
@@ -71,14 +71,14 @@ test.each([
   },
 );
 
-test("the newest are as many as were asked for, whatever the times at which they were accepted", async () => {
+test("last returns the requested number of events even if accept times are out of order", async () => {
   const base = Date.now() - 60_000;
   const at = (partition: number, seconds: number) => ({
     source: "/disorder",
     partition,
     acceptTime: base + seconds * 1_000,
   });
-  // The second was accepted long before the first, and stands after it.
+  // The second event was accepted long before the first but has the higher offset.
   const stored = await storeSeen(suite, at(3, 10), at(3, 1), at(7, 5), at(7, 6));
   await using tail = await openTail(suite.clients, {
     filter: "source = /disorder",
@@ -89,11 +89,11 @@ test("the newest are as many as were asked for, whatever the times at which they
   expect((await tail.events(3)).map(placeOf)).toEqual(expected);
 });
 
-test("cleared checkpoints hide nothing and repeat nothing, for a tail that begins then and one that is open", async () => {
+test("clearing checkpoints neither hides nor repeats events, for new and open tails", async () => {
   const own = { source: "/cleared", partition: 4 };
   const request: TailRequest = { filter: "source = /cleared" };
   await suite.store(own, own, own);
-  // The topic was made anew once.
+  // Simulate a recreated topic.
   await suite.db.pool.query(
     `update consumer.checkpoint set next_offset = 0, high_water = 0, generation = generation + 1, log_id = null,
       log_since = clock_timestamp() where topic = $1 and partition = 4`,
@@ -107,7 +107,7 @@ test("cleared checkpoints hide nothing and repeat nothing, for a tail that begin
   expect((await first.events(1)).map(placeOf)).toEqual([storedPlace(resumed!)]);
 
   await clear();
-  // Once this is shown, the server has seen that they are cleared.
+  // Once this event arrives, the server has seen the cleared checkpoints.
   const beside = await suite.store({ ...own, partition: 5 });
   expect((await first.events(1)).map(placeOf)).toEqual(beside.map(storedPlace));
   const next = await suite.store(own);

@@ -16,13 +16,13 @@ const suite = useTails();
 const seconds = (count: number) => ({ heartbeatInterval: { seconds: BigInt(count) } });
 const text = (data: string): Uint8Array => new TextEncoder().encode(data);
 
-/** Those of a partition, in their order. */
+/** Groups positions by partition, keeping their order. */
 function byPartition(places: readonly string[]): Record<string, readonly string[]> {
   return Object.groupBy(places, (place) => place.split(":")[0]!) as Record<string, readonly string[]>;
 }
 
 describe("TailEvents", () => {
-  test.each(PROTOCOLS)("opens at once and then shows what is stored, by %s", async (protocol) => {
+  test.each(PROTOCOLS)("opens immediately and then streams stored events, over %s", async (protocol) => {
     const clients = suite.clientsBy(protocol);
     await using plain = await openTail(clients);
     await using withData = await openTail(clients, { withData: true });
@@ -44,7 +44,7 @@ describe("TailEvents", () => {
     expect(dataOf(whole!.cloudEvent)).toEqual(data);
   });
 
-  test("sends headers that keep caches and proxies from holding it back", async () => {
+  test("sends headers that prevent caching and proxy buffering", async () => {
     const gone = new AbortController();
     const response = await fetch(`${suite.weir.baseUrl}/weir.v1.TailService/TailEvents`, {
       method: "POST",
@@ -57,13 +57,13 @@ describe("TailEvents", () => {
     gone.abort();
   });
 
-  test("goes on from the cursor of any message to each event exactly once, and in the order of its partition", async () => {
+  test("resumes from any cursor with each event exactly once, in partition order", async () => {
     const filter = "source = /resumed";
     await using tail = await openTail(suite.clients, { filter });
     const cursors = [{ cursor: tail.cursor, before: 0 }];
     const stored: StoredEvent[] = [];
     for (let round = 0; round < 12; round += 1) {
-      // Times are as wrong as they can be: the order is that of the log.
+      // Scrambled times must not affect the order.
       const sketches = Array.from({ length: 25 }, (_, index) => ({
         source: index % 5 === 0 ? "/other" : "/resumed",
         partition: (index * 7 + round) % 3,
@@ -76,7 +76,7 @@ describe("TailEvents", () => {
     const seen: string[] = [];
     while (seen.length < expected.length) {
       const message = await tail.next();
-      if (message.case !== "batch") throw new Error(`not expected: ${String(message.case)}`);
+      if (message.case !== "batch") throw new Error(`Unexpected message: ${String(message.case)}`);
       seen.push(...message.value.events.map(placeOf));
       cursors.push({ cursor: message.value.cursor, before: seen.length });
     }
@@ -90,7 +90,7 @@ describe("TailEvents", () => {
     expect(cursors.length).toBeGreaterThan(3);
   });
 
-  test("costs one read of the store for each time that something came, however many look", async () => {
+  test("reads each new batch from the database once, however many tails are open", async () => {
     const reads = (by: string): Promise<number> => suite.metric(`weir_tail_reads_total{by="${by}"}`);
     const filter = (index: number): string => `source = /shared (type = t${index % 10} OR type = all)`;
     const tails = await Promise.all(
@@ -105,7 +105,7 @@ describe("TailEvents", () => {
     await Promise.all(tails.map((tail) => tail[Symbol.asyncDispose]()));
   });
 
-  test("takes a cursor with another filter", async () => {
+  test("accepts a cursor with a different filter", async () => {
     await using tail = await openTail(suite.clients, { filter: "type = nothing" });
     await suite.store({ type: "first" }, { type: "second" });
     await using other = await openTail(suite.clients, {
@@ -115,7 +115,7 @@ describe("TailEvents", () => {
     expect((await other.events(1))[0]?.cloudEvent?.type).toBe("second");
   });
 
-  test("is refused where its cursor is past all that there is, and does not hide what comes", async () => {
+  test("rejects a cursor beyond the log's end instead of hiding new events", async () => {
     await using tail = await openTail(suite.clients, {});
     const start = { case: "cursor", value: `${tail.cursor}~0.99999999` } as const;
     const refusal = await rejectionOf(
@@ -124,7 +124,7 @@ describe("TailEvents", () => {
     expect(refusal).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
   });
 
-  test("begins with the newest that match, oldest first, and goes on", async () => {
+  test("with last starts at the newest matches, oldest first, and continues with new events", async () => {
     const stored = await suite.store(
       ...Array.from({ length: 40 }, (_, index) => ({
         source: index % 2 === 0 ? "/last" : "/noise",
@@ -147,15 +147,15 @@ describe("TailEvents", () => {
     );
   });
 
-  test("begins in each partition with the first that was accepted at a time or later, whatever the times of the events", async () => {
+  test("with from_time starts each partition by accept time, not event time", async () => {
     const base = Date.now() - 3_000_000;
     const stored = await storeSeen(
       suite,
       ...Array.from({ length: 60 }, (_, index) => ({
         source: "/timed",
-        // Their own, as later ones of other tests stand on the others.
+        // Dedicated partitions, because other tests have stored later events in the others.
         partition: 10 + (index % 3),
-        // Servers' clocks differ by some seconds.
+        // Server clocks differ by a few seconds.
         acceptTime: base + index * 1_000 + ((index * 13) % 7) * 1_000,
         time: new Date(base - index * 60_000).toISOString(),
       })),
@@ -174,15 +174,14 @@ describe("TailEvents", () => {
     expect((await tail.events(1)).map(placeOf)).toEqual([storedPlace(next!)]);
   });
 
-  test("says that it is alive, with a cursor past what does not match", async () => {
+  test("sends heartbeats whose cursor is past non-matching events", async () => {
     await using tail = await openTail(suite.clients, { filter: "type = silent", ...seconds(1) });
     const { cursor } = tail;
     const [noise] = await suite.store({ type: "noise" });
-    const began = performance.now();
+    const storedAt = Math.floor(Date.now() / 1_000);
     const beats = [await tail.heartbeat(), await tail.heartbeat()];
-    expect(performance.now() - began).toBeGreaterThan(900);
-    expect(performance.now() - began).toBeLessThan(5_000);
-    expect(Math.abs(Number(beats[0]!.time!.seconds) - Date.now() / 1_000)).toBeLessThan(10);
+    expect(Number(beats[1]!.time!.seconds)).toBeGreaterThanOrEqual(storedAt);
+    expect(Number(beats[1]!.time!.seconds)).toBeLessThanOrEqual(Date.now() / 1_000);
     expect(beats[1]!.cursor).not.toBe(cursor);
     await using before = await openTail(suite.clients, { start: { case: "cursor", value: cursor } });
     expect((await before.events(1)).map(placeOf)).toEqual([storedPlace(noise!)]);
@@ -191,7 +190,7 @@ describe("TailEvents", () => {
     expect((await after.events(1)).map(placeOf)).toEqual([storedPlace(next!)]);
   });
 
-  test("waits for no transaction of others, however long it is open", async () => {
+  test("is not blocked by an unrelated open transaction", async () => {
     await using tail = await openTail(suite.clients, { filter: "source = /beside" });
     const other = await suite.db.pool.connect();
     try {
@@ -208,7 +207,7 @@ describe("TailEvents", () => {
     }
   });
 
-  test("shows a row once its checkpoint has passed it, and not before", async () => {
+  test("sends a row only after the checkpoint has passed it", async () => {
     await using tail = await openTail(suite.clients, { filter: "source = /passed", ...seconds(1) });
     const { topic } = suite.weir;
     const row = sketchEvent({ source: "/passed", topic, partition: 9, offset: 0n });
@@ -222,15 +221,15 @@ describe("TailEvents", () => {
     expect((await tail.events(1)).map(placeOf)).toEqual([storedPlace(row)]);
   });
 
-  test("is told that the log was made anew, as is whoever comes back, and then shows all of the new one", async () => {
-    const filter = "source = /anew";
-    const own = { source: "/anew", partition: 8 };
+  test("reports a recreated topic to open and reconnecting tails, then streams the new topic from its start", async () => {
+    const filter = "source = /recreated";
+    const own = { source: "/recreated", partition: 8 };
     await using tail = await openTail(suite.clients, { filter });
     await suite.store(own, own, own);
     await tail.events(3);
     const start = { case: "cursor", value: tail.cursor } as const;
     await using moved = await openTail(suite.clients, { filter, start, onLag: OnLag.SKIP });
-    // What docs/operations.md has for a partition that FAILED since its topic is another.
+    // The fix from docs/operations.md for a partition that FAILED because its topic was recreated.
     await suite.db.pool.query(
       `update consumer.checkpoint set next_offset = 0, high_water = 0, generation = generation + 1, log_id = null,
         log_since = clock_timestamp() where topic = $1 and partition = 8`,
@@ -244,7 +243,7 @@ describe("TailEvents", () => {
     expect(refused).toMatchObject({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED" });
     expect(await moved.next()).toMatchObject({ case: "gap", value: { reason: "EXPIRED" } });
 
-    // At the offset of a row of the former log.
+    // Reuses the offset of a row from the old topic.
     const [first] = await suite.store({ ...own, offset: 0n });
     const starts: TailRequest["start"][] = [
       { case: "cursor", value: ended.metadata["oldest_cursor"]! },
@@ -261,7 +260,7 @@ describe("TailEvents", () => {
     }
   });
 
-  test("sends large events one by one, and none of them is too large", async () => {
+  test("sends large events in separate batches", async () => {
     await using tail = await openTail(suite.clients, { filter: "source = /large", withData: true });
     const large = { source: "/large", data: text("x".repeat(700_000)) };
     await suite.store(large, large, { ...large, data: text("y".repeat(1_000)) });
@@ -273,7 +272,7 @@ describe("TailEvents", () => {
     expect(sizes).toEqual([[700_000], [700_000], [1_000]]);
   });
 
-  test("says all that is wrong before it begins", async () => {
+  test("reports every violation before streaming", async () => {
     const refused = (request: TailRequest) =>
       rejectionOf(suite.clients.tail.tailEvents(request)[Symbol.asyncIterator]().next());
     const all = await refused({

@@ -19,23 +19,28 @@ import { silentLogger } from "../../support/logger.ts";
 import { startWeir, type Weir, type WeirOptions } from "../../support/weir.ts";
 import { type Clients, createClients, type Protocol } from "../clients.ts";
 
-/** What a tail is asked for. */
+/** A TailEvents request. */
 export type TailRequest = MessageInitShape<typeof TailEventsRequestSchema>;
 
-/** A Weir without workers, whose store a test fills as a worker would: so it knows what was stored when. */
+/**
+ * A Weir without workers. The test writes to the database as a worker would, so it controls what is stored and when.
+ */
 export interface TailSuite {
   readonly weir: Weir;
   readonly db: Database;
   readonly token: string;
   readonly clients: Clients;
   clientsBy(protocol: Protocol): Clients;
-  /** Stores events at the next offsets of their partitions (0 unless said otherwise), with the checkpoints, in one transaction. */
+  /**
+   * Stores events at the next offsets of their partitions (default 0) and advances the checkpoints in the same
+   * transaction.
+   */
   store(...sketches: readonly Partial<EventSketch>[]): Promise<readonly StoredEvent[]>;
-  /** A metric of the server by its name with labels. */
+  /** Reads a server metric by its name and labels. */
   metric(name: string): Promise<number>;
 }
 
-/** A suite's Weir. */
+/** Starts a Weir for the test file. */
 export function useTails(options: WeirOptions = {}): TailSuite {
   let weir: Weir;
   let db: Database;
@@ -68,7 +73,7 @@ export function useTails(options: WeirOptions = {}): TailSuite {
   };
 }
 
-/** Stores events of a Weir as its worker would. */
+/** Creates a function that stores events as a worker would. */
 export function createStore(suite: () => { readonly weir: Weir; readonly db: Database }): TailSuite["store"] {
   const ends = new Map<number, bigint>();
   return async (...sketches) => {
@@ -97,7 +102,7 @@ export function createStore(suite: () => { readonly weir: Weir; readonly db: Dat
   };
 }
 
-/** The consumer group of a Weir of the harness. */
+/** The persist consumer group of a test Weir. */
 export function groupOf({ topic }: Pick<Weir, "topic">): string {
   return topic.replace("events", "persist");
 }
@@ -108,15 +113,15 @@ async function metricOf({ baseUrl }: Pick<Weir, "baseUrl">, name: string): Promi
   return line === undefined ? 0 : Number(line.slice(name.length));
 }
 
-/** A tail as a test reads it. */
+/** An open tail, with helpers for reading it. */
 export interface OpenTail extends AsyncDisposable {
   /** The cursor of the last message. */
   readonly cursor: string;
-  /** The next message, of whichever kind. */
+  /** The next message of any kind. */
   next(): Promise<TailEventsResponse["message"]>;
-  /** The next events, so many of them; heartbeats are passed by. */
+  /** The next `count` events, skipping heartbeats. */
   events(count: number): Promise<readonly Event[]>;
-  /** The next heartbeat, where no event comes before it. */
+  /** The next heartbeat. Throws if another message comes first. */
   heartbeat(): Promise<TailHeartbeat>;
 }
 
@@ -133,7 +138,7 @@ export async function openTail(
     const { value, done } = await messages.next();
     if (done === true) throw new Error("The tail has ended.");
     const { message } = value;
-    if (message.value === undefined) throw new Error("A message says nothing.");
+    if (message.value === undefined) throw new Error("Received an empty message.");
     ({ cursor } = message.value);
     return message;
   };
@@ -148,7 +153,8 @@ export async function openTail(
       const found = rest.splice(0, count);
       while (found.length < count) {
         const message = await next();
-        if (message.case === "gap") throw new Error(`A gap of ${String(message.value.missed)}.`);
+        if (message.case === "gap")
+          throw new Error(`Unexpected gap of ${String(message.value.missed)} records.`);
         if (message.case === "batch") found.push(...message.value.events);
       }
       rest = found.splice(count);
@@ -156,7 +162,8 @@ export async function openTail(
     },
     async heartbeat() {
       const message = await next();
-      if (message.case !== "heartbeat") throw new Error(`A message that is ${String(message.case)}.`);
+      if (message.case !== "heartbeat")
+        throw new Error(`Expected a heartbeat, but received ${String(message.case)}.`);
       return message.value;
     },
     async [Symbol.asyncDispose]() {
@@ -166,7 +173,7 @@ export async function openTail(
   };
 }
 
-/** Waits until a tail has come to an offset of a partition where no event is left before it. */
+/** Reads heartbeats until the tail's cursor reaches an offset. Throws if an event arrives first. */
 export async function untilCome(
   tail: OpenTail,
   topic: string,
@@ -179,7 +186,10 @@ export async function untilCome(
   }
 }
 
-/** Stores events of one source, and waits until the server has seen them: a beginning in the past is looked for up to there. */
+/**
+ * Stores events from one source and waits until the server has seen them, because `last` and `from_time` only search up
+ * to that point.
+ */
 export async function storeSeen(
   suite: Pick<TailSuite, "clients" | "store">,
   ...sketches: readonly (Partial<EventSketch> & Pick<EventSketch, "source">)[]
@@ -190,12 +200,12 @@ export async function storeSeen(
   return events;
 }
 
-/** Where an event stands, as text. */
+/** Formats an event's position as "partition:offset". */
 export function placeOf({ position }: Pick<Event, "position">): string {
   return `${String(position?.partition)}:${String(position?.offset)}`;
 }
 
-/** As {@link placeOf}, for what was stored. */
+/** Like {@link positionOf}, for a stored event. */
 export function storedPlace({ position }: Pick<StoredEvent, "position">): string {
   return `${position.partition}:${position.offset}`;
 }

@@ -20,20 +20,20 @@ export const file_weir_v1_overview: GenFile = /*@__PURE__*/
   fileDesc("ChZ3ZWlyL3YxL292ZXJ2aWV3LnByb3RvEgd3ZWlyLnYxInIKEkdldE92ZXJ2aWV3UmVxdWVzdBIuCgpzdGFydF90aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAijgMKE0dldE92ZXJ2aWV3UmVzcG9uc2USLgoKc3RhcnRfdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLAoIZW5kX3RpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWNvdW50GAMgASgDEhMKC2Vycm9yX2NvdW50GAQgASgDEiUKCWhpc3RvZ3JhbRgFIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEiIKBXR5cGVzGAYgAygLMhMud2Vpci52MS5GYWNldFZhbHVlEiQKB3NvdXJjZXMYByADKAsyEy53ZWlyLnYxLkZhY2V0VmFsdWUSGQoRb3RoZXJfdHlwZXNfY291bnQYCCABKAMSGwoTb3RoZXJfc291cmNlc19jb3VudBgJIAEoAxIeCgZhbGVydHMYCiADKAsyDi53ZWlyLnYxLkV2ZW50EiwKCXN0YWxlbmVzcxgLIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbjJvCg9PdmVydmlld1NlcnZpY2USXAoLR2V0T3ZlcnZpZXcSGy53ZWlyLnYxLkdldE92ZXJ2aWV3UmVxdWVzdBocLndlaXIudjEuR2V0T3ZlcnZpZXdSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options, file_weir_v1_search]);
 
 /**
- * The request of GetOverview.
+ * Request for GetOverview.
  *
  * @generated from message weir.v1.GetOverviewRequest
  */
 export type GetOverviewRequest = Message<"weir.v1.GetOverviewRequest"> & {
   /**
-   * The first hour, by the events' time; cut down to the hour (UTC). Default: 24 hours before end_time.
+   * The start of the range by event time, rounded down to the hour (UTC). Defaults to 24 hours before end_time.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 1;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * The end, which does not belong to the range; raised to the next whole hour (UTC). Default: now.
+   * The exclusive end of the range, rounded up to the hour (UTC). Defaults to now.
    *
    * @generated from field: google.protobuf.Timestamp end_time = 2;
    */
@@ -48,86 +48,88 @@ export const GetOverviewRequestSchema: GenMessage<GetOverviewRequest> = /*@__PUR
   messageDesc(file_weir_v1_overview, 0);
 
 /**
- * What happened in the range.
+ * Response for GetOverview.
  *
  * @generated from message weir.v1.GetOverviewResponse
  */
 export type GetOverviewResponse = Message<"weir.v1.GetOverviewResponse"> & {
   /**
-   * The range that was summed up, in whole hours.
+   * The start of the range after rounding.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 1;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * Its end, which does not belong to it.
+   * The exclusive end of the range after rounding.
    *
    * @generated from field: google.protobuf.Timestamp end_time = 2;
    */
   endTime?: Timestamp | undefined;
 
   /**
-   * How many events.
+   * The number of events.
    *
    * @generated from field: int64 count = 3;
    */
   count: bigint;
 
   /**
-   * How many of them have a severity of ERROR or FATAL.
+   * The number of events with severity ERROR or FATAL.
    *
    * @generated from field: int64 error_count = 4;
    */
   errorCount: bigint;
 
   /**
-   * Over time, by severity, for the whole of the range: its intervals are an hour long at least. The first and the last may
-   * reach beyond the range; what lies there is not counted.
+   * Counts over time and by severity for the whole range, in intervals of at least one hour. The first and last
+   * intervals may extend beyond the range, but only count events inside it.
    *
    * @generated from field: weir.v1.Histogram histogram = 5;
    */
   histogram?: Histogram | undefined;
 
   /**
-   * The types that came most often, at most 20.
+   * The most frequent types, at most 20.
    *
    * @generated from field: repeated weir.v1.FacetValue types = 6;
    */
   types: FacetValue[];
 
   /**
-   * The sources that sent most, at most 20.
+   * The most frequent sources, at most 20.
    *
    * @generated from field: repeated weir.v1.FacetValue sources = 7;
    */
   sources: FacetValue[];
 
   /**
-   * How many events count for no type, and may be missing from the counts of types: an hour keeps 500 types apart.
+   * The number of events not attributed to a type, because at most 500 types are tracked per hour. The counts in
+   * `types` may omit these events.
    *
    * @generated from field: int64 other_types_count = 8;
    */
   otherTypesCount: bigint;
 
   /**
-   * How many events count for no source, and may be missing from the counts of sources: an hour keeps 500 sources apart.
+   * The number of events not attributed to a source, because at most 500 sources are tracked per hour. The counts in
+   * `sources` may omit these events.
    *
    * @generated from field: int64 other_sources_count = 9;
    */
   otherSourcesCount: bigint;
 
   /**
-   * The newest events of the range with a severity of ERROR or FATAL, at most 20, without data.
+   * The newest events in the range with severity ERROR or FATAL, at most 20, without data.
    *
    * @generated from field: repeated weir.v1.Event alerts = 10;
    */
   alerts: Event[];
 
   /**
-   * How old the sums are: what was stored longer ago is counted. 0, as a rule: all that is stored is. More, where so much was
-   * stored since that it could not be counted for this answer. Absent where the sums were never complete, since they are being
-   * made; then all counts may be too low.
+   * How far the counts lag behind storage: every event stored longer ago than this is counted. Normally 0. It is higher
+   * if the backlog was too large to count for this response. Unset if the rollups are still being built for the first
+   * time, in which case all counts may be too low.
    *
    * @generated from field: google.protobuf.Duration staleness = 11;
    */
@@ -142,18 +144,20 @@ export const GetOverviewResponseSchema: GenMessage<GetOverviewResponse> = /*@__P
   messageDesc(file_weir_v1_overview, 1);
 
 /**
- * What came in lately, from the sums by hour that the maintain role of the workers keeps. It needs PostgreSQL.
+ * Summarizes recent traffic from the hourly rollups kept by the workers' maintain role. Requires PostgreSQL.
  *
  * @generated from service weir.v1.OverviewService
  */
 export const OverviewService: GenService<{
   /**
-   * Sums up a range of time: how many events, how grave, of what types, from which sources. It costs by the length of the range,
-   * not by the number of events.
+   * Returns event counts for a time range, by severity, type and source. The cost depends on the length of the range,
+   * not on the number of events.
    *
-   * Errors: INVALID_ARGUMENT for a range that is empty or longer than 400 days; DEADLINE_EXCEEDED where it took longer than a
-   * statement may (QUERY_TIMEOUT); UNAVAILABLE with RetryInfo where too many searches run (SEARCH_CAPACITY) and where PostgreSQL
-   * is away (DATABASE_UNAVAILABLE).
+   * Errors:
+   * - INVALID_ARGUMENT if the range is empty or longer than 400 days.
+   * - DEADLINE_EXCEEDED (QUERY_TIMEOUT) if the query exceeds the statement timeout.
+   * - UNAVAILABLE, with RetryInfo, if too many searches are running (SEARCH_CAPACITY) or PostgreSQL is unavailable
+   *   (DATABASE_UNAVAILABLE).
    *
    * @generated from rpc weir.v1.OverviewService.GetOverview
    */

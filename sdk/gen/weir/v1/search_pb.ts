@@ -18,41 +18,43 @@ export const file_weir_v1_search: GenFile = /*@__PURE__*/
   fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKDAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5It8BChRTZWFyY2hFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIeCgZmYWNldHMYAyADKAsyDi53ZWlyLnYxLkZhY2V0EiUKCWhpc3RvZ3JhbRgEIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEh0KBXRvdGFsGAUgASgLMg4ud2Vpci52MS5Ub3RhbBIoCgdtaXNzaW5nGAYgAygLMhcud2Vpci52MS5NaXNzaW5nU3VtbWFyeSJLCgVGYWNldBINCgVmaWVsZBgBIAEoCRIjCgZ2YWx1ZXMYAiADKAsyEy53ZWlyLnYxLkZhY2V0VmFsdWUSDgoGY2FwcGVkGAMgASgIIioKCkZhY2V0VmFsdWUSDQoFdmFsdWUYASABKAkSDQoFY291bnQYAiABKAMiYwoJSGlzdG9ncmFtEisKCGludGVydmFsGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEikKB2J1Y2tldHMYAiADKAsyGC53ZWlyLnYxLkhpc3RvZ3JhbUJ1Y2tldCKDAQoPSGlzdG9ncmFtQnVja2V0Ei4KCnN0YXJ0X3RpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWNvdW50GAIgASgDEjEKEWNvdW50X2J5X3NldmVyaXR5GAMgAygLMhYud2Vpci52MS5TZXZlcml0eUNvdW50IkMKDVNldmVyaXR5Q291bnQSIwoIc2V2ZXJpdHkYASABKA4yES53ZWlyLnYxLlNldmVyaXR5Eg0KBWNvdW50GAIgASgDIiYKBVRvdGFsEg0KBWNvdW50GAEgASgDEg4KBmNhcHBlZBgCIAEoCCJUCg5NaXNzaW5nU3VtbWFyeRIhCgdzdW1tYXJ5GAEgASgOMhAud2Vpci52MS5TdW1tYXJ5Eg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIksKE0V4cG9ydEV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCG9yZGVyX2J5GAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkiTwoURXhwb3J0RXZlbnRzUmVzcG9uc2USHgoGZXZlbnRzGAEgAygLMg4ud2Vpci52MS5FdmVudBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiSQoPR2V0RXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoQR2V0RXZlbnRSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSLwoLb3RoZXJfdGltZXMYAiADKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIngKFkdldEV2ZW50Sm91cm5leVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgDIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24i1wEKF0dldEV2ZW50Sm91cm5leVJlc3BvbnNlEh0KBWV2ZW50GAEgASgLMg4ud2Vpci52MS5FdmVudBIiCghzdGF0aW9ucxgCIAMoCzIQLndlaXIudjEuU3RhdGlvbhIkCglpbl9mbGlnaHQYAyADKAsyES53ZWlyLnYxLkluRmxpZ2h0Ei8KC290aGVyX3RpbWVzGAQgAygLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgl0cnVuY2F0ZWQYBSABKAgSDwoHdW5rbm93bhgGIAMoCSK3BQoHU3RhdGlvbhIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgCIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SLQoIYWNjZXB0ZWQYAyABKAsyGS53ZWlyLnYxLlN0YXRpb24uQWNjZXB0ZWRIABIpCgZzdG9yZWQYBCABKAsyFy53ZWlyLnYxLlN0YXRpb24uU3RvcmVkSAASLwoJZHVwbGljYXRlGAUgASgLMhoud2Vpci52MS5TdGF0aW9uLkR1cGxpY2F0ZUgAEjYKDWRlYWRfbGV0dGVyZWQYBiABKAsyHS53ZWlyLnYxLlN0YXRpb24uRGVhZExldHRlcmVkSAASLQoIcmVwbGF5ZWQYByABKAsyGS53ZWlyLnYxLlN0YXRpb24uUmVwbGF5ZWRIABIrCgdza2lwcGVkGAggASgLMhgud2Vpci52MS5TdGF0aW9uLlNraXBwZWRIABodCghBY2NlcHRlZBIRCglwcmluY2lwYWwYASABKAkaCAoGU3RvcmVkGhwKCUR1cGxpY2F0ZRIPCgdkaWZmZXJzGAEgASgIGlQKDERlYWRMZXR0ZXJlZBITCgtkZWFkX2xldHRlchgBIAEoCRIOCgZyZWFzb24YAiABKAkSDgoGZGV0YWlsGAMgASgJEg8KB2F0dGVtcHQYBCABKAUaUgoIUmVwbGF5ZWQSEwoLZGVhZF9sZXR0ZXIYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRIRCglwcmluY2lwYWwYAyABKAkSDQoFY2F1c2UYBCABKAkaPwoHU2tpcHBlZBIMCgRraW5kGAEgASgJEhMKC2Zyb21fb2Zmc2V0GAIgASgDEhEKCXRvX29mZnNldBgDIAEoA0IJCgdzdGF0aW9uInwKCEluRmxpZ2h0EiYKCHBvc2l0aW9uGAEgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhIXCgpoaWdoX3dhdGVyGAIgASgDSACIAQESFAoHbG9nX2VuZBgDIAEoA0gBiAEBQg0KC19oaWdoX3dhdGVyQgoKCF9sb2dfZW5kKnIKB1N1bW1hcnkSFwoTU1VNTUFSWV9VTlNQRUNJRklFRBAAEhIKDlNVTU1BUllfRkFDRVRTEAESFQoRU1VNTUFSWV9ISVNUT0dSQU0QAhIRCg1TVU1NQVJZX1RPVEFMEAMSEAoMU1VNTUFSWV9OT05FEAQykgMKDVNlYXJjaFNlcnZpY2USXwoMU2VhcmNoRXZlbnRzEhwud2Vpci52MS5TZWFyY2hFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5TZWFyY2hFdmVudHNSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkElMKCEdldEV2ZW50Ehgud2Vpci52MS5HZXRFdmVudFJlcXVlc3QaGS53ZWlyLnYxLkdldEV2ZW50UmVzcG9uc2UiEpACAYrnGAtldmVudHMucmVhZBJoCg9HZXRFdmVudEpvdXJuZXkSHy53ZWlyLnYxLkdldEV2ZW50Sm91cm5leVJlcXVlc3QaIC53ZWlyLnYxLkdldEV2ZW50Sm91cm5leVJlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSYQoMRXhwb3J0RXZlbnRzEhwud2Vpci52MS5FeHBvcnRFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5FeHBvcnRFdmVudHNSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkMAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
- * The request of SearchEvents.
+ * Request for SearchEvents.
  *
  * @generated from message weir.v1.SearchEventsRequest
  */
 export type SearchEventsRequest = Message<"weir.v1.SearchEventsRequest"> & {
   /**
-   * Which events: the filter language of docs/filter.md (AIP-160). Empty: all.
+   * An AIP-160 filter; see docs/filter.md. An empty filter matches all events.
    *
    * @generated from field: string filter = 1;
    */
   filter: string;
 
   /**
-   * "time desc" (the default: newest first) or "time". Equal times are ordered by partition and offset.
+   * "time desc" (newest first, the default) or "time". Ties are ordered by partition and offset.
    *
    * @generated from field: string order_by = 2;
    */
   orderBy: string;
 
   /**
-   * How many events at most: 50 if 0, at most 500 (more is taken for 500), and negative is an error.
+   * The maximum number of events to return. 0 means 50, values above 500 are treated as 500, and negative values are
+   * rejected.
    *
    * @generated from field: int32 page_size = 3;
    */
   pageSize: number;
 
   /**
-   * Where to go on: next_page_token of the page before, asked with the same filter and order_by.
+   * The next_page_token of the previous page. The filter and order_by must be unchanged.
    *
    * @generated from field: string page_token = 4;
    */
   pageToken: string;
 
   /**
-   * What to sum up. Empty: all on a first page, none on a later one, which then is a single query.
+   * The summaries to compute. If empty, the first page has all of them, and later pages have none and take a single
+   * query.
    *
    * @generated from field: repeated weir.v1.Summary summaries = 5;
    */
@@ -80,36 +82,36 @@ export type SearchEventsResponse = Message<"weir.v1.SearchEventsResponse"> & {
   events: Event[];
 
   /**
-   * For the next page; empty where this one is the last.
+   * The token for the next page. Empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
   nextPageToken: string;
 
   /**
-   * For each field, the values that the matching events have most often. A facet leaves out what the filter says of its own
-   * field (at the top level, joined by AND), so that it shows what else could be chosen.
+   * The most frequent values of each field among the matching events. Each facet ignores the filter's top-level AND
+   * conditions on its own field, so that it also shows the alternatives.
    *
    * @generated from field: repeated weir.v1.Facet facets = 3;
    */
   facets: Facet[];
 
   /**
-   * How many events match, over time. Absent where it was not asked for, could not be made, or nothing matches.
+   * Matching events over time. Unset if it was not requested, it failed, or nothing matches.
    *
    * @generated from field: weir.v1.Histogram histogram = 4;
    */
   histogram?: Histogram | undefined;
 
   /**
-   * How many events match in all. Absent where it was not asked for or could not be counted.
+   * The total number of matching events. Unset if it was not requested or it failed.
    *
    * @generated from field: weir.v1.Total total = 5;
    */
   total?: Total | undefined;
 
   /**
-   * The summaries that were asked for and could not be made, each with its reason. The page is whole all the same.
+   * Requested summaries that failed, each with its reason. The page itself is still complete.
    *
    * @generated from field: repeated weir.v1.MissingSummary missing = 6;
    */
@@ -130,23 +132,22 @@ export const SearchEventsResponseSchema: GenMessage<SearchEventsResponse> = /*@_
  */
 export type Facet = Message<"weir.v1.Facet"> & {
   /**
-   * The field as a filter names it: type, source, subject, severity, tags, or ext.NAME of a configured extension
-   * (WEIR_SEARCH_FACET_EXTENSIONS).
+   * The field's name in filters: type, source, subject, severity, tags, or ext.NAME for an extension listed in
+   * WEIR_SEARCH_FACET_EXTENSIONS.
    *
    * @generated from field: string field = 1;
    */
   field: string;
 
   /**
-   * At most 20. Events without the field are in none.
+   * At most 20. Events without the field are not counted.
    *
    * @generated from field: repeated weir.v1.FacetValue values = 2;
    */
   values: FacetValue[];
 
   /**
-   * Whether the counts are of the newest 3,000 matching events alone, since there are more than 50,000 and they are not all
-   * counted.
+   * True if more than 50,000 events match and the counts cover only the newest 3,000.
    *
    * @generated from field: bool capped = 3;
    */
@@ -167,14 +168,14 @@ export const FacetSchema: GenMessage<Facet> = /*@__PURE__*/
  */
 export type FacetValue = Message<"weir.v1.FacetValue"> & {
   /**
-   * As a filter takes it, without quotes; of severity the name of the range, such as "ERROR".
+   * The value as used in a filter, without quotes. For severity, the name of the range, such as "ERROR".
    *
    * @generated from field: string value = 1;
    */
   value: string;
 
   /**
-   * How many of the events have it.
+   * The number of events with this value.
    *
    * @generated from field: int64 count = 2;
    */
@@ -189,21 +190,21 @@ export const FacetValueSchema: GenMessage<FacetValue> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 3);
 
 /**
- * Events over time, in intervals of one length, without holes between the first and the last.
+ * Event counts over time, in equal intervals with no gaps between the first and the last.
  *
  * @generated from message weir.v1.Histogram
  */
 export type Histogram = Message<"weir.v1.Histogram"> & {
   /**
-   * The length of an interval: the shortest of 1, 5, 15, 30 s; 1, 5, 15, 30 min; 1, 3, 6, 12 h; 1, 7, 30 d that makes 120
-   * intervals or fewer; where none does, 60 d, 120 d and so on.
+   * The length of each interval: the shortest of 1, 5, 15, 30 s; 1, 5, 15, 30 min; 1, 3, 6, 12 h; 1, 7, 30 d that gives
+   * at most 120 intervals. If none does, 60 d, 120 d and so on.
    *
    * @generated from field: google.protobuf.Duration interval = 1;
    */
   interval?: Duration | undefined;
 
   /**
-   * At most 120, oldest first. Their starts are whole multiples of the interval since 1970 (UTC).
+   * At most 120, oldest first. Each starts at a whole multiple of the interval since 1970 (UTC).
    *
    * @generated from field: repeated weir.v1.HistogramBucket buckets = 2;
    */
@@ -218,28 +219,28 @@ export const HistogramSchema: GenMessage<Histogram> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 4);
 
 /**
- * The events of one interval.
+ * The event counts of one interval.
  *
  * @generated from message weir.v1.HistogramBucket
  */
 export type HistogramBucket = Message<"weir.v1.HistogramBucket"> & {
   /**
-   * The start, which belongs to the interval; the end does not.
+   * The start of the interval, inclusive. The end is exclusive.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 1;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * How many events.
+   * The number of events.
    *
    * @generated from field: int64 count = 2;
    */
   count: bigint;
 
   /**
-   * How many of them by range of severity, the least grave first; without those that are 0. Events without severity are
-   * under SEVERITY_UNSPECIFIED.
+   * Non-zero counts by severity range, least severe first. Events without a severity are counted under
+   * SEVERITY_UNSPECIFIED.
    *
    * @generated from field: repeated weir.v1.SeverityCount count_by_severity = 3;
    */
@@ -254,20 +255,20 @@ export const HistogramBucketSchema: GenMessage<HistogramBucket> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 5);
 
 /**
- * How many events are of a range of severity.
+ * The number of events in a severity range.
  *
  * @generated from message weir.v1.SeverityCount
  */
 export type SeverityCount = Message<"weir.v1.SeverityCount"> & {
   /**
-   * The range.
+   * The severity range.
    *
    * @generated from field: weir.v1.Severity severity = 1;
    */
   severity: Severity;
 
   /**
-   * How many.
+   * The number of events.
    *
    * @generated from field: int64 count = 2;
    */
@@ -282,20 +283,20 @@ export const SeverityCountSchema: GenMessage<SeverityCount> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 6);
 
 /**
- * How many events match.
+ * The number of matching events.
  *
  * @generated from message weir.v1.Total
  */
 export type Total = Message<"weir.v1.Total"> & {
   /**
-   * The number, at most 10,001.
+   * The count, at most 10,001.
    *
    * @generated from field: int64 count = 1;
    */
   count: bigint;
 
   /**
-   * Whether there are more than 10,000; count is 10,001 then.
+   * True if more than 10,000 events match, in which case count is 10,001.
    *
    * @generated from field: bool capped = 2;
    */
@@ -310,27 +311,27 @@ export const TotalSchema: GenMessage<Total> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 7);
 
 /**
- * A summary that was asked for and is not there.
+ * A requested summary that could not be computed.
  *
  * @generated from message weir.v1.MissingSummary
  */
 export type MissingSummary = Message<"weir.v1.MissingSummary"> & {
   /**
-   * Which one.
+   * The summary that is missing.
    *
    * @generated from field: weir.v1.Summary summary = 1;
    */
   summary: Summary;
 
   /**
-   * Why, such as QUERY_TIMEOUT: a reason of google.rpc.ErrorInfo.
+   * The reason code, as in google.rpc.ErrorInfo, such as QUERY_TIMEOUT.
    *
    * @generated from field: string reason = 2;
    */
   reason: string;
 
   /**
-   * The same for a person, with what to do.
+   * A human-readable explanation, with advice.
    *
    * @generated from field: string message = 3;
    */
@@ -345,28 +346,28 @@ export const MissingSummarySchema: GenMessage<MissingSummary> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 8);
 
 /**
- * The request of ExportEvents.
+ * Request for ExportEvents.
  *
  * @generated from message weir.v1.ExportEventsRequest
  */
 export type ExportEventsRequest = Message<"weir.v1.ExportEventsRequest"> & {
   /**
-   * As of SearchEvents.
+   * Same as in SearchEventsRequest.
    *
    * @generated from field: string filter = 1;
    */
   filter: string;
 
   /**
-   * As of SearchEvents.
+   * Same as in SearchEventsRequest.
    *
    * @generated from field: string order_by = 2;
    */
   orderBy: string;
 
   /**
-   * Where to go on: next_page_token of the last message that came, or of a page of SearchEvents, with the same filter and
-   * order_by.
+   * The next_page_token of the last message received, or of a SearchEvents page. The filter and order_by must be
+   * unchanged.
    *
    * @generated from field: string page_token = 3;
    */
@@ -381,7 +382,7 @@ export const ExportEventsRequestSchema: GenMessage<ExportEventsRequest> = /*@__P
   messageDesc(file_weir_v1_search, 9);
 
 /**
- * Some of the events of an export.
+ * One batch of exported events.
  *
  * @generated from message weir.v1.ExportEventsResponse
  */
@@ -394,7 +395,7 @@ export type ExportEventsResponse = Message<"weir.v1.ExportEventsResponse"> & {
   events: Event[];
 
   /**
-   * Where to go on after these.
+   * The token for resuming after these events.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -409,7 +410,7 @@ export const ExportEventsResponseSchema: GenMessage<ExportEventsResponse> = /*@_
   messageDesc(file_weir_v1_search, 10);
 
 /**
- * The request of GetEvent.
+ * Request for GetEvent.
  *
  * @generated from message weir.v1.GetEventRequest
  */
@@ -422,8 +423,8 @@ export type GetEventRequest = Message<"weir.v1.GetEventRequest"> & {
   name: string;
 
   /**
-   * Which one, where a producer gave several events the same source and id at different times. To the microsecond.
-   * Without it: the one that was accepted first.
+   * Selects by event time, to the microsecond, if several events share a source and id. Defaults to the event that was
+   * accepted first.
    *
    * @generated from field: google.protobuf.Timestamp time = 2;
    */
@@ -438,7 +439,7 @@ export const GetEventRequestSchema: GenMessage<GetEventRequest> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 11);
 
 /**
- * The answer of GetEvent.
+ * Response for GetEvent.
  *
  * @generated from message weir.v1.GetEventResponse
  */
@@ -451,7 +452,7 @@ export type GetEventResponse = Message<"weir.v1.GetEventResponse"> & {
   event?: Event | undefined;
 
   /**
-   * The times of other events of the same name, oldest first; at most 100.
+   * The times of other events with the same name, oldest first, at most 100.
    *
    * @generated from field: repeated google.protobuf.Timestamp other_times = 2;
    */
@@ -466,7 +467,7 @@ export const GetEventResponseSchema: GenMessage<GetEventResponse> = /*@__PURE__*
   messageDesc(file_weir_v1_search, 12);
 
 /**
- * The request of GetEventJourney.
+ * Request for GetEventJourney.
  *
  * @generated from message weir.v1.GetEventJourneyRequest
  */
@@ -479,16 +480,16 @@ export type GetEventJourneyRequest = Message<"weir.v1.GetEventJourneyRequest"> &
   name: string;
 
   /**
-   * Which one, where a producer gave several events the same source and id at different times. To the microsecond.
-   * Without it: the one at position, else the one that was accepted first.
+   * Selects by event time, to the microsecond, if several events share a source and id. Defaults to the event at
+   * `position`, or else the one that was accepted first.
    *
    * @generated from field: google.protobuf.Timestamp time = 2;
    */
   time?: Timestamp | undefined;
 
   /**
-   * Where the event stands on the log, from its receipt. With it an event is found that nobody has consumed yet, and what
-   * became of a record that could not be read as an event.
+   * The position from the event's receipt. It is needed to find an event that has not been consumed yet, or a record
+   * that could not be decoded as an event.
    *
    * @generated from field: weir.v1.LogPosition position = 3;
    */
@@ -503,49 +504,49 @@ export const GetEventJourneyRequestSchema: GenMessage<GetEventJourneyRequest> = 
   messageDesc(file_weir_v1_search, 13);
 
 /**
- * The answer of GetEventJourney.
+ * Response for GetEventJourney.
  *
  * @generated from message weir.v1.GetEventJourneyResponse
  */
 export type GetEventJourneyResponse = Message<"weir.v1.GetEventJourneyResponse"> & {
   /**
-   * The event, without its data (GetEvent has them). Absent where it is not stored, but for one that is read from the log.
+   * The event without its data (use GetEvent for that). Unset if the event is not stored and was not read from Kafka.
    *
    * @generated from field: weir.v1.Event event = 1;
    */
   event?: Event | undefined;
 
   /**
-   * What happened, in its order. Where clocks disagree the order is that of cause and effect: a record is accepted before
-   * it is stored, and set aside before it is replayed.
+   * What happened, in order. If clocks disagree, causes still come before effects: a record is accepted before it is
+   * stored, and dead-lettered before it is replayed.
    *
    * @generated from field: repeated weir.v1.Station stations = 2;
    */
   stations: Station[];
 
   /**
-   * Records of the event that are on the log and have not been consumed.
+   * Records of the event that are in Kafka and have not been consumed yet.
    *
    * @generated from field: repeated weir.v1.InFlight in_flight = 3;
    */
   inFlight: InFlight[];
 
   /**
-   * The times of other events of the same name, oldest first; at most 100.
+   * The times of other events with the same name, oldest first, at most 100.
    *
    * @generated from field: repeated google.protobuf.Timestamp other_times = 4;
    */
   otherTimes: Timestamp[];
 
   /**
-   * There is more of it than is told: 100 dead letters, repeats or replays at most are looked up each.
+   * True if the response is incomplete. At most 100 each of dead letters, duplicates and replays are looked up.
    *
    * @generated from field: bool truncated = 5;
    */
   truncated: boolean;
 
   /**
-   * What could not be found out, and why: a sentence each, for a person.
+   * Human-readable explanations of what could not be determined, and why.
    *
    * @generated from field: repeated string unknown = 6;
    */
@@ -560,34 +561,35 @@ export const GetEventJourneyResponseSchema: GenMessage<GetEventJourneyResponse> 
   messageDesc(file_weir_v1_search, 14);
 
 /**
- * Something that happened to an event.
+ * One step in an event's journey.
  *
  * @generated from message weir.v1.Station
  */
 export type Station = Message<"weir.v1.Station"> & {
   /**
-   * When: of accepted by the server's clock, of stored, duplicate, replayed and skipped by PostgreSQL's when the transaction
-   * began, of dead_lettered by the worker's.
+   * When it happened. `accepted` uses the server's clock and `dead_lettered` the worker's. The others use the start
+   * time of the PostgreSQL transaction.
    *
    * @generated from field: google.protobuf.Timestamp time = 1;
    */
   time?: Timestamp | undefined;
 
   /**
-   * Which record. Absent where it is not known, which is so of a replay that only its letter tells of.
+   * The record's position. Unset for a replay that is known only from its dead letter's replay count.
    *
    * @generated from field: weir.v1.LogPosition position = 2;
    */
   position?: LogPosition | undefined;
 
   /**
-   * What happened. 9 to 29 are for stations still to come: outbox, fan-out, deliveries and their attempts.
+   * What happened. Field numbers 9 to 29 are kept for future stations: outbox, fan-out, deliveries and delivery
+   * attempts.
    *
    * @generated from oneof weir.v1.Station.station
    */
   station: {
     /**
-     * It was taken in.
+     * The event was accepted.
      *
      * @generated from field: weir.v1.Station.Accepted accepted = 3;
      */
@@ -595,7 +597,7 @@ export type Station = Message<"weir.v1.Station"> & {
     case: "accepted";
   } | {
     /**
-     * It was stored.
+     * The event was stored.
      *
      * @generated from field: weir.v1.Station.Stored stored = 4;
      */
@@ -603,7 +605,7 @@ export type Station = Message<"weir.v1.Station"> & {
     case: "stored";
   } | {
     /**
-     * It came again.
+     * The event was received again.
      *
      * @generated from field: weir.v1.Station.Duplicate duplicate = 5;
      */
@@ -611,7 +613,7 @@ export type Station = Message<"weir.v1.Station"> & {
     case: "duplicate";
   } | {
     /**
-     * It could not be stored.
+     * The record could not be stored and became a dead letter.
      *
      * @generated from field: weir.v1.Station.DeadLettered dead_lettered = 6;
      */
@@ -619,7 +621,7 @@ export type Station = Message<"weir.v1.Station"> & {
     case: "deadLettered";
   } | {
     /**
-     * It was published again.
+     * The record was republished.
      *
      * @generated from field: weir.v1.Station.Replayed replayed = 7;
      */
@@ -627,7 +629,7 @@ export type Station = Message<"weir.v1.Station"> & {
     case: "replayed";
   } | {
     /**
-     * It was passed over.
+     * The record was skipped.
      *
      * @generated from field: weir.v1.Station.Skipped skipped = 8;
      */
@@ -644,13 +646,13 @@ export const StationSchema: GenMessage<Station> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 15);
 
 /**
- * The event was taken in: it is on the log.
+ * The event was accepted and written to Kafka.
  *
  * @generated from message weir.v1.Station.Accepted
  */
 export type Station_Accepted = Message<"weir.v1.Station.Accepted"> & {
   /**
-   * Who sent it: the subject of the token. Empty where somebody wrote to the topic directly.
+   * The subject of the sender's token. Empty if the record was written directly to the topic.
    *
    * @generated from field: string principal = 1;
    */
@@ -665,7 +667,7 @@ export const Station_AcceptedSchema: GenMessage<Station_Accepted> = /*@__PURE__*
   messageDesc(file_weir_v1_search, 15, 0);
 
 /**
- * Its row was committed: position is that of the record that the row is of.
+ * The event's row was committed. `position` is the record that the row came from.
  *
  * @generated from message weir.v1.Station.Stored
  */
@@ -680,13 +682,14 @@ export const Station_StoredSchema: GenMessage<Station_Stored> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 15, 1);
 
 /**
- * A record of the same source, id and time that came after it, and is no row.
+ * A later record had the same source, id and time, so it did not get its own row.
  *
  * @generated from message weir.v1.Station.Duplicate
  */
 export type Station_Duplicate = Message<"weir.v1.Station.Duplicate"> & {
   /**
-   * Its payload or an attribute is not that of the stored event: a conflict. The producer gave two events one name.
+   * True for a conflict: the payload or an attribute differs from the stored event, so the producer gave two events
+   * the same name.
    *
    * @generated from field: bool differs = 1;
    */
@@ -701,34 +704,35 @@ export const Station_DuplicateSchema: GenMessage<Station_Duplicate> = /*@__PURE_
   messageDesc(file_weir_v1_search, 15, 2);
 
 /**
- * It could not be stored.
+ * The record could not be stored and became a dead letter.
  *
  * @generated from message weir.v1.Station.DeadLettered
  */
 export type Station_DeadLettered = Message<"weir.v1.Station.DeadLettered"> & {
   /**
-   * The resource name, "deadLetters/{group}:{topic}:{partition}:{offset}"; DeadLetterAdminService has it whole.
+   * The resource name, "deadLetters/{group}:{topic}:{partition}:{offset}". DeadLetterAdminService returns the full
+   * record.
    *
    * @generated from field: string dead_letter = 1;
    */
   deadLetter: string;
 
   /**
-   * Why, such as UNPERSISTABLE.
+   * The reason code, such as UNPERSISTABLE.
    *
    * @generated from field: string reason = 2;
    */
   reason: string;
 
   /**
-   * The same for a person.
+   * A human-readable explanation.
    *
    * @generated from field: string detail = 3;
    */
   detail: string;
 
   /**
-   * Which replay of the record failed; 0: the record as it first came.
+   * Which replay of the record failed, or 0 for the original record.
    *
    * @generated from field: int32 attempt = 4;
    */
@@ -743,35 +747,35 @@ export const Station_DeadLetteredSchema: GenMessage<Station_DeadLettered> = /*@_
   messageDesc(file_weir_v1_search, 15, 3);
 
 /**
- * The record of a dead letter was published again: position is where it stands now.
+ * A dead letter's record was republished. `position` is the new record.
  *
  * @generated from message weir.v1.Station.Replayed
  */
 export type Station_Replayed = Message<"weir.v1.Station.Replayed"> & {
   /**
-   * The resource name of the letter.
+   * The resource name of the dead letter.
    *
    * @generated from field: string dead_letter = 1;
    */
   deadLetter: string;
 
   /**
-   * Which replay of the record it is, from 1 on; 0 where that is not known.
+   * Which replay of the record this is, starting at 1, or 0 if unknown.
    *
    * @generated from field: int32 attempt = 2;
    */
   attempt: number;
 
   /**
-   * Who had it replayed: the subject of the token. Empty where that is not known.
+   * The subject of the token that requested the replay. Empty if unknown.
    *
    * @generated from field: string principal = 3;
    */
   principal: string;
 
   /**
-   * What says more: "auditEntries/{id}" of a call of ReplayDeadLetters, "redrives/{id}" of a redrive. Empty where it is
-   * not known.
+   * The resource that triggered the replay: "auditEntries/{id}" for a ReplayDeadLetters call, or "redrives/{id}" for
+   * a redrive. Empty if unknown.
    *
    * @generated from field: string cause = 4;
    */
@@ -786,28 +790,31 @@ export const Station_ReplayedSchema: GenMessage<Station_Replayed> = /*@__PURE__*
   messageDesc(file_weir_v1_search, 15, 4);
 
 /**
- * The consumer passed the position without its record.
+ * The consumer moved past the position without reading a record.
  *
  * @generated from message weir.v1.Station.Skipped
  */
 export type Station_Skipped = Message<"weir.v1.Station.Skipped"> & {
   /**
-   * NO_RECORD: the log had none there. LOST: it left the log before it was read. ELSEWHERE: the group began behind it.
-   * RESTART: a restart passed it.
+   * One of:
+   * - NO_RECORD: Kafka had no record there.
+   * - LOST: Kafka deleted the record before it was read.
+   * - ELSEWHERE: the consumer group started at a later offset.
+   * - RESTART: a consumer restart skipped it.
    *
    * @generated from field: string kind = 1;
    */
   kind: string;
 
   /**
-   * The first offset that was passed.
+   * The first skipped offset.
    *
    * @generated from field: int64 from_offset = 2;
    */
   fromOffset: bigint;
 
   /**
-   * One past the last.
+   * The end of the skipped range, exclusive.
    *
    * @generated from field: int64 to_offset = 3;
    */
@@ -828,21 +835,22 @@ export const Station_SkippedSchema: GenMessage<Station_Skipped> = /*@__PURE__*/
  */
 export type InFlight = Message<"weir.v1.InFlight"> & {
   /**
-   * Where it is.
+   * The record's position.
    *
    * @generated from field: weir.v1.LogPosition position = 1;
    */
   position?: LogPosition | undefined;
 
   /**
-   * The next offset of its partition to be consumed: so many records come before it as lie between. Absent before the first.
+   * The next offset to be consumed in the partition; position.offset − high_water records are ahead of this one. Unset
+   * if nothing has been consumed yet.
    *
    * @generated from field: optional int64 high_water = 2;
    */
   highWater?: bigint | undefined;
 
   /**
-   * One past the last offset of its partition; less high_water it is the lag. Absent where Kafka did not say.
+   * The partition's log end offset. Lag is log_end − high_water. Unset if Kafka did not respond.
    *
    * @generated from field: optional int64 log_end = 3;
    */
@@ -857,41 +865,41 @@ export const InFlightSchema: GenMessage<InFlight> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 16);
 
 /**
- * What sums up all events that match, beside the page.
+ * A summary of all matching events that can be returned with a page.
  *
  * @generated from enum weir.v1.Summary
  */
 export const Summary = {
   /**
-   * Not said.
+   * Not specified.
    *
    * @generated from enum value: SUMMARY_UNSPECIFIED = 0;
    */
   UNSPECIFIED: 0,
 
   /**
-   * facets.
+   * Fills `facets` in the response.
    *
    * @generated from enum value: SUMMARY_FACETS = 1;
    */
   FACETS: 1,
 
   /**
-   * histogram.
+   * Fills `histogram` in the response.
    *
    * @generated from enum value: SUMMARY_HISTOGRAM = 2;
    */
   HISTOGRAM: 2,
 
   /**
-   * total.
+   * Fills `total` in the response.
    *
    * @generated from enum value: SUMMARY_TOTAL = 3;
    */
   TOTAL: 3,
 
   /**
-   * None of them. Beside another it means nothing.
+   * No summaries. Ignored if combined with other values.
    *
    * @generated from enum value: SUMMARY_NONE = 4;
    */
@@ -899,7 +907,7 @@ export const Summary = {
 } as const;
 
 /**
- * What sums up all events that match, beside the page.
+ * A summary of all matching events that can be returned with a page.
  *
  * @generated from enum weir.v1.Summary
  */
@@ -912,19 +920,22 @@ export const SummarySchema: GenEnum<Summary> = /*@__PURE__*/
   enumDesc(file_weir_v1_search, 0);
 
 /**
- * Finds stored events. It needs PostgreSQL.
+ * Searches stored events. Requires PostgreSQL.
  *
  * @generated from service weir.v1.SearchService
  */
 export const SearchService: GenService<{
   /**
-   * Lists events, a page at a time, without their data, and sums up what the filter matches.
+   * Returns one page of matching events, without their data, and summaries of all matches.
    *
-   * Errors: INVALID_ARGUMENT for a filter that is none (reason INVALID_FILTER, each fault with its position), a negative
-   * page_size, an order_by or a summary that is not listed, and a page_token that is not one or that belongs to another filter
-   * or order (INVALID_PAGE_TOKEN); DEADLINE_EXCEEDED where the page took longer than a statement may (QUERY_TIMEOUT, with what
-   * to narrow); UNAVAILABLE with RetryInfo where too many searches run (SEARCH_CAPACITY) and where PostgreSQL is away
-   * (DATABASE_UNAVAILABLE).
+   * Errors:
+   * - INVALID_ARGUMENT if the filter is invalid (INVALID_FILTER, with the position of each error), page_size is
+   *   negative, order_by or a summary is unknown, or page_token is malformed or belongs to another filter or order
+   *   (INVALID_PAGE_TOKEN).
+   * - DEADLINE_EXCEEDED (QUERY_TIMEOUT) if the page exceeds the statement timeout. The message suggests how to narrow
+   *   the filter.
+   * - UNAVAILABLE, with RetryInfo, if too many searches are running (SEARCH_CAPACITY) or PostgreSQL is unavailable
+   *   (DATABASE_UNAVAILABLE).
    *
    * @generated from rpc weir.v1.SearchService.SearchEvents
    */
@@ -934,11 +945,13 @@ export const SearchService: GenService<{
     output: typeof SearchEventsResponseSchema;
   },
   /**
-   * Gives one event with its data, byte for byte.
+   * Returns one event with its data, byte for byte.
    *
-   * Errors: INVALID_ARGUMENT for a name that is not of the form "events/{source}:{id}" (INVALID_NAME) and for a time out of
-   * range; NOT_FOUND (EVENT_NOT_FOUND) where no such event is stored (yet: an event is accepted before it is stored);
-   * UNAVAILABLE and DEADLINE_EXCEEDED as SearchEvents.
+   * Errors:
+   * - INVALID_ARGUMENT if the name is not of the form "events/{source}:{id}" (INVALID_NAME) or the time is out of
+   *   range.
+   * - NOT_FOUND (EVENT_NOT_FOUND) if the event is not stored. An event that was just accepted may not be stored yet.
+   * - UNAVAILABLE and DEADLINE_EXCEEDED as for SearchEvents.
    *
    * @generated from rpc weir.v1.SearchService.GetEvent
    */
@@ -948,16 +961,19 @@ export const SearchService: GenService<{
     output: typeof GetEventResponseSchema;
   },
   /**
-   * Tells where an event is and how it came there: each station that is known of it, in the order in which things happened.
-   * Also of an event that is not stored: a dead letter is found by the event's name, and a record that nobody has consumed
-   * yet by the position in the receipt. Kafka is asked where that is needed, for 5 s at most; without it the stations are
-   * those that PostgreSQL knows, and unknown says what is missing.
+   * Returns where an event is and every known step (station) that led there, in order. It also finds events that are
+   * not stored: a dead letter by the event's name, and an unconsumed record by the position from its receipt. Kafka is
+   * queried only if needed, for at most 5 s. If Kafka is unavailable, the response has the stations that PostgreSQL
+   * knows, and `unknown` explains what is missing.
    *
-   * Errors: INVALID_ARGUMENT for a name that is not of the form "events/{source}:{id}", for a time or position out of
-   * range, and for the position of another event; NOT_FOUND (EVENT_NOT_FOUND) where nothing of the event has been seen, with
-   * what is known beside: how many records are still to be consumed, and since when events are kept; UNAVAILABLE with
-   * RetryInfo where only Kafka could tell what stands at the position, and does not (KAFKA_UNAVAILABLE); UNAVAILABLE and
-   * DEADLINE_EXCEEDED also as SearchEvents.
+   * Errors:
+   * - INVALID_ARGUMENT if the name is not of the form "events/{source}:{id}", the time or position is out of range, or
+   *   the position holds a different event.
+   * - NOT_FOUND (EVENT_NOT_FOUND) if there is no trace of the event. The error includes the number of unconsumed
+   *   records and the start of the retention period.
+   * - UNAVAILABLE (KAFKA_UNAVAILABLE), with RetryInfo, if only Kafka knows what is at the position and it does not
+   *   respond.
+   * - UNAVAILABLE and DEADLINE_EXCEEDED as for SearchEvents.
    *
    * @generated from rpc weir.v1.SearchService.GetEventJourney
    */
@@ -967,15 +983,14 @@ export const SearchService: GenService<{
     output: typeof GetEventJourneyResponseSchema;
   },
   /**
-   * Streams all events that match, with their data, in order, however many they are. Each message brings the token to go on
-   * from after it, so that an export that broke off is resumed without a repeat. What is stored meanwhile is in it where its
-   * place in the order is still to come.
+   * Streams all matching events in order, with their data. Each message has a token for resuming an interrupted export
+   * without duplicates. An event stored during the export is included if it sorts after the export's current position.
    *
-   * Ends with OK when there is nothing more. Before that it ends after an hour by default (WEIR_MAX_STREAM_DURATION) and when the
-   * token expires (DEADLINE_EXCEEDED), and when the server stops (UNAVAILABLE, SHUTTING_DOWN): go on with the last token that
-   * came.
+   * The stream ends with OK after the last event. It ends early with DEADLINE_EXCEEDED after WEIR_MAX_STREAM_DURATION
+   * (one hour by default) or when the access token expires, and with UNAVAILABLE (SHUTTING_DOWN) when the server stops.
+   * Resume with the last next_page_token received.
    *
-   * Errors: as SearchEvents, but where too many exports run, or too many streams are open, the reason is STREAM_CAPACITY.
+   * Errors: as for SearchEvents, except that the reason is STREAM_CAPACITY if too many exports or streams are open.
    *
    * @generated from rpc weir.v1.SearchService.ExportEvents
    */

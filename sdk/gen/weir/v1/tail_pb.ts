@@ -18,28 +18,28 @@ export const file_weir_v1_tail: GenFile = /*@__PURE__*/
   fileDesc("ChJ3ZWlyL3YxL3RhaWwucHJvdG8SB3dlaXIudjEigAIKEVRhaWxFdmVudHNSZXF1ZXN0Eg4KBmZpbHRlchgBIAEoCRIQCgZjdXJzb3IYAiABKAlIABIVCgtmcm9tX2xhdGVzdBgDIAEoCEgAEi8KCWZyb21fdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXBIABIOCgRsYXN0GAUgASgFSAASHgoGb25fbGFnGAYgASgOMg4ud2Vpci52MS5PbkxhZxI1ChJoZWFydGJlYXRfaW50ZXJ2YWwYByABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEQoJd2l0aF9kYXRhGAggASgIQgcKBXN0YXJ0IrkBChJUYWlsRXZlbnRzUmVzcG9uc2USJQoGb3BlbmVkGAEgASgLMhMud2Vpci52MS5UYWlsT3BlbmVkSAASIwoFYmF0Y2gYAiABKAsyEi53ZWlyLnYxLlRhaWxCYXRjaEgAEisKCWhlYXJ0YmVhdBgDIAEoCzIWLndlaXIudjEuVGFpbEhlYXJ0YmVhdEgAEh8KA2dhcBgEIAEoCzIQLndlaXIudjEuVGFpbEdhcEgAQgkKB21lc3NhZ2UiHAoKVGFpbE9wZW5lZBIOCgZjdXJzb3IYASABKAkiOwoJVGFpbEJhdGNoEh4KBmV2ZW50cxgBIAMoCzIOLndlaXIudjEuRXZlbnQSDgoGY3Vyc29yGAIgASgJIkkKDVRhaWxIZWFydGJlYXQSDgoGY3Vyc29yGAEgASgJEigKBHRpbWUYAiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIk4KB1RhaWxHYXASDgoGbWlzc2VkGAEgASgDEg4KBmN1cnNvchgCIAEoCRIOCgZyZWFzb24YAyABKAkSEwoLZnJvbV9jdXJzb3IYBCABKAkqRQoFT25MYWcSFgoST05fTEFHX1VOU1BFQ0lGSUVEEAASEwoPT05fTEFHX0NBVENIX1VQEAESDwoLT05fTEFHX1NLSVAQAjJnCgtUYWlsU2VydmljZRJYCgpUYWlsRXZlbnRzEhoud2Vpci52MS5UYWlsRXZlbnRzUmVxdWVzdBobLndlaXIudjEuVGFpbEV2ZW50c1Jlc3BvbnNlIg+K5xgLZXZlbnRzLnJlYWQwAWIGcHJvdG8z", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
- * The request of TailEvents.
+ * Request for TailEvents.
  *
  * @generated from message weir.v1.TailEventsRequest
  */
 export type TailEventsRequest = Message<"weir.v1.TailEventsRequest"> & {
   /**
-   * Which events: the filter language of docs/filter.md (AIP-160). Empty: all. `now` in it is the moment at which an event is
-   * looked at, so `time >= now-1h` goes on meaning the last hour.
+   * An AIP-160 filter; see docs/filter.md. An empty filter matches all events. `now` is evaluated as events are
+   * filtered, so `time >= now-1h` always means the last hour.
    *
    * @generated from field: string filter = 1;
    */
   filter: string;
 
   /**
-   * Where to begin. Default: from_latest.
+   * Where to start. Defaults to from_latest.
    *
    * @generated from oneof weir.v1.TailEventsRequest.start
    */
   start: {
     /**
-     * After the message that had this cursor. Another filter may be asked with it. A client that has dealt with a part of a batch
-     * adds to the cursor of the message before it the last event of each partition since, as "~PARTITION.OFFSET":
+     * Resume after the message with this cursor. The filter may change. To resume in the middle of a batch, take the
+     * previous message's cursor and append "~PARTITION.OFFSET" for the last processed event of each partition:
      * "AgECAw~0.17~3.5".
      *
      * @generated from field: string cursor = 2;
@@ -48,7 +48,7 @@ export type TailEventsRequest = Message<"weir.v1.TailEventsRequest"> & {
     case: "cursor";
   } | {
     /**
-     * With what is stored from now on. To say false is to say nothing.
+     * Start with events stored from now on. False is the same as leaving `start` unset.
      *
      * @generated from field: bool from_latest = 3;
      */
@@ -56,9 +56,9 @@ export type TailEventsRequest = Message<"weir.v1.TailEventsRequest"> & {
     case: "fromLatest";
   } | {
     /**
-     * With the first event of each partition that was accepted (receive_time) at this time or later, by the servers' clocks. The
-     * time is a place on the log and no condition: all that stands after that event comes, replayed events with an older
-     * receive_time, too. A time more than 60 s ahead is INVALID_REQUEST.
+     * Start each partition at the first event accepted (receive_time) at or after this time, by the servers' clocks.
+     * The time selects a position and is not a filter: all later events are sent, including replayed events with an
+     * older receive_time. A time more than 60 s in the future is rejected with INVALID_REQUEST.
      *
      * @generated from field: google.protobuf.Timestamp from_time = 4;
      */
@@ -66,8 +66,8 @@ export type TailEventsRequest = Message<"weir.v1.TailEventsRequest"> & {
     case: "fromTime";
   } | {
     /**
-     * With the newest n events that match, 1 to 1,000, oldest first; then with what comes. Newest are those that were accepted
-     * last. At most the newest 100,000 records of each partition are looked at, so there may be fewer.
+     * Start with the n most recently accepted matching events (1 to 1,000), oldest first, then continue with new ones.
+     * Only the newest 100,000 records of each partition are searched, so there may be fewer than n.
      *
      * @generated from field: int32 last = 5;
      */
@@ -76,21 +76,21 @@ export type TailEventsRequest = Message<"weir.v1.TailEventsRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * What to do where the client falls behind.
+   * What to do if the client falls behind.
    *
    * @generated from field: weir.v1.OnLag on_lag = 6;
    */
   onLag: OnLag;
 
   /**
-   * How long the stream may be silent: 1 to 60 s, 15 s if not given.
+   * The longest time between messages: 1 to 60 s. Defaults to 15 s.
    *
    * @generated from field: google.protobuf.Duration heartbeat_interval = 7;
    */
   heartbeatInterval?: Duration | undefined;
 
   /**
-   * Whether events come with their data.
+   * Whether to include each event's data.
    *
    * @generated from field: bool with_data = 8;
    */
@@ -105,19 +105,19 @@ export const TailEventsRequestSchema: GenMessage<TailEventsRequest> = /*@__PURE_
   messageDesc(file_weir_v1_tail, 0);
 
 /**
- * What the server of TailEvents sends.
+ * Response message for TailEvents.
  *
  * @generated from message weir.v1.TailEventsResponse
  */
 export type TailEventsResponse = Message<"weir.v1.TailEventsResponse"> & {
   /**
-   * Exactly one of them is set.
+   * Exactly one is set.
    *
    * @generated from oneof weir.v1.TailEventsResponse.message
    */
   message: {
     /**
-     * The first message, and none but that.
+     * Sent once, as the first message.
      *
      * @generated from field: weir.v1.TailOpened opened = 1;
      */
@@ -125,7 +125,7 @@ export type TailEventsResponse = Message<"weir.v1.TailEventsResponse"> & {
     case: "opened";
   } | {
     /**
-     * Events.
+     * Matching events.
      *
      * @generated from field: weir.v1.TailBatch batch = 2;
      */
@@ -133,7 +133,7 @@ export type TailEventsResponse = Message<"weir.v1.TailEventsResponse"> & {
     case: "batch";
   } | {
     /**
-     * That the stream is alive, where there was nothing else to send.
+     * Sent when there has been nothing else to send.
      *
      * @generated from field: weir.v1.TailHeartbeat heartbeat = 3;
      */
@@ -141,7 +141,7 @@ export type TailEventsResponse = Message<"weir.v1.TailEventsResponse"> & {
     case: "heartbeat";
   } | {
     /**
-     * That events were passed by.
+     * Sent when events were skipped.
      *
      * @generated from field: weir.v1.TailGap gap = 4;
      */
@@ -158,13 +158,13 @@ export const TailEventsResponseSchema: GenMessage<TailEventsResponse> = /*@__PUR
   messageDesc(file_weir_v1_tail, 1);
 
 /**
- * That the stream is open.
+ * Confirms that the stream is open.
  *
  * @generated from message weir.v1.TailOpened
  */
 export type TailOpened = Message<"weir.v1.TailOpened"> & {
   /**
-   * Where it begins.
+   * The position at which the stream starts.
    *
    * @generated from field: string cursor = 1;
    */
@@ -179,20 +179,21 @@ export const TailOpenedSchema: GenMessage<TailOpened> = /*@__PURE__*/
   messageDesc(file_weir_v1_tail, 2);
 
 /**
- * Events that match, in order.
+ * Matching events, in order.
  *
  * @generated from message weir.v1.TailBatch
  */
 export type TailBatch = Message<"weir.v1.TailBatch"> & {
   /**
-   * At most 100 and 64 KiB, or one that is larger. With data where that was asked for.
+   * At most 100 events and 64 KiB, or a single larger event. Includes data if with_data was set.
    *
    * @generated from field: repeated weir.v1.Event events = 1;
    */
   events: Event[];
 
   /**
-   * Where to go on after these. At most about 13 KiB for the 1,000 partitions that there may be; some 100 bytes for twelve.
+   * The cursor for resuming after these events. About 100 bytes for 12 partitions, and at most about 13 KiB for the
+   * maximum of 1,000.
    *
    * @generated from field: string cursor = 2;
    */
@@ -207,13 +208,13 @@ export const TailBatchSchema: GenMessage<TailBatch> = /*@__PURE__*/
   messageDesc(file_weir_v1_tail, 3);
 
 /**
- * That the stream is alive.
+ * Shows that the stream is alive.
  *
  * @generated from message weir.v1.TailHeartbeat
  */
 export type TailHeartbeat = Message<"weir.v1.TailHeartbeat"> & {
   /**
-   * Where to go on: past all that was looked at, be it without a match.
+   * The cursor for resuming. It advances past events that did not match.
    *
    * @generated from field: string cursor = 1;
    */
@@ -235,35 +236,35 @@ export const TailHeartbeatSchema: GenMessage<TailHeartbeat> = /*@__PURE__*/
   messageDesc(file_weir_v1_tail, 4);
 
 /**
- * That events were passed by, with ON_LAG_SKIP alone.
+ * Reports skipped events. Sent only with ON_LAG_SKIP.
  *
  * @generated from message weir.v1.TailGap
  */
 export type TailGap = Message<"weir.v1.TailGap"> & {
   /**
-   * How many records of the log were passed by. Some may match and some not: nobody has looked at them.
+   * The number of skipped records. They were not checked against the filter.
    *
    * @generated from field: int64 missed = 1;
    */
   missed: bigint;
 
   /**
-   * Where the stream goes on.
+   * The position at which the stream continues.
    *
    * @generated from field: string cursor = 2;
    */
   cursor: string;
 
   /**
-   * "LAG": the client had fallen behind; "EXPIRED": retention has removed events, or the log was made anew (then nobody knows how
-   * many were missed).
+   * "LAG" if the client fell behind. "EXPIRED" if retention removed events or the topic was recreated; after a
+   * recreation, the number of missed events is unknown.
    *
    * @generated from field: string reason = 3;
    */
   reason: string;
 
   /**
-   * Where what was passed by begins: the cursor to read it with, where it is still there.
+   * The start of the gap. Use it as a cursor to read the skipped events, if they still exist.
    *
    * @generated from field: string from_cursor = 4;
    */
@@ -278,27 +279,27 @@ export const TailGapSchema: GenMessage<TailGap> = /*@__PURE__*/
   messageDesc(file_weir_v1_tail, 5);
 
 /**
- * What to do with a client that has fallen behind.
+ * What to do when a client falls behind.
  *
  * @generated from enum weir.v1.OnLag
  */
 export const OnLag = {
   /**
-   * Not said: ON_LAG_CATCH_UP.
+   * Same as ON_LAG_CATCH_UP.
    *
    * @generated from enum value: ON_LAG_UNSPECIFIED = 0;
    */
   UNSPECIFIED: 0,
 
   /**
-   * It gets every event, late.
+   * Send every event, however late.
    *
    * @generated from enum value: ON_LAG_CATCH_UP = 1;
    */
   CATCH_UP: 1,
 
   /**
-   * It is moved to the newest, and a gap says what it missed. For a live view.
+   * Skip to the newest events and send a gap that describes what was missed. Suits live views.
    *
    * @generated from enum value: ON_LAG_SKIP = 2;
    */
@@ -306,7 +307,7 @@ export const OnLag = {
 } as const;
 
 /**
- * What to do with a client that has fallen behind.
+ * What to do when a client falls behind.
  *
  * @generated from enum weir.v1.OnLag
  */
@@ -319,34 +320,36 @@ export const OnLagSchema: GenEnum<OnLag> = /*@__PURE__*/
   enumDesc(file_weir_v1_tail, 0);
 
 /**
- * Shows stored events as they come. It needs PostgreSQL.
+ * Streams events as they are stored. Requires PostgreSQL.
  *
  * @generated from service weir.v1.TailService
  */
 export const TailService: GenService<{
   /**
-   * Follows the events that match, without an end. The first message is `opened`, at once; then come batches, heartbeats and
-   * gaps. Each message has a cursor: a client that begins anew with the last cursor that it got, on this server or another,
-   * gets every event that matches exactly once.
+   * Streams matching events indefinitely. The first message is `opened` and is sent immediately; batches, heartbeats
+   * and gaps follow. Every message has a cursor. A client that reconnects with its last cursor, to any server, receives
+   * every matching event exactly once.
    *
-   * The order is that of the log: events of one partition come as they stand on it, whatever their times say, each once it is
-   * stored and all before it on its partition are. Between partitions they come about as they were accepted. A repeat of an
-   * event is not shown.
+   * Events of one partition arrive in offset order, regardless of their times. Each is sent once it and all earlier
+   * records in its partition are stored. Partitions are interleaved roughly by accept time. Duplicates are not sent.
    *
-   * A client that reads slowly costs itself time and nobody anything else: it gets every event, later, unless it chose
-   * ON_LAG_SKIP. While PostgreSQL is away there are heartbeats alone.
+   * A slow client does not affect other clients. It still receives every event, only later, unless it chose
+   * ON_LAG_SKIP. While PostgreSQL is unavailable, the stream sends only heartbeats.
    *
-   * The stream ends after an hour by default (WEIR_MAX_STREAM_DURATION) and when the token expires (DEADLINE_EXCEEDED), and when
-   * the server stops (UNAVAILABLE, SHUTTING_DOWN): begin anew with the cursor.
+   * The stream ends with DEADLINE_EXCEEDED after WEIR_MAX_STREAM_DURATION (one hour by default) or when the access
+   * token expires, and with UNAVAILABLE (SHUTTING_DOWN) when the server stops. Reconnect with the last cursor.
    *
-   * Errors: INVALID_ARGUMENT for a filter that is none (INVALID_FILTER), a cursor that is none of this topic's
-   * (INVALID_CURSOR), and other fields out of their bounds (INVALID_REQUEST); OUT_OF_RANGE for a cursor or a time from which
-   * on retention has removed events, and for a cursor of a log that was made anew since, be the stream open or not
-   * (CURSOR_EXPIRED, with the oldest cursor that works as oldest_cursor in the metadata), unless on_lag is ON_LAG_SKIP;
-   * UNAVAILABLE with RetryInfo where as many tails are open, or look for their beginning, as may (TAIL_CAPACITY), where as many
-   * streams of all kinds are open as may be (STREAM_CAPACITY), and where PostgreSQL is away when the stream opens, or has not
-   * come as far as the cursor (DATABASE_UNAVAILABLE); DEADLINE_EXCEEDED where a read took longer than a statement may, as `last`
-   * does with a filter that hardly anything fulfils (QUERY_TIMEOUT).
+   * Errors:
+   * - INVALID_ARGUMENT if the filter is invalid (INVALID_FILTER), the cursor does not belong to this topic
+   *   (INVALID_CURSOR), or another field is out of range (INVALID_REQUEST).
+   * - OUT_OF_RANGE (CURSOR_EXPIRED) if retention has removed events after the cursor or time, or if the topic was
+   *   recreated. This can also end an open stream. The metadata has the oldest valid cursor as oldest_cursor. With
+   *   ON_LAG_SKIP, a gap is sent instead.
+   * - UNAVAILABLE, with RetryInfo, if too many tails are open or starting (TAIL_CAPACITY), too many streams of any kind
+   *   are open (STREAM_CAPACITY), or PostgreSQL is unavailable or behind the cursor when the stream opens
+   *   (DATABASE_UNAVAILABLE).
+   * - DEADLINE_EXCEEDED (QUERY_TIMEOUT) if a read exceeds the statement timeout, for example `last` with a filter that
+   *   rarely matches.
    *
    * @generated from rpc weir.v1.TailService.TailEvents
    */
