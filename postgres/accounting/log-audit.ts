@@ -1,6 +1,11 @@
+import { and, eq, isNotNull, sql } from "drizzle-orm";
+
+import { INFINITE_MICROS } from "../db/columns.ts";
+import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
+import { checkpoints } from "../schema/tables/consumers.ts";
 
 /** A stretch of a partition that a consumer group has passed. */
 export interface PassedRange {
@@ -257,31 +262,19 @@ export async function passedBy(
   { group, topic }: Pick<PassedRange, "group" | "topic">,
   signal?: AbortSignal,
 ): Promise<ReadonlyMap<number, Passed>> {
-  const rows = await read<{
-    partition: number;
-    high_water: string;
-    log_id: string | null;
-    log_since: string;
-    micros: string | null;
-  }>(
-    db,
-    {
-      name: "log-audit.passed",
-      text: `select partition, high_water, log_id, log_since::text,
-          (extract(epoch from nullif(log_since, '-infinity')) * 1000000)::bigint as micros
-        from consumer.checkpoint where group_id = $1 and topic = $2 and high_water is not null`,
-      values: [group, topic],
-    },
-    signal,
-  );
+  const { partition, highWater, logId, logSince } = checkpoints;
+  const rows = await ormRead(db, signal)
+    .select({ partition, highWater, logId, logSince, logSinceText: sql<string>`${logSince}::text` })
+    .from(checkpoints)
+    .where(and(eq(checkpoints.group, group), eq(checkpoints.topic, topic), isNotNull(highWater)));
   return new Map(
     rows.map((row) => [
       row.partition,
       {
-        highWater: BigInt(row.high_water),
-        logId: row.log_id ?? undefined,
-        logSince: row.log_since,
-        logSinceMicros: row.micros === null ? undefined : BigInt(row.micros),
+        highWater: row.highWater!,
+        logId: row.logId ?? undefined,
+        logSince: row.logSinceText,
+        logSinceMicros: row.logSince === -INFINITE_MICROS ? undefined : row.logSince,
       },
     ]),
   );

@@ -1,93 +1,83 @@
+import { desc, eq, lt, sql } from "drizzle-orm";
+
+import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { read } from "../db/read.ts";
+import { auditEntries } from "../schema/tables/audit.ts";
 
 /** One call of an admin method that writes. */
 export interface AuditEntry {
   readonly id: bigint;
-  /** When it began, in microseconds since 1970. */
+  /** When the call started, in microseconds since 1970. */
   readonly time: bigint;
   /** The subject of the caller's token. */
   readonly principal: string;
   /** The method's full name. */
   readonly method: string;
-  /** The name of what it was about; "" where that is not one thing. */
+  /** The name of the affected resource, or "" if there is not exactly one. */
   readonly resource: string;
   readonly dryRun: boolean;
-  /** "STARTED", "OK" or a reason. */
+  /** "OK", a reason code, or "STARTED" if the call is still running or was interrupted. */
   readonly result: string;
   readonly detail: Readonly<Record<string, unknown>>;
 }
 
-/** What is known when a call begins. */
+/** The fields that are known when a call starts. */
 export type StartedEntry = Pick<AuditEntry, "principal" | "method" | "resource" | "dryRun" | "detail">;
 
-/** The result of an entry whose call has not ended, or was cut off. */
-const STARTED = "STARTED";
-
-/** Writes the entry of a call that begins, and answers its id once it is durable. */
+/** Records the start of a call. Returns the entry's id once it is durable. */
 export async function startEntry(db: Database, entry: StartedEntry): Promise<bigint> {
-  const { rows } = await db.pool.query<{ id: string }>({
-    text: `insert into admin.audit_entry (principal, method, resource, dry_run, result, detail)
-      values ($1, $2, $3, $4, $5, $6) returning id`,
-    values: [
-      entry.principal,
-      entry.method,
-      storable(entry.resource),
-      entry.dryRun,
-      STARTED,
-      toJsonb(entry.detail),
-    ],
-  });
-  return BigInt(rows[0]!.id);
+  const [row] = await orm(db.pool)
+    .insert(auditEntries)
+    .values({
+      principal: entry.principal,
+      method: entry.method,
+      resource: sanitize(entry.resource),
+      dryRun: entry.dryRun,
+      result: "STARTED",
+      detail: toJsonb(entry.detail),
+    })
+    .returning({ id: auditEntries.id });
+  return row!.id;
 }
 
-/** Writes what became of the call; `detail` is added to what its entry has. */
+/** Records the result of a call and merges `detail` into the entry's detail. */
 export async function endEntry(
   db: Database,
   id: bigint,
   result: string,
-  detail: Readonly<Record<string, unknown>>,
+  detail: AuditEntry["detail"],
 ): Promise<void> {
-  await db.pool.query({
-    text: "update admin.audit_entry set result = $2, detail = detail || $3::jsonb where id = $1",
-    values: [id, result, toJsonb(detail)],
-  });
+  await orm(db.pool)
+    .update(auditEntries)
+    .set({ result, detail: sql`${auditEntries.detail} || ${toJsonb(detail)}` })
+    .where(eq(auditEntries.id, id));
 }
 
 /**
- * Entries, newest first, at most `limit`, below the id `before` where it is given.
+ * Lists up to `limit` entries, newest first. If `before` is given, only entries with a lower id are listed.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if the query exceeds the pool's statement timeout.
  */
 export async function listEntries(
   db: Database,
   { before, limit }: { readonly before: bigint | undefined; readonly limit: number },
 ): Promise<readonly AuditEntry[]> {
-  const rows = await read<EntryRow>(db, {
-    name: "audit.list",
-    text: `select id, (extract(epoch from time) * 1000000)::bigint as time, principal, method, resource, dry_run, result, detail
-      from admin.audit_entry where ($1::bigint is null or id < $1) order by id desc limit $2`,
-    values: [before ?? null, limit],
-  });
-  return rows.map(({ id, time, dry_run: dryRun, ...row }) => ({
-    ...row,
-    id: BigInt(id),
-    time: BigInt(time),
-    dryRun,
-  }));
+  return ormRead(db)
+    .select()
+    .from(auditEntries)
+    .where(before === undefined ? undefined : lt(auditEntries.id, before))
+    .orderBy(desc(auditEntries.id))
+    .limit(limit);
 }
 
-interface EntryRow extends Pick<AuditEntry, "principal" | "method" | "resource" | "result" | "detail"> {
-  readonly id: string;
-  readonly time: string;
-  readonly dry_run: boolean;
-}
-
-/** What callers write may have what PostgreSQL has in no text: NUL, lone surrogates. */
-function storable(text: string): string {
+/** Replaces NUL and lone surrogates, which callers can send but PostgreSQL cannot store. */
+function sanitize(text: string): string {
   return text.toWellFormed().replaceAll("\0", "\ufffd");
 }
 
-function toJsonb(detail: Readonly<Record<string, unknown>>): string {
-  return JSON.stringify(detail, (_, value: unknown) => (typeof value === "string" ? storable(value) : value));
+function toJsonb(detail: AuditEntry["detail"]) {
+  const json = JSON.stringify(detail, (_, value: unknown) =>
+    typeof value === "string" ? sanitize(value) : value,
+  );
+  return sql`${json}::jsonb`;
 }

@@ -1,6 +1,9 @@
+import { eq, sql } from "drizzle-orm";
+
 import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "../persist/claims.ts";
 import { type Database } from "../db/pool.ts";
-import { read } from "../db/read.ts";
+import { type Orm, orm, ormRead } from "../db/orm.ts";
+import { checkpoints } from "../schema/tables/consumers.ts";
 import { skipRest } from "./skips.ts";
 import { type Tx } from "../db/tx.ts";
 
@@ -20,35 +23,17 @@ export interface Checkpoint {
   readonly owner: string;
 }
 
-interface CheckpointRow {
-  readonly topic: string;
-  readonly partition: number;
-  readonly next_offset: string | null;
-  readonly high_water: string | null;
-  readonly generation: string;
-  readonly log_id: string | null;
-  readonly owner: string;
-}
-
-const COLUMNS = "topic, partition, next_offset, high_water, generation, log_id, owner";
-
 /** The checkpoints of a group, by topic and partition. */
 export async function listCheckpoints(db: Database, group: string): Promise<readonly Checkpoint[]> {
-  const rows = await read<CheckpointRow>(db, {
-    name: "checkpoints.list",
-    text: `select ${COLUMNS} from consumer.checkpoint where group_id = $1 order by topic, partition`,
-    values: [group],
-  });
+  const rows = await selectCheckpoints(ormRead(db), group);
   return rows.map(toCheckpoint);
 }
 
 /** The groups that have checkpoints, by name. */
 export async function listGroups(db: Database): Promise<readonly string[]> {
-  const rows = await read<{ group_id: string }>(db, {
-    name: "checkpoints.groups",
-    text: "select distinct group_id from consumer.checkpoint order by group_id",
-  });
-  return rows.map(({ group_id: group }) => group);
+  const { group } = checkpoints;
+  const rows = await ormRead(db).selectDistinct({ group }).from(checkpoints).orderBy(group);
+  return rows.map((row) => row.group);
 }
 
 /** What the brokers say of a partition's log; topicId is undefined where they give none. */
@@ -75,10 +60,11 @@ export function nextOf(
  * over. Waits for a batch that is being committed.
  */
 export async function fenceCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
-  const { rows } = await tx.query<CheckpointRow>({
-    text: `update consumer.checkpoint set epoch = epoch + 1, updated_at = now() where group_id = $1 returning ${COLUMNS}`,
-    values: [group],
-  });
+  const rows = await orm(tx)
+    .update(checkpoints)
+    .set({ epoch: sql`${checkpoints.epoch} + 1`, updatedAt: sql`now()` })
+    .where(eq(checkpoints.group, group))
+    .returning();
   return rows.map(toCheckpoint);
 }
 
@@ -171,10 +157,7 @@ export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly 
 
 /** Waits for a batch that is being committed, and for what is being summed up; until the transaction ends none can be. */
 async function lockCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
-  const { rows } = await tx.query<CheckpointRow>({
-    text: `select ${COLUMNS} from consumer.checkpoint where group_id = $1 order by topic, partition for update`,
-    values: [group],
-  });
+  const rows = await selectCheckpoints(orm(tx), group).for("update");
   // In the order of eras.ts, and not in that in which a trigger comes to them: else each could have what the other waits for.
   await tx.query({ text: "select from events.rollup_era where end_offset is null order by era for update" });
   return rows.map(toCheckpoint);
@@ -204,16 +187,24 @@ async function writePlaces(
   return new Map(rows.map((row) => [keyOf(row), row.log_since]));
 }
 
-function toCheckpoint(row: CheckpointRow): Checkpoint {
-  const { topic, partition, owner } = row;
+function selectCheckpoints(source: Pick<Orm, "select">, group: string) {
+  return source
+    .select()
+    .from(checkpoints)
+    .where(eq(checkpoints.group, group))
+    .orderBy(checkpoints.topic, checkpoints.partition);
+}
+
+function toCheckpoint(row: typeof checkpoints.$inferSelect): Checkpoint {
+  const { topic, partition, owner, generation } = row;
   return {
     topic,
     partition,
     owner,
-    nextOffset: row.next_offset === null ? undefined : BigInt(row.next_offset),
-    highWater: row.high_water === null ? undefined : BigInt(row.high_water),
-    generation: BigInt(row.generation),
-    logId: row.log_id ?? undefined,
+    generation,
+    nextOffset: row.nextOffset ?? undefined,
+    highWater: row.highWater ?? undefined,
+    logId: row.logId ?? undefined,
   };
 }
 

@@ -1,212 +1,176 @@
 import { randomUUID } from "node:crypto";
 
+import { and, desc, eq, getTableColumns, isNull, sql } from "drizzle-orm";
+import { type PgUpdateSetSource } from "drizzle-orm/pg-core";
+
 import { type GroupRejection } from "#core/consumers/state.ts";
 import { type Reason, REASONS } from "#core/reason.ts";
 
-import { type Checkpoint, type CheckpointMove, fenceCheckpoints, moveCheckpoints } from "./checkpoints.ts";
-import { adoptClearedCheckpoints } from "../persist/claims.ts";
-import { commandGroup, type Commanded } from "./control.ts";
+import { createLeases, fromNow, type Lease } from "../db/lease.ts";
+import { orm, ormRead, type Queryable } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { read } from "../db/read.ts";
-import { replaceNul } from "../persist/record-values.ts";
-import { pastSilentWorkers } from "./stalled-sessions.ts";
 import { transaction, type Tx } from "../db/tx.ts";
+import { adoptClearedCheckpoints } from "../persist/claims.ts";
+import { replaceNul } from "../persist/record-values.ts";
+import { type RestartKind, restarts, type RestartStep, type SeekJson } from "../schema/tables/consumers.ts";
+import { type Checkpoint, type CheckpointMove, fenceCheckpoints, moveCheckpoints } from "./checkpoints.ts";
+import { commandGroup, type Commanded, lockGroup } from "./control.ts";
+import { pastSilentWorkers } from "./stalled-sessions.ts";
 
-/** How far a restart came. Its group is RESTARTING in the first two, and RUNNING from the third on. */
-export type RestartStep = "DRAINING" | "MOVING" | "STARTING" | "COMPLETED";
+export type { RestartKind, RestartStep } from "../schema/tables/consumers.ts";
 
-/** By what the offsets of a restart are chosen. */
-export type RestartKind = "STORED" | "EARLIEST" | "LATEST" | "TIME" | "EXPLICIT";
-
-/** A partition's way to another offset, and the log that this was chosen on. */
+/** A move of one partition to another offset, with the state of the log when the offset was chosen. */
 export interface Seek extends CheckpointMove {
-  /** Where the group was on this log; undefined where it was not there yet. */
+  /** The group's previous offset, or undefined if it had none on this log. */
   readonly from: bigint | undefined;
-  /** One past the last offset on the log. */
+  /** The log end offset: one past the last record. */
   readonly logEnd: bigint;
 }
 
-/** A restart of a consumer group. Times in microseconds since 1970. */
-export interface Restart {
-  readonly id: string;
+/** A restart of a consumer group. Times are in microseconds since 1970. */
+export interface Restart extends Lease {
   readonly group: string;
   readonly kind: RestartKind;
   readonly step: RestartStep;
   readonly seeks: readonly Seek[];
-  /** That of the checkpoints since; undefined before they were moved. */
+  /** The new generation of the checkpoints, or undefined until they have been moved. */
   readonly generation: bigint | undefined;
-  /** Why it failed, at its step. */
+  /** Set if the restart failed at `step`. */
   readonly failure: { readonly reason: Reason; readonly error: string } | undefined;
   /** The subject of the caller's token. */
   readonly startedBy: string;
   readonly startedAt: bigint;
   readonly endedAt: bigint | undefined;
-  /** For how long it has been under way, by the database's clock, in milliseconds. */
+  /** The time since it started, by the database's clock. */
   readonly ageMs: number;
-  /** Raised by each server that takes it over. */
-  readonly epoch: bigint;
 }
 
-interface RestartRow {
-  readonly id: string;
-  readonly group_id: string;
-  readonly target: { readonly kind: RestartKind };
-  readonly step: RestartStep;
-  readonly seeks: readonly SeekJson[];
-  readonly generation: string | null;
-  readonly reason: string | null;
-  readonly error: string | null;
-  readonly started_by: string;
-  readonly started_micros: string;
-  readonly ended_micros: string | null;
-  readonly age_millis: string;
-  readonly epoch: string;
-}
-
-/** As in the table: numbers of 64 bits are text, for JSON's are not that long everywhere. */
-interface SeekJson {
-  readonly topic: string;
-  readonly partition: number;
-  readonly from: string | null;
-  readonly to: string;
-  readonly logStart: string;
-  readonly logEnd: string;
-  readonly topicId: string | null;
-}
-
-const COLUMNS = `id, group_id, target, step, seeks, generation, reason, error, started_by, epoch,
-  (extract(epoch from started_at) * 1000000)::bigint as started_micros,
-  (extract(epoch from ended_at) * 1000000)::bigint as ended_micros,
-  (extract(epoch from clock_timestamp() - started_at) * 1000)::bigint as age_millis`;
-
-/** What a restart is to do. */
+/** The parameters of a new restart. */
 export interface RestartOrder extends Pick<Restart, "group" | "kind" | "seeks" | "startedBy"> {
-  /** The server that works on it, until `leaseMs` from now. */
+  /** The server that gets the first lease, which lasts `leaseMs`. */
   readonly owner: string;
   readonly leaseMs: number;
 }
 
-/** Begins a restart: from here on the workers leave the group. One that only waited for a worker to start gives way to it. */
+/** What a server needs to know about a restart that it has leased. */
+export type HeldRestart = Lease & Pick<Restart, "group" | "startedBy">;
+
+const IS_OPEN = isNull(restarts.endedAt);
+const leases = createLeases(restarts, IS_OPEN);
+
+const FIELDS = {
+  ...getTableColumns(restarts),
+  ageMs: sql`(extract(epoch from clock_timestamp() - ${restarts.startedAt}) * 1000)::bigint`.mapWith(Number),
+};
+
+/** Starts a restart, which makes the workers leave the group. It ends an earlier restart that is only waiting for a worker to start. */
 export function beginRestart(
   db: Database,
-  order: RestartOrder,
+  request: RestartOrder,
 ): Promise<{ readonly begun: Restart } | { readonly refused: GroupRejection }> {
-  const { group, kind, seeks, startedBy: by, owner, leaseMs } = order;
+  const { group, kind, seeks, startedBy, owner, leaseMs } = request;
   return transaction(db, async (tx) => {
-    const commanded = await commandGroup(tx, { group, command: "RESTART", by });
-    if ("refused" in commanded) return commanded;
-    await tx.query({
-      text: "update consumer.restart set ended_at = now(), updated_at = now() where group_id = $1 and ended_at is null",
-      values: [group],
-    });
-    const { rows } = await tx.query<RestartRow>({
-      text: `insert into consumer.restart (id, group_id, step, started_by, target, seeks, owner, epoch, lease_until)
-        values ($1, $2, 'DRAINING', $3, $4, $5, $6, 1, now() + $7 * interval '1 ms') returning ${COLUMNS}`,
-      values: [randomUUID(), group, by, JSON.stringify({ kind }), toJson(seeks), owner, leaseMs],
-    });
-    return { begun: toRestart(rows[0]!) };
+    const result = await commandGroup(tx, { group, command: "RESTART", by: startedBy });
+    if ("refused" in result) return result;
+    await orm(tx)
+      .update(restarts)
+      .set({ endedAt: sql`now()`, updatedAt: sql`now()` })
+      .where(openIn(group));
+    const [row] = await orm(tx)
+      .insert(restarts)
+      .values({
+        id: randomUUID(),
+        group,
+        step: "DRAINING",
+        startedBy,
+        target: { kind },
+        seeks: seeks.map(toSeekJson),
+        owner,
+        epoch: 1n,
+        leaseUntil: fromNow(leaseMs),
+      })
+      .returning(FIELDS);
+    return { begun: toRestart(row!) };
   });
 }
 
-/** The restart of a group that was begun last; undefined where there was none. */
+/** Returns a group's most recent restart, if any. */
 export async function lastRestart(db: Database, group: string): Promise<Restart | undefined> {
-  const [row] = await read<RestartRow>(db, {
-    name: "restarts.last",
-    text: `select ${COLUMNS} from consumer.restart where group_id = $1 order by started_at desc limit 1`,
-    values: [group],
-  });
+  const [row] = await ormRead(db)
+    .select(FIELDS)
+    .from(restarts)
+    .where(eq(restarts.group, group))
+    .orderBy(desc(restarts.startedAt))
+    .limit(1);
   return row && toRestart(row);
 }
 
-/** A restart as it is now. */
+/** Returns the restart with this id, if any. */
 export async function readRestart(db: Database, id: string): Promise<Restart | undefined> {
-  const [row] = await read<RestartRow>(db, {
-    name: "restarts.read",
-    text: `select ${COLUMNS} from consumer.restart where id = $1`,
-    values: [id],
-  });
+  const [row] = await ormRead(db).select(FIELDS).from(restarts).where(eq(restarts.id, id));
   return row && toRestart(row);
 }
 
-/**
- * Takes over a restart that has not ended and that nobody works on: who did so before is fenced. undefined where there is none.
- * A lease that ends later than one of `leaseMs` can is over: the clock has gone back since.
- */
+/** Leases the oldest open restart that no server holds, if any, and fences its previous server. */
 export async function claimRestart(
   db: Database,
   { owner, leaseMs }: Pick<RestartOrder, "owner" | "leaseMs">,
 ): Promise<Restart | undefined> {
-  const { rows } = await db.pool.query<RestartRow>({
-    name: "restarts.claim",
-    text: `update consumer.restart set owner = $1, epoch = epoch + 1, lease_until = now() + $2 * interval '1 ms'
-      where id = (
-        select id from consumer.restart where ended_at is null and
-          (lease_until is null or lease_until not between clock_timestamp() and clock_timestamp() + $2 * interval '1 ms')
-        order by started_at limit 1 for update skip locked
-      ) returning ${COLUMNS}`,
-    values: [owner, leaseMs],
-  });
-  return rows[0] && toRestart(rows[0]);
+  const [row] = await leases
+    .claim(db.pool, { owner, leaseMs, orderBy: [restarts.startedAt], limit: 1 })
+    .returning(FIELDS);
+  return row && toRestart(row);
 }
 
-/** A restart as whoever works on it knows it. */
-export type HeldRestart = Pick<Restart, "id" | "group" | "epoch" | "startedBy">;
-
-/** Makes a claim last anew, or lets it go (0 ms); false where it has ended, or another server has taken it over. */
+/** Extends a lease, or lets it expire at once if `leaseMs` is 0. Returns false if the restart has ended or another server holds it. */
 export async function renewRestart(db: Database, held: HeldRestart, leaseMs: number): Promise<boolean> {
-  const { rowCount } = await db.pool.query({
-    name: "restarts.renew",
-    text: `update consumer.restart set lease_until = now() + $3 * interval '1 ms'
-      where id = $1 and epoch = $2 and ended_at is null`,
-    values: [held.id, held.epoch, leaseMs],
-  });
-  return rowCount === 1;
+  const renewed = await leases.renew(db.pool, [held], leaseMs).returning({ id: restarts.id });
+  return renewed.length > 0;
 }
 
 /**
- * The members have left: whoever may still write is fenced, and `aim` says, by how far the group has come at last, where it goes on.
- * undefined where the restart is not ours any more.
+ * Enters the MOVING step once the members have left. Fences any worker that could still write, then calls `chooseSeeks` with
+ * the final checkpoints. Returns undefined if the lease is lost.
  *
- * @throws OtherGroupError where another group stores the topic: before Kafka's offsets are moved, at which the group would go on.
+ * @throws OtherGroupError if another group stores the topic. This is checked here, before Kafka's committed offsets are changed.
  */
 export function beginMoving(
   db: Database,
   held: HeldRestart,
-  aim: (checkpoints: readonly Checkpoint[]) => readonly Seek[],
+  chooseSeeks: (checkpoints: readonly Checkpoint[]) => readonly Seek[],
 ): Promise<Restart | undefined> {
-  const begun = transaction(db, async (tx) => {
-    if (!(await hold(tx, held))) return undefined;
-    const seeks = aim(await fenceCheckpoints(tx, held.group));
+  const moving = transaction(db, async (tx) => {
+    if (!(await lockRestart(tx, held))) return undefined;
+    const seeks = chooseSeeks(await fenceCheckpoints(tx, held.group));
     await adoptClearedCheckpoints(tx, held.group, seeks);
-    return save(tx, held, "step = 'MOVING', seeks = $3", [toJson(seeks)]);
+    return updateHeld(tx, held, { step: "MOVING", seeks: seeks.map(toSeekJson) });
   });
-  return pastSilentWorkers(db, begun);
+  return pastSilentWorkers(db, moving);
 }
 
-/** Kafka's offsets are moved: the checkpoints follow, and the group is to run. undefined where the restart is not ours any more. */
+/**
+ * Enters the STARTING step once Kafka's committed offsets have been changed: moves the checkpoints and tells the group to run.
+ * Returns undefined if the lease is lost.
+ */
 export function beginStarting(
   db: Database,
   held: HeldRestart & Pick<Restart, "seeks">,
 ): Promise<Restart | undefined> {
   return transaction(db, async (tx) => {
     const { group, startedBy: by, seeks } = held;
-    if (!(await hold(tx, held))) return undefined;
+    if (!(await lockRestart(tx, held))) return undefined;
     const generation = await moveCheckpoints(tx, { group, moves: seeks });
     await commandGroup(tx, { group, command: "MOVED", by });
-    return save(tx, held, "step = 'STARTING', generation = $3", [generation]);
+    return updateHeld(tx, held, { step: "STARTING", generation });
   });
 }
 
-/** The group runs from the new offsets on, or is to do something else by now. */
+/** Ends a restart: as completed if the group runs from the new offsets, or at its current step if a later command superseded it. */
 export async function endRestart(db: Database, held: HeldRestart, isCompleted: boolean): Promise<void> {
-  await db.pool.query({
-    text: `update consumer.restart set step = case when $3 then 'COMPLETED' else step end, ended_at = now(), updated_at = now()
-      where id = $1 and epoch = $2 and ended_at is null`,
-    values: [held.id, held.epoch, isCompleted],
-  });
+  await updateHeld(db.pool, held, { endedAt: sql`now()`, ...(isCompleted && { step: "COMPLETED" }) });
 }
 
-/** Gives a restart up that cannot be done: the group is stopped, and the step and the reason stay in the record. */
+/** Ends a restart that cannot succeed and stops its group. The restart keeps its step and records the failure. */
 export function giveUpRestart(
   db: Database,
   held: HeldRestart,
@@ -214,100 +178,97 @@ export function giveUpRestart(
 ): Promise<void> {
   return transaction(db, async (tx) => {
     const { group, startedBy: by } = held;
-    if (!(await hold(tx, held))) return;
+    if (!(await lockRestart(tx, held))) return;
     await commandGroup(tx, { group, command: "GIVE_UP", by });
-    await save(tx, held, "ended_at = now(), reason = $3, error = $4", [reason, replaceNul(error)]);
+    await updateHeld(tx, held, { endedAt: sql`now()`, reason, error: replaceNul(error) });
   });
 }
 
-/**
- * Stops a group. A restart of it is given up with that; but not one that is moving offsets, which is RESTART_OPEN and over in a
- * moment.
- */
+/** Stops a group and abandons its open restart. Rejected with RESTART_OPEN during the brief step in which a restart moves offsets. */
 export function stopGroup(
   db: Database,
   { group, by }: { readonly group: string; readonly by: string },
 ): Promise<Commanded> {
   return transaction(db, async (tx): Promise<Commanded> => {
     await lockGroup(tx, group);
-    const { rows } = await tx.query<{ id: string; step: RestartStep }>({
-      text: "select id, step from consumer.restart where group_id = $1 and ended_at is null for update",
-      values: [group],
-    });
-    const [open] = rows;
+    const [open] = await orm(tx)
+      .select({ id: restarts.id, step: restarts.step })
+      .from(restarts)
+      .where(openIn(group))
+      .for("update");
     if (open?.step === "MOVING") return { from: "RESTARTING", refused: "RESTART_OPEN" };
-    if (open !== undefined)
-      await tx.query({
-        text: `update consumer.restart set ended_at = now(), updated_at = now(), reason = 'RESTART_ENDED', error = $2 where id = $1`,
-        values: [open.id, replaceNul(`given up, for ${by} has stopped the group`)],
-      });
+    if (open !== undefined) {
+      const error = replaceNul(`abandoned because ${by} has stopped the group`);
+      await orm(tx)
+        .update(restarts)
+        .set({ endedAt: sql`now()`, updatedAt: sql`now()`, reason: "RESTART_ENDED", error })
+        .where(eq(restarts.id, open.id));
+    }
     return commandGroup(tx, { group, command: "STOP", by });
   });
 }
 
-/** Whether the restart is still ours to work on, with its group locked: commands to that wait, as those before are done. */
-async function hold(tx: Tx, { id, group, epoch }: HeldRestart): Promise<boolean> {
-  await lockGroup(tx, group);
-  const { rowCount } = await tx.query({
-    text: "select from consumer.restart where id = $1 and epoch = $2 and ended_at is null for update",
-    values: [id, epoch],
-  });
-  return rowCount === 1;
+function openIn(group: string) {
+  return and(eq(restarts.group, group), IS_OPEN);
 }
 
-async function lockGroup(tx: Tx, group: string): Promise<void> {
-  await tx.query({ text: "select from consumer.control where group_id = $1 for update", values: [group] });
+/** Returns whether the lease is still held. Locks the group before the restart, as commands do, to avoid a deadlock. */
+async function lockRestart(tx: Tx, held: HeldRestart): Promise<boolean> {
+  await lockGroup(tx, held.group);
+  return leases.lock(tx, held);
 }
 
-async function save(
-  tx: Tx,
-  { id, epoch }: HeldRestart,
-  change: string,
-  values: readonly unknown[],
-): Promise<Restart> {
-  const { rows } = await tx.query<RestartRow>({
-    text: `update consumer.restart set ${change}, updated_at = now() where id = $1 and epoch = $2 returning ${COLUMNS}`,
-    values: [id, epoch, ...values],
-  });
-  return toRestart(rows[0]!);
+async function updateHeld(
+  target: Queryable,
+  lease: Lease,
+  changes: PgUpdateSetSource<typeof restarts>,
+): Promise<Restart | undefined> {
+  const [row] = await orm(target)
+    .update(restarts)
+    .set({ ...changes, updatedAt: sql`now()` })
+    .where(leases.held(lease))
+    .returning(FIELDS);
+  return row && toRestart(row);
 }
 
-function toJson(seeks: readonly Seek[]): string {
-  return JSON.stringify(
-    seeks.map(({ topic, partition, from, to, logStart, logEnd, topicId }): SeekJson => ({
-      topic,
-      partition,
-      from: from === undefined ? null : String(from),
-      to: String(to),
-      logStart: String(logStart),
-      logEnd: String(logEnd),
-      topicId: topicId ?? null,
-    })),
-  );
+function toSeekJson({ topic, partition, from, to, logStart, logEnd, topicId }: Seek): SeekJson {
+  return {
+    topic,
+    partition,
+    from: from === undefined ? null : String(from),
+    to: String(to),
+    logStart: String(logStart),
+    logEnd: String(logEnd),
+    topicId: topicId ?? null,
+  };
 }
 
-function toRestart(row: RestartRow): Restart {
+function toSeek({ topic, partition, from, to, logStart, logEnd, topicId }: SeekJson): Seek {
+  return {
+    topic,
+    partition,
+    from: from === null ? undefined : BigInt(from),
+    to: BigInt(to),
+    logStart: BigInt(logStart),
+    logEnd: BigInt(logEnd),
+    topicId: topicId ?? undefined,
+  };
+}
+
+function toRestart(row: typeof restarts.$inferSelect & Pick<Restart, "ageMs">): Restart {
   const reason = REASONS.find((each) => each === row.reason);
   return {
     id: row.id,
-    group: row.group_id,
+    group: row.group,
     kind: row.target.kind,
     step: row.step,
-    seeks: row.seeks.map(({ topic, partition, from, to, logStart, logEnd, topicId }) => ({
-      topic,
-      partition,
-      from: from === null ? undefined : BigInt(from),
-      to: BigInt(to),
-      logStart: BigInt(logStart),
-      logEnd: BigInt(logEnd),
-      topicId: topicId ?? undefined,
-    })),
-    generation: row.generation === null ? undefined : BigInt(row.generation),
+    seeks: row.seeks.map(toSeek),
+    generation: row.generation ?? undefined,
     failure: reason && { reason, error: row.error ?? "" },
-    startedBy: row.started_by,
-    startedAt: BigInt(row.started_micros),
-    endedAt: row.ended_micros === null ? undefined : BigInt(row.ended_micros),
-    ageMs: Number(row.age_millis),
-    epoch: BigInt(row.epoch),
+    startedBy: row.startedBy,
+    startedAt: row.startedAt,
+    endedAt: row.endedAt ?? undefined,
+    ageMs: row.ageMs,
+    epoch: row.epoch,
   };
 }

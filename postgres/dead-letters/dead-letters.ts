@@ -1,3 +1,4 @@
+import { and, eq, sql } from "drizzle-orm";
 import type pg from "pg";
 
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
@@ -8,7 +9,9 @@ import { type ElementType, type ElementValue, encodeArray, encodeTimestamptz } f
 import { compileFilter } from "../filter/compile.ts";
 import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
+import { ormRead } from "../db/orm.ts";
 import { read } from "../db/read.ts";
+import { deadLetters, foreignRecords } from "../schema/tables/dead-letters.ts";
 
 /** A dead letter as the index has it; with an empty group a record of the dead-letter topic that is none of Weir's. */
 export interface IndexedLetter extends DeadLetterIdentity {
@@ -226,25 +229,18 @@ export async function countLetters(
   db: Database,
   of: { readonly group: string; readonly topic: string; readonly letterTopic: string },
 ): Promise<LetterDepth> {
-  const [rows, [foreign]] = await Promise.all([
-    read<{ partition: number; letters: string; replayed: string }>(db, {
-      text: `select partition, count(*) as letters, count(replayed_at) as replayed from consumer.dead_letter
-        where group_id = $1 and topic = $2 group by partition order by partition`,
-      values: [of.group, of.topic],
-    }),
-    read<{ count: string }>(db, {
-      text: "select count(*) from consumer.foreign_letter where topic = $1",
-      values: [of.letterTopic],
-    }),
+  const { group, topic, partition, replayedAt } = deadLetters;
+  const count = sql`count(*)`.mapWith(BigInt);
+  const [partitions, [foreign]] = await Promise.all([
+    ormRead(db)
+      .select({ partition, letters: count, replayed: sql`count(${replayedAt})`.mapWith(BigInt) })
+      .from(deadLetters)
+      .where(and(eq(group, of.group), eq(topic, of.topic)))
+      .groupBy(partition)
+      .orderBy(partition),
+    ormRead(db).select({ count }).from(foreignRecords).where(eq(foreignRecords.topic, of.letterTopic)),
   ]);
-  return {
-    partitions: rows.map(({ partition, letters, replayed }) => ({
-      partition,
-      letters: BigInt(letters),
-      replayed: BigInt(replayed),
-    })),
-    foreign: BigInt(foreign!.count),
-  };
+  return { partitions, foreign: foreign!.count };
 }
 
 /** Letters by their names, which the parameters are: `namesAsArrays`. */

@@ -1,9 +1,13 @@
+import { inArray } from "drizzle-orm";
+
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 
 import { insertDeadLetters, type DeadLetteredRecord } from "../persist/accounting.ts";
 import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
+import { orm } from "../db/orm.ts";
+import { checkpoints } from "../schema/tables/consumers.ts";
 import { type Database } from "../db/pool.ts";
 import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from "../persist/record-values.ts";
 import { transaction, type Tx } from "../db/tx.ts";
@@ -130,23 +134,15 @@ export async function filterPassed<T extends DeadLetterIdentity>(
   records: readonly T[],
 ): Promise<readonly T[]> {
   if (records.length === 0) return [];
-  const { rows } = await db.pool.query<{
-    group_id: string;
-    topic: string;
-    partition: number;
-    high_water: string | null;
-  }>({
-    name: "reconciliation.high-waters",
-    text: "select group_id, topic, partition, high_water from consumer.checkpoint where group_id = any($1::text[])",
-    values: [[...new Set(records.map(({ group }) => group))]],
+  const groups = [...new Set(records.map(({ group }) => group))];
+  const rows = await orm(db.pool).select().from(checkpoints).where(inArray(checkpoints.group, groups));
+  const highWaters = new Map(rows.map((row) => [partitionKey(row), row.highWater ?? 0n]));
+  return records.filter((record) => {
+    const highWater = highWaters.get(partitionKey(record));
+    return highWater === undefined || record.offset < highWater;
   });
-  const keyOf = (group: string, topic: string, partition: number): string =>
-    JSON.stringify([group, topic, partition]);
-  const waters = new Map(
-    rows.map((row) => [keyOf(row.group_id, row.topic, row.partition), BigInt(row.high_water ?? 0)]),
-  );
-  return records.filter(({ group, topic, partition, offset }) => {
-    const water = waters.get(keyOf(group, topic, partition));
-    return water === undefined || offset < water;
-  });
+}
+
+function partitionKey({ group, topic, partition }: Omit<DeadLetterIdentity, "offset">): string {
+  return JSON.stringify([group, topic, partition]);
 }

@@ -1,277 +1,226 @@
+import { and, desc, eq, gt, isNotNull, isNull, lt, lte, ne, or, sql } from "drizzle-orm";
 import pg from "pg";
 
-import { encodeTimestamptz } from "../db/binary-format.ts";
-import { type LetterCursor, markingReplayed, type ReplayedLetter } from "./dead-letters.ts";
+import { createLeases, fromNow, type Lease } from "../db/lease.ts";
+import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { read } from "../db/read.ts";
 import { transaction, type Tx } from "../db/tx.ts";
+import { type RedriveCounts, redrives, type RedriveState } from "../schema/tables/dead-letters.ts";
+import { type LetterCursor, markingReplayed, type ReplayedLetter } from "./dead-letters.ts";
 
-/** RUNNING: a worker runs it, or will soon. The last two have ended for good. */
-export type RedriveState = "RUNNING" | "PAUSED" | "COMPLETED" | "CANCELLED";
+export type { RedriveCounts, RedriveOutcome, RedriveState } from "../schema/tables/dead-letters.ts";
 
-/** What became of letters: REPLAYED ones are on the log again; REFUSED ones Kafka did not take; the others cannot be replayed, and why. */
-export type RedriveOutcome =
-  | "REPLAYED"
-  | "UNDECODABLE"
-  | "FOREIGN_TOPIC"
-  | "BUDGET_EXHAUSTED"
-  | "TOO_LARGE"
-  | "REFUSED";
-
-/** Letters by outcome; what is absent is none. */
-export type RedriveCounts = Readonly<Partial<Record<RedriveOutcome, number>>>;
-
-/** What a redrive is to do. */
+/** The parameters of a new redrive. */
 export interface RedriveOrder {
   readonly id: string;
   readonly group: string;
-  /** In its canonical form; "" takes all. */
+  /** In canonical form. "" matches every dead letter. */
   readonly filter: string;
-  /** Only letters of this reason. */
+  /** Replays only dead letters with this reason. */
   readonly reason: string | undefined;
-  /** Records published a second at most. */
+  /** The maximum number of records published per second. */
   readonly maxPerSecond: number;
   /** The subject of the caller's token. */
   readonly startedBy: string;
 }
 
-/** A bulk replay of dead letters. Times in microseconds since 1970. */
-export interface Redrive extends RedriveOrder {
+/** A bulk replay of dead letters. Times are in microseconds since 1970. */
+export interface Redrive extends RedriveOrder, Lease {
   readonly state: RedriveState;
   readonly startedAt: bigint;
   readonly updatedAt: bigint;
   readonly endedAt: bigint | undefined;
-  /** Only letters set aside before it are taken. */
+  /** Only dead letters recorded before this time are replayed. */
   readonly snapshotTime: bigint;
-  /** The last letter of the last chunk that is done. */
+  /** The last dead letter of the last finished chunk. */
   readonly cursor: LetterCursor | undefined;
   readonly counts: RedriveCounts;
-  /** Why it does not get on, for a person. */
+  /** Why the last chunk failed, in words for an operator. */
   readonly error: string | undefined;
   /** The worker that runs it. */
   readonly owner: string | undefined;
-  /** Raised by each worker that takes it over. */
-  readonly epoch: bigint;
-  /** Chunks in a row that were not done. */
+  /** The number of consecutive failed chunks. */
   readonly failures: number;
 }
 
-const MICROS = (column: string): string =>
-  `(extract(epoch from ${column}) * 1000000)::bigint as ${column.replace("_at", "_micros").replace("_time", "_micros")}`;
-const COLUMNS = `id, group_id, state, filter, reason, max_per_second, started_by, counts, error, owner, epoch, failures,
-  cursor_topic, cursor_partition, cursor_offset, ${["started_at", "updated_at", "ended_at", "snapshot_time", "cursor_time"].map(MICROS).join(", ")}`;
-
-interface RedriveRow {
-  readonly id: string;
-  readonly group_id: string;
-  readonly state: RedriveState;
-  readonly filter: string;
-  readonly reason: string | null;
-  readonly max_per_second: number;
-  readonly started_by: string;
-  readonly counts: RedriveCounts;
-  readonly error: string | null;
-  readonly owner: string | null;
-  readonly epoch: string;
-  readonly failures: number;
-  readonly cursor_topic: string | null;
-  readonly cursor_partition: number | null;
-  readonly cursor_offset: string | null;
-  readonly started_micros: string;
-  readonly updated_micros: string;
-  readonly ended_micros: string | null;
-  readonly snapshot_micros: string;
-  readonly cursor_micros: string | null;
-}
+const leases = createLeases(redrives);
 
 /**
- * Begins a redrive of the letters that were set aside by now. `begun` is undefined where one of the group has not ended:
- * that one is `open`.
+ * Starts a redrive of the dead letters recorded so far. If the group already has one that has not ended, `begun` is
+ * undefined and `open` is that redrive's id.
  */
 export async function startRedrive(
   db: Database,
-  order: RedriveOrder,
+  request: RedriveOrder,
 ): Promise<{ readonly begun: Redrive } | { readonly begun: undefined; readonly open: string | undefined }> {
   try {
-    const { rows } = await db.pool.query<RedriveRow>({
-      text: `insert into admin.redrive (id, group_id, state, filter, reason, max_per_second, dry_run, started_by, snapshot_time)
-        values ($1, $2, 'RUNNING', $3, $4, $5, false, $6, clock_timestamp()) returning ${COLUMNS}`,
-      values: [order.id, order.group, order.filter, order.reason, order.maxPerSecond, order.startedBy],
-    });
-    return { begun: toRedrive(rows[0]!) };
+    const [row] = await orm(db.pool)
+      .insert(redrives)
+      .values({ ...request, state: "RUNNING", dryRun: false, snapshotTime: sql`clock_timestamp()` })
+      .returning();
+    return { begun: toRedrive(row!) };
   } catch (error) {
     if (!(error instanceof pg.DatabaseError && error.constraint === "redrive_open_idx")) throw error;
-    const { rows } = await db.pool.query<{ id: string }>({
-      text: "select id from admin.redrive where group_id = $1 and ended_at is null",
-      values: [order.group],
-    });
-    return { begun: undefined, open: rows[0]?.id };
+    const [open] = await orm(db.pool).select({ id: redrives.id }).from(redrives).where(openIn(request.group));
+    return { begun: undefined, open: open?.id };
   }
 }
 
-/** A redrive of a group; undefined where there is none of this id. */
+/** Returns a group's redrive, or undefined if it has none with this id. */
 export async function getRedrive(db: Database, group: string, id: string): Promise<Redrive | undefined> {
-  const rows = await read<RedriveRow>(db, {
-    name: "redrives.get",
-    text: `select ${COLUMNS} from admin.redrive where id = $1 and group_id = $2`,
-    values: [id, group],
-  });
-  return rows[0] && toRedrive(rows[0]);
+  const [row] = await ormRead(db)
+    .select()
+    .from(redrives)
+    .where(and(eq(redrives.id, id), eq(redrives.group, group)));
+  return row && toRedrive(row);
 }
 
-/** A group's redrives, begun last first, at most `limit`, after the one that began `after.time` with `after.id`. */
+/** Lists up to `limit` of a group's redrives, newest first. `after` is the start time and id of the previous page's last one. */
 export async function listRedrives(
   db: Database,
-  of: {
+  page: {
     readonly group: string;
     readonly after: { readonly time: bigint; readonly id: string } | undefined;
     readonly limit: number;
   },
 ): Promise<readonly Redrive[]> {
-  const { group, after, limit } = of;
-  const beyond = after && "and started_at <= $3::timestamptz and (started_at < $3::timestamptz or id > $4)";
-  const rows = await read<RedriveRow>(db, {
-    text: `select ${COLUMNS} from admin.redrive where group_id = $1 ${beyond ?? ""} order by started_at desc, id limit $2`,
-    values: [group, limit, ...(after ? [encodeTimestamptz(after.time), after.id] : [])],
-  });
+  const { group, after, limit } = page;
+  const { startedAt, id } = redrives;
+  const isAfter = after && and(lte(startedAt, after.time), or(lt(startedAt, after.time), gt(id, after.id)));
+  const rows = await ormRead(db)
+    .select()
+    .from(redrives)
+    .where(and(eq(redrives.group, group), isAfter))
+    .orderBy(desc(startedAt), id)
+    .limit(limit);
   return rows.map(toRedrive);
 }
 
 /**
- * Pauses, resumes or cancels a redrive; what has the state already keeps it, and one that has ended stays as it is. One
- * that is resumed while it waits after a failure waits no longer.
- * Answers it as it is then, or undefined where there is none. A worker notices before its next chunk.
+ * Pauses, resumes or cancels a redrive, and returns it, or undefined if it does not exist. A redrive that has ended does
+ * not change. Resuming also ends the backoff after a failure. Its worker sees the change before the next chunk.
  */
 export async function controlRedrive(
   db: Database,
   group: string,
   id: string,
-  to: Exclude<RedriveState, "COMPLETED">,
+  state: Exclude<RedriveState, "COMPLETED">,
 ): Promise<Redrive | undefined> {
-  // A resumed one does not wait out what it waited for after a failure.
-  await db.pool.query({
-    text: `update admin.redrive set state = $3, updated_at = now(), ended_at = case when $3 = 'CANCELLED' then now() end,
-        failures = case when $3 = 'RUNNING' then 0 else failures end,
-        lease_until = case when owner is not null then lease_until end
-      where id = $1 and group_id = $2 and ended_at is null
-        and (state <> $3 or $3 = 'RUNNING' and owner is null and lease_until is not null)`,
-    values: [id, group, to],
-  });
+  const { owner, leaseUntil } = redrives;
+  const isBackingOff = and(isNull(owner), isNotNull(leaseUntil));
+  const changes = or(ne(redrives.state, state), state === "RUNNING" ? isBackingOff : undefined);
+  await orm(db.pool)
+    .update(redrives)
+    .set({
+      state,
+      updatedAt: sql`now()`,
+      leaseUntil: sql`case when ${owner} is not null then ${leaseUntil} end`,
+      ...(state === "CANCELLED" && { endedAt: sql`now()` }),
+      ...(state === "RUNNING" && { failures: 0 }),
+    })
+    .where(and(eq(redrives.id, id), openIn(group), changes));
   return getRedrive(db, group, id);
 }
 
 /**
- * Takes over the group's redrive that is to run and that nobody works on: who did so before is fenced from here on.
- * undefined where there is none. A lease that ends later than one of `leaseMs` can is over: the clock has gone back since.
+ * Leases the group's running redrive and fences its previous worker. Returns undefined if there is none, or if another
+ * worker holds it.
  */
 export async function claimRedrive(
   db: Database,
-  by: { readonly group: string; readonly owner: string; readonly leaseMs: number },
+  { group, owner, leaseMs }: { readonly group: string; readonly owner: string; readonly leaseMs: number },
 ): Promise<Redrive | undefined> {
-  const { rows } = await db.pool.query<RedriveRow>({
-    name: "redrives.claim",
-    text: `update admin.redrive set owner = $2, epoch = epoch + 1, lease_until = now() + $3 * interval '1 ms'
-      where group_id = $1 and ended_at is null and state = 'RUNNING'
-        and (lease_until is null or owner = $2
-          or lease_until not between clock_timestamp() and clock_timestamp() + $3 * interval '1 ms')
-      returning ${COLUMNS}`,
-    values: [by.group, by.owner, by.leaseMs],
-  });
-  return rows[0] && toRedrive(rows[0]);
+  const where = and(openIn(group), eq(redrives.state, "RUNNING"));
+  const [row] = await leases
+    .claim(db.pool, { owner, leaseMs, where, limit: 1, reclaimOwn: true })
+    .returning();
+  return row && toRedrive(row);
 }
 
 /**
- * Makes a claim last anew; answers the state that is wanted of the redrive by now, or "fenced". It needs no connection of
- * the pool, so that a transaction may wait for it.
+ * Extends a lease and returns the redrive's current state, or "fenced" if the lease is lost. It uses the probe connection,
+ * so a transaction can wait for it even if the pool is exhausted.
  */
 export async function renewClaim(
   db: Database,
-  { id, epoch }: Pick<Redrive, "id" | "epoch">,
+  lease: Lease,
   leaseMs: number,
 ): Promise<RedriveState | "fenced"> {
-  const { rows } = await db.probes.query<{ state: RedriveState }>({
-    name: "redrives.renew",
-    text: `update admin.redrive set lease_until = now() + $3 * interval '1 ms' where id = $1 and epoch = $2 returning state`,
-    values: [id, epoch, leaseMs],
-  });
-  return rows[0]?.state ?? "fenced";
+  const [row] = await leases.renew(db.probes, [lease], leaseMs).returning({ state: redrives.state });
+  return row?.state ?? "fenced";
 }
 
-/** Lets a claim go, so that any worker may take the redrive over at once. */
-export async function releaseClaim(
-  db: Database,
-  { id, epoch }: Pick<Redrive, "id" | "epoch">,
-): Promise<void> {
-  await db.pool.query({
-    text: "update admin.redrive set owner = null, lease_until = null where id = $1 and epoch = $2",
-    values: [id, epoch],
-  });
+/** Releases a lease, so that any worker can claim the redrive at once. */
+export async function releaseClaim(db: Database, lease: Lease): Promise<void> {
+  await leases.release(db.pool, [lease]);
 }
 
-/** What a chunk came to. */
+/** The result of one chunk. */
 export interface RedriveProgress {
-  /** Its letters whose records are on the log again. */
+  /** The chunk's dead letters whose records were published. */
   readonly replayed: readonly ReplayedLetter[];
-  /** All letters of the redrive by outcome, this chunk included. */
+  /** The redrive's totals, including this chunk. */
   readonly counts: RedriveCounts;
-  /** The last letter that is done with. */
+  /** The last dead letter that was handled. */
   readonly cursor: LetterCursor | undefined;
-  /** Nothing comes after it: the redrive is completed, unless it was paused or cancelled meanwhile. */
+  /** The last chunk completes the redrive, unless it was paused or cancelled in the meantime. */
   readonly isLast: boolean;
-  /** Why the chunk was not done whole, and how long the redrive is left alone then, in milliseconds. */
+  /** Set if the chunk did not finish: the lease is given up, and no worker can claim the redrive for `waitMs`. */
   readonly failure: { readonly error: string; readonly waitMs: number } | undefined;
-  /** How long the claim lasts from now on, in milliseconds. */
+  /** How long to extend the lease for. */
   readonly leaseMs: number;
 }
 
-const SAVE = `
-update admin.redrive set updated_at = now(), counts = $3, cursor_time = $4, cursor_topic = $5, cursor_partition = $6,
-  cursor_offset = $7, error = $8, failures = case when $8::text is null then 0 else failures + 1 end,
-  owner = case when $8::text is null then owner end,
-  lease_until = clock_timestamp() + $9 * interval '1 ms',
-  state = case when $10 and state = 'RUNNING' then 'COMPLETED' else state end,
-  ended_at = case when $10 and state = 'RUNNING' then now() else ended_at end
-where id = $1 and epoch = $2 returning state`;
-
 /**
- * Marks the letters of a chunk as replayed and notes how far the redrive has come, in one transaction. A chunk that was
- * published counts though the redrive was paused or cancelled meanwhile. Answers the state that is wanted of it, or
- * "fenced": then the letters are marked all the same, for they were published, and the rest is the new owner's.
+ * Marks a chunk's dead letters as replayed and saves the redrive's progress, in one transaction. A published chunk counts
+ * even if the redrive was paused or cancelled in the meantime. Returns the redrive's state, or "fenced" if the lease is lost.
+ * A fenced worker still marks the dead letters, because it did publish them, but saves no progress.
  */
 export function saveProgress(
   db: Database,
-  redrive: Pick<Redrive, "id" | "epoch" | "startedBy">,
+  redrive: Lease & Pick<Redrive, "startedBy">,
   progress: RedriveProgress,
 ): Promise<RedriveState | "fenced"> {
   return transaction(db, (tx) => saveProgressIn(tx, redrive, progress));
 }
 
-/** As `saveProgress`, in the transaction that has the chunk's letters locked. */
+/** Like {@link saveProgress}, but in the transaction that has locked the chunk's dead letters. */
 export async function saveProgressIn(
   tx: Tx,
-  { id, epoch, startedBy }: Pick<Redrive, "id" | "epoch" | "startedBy">,
+  redrive: Lease & Pick<Redrive, "startedBy">,
   { replayed, counts, cursor, isLast, failure, leaseMs }: RedriveProgress,
 ): Promise<RedriveState | "fenced"> {
-  const { rows } = await tx.query<{ state: RedriveState }>({
-    name: "redrives.save",
-    text: SAVE,
-    values: [
-      id,
-      epoch,
-      JSON.stringify(counts),
-      cursor && encodeTimestamptz(cursor.time),
-      cursor?.topic,
-      cursor?.partition,
-      cursor?.offset,
-      failure?.error,
-      failure?.waitMs ?? leaseMs,
-      isLast,
-    ],
-  });
+  const { state, endedAt, failures } = redrives;
+  const [row] = await orm(tx)
+    .update(redrives)
+    .set({
+      updatedAt: sql`now()`,
+      counts,
+      cursorTime: cursor?.time ?? null,
+      cursorTopic: cursor?.topic ?? null,
+      cursorPartition: cursor?.partition ?? null,
+      cursorOffset: cursor?.offset ?? null,
+      ...(failure === undefined
+        ? { error: null, failures: 0, leaseUntil: fromNow(leaseMs) }
+        : {
+            error: failure.error,
+            failures: sql`${failures} + 1`,
+            leaseUntil: fromNow(failure.waitMs),
+            owner: null,
+          }),
+      ...(isLast && {
+        state: sql`case when ${state} = 'RUNNING' then 'COMPLETED' else ${state} end`,
+        endedAt: sql`case when ${state} = 'RUNNING' then now() else ${endedAt} end`,
+      }),
+    })
+    .where(leases.held(redrive))
+    .returning({ state });
   if (replayed.length > 0) {
-    await tx.query(markingReplayed(replayed, { principal: startedBy, cause: redriveName(id) }));
+    await tx.query(
+      markingReplayed(replayed, { principal: redrive.startedBy, cause: redriveName(redrive.id) }),
+    );
   }
-  return rows[0]?.state ?? "fenced";
+  return row?.state ?? "fenced";
 }
 
 /** The resource name of a redrive. */
@@ -279,31 +228,30 @@ export function redriveName(id: string): string {
   return `redrives/${id}`;
 }
 
-function toRedrive(row: RedriveRow): Redrive {
-  const {
-    cursor_micros: time,
-    cursor_topic: topic,
-    cursor_partition: partition,
-    cursor_offset: offset,
-  } = row;
+function openIn(group: string) {
+  return and(eq(redrives.group, group), isNull(redrives.endedAt));
+}
+
+function toRedrive(row: typeof redrives.$inferSelect): Redrive {
+  const { cursorTime: time, cursorTopic: topic, cursorPartition: partition, cursorOffset: offset } = row;
   const hasCursor = time !== null && topic !== null && partition !== null && offset !== null;
   return {
     id: row.id,
-    group: row.group_id,
+    group: row.group,
     state: row.state,
     filter: row.filter,
     reason: row.reason ?? undefined,
-    maxPerSecond: row.max_per_second,
-    startedBy: row.started_by,
-    startedAt: BigInt(row.started_micros),
-    updatedAt: BigInt(row.updated_micros),
-    endedAt: row.ended_micros === null ? undefined : BigInt(row.ended_micros),
-    snapshotTime: BigInt(row.snapshot_micros),
-    cursor: hasCursor ? { time: BigInt(time), topic, partition, offset: BigInt(offset) } : undefined,
+    maxPerSecond: row.maxPerSecond,
+    startedBy: row.startedBy,
+    startedAt: row.startedAt,
+    updatedAt: row.updatedAt,
+    endedAt: row.endedAt ?? undefined,
+    snapshotTime: row.snapshotTime,
+    cursor: hasCursor ? { time, topic, partition, offset } : undefined,
     counts: row.counts,
     error: row.error ?? undefined,
     owner: row.owner ?? undefined,
-    epoch: BigInt(row.epoch),
+    epoch: row.epoch,
     failures: row.failures,
   };
 }
