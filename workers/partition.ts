@@ -1,5 +1,5 @@
 import { createDatabase } from "#postgres/db/pool.ts";
-import { defaultMonths, ensureMonth } from "#postgres/schema/partitions.ts";
+import { listDefaultPartitionMonths, ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 
@@ -27,10 +27,11 @@ async function partition(months: readonly string[]): Promise<void> {
     logger: await createLogger({ name: "partition", level, format }),
   });
   if (months.length === 0) {
-    for (const { month, rows } of await defaultMonths(db)) process.stdout.write(`${month} ${rows}\n`);
+    for (const { month, rows } of await listDefaultPartitionMonths(db))
+      process.stdout.write(`${month} ${rows}\n`);
   }
   for (const month of months) {
-    process.stdout.write(`${month} ${OUTCOMES[await ensureMonth(db, month)]}\n`);
+    process.stdout.write(`${month} ${OUTCOMES[await ensureMonthlyPartition(db, month)]}\n`);
   }
 }
 

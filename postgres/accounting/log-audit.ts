@@ -8,7 +8,7 @@ import { type Tx } from "../db/tx.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
 
 /** A stretch of a partition that a consumer group has passed. */
-export interface PassedRange {
+export interface ConsumedRange {
   readonly group: string;
   readonly topic: string;
   readonly partition: number;
@@ -26,7 +26,7 @@ export interface OffsetRange {
 }
 
 /** What became of the offsets of a stretch. */
-export interface Accounts {
+export interface OffsetAccounting {
   readonly stored: bigint;
   readonly duplicates: bigint;
   readonly deadLetters: bigint;
@@ -47,25 +47,27 @@ export interface Accounts {
 /** The most ranges that are told of. */
 export const MAX_RANGES = 100;
 /** How many offsets one statement looks at. */
-const STEP = 20_000n;
+const CHUNK_OFFSETS = 20_000n;
 
 // Each part reads an index of its own by the range, and nothing of a row but its offset; where the log is not the first one,
 // when it was recorded, too. Of skips, one that began before the step may reach into it.
-const accounted = (present: (column: string) => string): string => `
+const accounted = (sinceCondition: (column: string) => string): string => `
 with accounted (kind, span) as (
   select 1, int8range("offset", "offset", '[]') from events.event
-  where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5${present("stored_at")}
+  where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5${sinceCondition("stored_at")}
   union all
   select 2, int8range("offset", "offset", '[]') from events.duplicate
-  where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5${present("recorded_at")}
+  where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5${sinceCondition("recorded_at")}
   union all
   select 3, int8range("offset", "offset", '[]') from consumer.dead_letter
-  where group_id = $1 and topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5${present("recorded_at")}
+  where group_id = $1 and topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5${sinceCondition("recorded_at")}
   union all
   select case kind when 'NO_RECORD' then 5 else 4 end, int8range(from_offset, to_offset) * int8range($4, $5) from consumer.skip
-  where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5 and to_offset > $4${present("recorded_at")}
+  where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5 and to_offset > $4${sinceCondition("recorded_at")}
 )`;
-const account = (present: (column: string) => string): string => `${accounted(present)}, counted as (
+const account = (
+  sinceCondition: (column: string) => string,
+): string => `${accounted(sinceCondition)}, counted as (
   select count(*) filter (where kind = 1) as stored, count(*) filter (where kind = 2) as duplicates,
     count(*) filter (where kind = 3) as dead_letters,
     coalesce(range_agg(span) filter (where kind >= 4), '{}') as skips,
@@ -88,7 +90,7 @@ from compared`;
 const ACCOUNT = account(() => "");
 const ACCOUNT_SINCE = account((column) => ` and ${column} >= $6::timestamptz`);
 /** The `logSince` of the first. */
-const ALWAYS = "-infinity";
+const FIRST_LOG_SINCE = "-infinity";
 
 interface AccountRow {
   readonly stored: string;
@@ -108,15 +110,19 @@ interface AccountRow {
  * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout; the signal's reason where
  * that is raised.
  */
-export async function accountFor(db: Database, range: PassedRange, signal: AbortSignal): Promise<Accounts> {
+export async function accountFor(
+  db: Database,
+  range: ConsumedRange,
+  signal: AbortSignal,
+): Promise<OffsetAccounting> {
   const { group, topic, partition, to, logSince } = range;
   let [stored, duplicates, deadLetters, skipped] = [0n, 0n, 0n, 0n];
   const missing = createRanges();
-  const doubled = createRanges();
-  const isFirst = logSince === ALWAYS;
-  for (let from = range.from; from < to; from += STEP) {
+  const contradicted = createRanges();
+  const isFirst = logSince === FIRST_LOG_SINCE;
+  for (let from = range.from; from < to; from += CHUNK_OFFSETS) {
     signal.throwIfAborted();
-    const end = from + STEP < to ? from + STEP : to;
+    const end = from + CHUNK_OFFSETS < to ? from + CHUNK_OFFSETS : to;
     const [row] = await read<AccountRow>(db, {
       name: isFirst ? "log-audit.account" : "log-audit.account-since",
       text: isFirst ? ACCOUNT : ACCOUNT_SINCE,
@@ -128,7 +134,7 @@ export async function accountFor(db: Database, range: PassedRange, signal: Abort
     deadLetters += BigInt(row.dead_letters);
     skipped += BigInt(row.skipped);
     missing.add(row.gap_starts, row.gap_ends);
-    doubled.add(row.doubled_starts, row.doubled_ends);
+    contradicted.add(row.doubled_starts, row.doubled_ends);
   }
   return {
     stored,
@@ -137,8 +143,8 @@ export async function accountFor(db: Database, range: PassedRange, signal: Abort
     skipped,
     unaccounted: missing.offsets,
     unaccountedRanges: missing.ranges,
-    contradicted: doubled.offsets,
-    contradictedRanges: doubled.ranges,
+    contradicted: contradicted.offsets,
+    contradictedRanges: contradicted.ranges,
   };
 }
 
@@ -159,7 +165,7 @@ select lower(gap) as start, upper(gap) as end
 from unnest(int8multirange(int8range($4, $5)) - (select coalesce(range_agg(span), '{}') from accounted)) as gap order by lower(gap)`;
 
 /** The ranges of a stretch that nothing accounts for, in their order; where nothing is there for long, it costs one probe. */
-export async function findUnaccounted(tx: Tx, range: PassedRange): Promise<readonly OffsetRange[]> {
+export async function findUnaccounted(tx: Tx, range: ConsumedRange): Promise<readonly OffsetRange[]> {
   const { group, topic, partition, to, logSince } = range;
   const found: OffsetRange[] = [];
   const add = (from: bigint, end: bigint): void => {
@@ -176,7 +182,7 @@ export async function findUnaccounted(tx: Tx, range: PassedRange): Promise<reado
     });
     const next = BigInt(probe.rows[0]?.offset ?? to);
     add(from, next);
-    from = next + STEP < to ? next + STEP : to;
+    from = next + CHUNK_OFFSETS < to ? next + CHUNK_OFFSETS : to;
     const { rows } = await tx.query<{ start: string; end: string }>({
       name: "log-audit.unaccounted",
       text: UNACCOUNTED,
@@ -232,7 +238,7 @@ export interface EmptyRanges {
 }
 
 /** The ranges of a stretch that were passed as NO_RECORD: at most `limit`. */
-export async function emptyRanges(db: Database, range: PassedRange, limit: number): Promise<EmptyRanges> {
+export async function emptyRanges(db: Database, range: ConsumedRange, limit: number): Promise<EmptyRanges> {
   const { group, topic, partition, from, to, logSince } = range;
   const rows = await read<{ from_offset: string; to_offset: string; offsets: string }>(db, {
     name: "log-audit.empty",
@@ -246,7 +252,7 @@ export async function emptyRanges(db: Database, range: PassedRange, limit: numbe
 }
 
 /** How far a group has come in a partition, and on which log. */
-export interface Passed {
+export interface ConsumedPartition {
   /** Every offset below it was passed. */
   readonly highWater: bigint;
   /** As of a claim. */
@@ -257,11 +263,11 @@ export interface Passed {
 }
 
 /** How far a group has come, by partition. One of which nothing was stored, or whose checkpoint is gone, is absent. */
-export async function passedBy(
+export async function readConsumedPartitions(
   db: Database,
-  { group, topic }: Pick<PassedRange, "group" | "topic">,
+  { group, topic }: Pick<ConsumedRange, "group" | "topic">,
   signal?: AbortSignal,
-): Promise<ReadonlyMap<number, Passed>> {
+): Promise<ReadonlyMap<number, ConsumedPartition>> {
   const { partition, highWater, logId, logSince } = checkpoints;
   const rows = await ormRead(db, signal)
     .select({ partition, highWater, logId, logSince, logSinceText: sql<string>`${logSince}::text` })

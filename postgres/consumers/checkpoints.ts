@@ -4,7 +4,7 @@ import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "../persis
 import { type Database } from "../db/pool.ts";
 import { type Orm, orm, ormRead } from "../db/orm.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
-import { skipRest } from "./skips.ts";
+import { skipUnaccounted } from "./skips.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** How far a group has come in a partition. */
@@ -37,16 +37,16 @@ export async function listGroups(db: Database): Promise<readonly string[]> {
 }
 
 /** What the brokers say of a partition's log; topicId is undefined where they give none. */
-interface LogEnds {
+interface LogOffsets {
   readonly start: bigint;
   readonly end: bigint;
   readonly topicId: string | undefined;
 }
 
 /** The offset that a group reads next in a partition; undefined where its checkpoint is not of this log. */
-export function nextOf(
+export function resumeOffset(
   checkpoint: Pick<Checkpoint, "nextOffset" | "logId"> | undefined,
-  { start, end, topicId }: LogEnds,
+  { start, end, topicId }: LogOffsets,
   committed: bigint | undefined,
 ): bigint | undefined {
   if (isDifferentLog(checkpoint?.logId, topicId)) return undefined;
@@ -80,7 +80,7 @@ export interface CheckpointMove {
 }
 
 // For the whole group, so that whoever held a partition is fenced, also one that stays where it is.
-const WRITE = `
+const UPSERT = `
 insert into consumer.checkpoint as held
   (group_id, topic, partition, next_offset, high_water, log_id, log_since, generation, epoch, owner)
 select $1, topic, partition, next_offset, high_water, log_id, case when is_new then clock_timestamp() else '-infinity' end, $2, 1, ''
@@ -92,7 +92,10 @@ set next_offset = excluded.next_offset, high_water = excluded.high_water, log_id
 returning topic, partition, log_since::text`;
 
 /** A checkpoint as it is to be written. */
-interface Place extends Pick<Checkpoint, "topic" | "partition" | "nextOffset" | "highWater" | "logId"> {
+interface CheckpointWrite extends Pick<
+  Checkpoint,
+  "topic" | "partition" | "nextOffset" | "highWater" | "logId"
+> {
   /** The log is another one than before. */
   readonly isNewLog: boolean;
 }
@@ -110,29 +113,30 @@ export async function moveCheckpoints(
   { group, moves }: { readonly group: string; readonly moves: readonly CheckpointMove[] },
 ): Promise<bigint> {
   await adoptClearedCheckpoints(tx, group, moves);
-  const held = await lockCheckpoints(tx, group);
+  const existing = await lockCheckpoints(tx, group);
   const moved = new Map(moves.map((move) => [keyOf(move), move]));
-  const places = held
+  const writes = existing
     .filter((each) => !moved.has(keyOf(each)))
-    .map((each): Place => ({ ...each, isNewLog: false }));
+    .map((each): CheckpointWrite => ({ ...each, isNewLog: false }));
   const gaps: (CheckpointMove & { readonly from: bigint })[] = [];
   for (const move of moves) {
     const { topic, partition, to, logStart, topicId } = move;
-    const before = held.find((each) => keyOf(each) === keyOf(move));
+    const before = existing.find((each) => keyOf(each) === keyOf(move));
     const known = before?.logId;
     const isNewLog = isDifferentLog(known, topicId);
     const highWater = isNewLog ? undefined : before?.highWater;
     const logId = topicId ?? (known === REJECTED_LOG ? undefined : known);
-    places.push({ topic, partition, nextOffset: to, highWater: later(highWater, to), logId, isNewLog });
+    writes.push({ topic, partition, nextOffset: to, highWater: maxOffset(highWater, to), logId, isNewLog });
     gaps.push({ ...move, from: highWater ?? logStart });
   }
-  const generation = held.reduce((last, each) => (each.generation > last ? each.generation : last), 1n) + 1n;
-  const written = await writePlaces(tx, group, generation, places);
+  const generation =
+    existing.reduce((last, each) => (each.generation > last ? each.generation : last), 1n) + 1n;
+  const written = await upsertCheckpoints(tx, group, generation, writes);
   for (const { topic, partition, from, to, logStart } of gaps) {
     const logSince = written.get(keyOf({ topic, partition }))!;
     const range = { group, topic, partition, logSince };
-    if (from < logStart) await skipRest(tx, { ...range, from, to: logStart }, "LOST");
-    if (from < to) await skipRest(tx, { ...range, from: later(from, logStart), to }, "RESTART");
+    if (from < logStart) await skipUnaccounted(tx, { ...range, from, to: logStart }, "LOST");
+    if (from < to) await skipUnaccounted(tx, { ...range, from: maxOffset(from, logStart), to }, "RESTART");
   }
   return generation;
 }
@@ -143,7 +147,7 @@ export async function moveCheckpoints(
  * another takes the topic over.
  */
 export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
-  const held = (await lockCheckpoints(tx, group)).filter(({ nextOffset }) => nextOffset !== undefined);
+  const existing = (await lockCheckpoints(tx, group)).filter(({ nextOffset }) => nextOffset !== undefined);
   await tx.query({
     // Generation is raised, since what is read next may lie before.
     text: `update consumer.checkpoint
@@ -152,7 +156,7 @@ export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly 
       where group_id = $1 and (next_offset is not null or owner <> '')`,
     values: [group],
   });
-  return held;
+  return existing;
 }
 
 /** Waits for a batch that is being committed, and for what is being summed up; until the transaction ends none can be. */
@@ -164,15 +168,15 @@ async function lockCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoi
 }
 
 /** Answers since when the log of each is read. */
-async function writePlaces(
+async function upsertCheckpoints(
   tx: Tx,
   group: string,
   generation: bigint,
-  places: readonly Place[],
+  writes: readonly CheckpointWrite[],
 ): Promise<ReadonlyMap<string, string>> {
-  const list = <T>(valueOf: (place: Place) => T): T[] => places.map(valueOf);
+  const list = <T>(valueOf: (write: CheckpointWrite) => T): T[] => writes.map(valueOf);
   const { rows } = await tx.query<{ topic: string; partition: number; log_since: string }>({
-    text: WRITE,
+    text: UPSERT,
     values: [
       group,
       generation,
@@ -208,7 +212,7 @@ function toCheckpoint(row: typeof checkpoints.$inferSelect): Checkpoint {
   };
 }
 
-function later(a: bigint | undefined, b: bigint): bigint {
+function maxOffset(a: bigint | undefined, b: bigint): bigint {
   return a === undefined || a < b ? b : a;
 }
 

@@ -42,7 +42,7 @@ export async function readControl(db: Pick<Database, "probes">, group: string): 
 }
 
 /** The result of a command. `changed` is false if the group already had the desired state. */
-export type Commanded =
+export type CommandResult =
   | { readonly from: DesiredState; readonly to: DesiredState; readonly changed: boolean }
   | { readonly from: DesiredState; readonly refused: GroupRejection };
 
@@ -53,7 +53,7 @@ export type Commanded =
 export async function commandGroup(
   tx: Tx,
   { group, command, by }: { readonly group: string; readonly command: GroupCommand; readonly by: string },
-): Promise<Commanded> {
+): Promise<CommandResult> {
   // Ensures that there is a row to lock. Readers ignore it while its revision is 0.
   await orm(tx)
     .insert(groupControls)
@@ -88,7 +88,7 @@ export async function lockGroup(tx: Tx, group: string): Promise<DesiredState | u
 }
 
 /** Returns whether a group is stopped. If so, it stays stopped until the transaction ends. */
-export async function holdStopped(tx: Tx, group: string): Promise<boolean> {
+export async function lockIfStopped(tx: Tx, group: string): Promise<boolean> {
   return (await lockGroup(tx, group)) === "STOPPED";
 }
 
@@ -180,7 +180,7 @@ export async function listMembers(db: Database, group: string): Promise<readonly
 }
 
 /** Deletes a member that has shut down cleanly, and any member of its group that has not reported for an hour. */
-export async function forgetMember(
+export async function deleteMember(
   db: Pick<Database, "probes">,
   { group, worker }: Pick<MemberReport, "group" | "worker">,
 ): Promise<void> {

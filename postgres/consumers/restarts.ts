@@ -14,8 +14,8 @@ import { adoptClearedCheckpoints } from "../persist/claims.ts";
 import { replaceNul } from "../persist/record-values.ts";
 import { type RestartKind, restarts, type RestartStep, type SeekJson } from "../schema/tables/consumers.ts";
 import { type Checkpoint, type CheckpointMove, fenceCheckpoints, moveCheckpoints } from "./checkpoints.ts";
-import { commandGroup, type Commanded, lockGroup } from "./control.ts";
-import { pastSilentWorkers } from "./stalled-sessions.ts";
+import { commandGroup, type CommandResult, lockGroup } from "./control.ts";
+import { terminateStalledSessionsDuring } from "./stalled-sessions.ts";
 
 export type { RestartKind, RestartStep } from "../schema/tables/consumers.ts";
 
@@ -46,7 +46,7 @@ export interface Restart extends Lease {
 }
 
 /** The parameters of a new restart. */
-export interface RestartOrder extends Pick<Restart, "group" | "kind" | "seeks" | "startedBy"> {
+export interface NewRestart extends Pick<Restart, "group" | "kind" | "seeks" | "startedBy"> {
   /** The server that gets the first lease, which lasts `leaseMs`. */
   readonly owner: string;
   readonly leaseMs: number;
@@ -66,7 +66,7 @@ const FIELDS = {
 /** Starts a restart, which makes the workers leave the group. It ends an earlier restart that is only waiting for a worker to start. */
 export function beginRestart(
   db: Database,
-  request: RestartOrder,
+  request: NewRestart,
 ): Promise<{ readonly begun: Restart } | { readonly refused: GroupRejection }> {
   const { group, kind, seeks, startedBy, owner, leaseMs } = request;
   return transaction(db, async (tx) => {
@@ -114,7 +114,7 @@ export async function readRestart(db: Database, id: string): Promise<Restart | u
 /** Leases the oldest open restart that no server holds, if any, and fences its previous server. */
 export async function claimRestart(
   db: Database,
-  { owner, leaseMs }: Pick<RestartOrder, "owner" | "leaseMs">,
+  { owner, leaseMs }: Pick<NewRestart, "owner" | "leaseMs">,
 ): Promise<Restart | undefined> {
   const [row] = await leases
     .claim(db.pool, { owner, leaseMs, orderBy: [restarts.startedAt], limit: 1 })
@@ -145,7 +145,7 @@ export function beginMoving(
     await adoptClearedCheckpoints(tx, held.group, seeks);
     return updateHeld(tx, held, { step: "MOVING", seeks: seeks.map(toSeekJson) });
   });
-  return pastSilentWorkers(db, moving);
+  return terminateStalledSessionsDuring(db, moving);
 }
 
 /**
@@ -188,8 +188,8 @@ export function giveUpRestart(
 export function stopGroup(
   db: Database,
   { group, by }: { readonly group: string; readonly by: string },
-): Promise<Commanded> {
-  return transaction(db, async (tx): Promise<Commanded> => {
+): Promise<CommandResult> {
+  return transaction(db, async (tx): Promise<CommandResult> => {
     await lockGroup(tx, group);
     const [open] = await orm(tx)
       .select({ id: restarts.id, step: restarts.step })

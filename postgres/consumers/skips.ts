@@ -1,9 +1,9 @@
 import { encodeArray } from "../db/binary-format.ts";
-import { findUnaccounted, type OffsetRange, type PassedRange } from "../accounting/log-audit.ts";
+import { findUnaccounted, type OffsetRange, type ConsumedRange } from "../accounting/log-audit.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** A partition as a group reads it. */
-export type ReadPartition = Pick<PassedRange, "group" | "topic" | "partition" | "logSince">;
+export type GroupPartition = Pick<ConsumedRange, "group" | "topic" | "partition" | "logSince">;
 
 /** Why a checkpoint passed offsets without a record (the column consumer.skip.kind). */
 export type SkipKind =
@@ -37,7 +37,7 @@ where known.recorded_at < $7 or known.to_offset < excluded.to_offset`;
 /** Writes a row for each range of a claim's partition that brought no record. */
 export async function insertSkips(
   tx: Tx,
-  { group, topic, partition, logSince }: ReadPartition,
+  { group, topic, partition, logSince }: GroupPartition,
   skips: readonly Skip[],
 ): Promise<void> {
   if (skips.length === 0) return;
@@ -66,7 +66,7 @@ export async function insertSkips(
 }
 
 // What is left of those that reach beyond the stretch keeps its time. Those of another log count for nothing and go.
-const CUT_SKIPS = `
+const TRIM_SKIPS = `
 with cut as (
   delete from consumer.skip
   where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5::int8 and to_offset > $4::int8
@@ -78,14 +78,14 @@ from cut cross join lateral (values (cut.from_offset, $4::int8), ($5::int8, cut.
 where rest.from_offset < rest.to_offset and recorded_at >= $6::timestamptz`;
 
 /** Takes back what was said of a stretch that is read after all: what it has no record for is then to be written anew. */
-export async function cutSkips(
+export async function trimSkips(
   tx: Tx,
-  { group, topic, partition, logSince }: ReadPartition,
+  { group, topic, partition, logSince }: GroupPartition,
   { from, to }: OffsetRange,
 ): Promise<void> {
   await tx.query({
     name: "skips.cut",
-    text: CUT_SKIPS,
+    text: TRIM_SKIPS,
     values: [group, topic, partition, from, to, logSince],
   });
 }
@@ -94,8 +94,8 @@ export async function cutSkips(
  * Writes that a stretch is not read, except for what is accounted for already: that was read before, by whatever checkpoint.
  * Answers how many offsets were not.
  */
-export async function skipRest(tx: Tx, range: PassedRange, kind: SkipKind): Promise<bigint> {
-  const rest = (await findUnaccounted(tx, range)).map((each): Skip => ({ ...each, kind }));
-  await insertSkips(tx, range, rest);
-  return rest.reduce((offsets, { from, to }) => offsets + to - from, 0n);
+export async function skipUnaccounted(tx: Tx, range: ConsumedRange, kind: SkipKind): Promise<bigint> {
+  const skips = (await findUnaccounted(tx, range)).map((each): Skip => ({ ...each, kind }));
+  await insertSkips(tx, range, skips);
+  return skips.reduce((offsets, { from, to }) => offsets + to - from, 0n);
 }

@@ -1,12 +1,12 @@
 import { type Database } from "../db/pool.ts";
 
 /** How long a worker may say nothing in the middle of a transaction before it holds nobody up any more, in milliseconds. */
-const SILENT_MS = 5_000;
-const LOOK_MS = 1_000;
+const STALLED_MS = 5_000;
+const CHECK_INTERVAL_MS = 1_000;
 
 // No timeout of PostgreSQL's ends a COPY that waits for its client (18.4: neither statement_timeout nor transaction_timeout),
 // and keepalive notices after hours that a machine is gone, and never that a process is frozen.
-const END_SILENT = `
+const TERMINATE_STALLED = `
 select pg_terminate_backend(holder.pid)
 from pg_stat_activity as holder
 where holder.datname = current_database() and holder.usename = current_user and holder.application_name like 'weir workers%'
@@ -20,11 +20,16 @@ where holder.datname = current_database() and holder.usename = current_user and 
  * Waits for what waits for the transactions of workers. One that has fallen silent in the middle of one (frozen, or cut off from
  * the network) would hold its rows for as long as it is: its connection is ended, and nothing of the transaction is written.
  */
-export async function pastSilentWorkers<T>(db: Pick<Database, "probes">, work: Promise<T>): Promise<T> {
+export async function terminateStalledSessionsDuring<T>(
+  db: Pick<Database, "probes">,
+  work: Promise<T>,
+): Promise<T> {
   const timer = setInterval(() => {
     // Where it cannot be asked the next time will do, and the work has a bound of its own.
-    db.probes.query({ name: "silent-workers.end", text: END_SILENT, values: [SILENT_MS] }).catch(() => {});
-  }, LOOK_MS);
+    db.probes
+      .query({ name: "silent-workers.end", text: TERMINATE_STALLED, values: [STALLED_MS] })
+      .catch(() => {});
+  }, CHECK_INTERVAL_MS);
   try {
     return await work;
   } finally {

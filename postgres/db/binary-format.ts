@@ -76,8 +76,8 @@ export function encodeTimestamptz(micros: bigint): Buffer {
 }
 
 /** An array of what {@link encodeTimestamptz} makes. */
-export function encodeTimestamptzs(moments: readonly bigint[]): Buffer {
-  const array = encodeArray("bytea", moments.map(encodeTimestamptz));
+export function encodeTimestamptzs(timestamps: readonly bigint[]): Buffer {
+  const array = encodeArray("bytea", timestamps.map(encodeTimestamptz));
   // Only the header says what the bytes of the elements are.
   array.writeInt32BE(ELEMENTS.timestamptz.oid, 8);
   return array;

@@ -60,13 +60,13 @@ export function encodeCopy<T>(
   /** The header of an array of one dimension (array_send), whose own length is put in by `endArray`. */
   function beginArray(oid: number, length: number): number {
     reserve(24);
-    const began = at;
+    const start = at;
     at += 4;
     for (const word of length === 0 ? [0, 0, oid] : [1, 0, oid, length, 1])
       at = buffer.writeInt32BE(word, at);
-    return began;
+    return start;
   }
-  const endArray = (began: number): void => void buffer.writeInt32BE(at - began - 4, began);
+  const endArray = (start: number): void => void buffer.writeInt32BE(at - start - 4, start);
 
   const writer: RowWriter = {
     char(value) {
@@ -111,18 +111,18 @@ export function encodeCopy<T>(
       at = end;
     },
     texts(values) {
-      const began = beginArray(TEXT_OID, values.length);
+      const start = beginArray(TEXT_OID, values.length);
       for (const value of values) writeText(value);
-      endArray(began);
+      endArray(start);
     },
     int4s(values) {
-      const began = beginArray(INT4_OID, values.length);
+      const start = beginArray(INT4_OID, values.length);
       reserve(8 * values.length);
       for (const value of values) {
         at = buffer.writeInt32BE(4, at);
         at = buffer.writeInt32BE(value, at);
       }
-      endArray(began);
+      endArray(start);
     },
   };
   for (const row of rows) {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 
-import { classify, isQueryTimeout, isUnreadable } from "./errors.ts";
+import { classify, isQueryTimeout, isTransientReadError } from "./errors.ts";
 
 const withCode = (code: string): Error => Object.assign(new Error("failed"), { code });
 
@@ -87,7 +87,7 @@ test.each([
   ["42P01", false, "undefined_table"],
   ["57014", false, "query_canceled"],
 ] as const)("that the database cannot be read is told by %s: %s (%s)", (code, expected, _name) => {
-  expect(isUnreadable(withCode(code))).toBe(expected);
+  expect(isTransientReadError(withCode(code))).toBe(expected);
 });
 
 test("a query timeout is told from other failures", () => {

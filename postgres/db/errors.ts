@@ -57,14 +57,18 @@ const SQLSTATE = /^[0-9A-Z]{5}$/;
 
 /** Classifies what a function of this folder threw. An error that wraps another is judged by its cause where it says nothing itself. */
 export function classify(error: unknown): FailureClass {
-  for (let at = error, depth = 0; at instanceof Error && depth < 8; at = at.cause, depth++) {
-    const code = "code" in at && typeof at.code === "string" ? at.code : undefined;
+  for (
+    let current = error, depth = 0;
+    current instanceof Error && depth < 8;
+    current = current.cause, depth++
+  ) {
+    const code = "code" in current && typeof current.code === "string" ? current.code : undefined;
     if (code !== undefined && NETWORK_CODES.has(code)) return "unavailable";
     if (code !== undefined && SQLSTATE.test(code))
       return (
         BY_SQLSTATE[code] ?? BY_SQLSTATE[code.slice(0, 3)] ?? BY_SQLSTATE[code.slice(0, 2)] ?? "operations"
       );
-    if (CLIENT_MESSAGES.has(at.message)) return "unavailable";
+    if (CLIENT_MESSAGES.has(current.message)) return "unavailable";
   }
   return "operations";
 }
@@ -78,15 +82,15 @@ function codeOf(error: unknown): string {
  * SQLSTATEs, or their beginnings, of a database that cannot be read at the moment, whatever is asked: it lets nobody in (28), has become a
  * standby (25006), or has rolled back what stood in the way of others, as a replica does with reads that hold up its recovery (40).
  */
-const UNREADABLE = /^(28|25006|40)/;
+const TRANSIENT_READ_CODES = /^(28|25006|40)/;
 
 /**
  * Whether a read failed for the state of the database and not for what was asked, so that the same may work soon. What a failure means for
  * a record is {@link classify}'s alone.
  */
-export function isUnreadable(error: unknown): boolean {
+export function isTransientReadError(error: unknown): boolean {
   if (classify(error) === "unavailable") return true;
-  return UNREADABLE.test(codeOf(error));
+  return TRANSIENT_READ_CODES.test(codeOf(error));
 }
 
 /** A statement ran into its bound. The server has cancelled it, or has not answered a second after it should have. */
@@ -119,7 +123,7 @@ export function isUndefinedObject(error: unknown): boolean {
 }
 
 /** Whether the role of the connection may not do what a statement asked for (42501, insufficient_privilege). */
-export function isDenied(error: unknown): boolean {
+export function isPermissionDenied(error: unknown): boolean {
   return codeOf(error) === "42501";
 }
 

@@ -2,8 +2,8 @@ import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 
-/** What {@link createListening} needs. */
-export interface ListeningOptions {
+/** What {@link createChannelListener} needs. */
+export interface ChannelListenerOptions {
   /** The database, a primary: a replica takes no LISTEN. */
   readonly url: string;
   /** A name of ours, which needs no quotes. */
@@ -11,12 +11,12 @@ export interface ListeningOptions {
   /** What the server shows in pg_stat_activity. */
   readonly applicationName: string;
   /** Called for every notification, and when the connection stands (anew): what came before it was missed. */
-  readonly heard: () => void;
+  readonly onNotify: () => void;
   readonly log: Logger;
 }
 
 /** One connection that listens on a channel. */
-export interface Listening {
+export interface ChannelListener {
   /** Sees to it that there is the connection, again and again where it is lost, until {@link close}. */
   open(): void;
   close(): void;
@@ -26,14 +26,20 @@ const CONNECT_TIMEOUT_MS = 5_000;
 const RETRY_MS = 1_000;
 
 /** Makes no connection until it is opened. What keeps it from one is logged once, until there is one again. */
-export function createListening({ url, channel, applicationName, heard, log }: ListeningOptions): Listening {
+export function createChannelListener({
+  url,
+  channel,
+  applicationName,
+  onNotify,
+  log,
+}: ChannelListenerOptions): ChannelListener {
   let client: pg.Client | undefined;
   let retry: NodeJS.Timeout | undefined;
   let isOpen = false;
-  let isTold = false;
+  let hasWarned = false;
 
   async function connect(): Promise<void> {
-    const own = new pg.Client({
+    const connection = new pg.Client({
       connectionString: url,
       application_name: applicationName,
       connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
@@ -41,27 +47,27 @@ export function createListening({ url, channel, applicationName, heard, log }: L
       keepAlive: true,
       keepAliveInitialDelayMillis: 10_000,
     });
-    client = own;
-    const lost = (error?: unknown): void => {
-      if (client !== own) return;
+    client = connection;
+    const onLost = (error?: unknown): void => {
+      if (client !== connection) return;
       client = undefined;
-      end(own);
-      if (!isTold) log.warn("Notifications are not heard at the moment; there are polls", { error });
-      isTold = true;
+      end(connection);
+      if (!hasWarned) log.warn("Notifications are not heard at the moment; there are polls", { error });
+      hasWarned = true;
       retry = setTimeout(() => void connect(), RETRY_MS).unref();
     };
-    own.on("error", lost).on("end", lost).on("notification", heard);
+    connection.on("error", onLost).on("end", onLost).on("notification", onNotify);
     try {
-      await own.connect();
-      await own.query(`listen ${channel}`);
+      await connection.connect();
+      await connection.query(`listen ${channel}`);
     } catch (error) {
-      lost(error);
+      onLost(error);
       return;
     }
-    if (client !== own) return;
-    if (isTold) log.info("Notifications are heard again");
-    isTold = false;
-    heard();
+    if (client !== connection) return;
+    if (hasWarned) log.info("Notifications are heard again");
+    hasWarned = false;
+    onNotify();
   }
 
   return {
@@ -73,9 +79,9 @@ export function createListening({ url, channel, applicationName, heard, log }: L
     close() {
       isOpen = false;
       clearTimeout(retry);
-      const own = client;
+      const connection = client;
       client = undefined;
-      if (own !== undefined) end(own);
+      if (connection !== undefined) end(connection);
     },
   };
 }

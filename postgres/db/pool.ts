@@ -50,7 +50,7 @@ const MAX_LIFETIME_S = 300;
  */
 export function createDatabase(options: DatabaseOptions): Database {
   const { logger, settings = {} } = options;
-  const parts = Object.entries(settings).map(([name, value]) => `-c ${name}=${value}`);
+  const startupOptions = Object.entries(settings).map(([name, value]) => `-c ${name}=${value}`);
   // Timestamp columns are parsed from text, so their format must not depend on the server's configuration.
   const sessionSetup = `set datestyle = iso${options.readOnly === true ? "; set default_transaction_read_only = on" : ""}`;
   const createPool = (size: number, connectTimeoutMs: number, statementTimeoutMs: number): pg.Pool => {
@@ -66,7 +66,7 @@ export function createDatabase(options: DatabaseOptions): Database {
       maxLifetimeSeconds: MAX_LIFETIME_S,
       keepAlive: true,
       keepAliveInitialDelayMillis: 10_000,
-      ...(parts.length > 0 && { options: parts.join(" ") }),
+      ...(startupOptions.length > 0 && { options: startupOptions.join(" ") }),
       verify: (client, done) => client.query(sessionSetup, (error) => done(error)),
     });
     // A client in use has no listener of the pool's: without one of ours, the loss of its connection between two
@@ -107,17 +107,17 @@ function spansOf(tracer: Tracer, url: string): () => Span<"transaction"> | undef
 
 /** Why the database does not answer, or not to those at work, in one line, or undefined where it does; within a second either way. */
 export async function probe(db: Database): Promise<string | undefined> {
-  const answer = Promise.all([db.probes.query("select 1"), connectWhereNoneIsFree(db.pool)]).then(
+  const result = Promise.all([db.probes.query("select 1"), connectIfNoneIdle(db.pool)]).then(
     () => undefined,
     (error: unknown) =>
       `PostgreSQL does not answer: ${error instanceof Error ? error.message : String(error)}`,
   );
-  const silence = `PostgreSQL does not answer within ${PROBE_TIMEOUT_MS} ms`;
-  return Promise.race([answer, delay(PROBE_TIMEOUT_MS, silence, { ref: false })]);
+  const timeoutMessage = `PostgreSQL does not answer within ${PROBE_TIMEOUT_MS} ms`;
+  return Promise.race([result, delay(PROBE_TIMEOUT_MS, timeoutMessage, { ref: false })]);
 }
 
 /** Whoever comes next needs a new connection then, which may be refused while that of the probes goes on answering. */
-async function connectWhereNoneIsFree(pool: pg.Pool): Promise<void> {
+async function connectIfNoneIdle(pool: pg.Pool): Promise<void> {
   if (pool.idleCount > 0 || pool.totalCount >= pool.options.max) return;
   const client = await pool.connect();
   client.release();

@@ -31,7 +31,7 @@ export class CommitUnknownError extends Error {
 }
 
 /** What a transaction needs of a database. */
-export interface TransactionPlace extends Pick<Database, "pool"> {
+export interface TransactionSource extends Pick<Database, "pool"> {
   readonly startSpan?: () => Pick<Span<"transaction">, "set" | "end"> | undefined;
 }
 
@@ -41,7 +41,7 @@ export interface TransactionPlace extends Pick<Database, "pool"> {
  *
  * @throws CommitUnknownError where the answer to COMMIT did not come.
  */
-export async function transaction<T>(db: TransactionPlace, work: (tx: Tx) => Promise<T>): Promise<T> {
+export async function transaction<T>(db: TransactionSource, work: (tx: Tx) => Promise<T>): Promise<T> {
   const span = db.startSpan?.();
   try {
     const value = await run(db, work);
@@ -59,19 +59,19 @@ function nameOf(error: unknown): string {
   return error instanceof Error ? error.name : "Error";
 }
 
-async function run<T>({ pool }: TransactionPlace, work: (tx: Tx) => Promise<T>): Promise<T> {
+async function run<T>({ pool }: TransactionSource, work: (tx: Tx) => Promise<T>): Promise<T> {
   const client = await pool.connect();
   let ended = false;
-  const refuseEnded = (): void => {
+  const assertOpen = (): void => {
     if (ended) throw new Error("The transaction has ended: nothing more can be written in it.");
   };
   const tx = {
     query: (statement: pg.QueryConfig) => {
-      refuseEnded();
+      assertOpen();
       return client.query(statement);
     },
     copy: (text: string, data: Uint8Array) => {
-      refuseEnded();
+      assertOpen();
       return copyInto(client, text, data);
     },
   } as Tx;

@@ -14,7 +14,7 @@ import { read } from "../db/read.ts";
 import { deadLetters, foreignRecords } from "../schema/tables/dead-letters.ts";
 
 /** A dead letter as the index has it; with an empty group a record of the dead-letter topic that is none of Weir's. */
-export interface IndexedLetter extends DeadLetterIdentity {
+export interface IndexedDeadLetter extends DeadLetterIdentity {
   /** "" for a foreign record. */
   readonly reason: string;
   readonly detail: string;
@@ -39,7 +39,7 @@ export interface IndexedLetter extends DeadLetterIdentity {
 }
 
 /** A place among dead letters: set aside at a time, those of one time by topic, partition and offset. */
-export interface LetterCursor extends LogPosition {
+export interface DeadLetterCursor extends LogPosition {
   /** Microseconds since 1970. */
   readonly time: bigint;
 }
@@ -49,7 +49,7 @@ export interface LetterCursor extends LogPosition {
  * set aside (time) and its own timestamp (receive_time); and where it stands. A foreign record stands in the dead-letter
  * topic, and both of its times are its own timestamp.
  */
-export const LETTER_FIELDS: readonly string[] = [
+export const DEAD_LETTER_FIELDS: readonly string[] = [
   "id",
   "source",
   "type",
@@ -61,7 +61,7 @@ export const LETTER_FIELDS: readonly string[] = [
 ];
 
 /** Which dead letters, and how many. */
-export interface LetterSelection {
+export interface DeadLetterSelection {
   /** The consumer group whose letters they are, and the topic that it writes them to, whose foreign records are among them. */
   readonly group: string;
   readonly letterTopic: string;
@@ -69,7 +69,7 @@ export interface LetterSelection {
   readonly order: "newest" | "oldest";
   /** Only those of this reason. */
   readonly reason: string | undefined;
-  /** Only those that match, by {@link LETTER_FIELDS} alone. */
+  /** Only those that match, by {@link DEAD_LETTER_FIELDS} alone. */
   readonly filter: Filter | undefined;
   /** What `now` is in the filter, in milliseconds since 1970. */
   readonly now: number;
@@ -78,7 +78,7 @@ export interface LetterSelection {
   /** Only those whose rows were written before, in microseconds since 1970 by PostgreSQL's clock: `time` is by that of a worker. */
   readonly recordedBefore?: bigint;
   /** The last that was looked at before. */
-  readonly after: LetterCursor | undefined;
+  readonly after: DeadLetterCursor | undefined;
   /** Letters at most. */
   readonly limit: number;
   /** When to stop looking, by performance.now(); a statement that is under way goes on to its own bound. */
@@ -86,27 +86,27 @@ export interface LetterSelection {
 }
 
 /** What a selection found. */
-export interface SelectedLetters {
-  readonly letters: readonly IndexedLetter[];
+export interface SelectedDeadLetters {
+  readonly letters: readonly IndexedDeadLetter[];
   /** How many were looked at. */
   readonly scanned: number;
   /** Time ran out before it was full and all were looked at. */
   readonly truncated: boolean;
   /** Where to go on; undefined where all were looked at. */
-  readonly next: LetterCursor | undefined;
+  readonly next: DeadLetterCursor | undefined;
 }
 
 /** How many index rows one statement looks at where not each of them is wanted. */
 const CHUNK_ROWS = 5_000;
 
-const LETTER = `select group_id, topic, partition, "offset", time, record_time, replayed_at, attempt, replays, reason, detail,
+const SELECT_DEAD_LETTERS = `select group_id, topic, partition, "offset", time, record_time, replayed_at, attempt, replays, reason, detail,
   letter_topic, letter_partition, letter_offset, source, id, type, subject, principal, value_size, preview,
   null::bytea as key_preview, recorded_at from consumer.dead_letter`;
-const FOREIGN = `select '' collate "C", topic, partition, "offset", time, time, null, 0, 0, '' collate "C", why,
+const SELECT_FOREIGN = `select '' collate "C", topic, partition, "offset", time, time, null, 0, 0, '' collate "C", why,
   topic, partition, "offset", null, null, null, null, null, value_size, preview, key_preview, '-infinity'::timestamptz
   from consumer.foreign_letter`;
 // The fields of a filter are compiled to columns of events.event: those of these names, and these.
-const EVENT_NAMES = "time as occurred_at, record_time as receive_time, '' as time_text";
+const EVENT_ALIASES = "time as occurred_at, record_time as receive_time, '' as time_text";
 
 const MICROS = (column: string): string => `(extract(epoch from ${column}) * 1000000)::bigint`;
 const COLUMNS = `group_id, topic, partition, "offset", reason, detail, attempt, replays, letter_topic, letter_partition,
@@ -119,8 +119,11 @@ const COLUMNS = `group_id, topic, partition, "offset", reason, detail, attempt, 
  *
  * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
  */
-export async function selectLetters(db: Database, selection: LetterSelection): Promise<SelectedLetters> {
-  const letters: IndexedLetter[] = [];
+export async function selectDeadLetters(
+  db: Database,
+  selection: DeadLetterSelection,
+): Promise<SelectedDeadLetters> {
+  const letters: IndexedDeadLetter[] = [];
   let { after } = selection;
   let scanned = 0;
   for (;;) {
@@ -130,11 +133,11 @@ export async function selectLetters(db: Database, selection: LetterSelection): P
     const total = Number(rows.at(-1)?.total ?? 0);
     const isLast = total < chunk;
     for (const row of rows) {
-      if (row.hit) letters.push(toLetter(row));
+      if (row.hit) letters.push(toDeadLetter(row));
       if (letters.length === selection.limit) {
-        const place = Number(row.place);
-        const next = isLast && place === total ? undefined : cursorOf(row);
-        return { letters, scanned: scanned + place, truncated: false, next };
+        const position = Number(row.place);
+        const next = isLast && position === total ? undefined : cursorOf(row);
+        return { letters, scanned: scanned + position, truncated: false, next };
       }
     }
     scanned += total;
@@ -149,27 +152,27 @@ export async function selectLetters(db: Database, selection: LetterSelection): P
  * The statement that looks at the next `chunk` letters: its rows are those that match, and the last one whatever it is, each
  * with its place among those looked at. Equal times are a branch of their own, so that each is one range of an index.
  */
-export function scanStatement(selection: LetterSelection, chunk: number): pg.QueryConfig {
+export function scanStatement(selection: DeadLetterSelection, chunk: number): pg.QueryConfig {
   const { order, reason, unreplayed, recordedBefore, filter, now, after } = selection;
   const parameters = createParameters();
   const { bind } = parameters;
   const limit = bind(chunk, "int");
-  const letters = `${LETTER} where group_id = ${bind(selection.group, "text")}`;
+  const letters = `${SELECT_DEAD_LETTERS} where group_id = ${bind(selection.group, "text")}`;
   // A foreign record has no reason.
   const sources =
     reason === undefined
-      ? [letters, `${FOREIGN} where topic = ${bind(selection.letterTopic, "text")}`]
+      ? [letters, `${SELECT_FOREIGN} where topic = ${bind(selection.letterTopic, "text")}`]
       : [`${letters} and reason = ${bind(reason, "text")}`];
-  const [beyond, orderBy] =
+  const [comparison, orderBy] =
     order === "newest"
       ? ["<", `time desc, topic, partition, "offset"`]
       : [">", `time, topic, partition, "offset"`];
   const ranges = [""];
   if (after !== undefined) {
     const time = bind(encodeTimestamptz(after.time), "timestamptz");
-    const place = `${bind(after.topic, "text")}, ${bind(after.partition, "int")}, ${bind(after.offset, "bigint")}`;
-    ranges[0] = ` and time = ${time} and (topic, partition, "offset") > (${place})`;
-    ranges.push(` and time ${beyond} ${time}`);
+    const position = `${bind(after.topic, "text")}, ${bind(after.partition, "int")}, ${bind(after.offset, "bigint")}`;
+    ranges[0] = ` and time = ${time} and (topic, partition, "offset") > (${position})`;
+    ranges.push(` and time ${comparison} ${time}`);
   }
   const branches = ranges.flatMap((range) =>
     sources.map((from) => `(${from}${range} order by ${orderBy} limit ${limit})`),
@@ -182,7 +185,7 @@ export function scanStatement(selection: LetterSelection, chunk: number): pg.Que
     ...(filter === undefined ? [] : [`(${compileFilter(filter, { parameters, now })}) is true`]),
   ];
   const text = `with looked_at as (
-      select *, ${EVENT_NAMES} from (${branches.join(" union all ")}) as ranges order by ${orderBy} limit ${limit}
+      select *, ${EVENT_ALIASES} from (${branches.join(" union all ")}) as ranges order by ${orderBy} limit ${limit}
     ),
     judged as (
       select *, row_number() over (order by ${orderBy}) as place, count(*) over () as total,
@@ -194,22 +197,22 @@ export function scanStatement(selection: LetterSelection, chunk: number): pg.Que
 }
 
 /** The dead letters of these names; one that there is not is absent. Of any group. */
-export async function findLetters(
+export async function findDeadLetters(
   db: Database,
   names: readonly DeadLetterIdentity[],
-): Promise<readonly IndexedLetter[]> {
+): Promise<readonly IndexedDeadLetter[]> {
   const select = `select ${COLUMNS} from`;
-  const letter = `${LETTER} join ${NAMED} on group_id = g and topic = t and partition = p and "offset" = o`;
-  const foreign = `${FOREIGN} join ${NAMED} on g = '' and topic = t and partition = p and "offset" = o`;
-  const rows = await read<LetterRow>(db, {
+  const letter = `${SELECT_DEAD_LETTERS} join ${NAMED} on group_id = g and topic = t and partition = p and "offset" = o`;
+  const foreign = `${SELECT_FOREIGN} join ${NAMED} on g = '' and topic = t and partition = p and "offset" = o`;
+  const rows = await read<DeadLetterRow>(db, {
     text: `${select} (${letter} union all ${foreign}) as found`,
     values: namesAsArrays(names),
   });
-  return rows.map(toLetter);
+  return rows.map(toDeadLetter);
 }
 
 /** How many dead letters there are. */
-export interface LetterDepth {
+export interface DeadLetterCounts {
   /** By the partition that the records came from; one without any is absent. */
   readonly partitions: readonly {
     readonly partition: number;
@@ -223,12 +226,12 @@ export interface LetterDepth {
 /**
  * Counts a group's dead letters of a topic.
  *
- * @throws QueryTimeoutError as {@link selectLetters}.
+ * @throws QueryTimeoutError as {@link selectDeadLetters}.
  */
-export async function countLetters(
+export async function countDeadLetters(
   db: Database,
   of: { readonly group: string; readonly topic: string; readonly letterTopic: string },
-): Promise<LetterDepth> {
+): Promise<DeadLetterCounts> {
   const { group, topic, partition, replayedAt } = deadLetters;
   const count = sql`count(*)`.mapWith(BigInt);
   const [partitions, [foreign]] = await Promise.all([
@@ -260,7 +263,7 @@ function namesAsArrays(names: readonly DeadLetterIdentity[]): Buffer[] {
 }
 
 /** A letter whose record is on the log again. */
-export interface ReplayedLetter {
+export interface ReplayedDeadLetter {
   readonly letter: DeadLetterIdentity;
   /** Which replay of the record it is, from 1 on. */
   readonly attempt: number;
@@ -290,13 +293,13 @@ set replayed_at = now(), group_id = excluded.group_id, topic = excluded.topic, p
   "offset" = excluded."offset", attempt = excluded.attempt, principal = excluded.principal, cause = excluded.cause`;
 
 /** The statement that notes that the records of letters were published again, now: on each letter, and where they are. */
-export function markingReplayed(
-  replayed: readonly ReplayedLetter[],
+export function markReplayedStatement(
+  replayed: readonly ReplayedDeadLetter[],
   { principal, cause }: ReplayCause,
 ): pg.QueryConfig {
   const list = <T extends ElementType>(
     type: T,
-    valueOf: (replay: ReplayedLetter) => ElementValue<T>,
+    valueOf: (replay: ReplayedDeadLetter) => ElementValue<T>,
   ): Buffer => encodeArray(type, replayed.map(valueOf));
   return {
     name: "dead-letters.mark-replayed",
@@ -313,7 +316,7 @@ export function markingReplayed(
   };
 }
 
-interface LetterRow {
+interface DeadLetterRow {
   readonly group_id: string;
   readonly topic: string;
   readonly partition: number;
@@ -336,7 +339,7 @@ interface LetterRow {
   readonly replay_time: string | null;
 }
 
-interface ScannedRow extends LetterRow {
+interface ScannedRow extends DeadLetterRow {
   readonly place: string;
   readonly total: string;
   readonly hit: boolean;
@@ -344,9 +347,9 @@ interface ScannedRow extends LetterRow {
 
 const NO_BYTES = new Uint8Array();
 
-function toLetter(row: LetterRow): IndexedLetter {
+function toDeadLetter(row: DeadLetterRow): IndexedDeadLetter {
   const { letter_topic: letterTopic, letter_partition: partition, letter_offset: offset, source, id } = row;
-  const isPlaced = partition !== null && offset !== null;
+  const hasPosition = partition !== null && offset !== null;
   return {
     group: row.group_id,
     topic: row.topic,
@@ -360,7 +363,7 @@ function toLetter(row: LetterRow): IndexedLetter {
     attempt: row.attempt,
     replays: row.replays,
     letterTopic,
-    letterPosition: isPlaced ? { topic: letterTopic, partition, offset: BigInt(offset) } : undefined,
+    letterPosition: hasPosition ? { topic: letterTopic, partition, offset: BigInt(offset) } : undefined,
     event: source === null || id === null ? undefined : { source, id },
     principal: row.principal ?? "",
     valueSize: row.value_size ?? undefined,
@@ -369,6 +372,6 @@ function toLetter(row: LetterRow): IndexedLetter {
   };
 }
 
-function cursorOf({ time, topic, partition, offset }: LetterRow): LetterCursor {
+function cursorOf({ time, topic, partition, offset }: DeadLetterRow): DeadLetterCursor {
   return { time: BigInt(time), topic, partition, offset: BigInt(offset) };
 }

@@ -4,12 +4,12 @@ import { type ElementType, type ElementValue, encodeArray } from "../db/binary-f
 import { type Tx } from "../db/tx.ts";
 
 /** A letter as it was when its replay was planned. */
-export interface PlannedLetter extends DeadLetterIdentity {
+export interface PlannedDeadLetter extends DeadLetterIdentity {
   readonly replays: number;
 }
 
 /** How long a letter is waited for that another replay has locked, and how long one may be published under a lock. */
-const [WAIT, HELD] = ["15s", "60s"];
+const [LOCK_TIMEOUT, PUBLISH_TIMEOUT] = ["15s", "60s"];
 
 const LOCK = `
 select planned.n from unnest($1::text[], $2::text[], $3::int[], $4::bigint[], $5::int[]) with ordinality as planned (g, t, p, o, r, n)
@@ -21,15 +21,15 @@ order by group_id, topic, partition, "offset" for update of letter`;
  * Locks letters until the transaction ends and answers those that nobody has replayed since they were planned: so a letter
  * is published by one replay at a time, and each next one sees what the one before did.
  */
-export async function lockUnreplayed<T extends PlannedLetter>(
+export async function lockUnreplayed<T extends PlannedDeadLetter>(
   tx: Tx,
-  letters: readonly T[],
+  deadLetters: readonly T[],
 ): Promise<ReadonlySet<T>> {
-  if (letters.length === 0) return new Set();
-  const list = <E extends ElementType>(type: E, valueOf: (letter: T) => ElementValue<E>): Buffer =>
-    encodeArray(type, letters.map(valueOf));
+  if (deadLetters.length === 0) return new Set();
+  const list = <E extends ElementType>(type: E, valueOf: (deadLetter: T) => ElementValue<E>): Buffer =>
+    encodeArray(type, deadLetters.map(valueOf));
   await tx.query({
-    text: `set local lock_timeout = '${WAIT}'; set local idle_in_transaction_session_timeout = '${HELD}'`,
+    text: `set local lock_timeout = '${LOCK_TIMEOUT}'; set local idle_in_transaction_session_timeout = '${PUBLISH_TIMEOUT}'`,
   });
   const { rows } = await tx.query<{ n: string }>({
     name: "letter-locks.lock",
@@ -42,5 +42,5 @@ export async function lockUnreplayed<T extends PlannedLetter>(
       list("int4", ({ replays }) => replays),
     ],
   });
-  return new Set(rows.map(({ n }) => letters[Number(n) - 1]!));
+  return new Set(rows.map(({ n }) => deadLetters[Number(n) - 1]!));
 }

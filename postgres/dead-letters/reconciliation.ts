@@ -13,7 +13,7 @@ import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from 
 import { transaction, type Tx } from "../db/tx.ts";
 
 /** How far a partition of the dead-letter topic has been read. */
-export interface LetterScan {
+export interface DeadLetterScan {
   readonly next: bigint;
   /** When it was at the log's start. */
   readonly beganAt: Date;
@@ -32,7 +32,7 @@ export interface ForeignRecord extends LogPosition {
 /** What the records of a stretch of the dead-letter topic say that the index has not. */
 export interface Corrections {
   /** Letters without a row, or whose row names an earlier place; with the groups that failed on their records. */
-  readonly letters: readonly { readonly group: string; readonly record: DeadLetteredRecord }[];
+  readonly deadLetters: readonly { readonly group: string; readonly record: DeadLetteredRecord }[];
   readonly foreign: readonly ForeignRecord[];
 }
 
@@ -40,7 +40,7 @@ export interface Corrections {
 export async function findScan(
   db: Database,
   { topic, partition }: Pick<LogPosition, "topic" | "partition">,
-): Promise<LetterScan | undefined> {
+): Promise<DeadLetterScan | undefined> {
   const { rows } = await db.pool.query<{ next_offset: string; began_at: Date }>({
     name: "reconciliation.scan",
     text: "select next_offset, began_at from consumer.letter_scan where topic = $1 and partition = $2",
@@ -50,7 +50,7 @@ export async function findScan(
   return row && { next: BigInt(row.next_offset), beganAt: row.began_at };
 }
 
-const MOVE = `
+const ADVANCE_SCAN = `
 insert into consumer.letter_scan as scan (topic, partition, next_offset, began_at) values ($1, $2, $3, $4)
 on conflict (topic, partition) do update
 set next_offset = excluded.next_offset, began_at = excluded.began_at, updated_at = now()
@@ -63,24 +63,24 @@ where scan.next_offset = $5`;
 export async function saveCorrections(
   db: Database,
   at: Pick<LogPosition, "topic" | "partition"> & {
-    readonly before: LetterScan | undefined;
-    readonly after: LetterScan;
+    readonly before: DeadLetterScan | undefined;
+    readonly after: DeadLetterScan;
   },
-  { letters, foreign }: Corrections,
+  { deadLetters, foreign }: Corrections,
 ): Promise<boolean> {
   return transaction(db, async (tx) => {
     const { topic, partition, before, after } = at;
     const { rowCount } = await tx.query({
       name: "reconciliation.move",
-      text: MOVE,
+      text: ADVANCE_SCAN,
       values: [topic, partition, after.next, after.beganAt, before?.next],
     });
     if (rowCount !== 1) return false;
-    for (const [group, own] of Map.groupBy(letters, (letter) => letter.group)) {
+    for (const [group, ofGroup] of Map.groupBy(deadLetters, (deadLetter) => deadLetter.group)) {
       await insertDeadLetters(
         tx,
         group,
-        own.map(({ record }) => record),
+        ofGroup.map(({ record }) => record),
       );
     }
     await insertForeign(tx, foreign);
@@ -113,7 +113,7 @@ async function insertForeign(tx: Tx, records: readonly ForeignRecord[]): Promise
 }
 
 /** Removes the rows of foreign records that have left the log, below `logStart`. */
-export async function forgetForeign(
+export async function deleteExpiredForeign(
   db: Database,
   { topic, partition }: Pick<LogPosition, "topic" | "partition">,
   logStart: bigint,
@@ -129,7 +129,7 @@ export async function forgetForeign(
  * Which of these records their group has passed: those at or beyond its high_water are a worker's to account for, in the
  * transaction that passes them. A record of a partition without a checkpoint counts as passed.
  */
-export async function filterPassed<T extends DeadLetterIdentity>(
+export async function filterConsumed<T extends DeadLetterIdentity>(
   db: Database,
   records: readonly T[],
 ): Promise<readonly T[]> {

@@ -6,12 +6,12 @@ import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 import { type RedriveCounts, redrives, type RedriveState } from "../schema/tables/dead-letters.ts";
-import { type LetterCursor, markingReplayed, type ReplayedLetter } from "./dead-letters.ts";
+import { type DeadLetterCursor, markReplayedStatement, type ReplayedDeadLetter } from "./dead-letters.ts";
 
 export type { RedriveCounts, RedriveOutcome, RedriveState } from "../schema/tables/dead-letters.ts";
 
 /** The parameters of a new redrive. */
-export interface RedriveOrder {
+export interface NewRedrive {
   readonly id: string;
   readonly group: string;
   /** In canonical form. "" matches every dead letter. */
@@ -25,7 +25,7 @@ export interface RedriveOrder {
 }
 
 /** A bulk replay of dead letters. Times are in microseconds since 1970. */
-export interface Redrive extends RedriveOrder, Lease {
+export interface Redrive extends NewRedrive, Lease {
   readonly state: RedriveState;
   readonly startedAt: bigint;
   readonly updatedAt: bigint;
@@ -33,7 +33,7 @@ export interface Redrive extends RedriveOrder, Lease {
   /** Only dead letters recorded before this time are replayed. */
   readonly snapshotTime: bigint;
   /** The last dead letter of the last finished chunk. */
-  readonly cursor: LetterCursor | undefined;
+  readonly cursor: DeadLetterCursor | undefined;
   readonly counts: RedriveCounts;
   /** Why the last chunk failed, in words for an operator. */
   readonly error: string | undefined;
@@ -51,7 +51,7 @@ const leases = createLeases(redrives);
  */
 export async function startRedrive(
   db: Database,
-  request: RedriveOrder,
+  request: NewRedrive,
 ): Promise<{ readonly begun: Redrive } | { readonly begun: undefined; readonly open: string | undefined }> {
   try {
     const [row] = await orm(db.pool)
@@ -141,7 +141,7 @@ export async function claimRedrive(
  * Extends a lease and returns the redrive's current state, or "fenced" if the lease is lost. It uses the probe connection,
  * so a transaction can wait for it even if the pool is exhausted.
  */
-export async function renewClaim(
+export async function renewRedrive(
   db: Database,
   lease: Lease,
   leaseMs: number,
@@ -151,18 +151,18 @@ export async function renewClaim(
 }
 
 /** Releases a lease, so that any worker can claim the redrive at once. */
-export async function releaseClaim(db: Database, lease: Lease): Promise<void> {
+export async function releaseRedrive(db: Database, lease: Lease): Promise<void> {
   await leases.release(db.pool, [lease]);
 }
 
 /** The result of one chunk. */
 export interface RedriveProgress {
   /** The chunk's dead letters whose records were published. */
-  readonly replayed: readonly ReplayedLetter[];
+  readonly replayed: readonly ReplayedDeadLetter[];
   /** The redrive's totals, including this chunk. */
   readonly counts: RedriveCounts;
   /** The last dead letter that was handled. */
-  readonly cursor: LetterCursor | undefined;
+  readonly cursor: DeadLetterCursor | undefined;
   /** The last chunk completes the redrive, unless it was paused or cancelled in the meantime. */
   readonly isLast: boolean;
   /** Set if the chunk did not finish: the lease is given up, and no worker can claim the redrive for `waitMs`. */
@@ -217,7 +217,7 @@ export async function saveProgressIn(
     .returning({ state });
   if (replayed.length > 0) {
     await tx.query(
-      markingReplayed(replayed, { principal: redrive.startedBy, cause: redriveName(redrive.id) }),
+      markReplayedStatement(replayed, { principal: redrive.startedBy, cause: redriveName(redrive.id) }),
     );
   }
   return row?.state ?? "fenced";

@@ -6,7 +6,7 @@ import { idTerm } from "#core/search/terms.ts";
 import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
 import { type EventSummary, SUMMARY_COLUMNS, type SummaryRow, toSummary } from "../event-row.ts";
 import { INCOMPLETE } from "../filter/text.ts";
-import { MONTHS } from "../schema/partitions.ts";
+import { MONTHLY_PARTITIONS } from "../schema/partitions.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { truncateText, DEAD_LETTER_TEXT_BYTES, replaceNul } from "../persist/record-values.ts";
@@ -270,7 +270,7 @@ export async function firstMonth(db: Database, signal: AbortSignal): Promise<str
     db,
     {
       name: "journey.first-month",
-      text: `select min(replace(substr(relname, 7), '_', '-')) as month from ${MONTHS}`,
+      text: `select min(replace(substr(relname, 7), '_', '-')) as month from ${MONTHLY_PARTITIONS}`,
     },
     signal,
   );

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
-import { createListening } from "../db/listener.ts";
+import { createChannelListener } from "../db/listener.ts";
 import { type LogProgress, logProgress } from "./positions.ts";
 import { type Database } from "../db/pool.ts";
 import { PROGRESS_CHANNEL } from "./progress-hints.ts";
@@ -46,11 +46,11 @@ export function createProgress(options: ProgressOptions): Progress {
   const { database, group, topic, pollMs, log } = options;
   const followers = new Set<Follower>();
   const bell = createWakeup();
-  const listening = createListening({
+  const listening = createChannelListener({
     url: options.url,
     channel: PROGRESS_CHANNEL,
     applicationName: "weir server progress",
-    heard: bell.notify,
+    onNotify: bell.notify,
     log,
   });
   let isAway = false;

@@ -2,7 +2,7 @@ import { AsyncResource } from "node:async_hooks";
 
 import { classify } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
-import { type TransactionPlace } from "../db/tx.ts";
+import { type TransactionSource } from "../db/tx.ts";
 import { type Claim } from "./claims.ts";
 import {
   type Batch,
@@ -71,7 +71,7 @@ export function createBatchWriter(db: Database): BatchWriter {
 }
 
 /** A shared transaction appears in the trace of each of its batches. */
-function startSpans(batches: readonly Queued[]): ReturnType<NonNullable<TransactionPlace["startSpan"]>> {
+function startSpans(batches: readonly Queued[]): ReturnType<NonNullable<TransactionSource["startSpan"]>> {
   const spans = batches.flatMap(({ startSpan }) => startSpan?.() ?? []);
   return {
     set: (attributes) => spans.forEach((span) => span.set(attributes)),

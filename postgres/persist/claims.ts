@@ -1,6 +1,6 @@
 import { isUniqueViolation } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
-import { pastSilentWorkers } from "../consumers/stalled-sessions.ts";
+import { terminateStalledSessionsDuring } from "../consumers/stalled-sessions.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** The right to write for one partition of a group, until another member takes the partition over. */
@@ -143,7 +143,7 @@ async function insertClaim(
       text: TAKE_OVER,
       values: [group, topic, partition, owner],
     });
-    const { rows } = await pastSilentWorkers(db, taken);
+    const { rows } = await terminateStalledSessionsDuring(db, taken);
     return rows[0]!;
   };
   try {

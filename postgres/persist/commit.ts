@@ -1,9 +1,9 @@
 import { type StoredEvent } from "#core/event.ts";
 
-import { cutSkips, insertSkips, type Skip, skipRest } from "../consumers/skips.ts";
+import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers/skips.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
-import { transaction, type TransactionPlace, type Tx } from "../db/tx.ts";
+import { transaction, type TransactionSource, type Tx } from "../db/tx.ts";
 import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./accounting.ts";
 import { type Claim } from "./claims.ts";
 import { classifyDuplicates } from "./duplicates.ts";
@@ -68,7 +68,7 @@ where held.group_id = $1 and held.topic = $2 and held.partition = batch.partitio
  * commit them one by one to find out which.
  */
 export async function commitBatches(
-  db: TransactionPlace,
+  db: TransactionSource,
   batches: readonly ClaimedBatch[],
   { lockTimeoutMs }: { readonly lockTimeoutMs?: number } = {},
 ): Promise<readonly PersistResult[]> {
@@ -83,7 +83,7 @@ export async function commitBatches(
     }
     for (const { claim, batch } of batches) {
       if (isReread(claim, batch))
-        await cutSkips(tx, claim, { from: firstOffset(batch), to: batch.nextOffset });
+        await trimSkips(tx, claim, { from: firstOffset(batch), to: batch.nextOffset });
     }
     // Exactly the rows that this transaction adds to events.event, without duplicates and redeliveries.
     const inserted = await insertNewEvents(tx, events, encoded);
@@ -114,7 +114,7 @@ export async function skipRange(
   return transaction(db, async (tx) => {
     const batch = { events: [], deadLetters: [], skips: [], nextOffset: to };
     const isOwner = await advanceCheckpoints(tx, [{ claim, batch }]);
-    return isOwner ? skipRest(tx, { ...claim, from, to }, kind) : undefined;
+    return isOwner ? skipUnaccounted(tx, { ...claim, from, to }, kind) : undefined;
   });
 }
 

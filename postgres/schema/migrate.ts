@@ -39,7 +39,7 @@ const MIGRATIONS = fileURLToPath(new URL("../../migrations/", import.meta.url));
 const APPLICATION_NAME = "weir migrate";
 const CONNECT_TIMEOUT_MS = 10_000;
 
-const HISTORY = `
+const CREATE_HISTORY = `
 create schema if not exists migration;
 create table if not exists migration.applied (
   name text primary key, sha256 text not null, applied_at timestamptz not null default now()
@@ -70,13 +70,13 @@ export async function migrate(options: MigrateOptions): Promise<readonly string[
     await client.connect();
     await checkEncoding(client);
     await lock(client, options.lockWaitMs ?? 60_000);
-    await client.query(HISTORY);
+    await client.query(CREATE_HISTORY);
     const pending = await findPending(client, migrations);
     for (const migration of pending) {
       await apply(client, migration);
       logger.info("Migration applied", { name: migration.name });
     }
-    await makePartitions(url, options.now ?? new Date(), logger);
+    await createPartitions(url, options.now ?? new Date(), logger);
     return pending.map(({ name }) => name);
   } finally {
     await client.end(); // and the lock with it
@@ -115,7 +115,7 @@ export async function compareSchema(db: Pick<Database, "probes">): Promise<Schem
   };
 }
 
-async function makePartitions(url: string, now: Date, logger: Logger): Promise<void> {
+async function createPartitions(url: string, now: Date, logger: Logger): Promise<void> {
   await using db = createDatabase({
     url,
     poolSize: 1,
@@ -189,18 +189,18 @@ async function findPending(
 }
 
 async function apply(client: pg.Client, { name, text, sha256 }: Migration): Promise<void> {
-  const note = (): Promise<unknown> =>
+  const recordApplied = (): Promise<unknown> =>
     client.query("insert into migration.applied (name, sha256) values ($1, $2)", [name, sha256]);
   try {
     if (text.startsWith("-- no transaction\n")) {
       await client.query(text);
-      await note();
+      await recordApplied();
       return;
     }
     // One that fails leaves its transaction open, and the end of the connection rolls it back.
     await client.query("begin");
     await client.query(text);
-    await note();
+    await recordApplied();
     await client.query("commit");
   } catch (error) {
     throw new MigrationError(

@@ -6,9 +6,9 @@ const MONTHS_BACK = 4;
 const MONTHS_AHEAD = 3;
 
 /** SQL: whether `relname` is the name of a monthly partition. */
-export const IS_MONTH: string = "relname ~ '^event_[0-9]{4}_[0-9]{2}$'";
+export const IS_MONTHLY_PARTITION: string = "relname ~ '^event_[0-9]{4}_[0-9]{2}$'";
 /** SQL for behind `from`: the monthly partitions of events.event, as rows of pg_class, with the condition that makes them so. */
-export const MONTHS: string = `pg_inherits join pg_class on pg_class.oid = inhrelid where inhparent = 'events.event'::regclass and ${IS_MONTH}`;
+export const MONTHLY_PARTITIONS: string = `pg_inherits join pg_class on pg_class.oid = inhrelid where inhparent = 'events.event'::regclass and ${IS_MONTHLY_PARTITION}`;
 
 interface Month {
   /** Of the partition, without its schema. */
@@ -25,12 +25,12 @@ interface Month {
  * writers hold, and then throws: call it again later.
  */
 export async function ensurePartitions(db: Database, now: Date): Promise<readonly string[]> {
-  const made: string[] = [];
+  const created: string[] = [];
   for (let index = -MONTHS_BACK; index <= MONTHS_AHEAD; index++) {
     const month = monthOf(now, index);
-    if (await transaction(db, (tx) => ensurePartition(tx, month))) made.push(month.name);
+    if (await transaction(db, (tx) => ensurePartition(tx, month))) created.push(month.name);
   }
-  return made;
+  return created;
 }
 
 /**
@@ -38,13 +38,16 @@ export async function ensurePartitions(db: Database, now: Date): Promise<readonl
  * default partition, and says so; "detached" where its table is there and no partition any more (retention), so that rows
  * of the month stay in the default partition.
  */
-export async function ensureMonth(db: Database, month: string): Promise<"made" | "attached" | "detached"> {
-  const of = monthOf(new Date(`${month}-01T00:00:00Z`), 0);
+export async function ensureMonthlyPartition(
+  db: Database,
+  month: string,
+): Promise<"made" | "attached" | "detached"> {
+  const bounds = monthOf(new Date(`${month}-01T00:00:00Z`), 0);
   return transaction(db, async (tx) => {
-    if (await ensurePartition(tx, of)) return "made";
+    if (await ensurePartition(tx, bounds)) return "made";
     const { rowCount } = await tx.query({
       text: "select from pg_inherits where inhrelid = to_regclass($1) and inhparent = 'events.event'::regclass",
-      values: [`events.${of.name}`],
+      values: [`events.${bounds.name}`],
     });
     return rowCount === 1 ? "attached" : "detached";
   });
@@ -54,7 +57,7 @@ export async function ensureMonth(db: Database, month: string): Promise<"made" |
  * The months, `YYYY-MM`, of the rows in the default partition, with how many there are of each: the first 1,000. One before
  * the year 1 ends in " BC"; there is no partition for those, nor for years of more than four digits.
  */
-export async function defaultMonths(
+export async function listDefaultPartitionMonths(
   db: Database,
 ): Promise<readonly { readonly month: string; readonly rows: bigint }[]> {
   const { rows } = await db.pool.query<{ month: string; rows: string }>(
@@ -77,23 +80,23 @@ export async function countDefaultRows(db: Database): Promise<number> {
 /** How many months after the one of `now` have a partition. */
 export async function countMonthsAhead(db: Database, now: Date): Promise<number> {
   const { rows } = await db.pool.query<{ count: number }>({
-    text: `select count(*)::int as count from ${MONTHS} and relname > $1`,
+    text: `select count(*)::int as count from ${MONTHLY_PARTITIONS} and relname > $1`,
     values: [monthOf(now, 0).name],
   });
   return rows[0]!.count;
 }
 
 /** A month of fewer bytes is read sooner than it is thought about. */
-const FEW_BYTES = 1024 * 1024;
+const MIN_ANALYZE_BYTES = 1024 * 1024;
 
 /**
  * Has PostgreSQL look at when the events of a month happened where it never did, and answers the names of such months. Plans that were made
  * while a month was empty read all of some hours of it, and are made anew then. Autovacuum comes a minute later or more, and looks at all of it.
  */
-export async function analyzeNewMonths(db: Database): Promise<readonly string[]> {
+export async function analyzeNewPartitions(db: Database): Promise<readonly string[]> {
   const { rows } = await db.pool.query<{ name: string }>({
     name: "partitions.new-months",
-    text: `select relname as name from ${MONTHS} and reltuples < 0 and pg_relation_size(pg_class.oid) > ${FEW_BYTES}`,
+    text: `select relname as name from ${MONTHLY_PARTITIONS} and reltuples < 0 and pg_relation_size(pg_class.oid) > ${MIN_ANALYZE_BYTES}`,
   });
   for (const { name } of rows) await db.pool.query({ text: `analyze events.${name} (occurred_at)` });
   return rows.map(({ name }) => name);
@@ -103,11 +106,11 @@ export async function analyzeNewMonths(db: Database): Promise<readonly string[]>
 async function ensurePartition(tx: Tx, { name, start, end }: Month): Promise<boolean> {
   await tx.query({ text: "set local lock_timeout = '5s'" });
   await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.partitions'))" });
-  const there = await tx.query({
+  const existing = await tx.query({
     text: "select 1 where to_regclass($1) is not null",
     values: [`events.${name}`],
   });
-  if (there.rowCount === 1) return false;
+  if (existing.rowCount === 1) return false;
   // ATTACH lets writers to the other partitions go on, which CREATE TABLE … PARTITION OF does not.
   await tx.query({ text: `create table events.${name} (like events.event including all)` });
   // How closely columns are analyzed is what LIKE does not copy.
@@ -120,8 +123,8 @@ async function ensurePartition(tx: Tx, { name, start, end }: Month): Promise<boo
       text: `alter table events.${name} ${targets.map(({ target }) => target).join(", ")}`,
     });
   const range = `occurred_at >= '${start}' and occurred_at < '${end}'`;
-  const fallen = await tx.query({ text: `select from events.event_default where ${range} limit 1` });
-  if (fallen.rowCount === 1) {
+  const misplaced = await tx.query({ text: `select from events.event_default where ${range} limit 1` });
+  if (misplaced.rowCount === 1) {
     await tx.query({ text: "lock table events.event_default in access exclusive mode" });
     await tx.query({
       text: `with fallen as (delete from events.event_default where ${range} returning *) insert into events.${name} select * from fallen`,

@@ -1,6 +1,6 @@
 import { isLockTimeout } from "../db/errors.ts";
 import { raiseFloor } from "../log/floor.ts";
-import { IS_MONTH, MONTHS } from "./partitions.ts";
+import { IS_MONTHLY_PARTITION, MONTHLY_PARTITIONS } from "./partitions.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
@@ -32,7 +32,7 @@ export type RetiredPartition = {
 );
 
 /** The moment that is so long before another, by UTC; of a shorter month the last day stands for those that it has not. */
-export function before(time: Date, { months, days }: Age): Date {
+export function subtractAge(time: Date, { months, days }: Age): Date {
   const [year, month, day] = [time.getUTCFullYear(), time.getUTCMonth() - months, time.getUTCDate()];
   const lastDay = new Date(Date.UTC(year, month + 1, 0)).getUTCDate();
   const at = new Date(time);
@@ -45,7 +45,7 @@ export function before(time: Date, { months, days }: Age): Date {
  * The time that retention may go by: the earliest of a worker's clock, PostgreSQL's and the newest event. Each may be wrong, and by one
  * that runs ahead live months would go for good.
  */
-export async function certainTime(db: Database, clock: Date): Promise<Date> {
+export async function safeRetentionTime(db: Database, clock: Date): Promise<Date> {
   const { rows } = await db.pool.query<{ time: Date }>({
     text: `select coalesce(max(occurred_at), least($1::timestamptz, now())) as time
       from events.event where occurred_at <= least($1::timestamptz, now())`,
@@ -64,7 +64,7 @@ export async function retirePartitions(
   plan: RetentionPlan,
 ): Promise<readonly RetiredPartition[]> {
   const { rows } = await db.pool.query<{ name: string }>(
-    `select relname as name from ${MONTHS} order by relname`,
+    `select relname as name from ${MONTHLY_PARTITIONS} order by relname`,
   );
   const retired: RetiredPartition[] = [];
   for (const { name } of rows) {
@@ -130,13 +130,13 @@ async function retire(
 export async function countDetached(db: Database): Promise<number> {
   const { rows } = await db.pool.query<{ count: number }>(
     `select count(*)::int as count from pg_class
-     where relnamespace = 'events'::regnamespace and relkind = 'r' and not relispartition and ${IS_MONTH}`,
+     where relnamespace = 'events'::regnamespace and relkind = 'r' and not relispartition and ${IS_MONTHLY_PARTITION}`,
   );
   return rows[0]!.count;
 }
 
 /** Rows that one statement removes. */
-const PORTION = 10_000;
+const DELETE_BATCH_SIZE = 10_000;
 
 /** Removes the rows of repeats that were recorded before the cutoff and left the log, and answers how many there were. */
 export async function deleteDuplicates(
@@ -148,10 +148,10 @@ export async function deleteDuplicates(
   for (let removed = 0; ;) {
     const { rowCount } = await db.pool.query({
       text: `delete from events.duplicate where ctid = any(array(
-        select ctid from events.duplicate where recorded_at < $1 limit ${PORTION}))`,
+        select ctid from events.duplicate where recorded_at < $1 limit ${DELETE_BATCH_SIZE}))`,
       values: [earlier],
     });
     removed += rowCount ?? 0;
-    if ((rowCount ?? 0) < PORTION || signal.aborted) return removed;
+    if ((rowCount ?? 0) < DELETE_BATCH_SIZE || signal.aborted) return removed;
   }
 }

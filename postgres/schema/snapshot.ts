@@ -40,7 +40,7 @@ select format('type %I.%I', nspname, typname) from pg_type join pg_namespace n o
 where OURS and typtype in ('e', 'd', 'r')
 order by 1`;
 
-const OURS = "nspname not in ('information_schema', 'public') and nspname !~ '^pg_'";
+const IS_WEIR_SCHEMA = "nspname not in ('information_schema', 'public') and nspname !~ '^pg_'";
 
 interface Relation {
   readonly name: string;
@@ -55,8 +55,8 @@ interface Relation {
  * is. The same for every database of one schema: the monthly partitions, which depend on the date, are left out.
  */
 export async function renderSchema(db: Database): Promise<string> {
-  const { rows: relations } = await db.pool.query<Relation>(RELATIONS.replaceAll("OURS", OURS));
-  const { rows: others } = await db.pool.query<{ line: string }>(OTHERS.replaceAll("OURS", OURS));
+  const { rows: relations } = await db.pool.query<Relation>(RELATIONS.replaceAll("OURS", IS_WEIR_SCHEMA));
+  const { rows: others } = await db.pool.query<{ line: string }>(OTHERS.replaceAll("OURS", IS_WEIR_SCHEMA));
   const blocks = relations.map(({ name, traits, columns, constraints, indexes }) =>
     [`table ${name}${traits}`, ...[...columns, ...constraints, ...indexes].map((line) => `  ${line}`)].join(
       "\n",

@@ -1,10 +1,10 @@
 import { type Admin } from "#kafka/ports.ts";
 import {
-  type Accounts,
+  type OffsetAccounting,
   emptyRanges,
   MAX_RANGES,
   type OffsetRange,
-  type PassedRange,
+  type ConsumedRange,
 } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
@@ -29,8 +29,8 @@ const FETCH_BYTES = 65_536;
  */
 export async function checkEmpty(
   { database, admin }: { readonly database: Database; readonly admin: Pick<Admin, "readFrom"> },
-  range: PassedRange,
-  accounts: Accounts,
+  range: ConsumedRange,
+  accounts: OffsetAccounting,
   signal: AbortSignal,
 ): Promise<Checked> {
   const { offsets, ranges } = await emptyRanges(database, range, MAX_CHECKED_RANGES);

@@ -3,7 +3,7 @@ import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { type AccountingService, type AuditLogResponseSchema } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { type Admin, KafkaError } from "#kafka/ports.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
-import { accountFor, passedBy } from "#postgres/accounting/log-audit.ts";
+import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
@@ -49,7 +49,7 @@ async function* auditLog(
   signal: AbortSignal,
 ): AsyncGenerator<MessageInitShape<typeof AuditLogResponseSchema>> {
   // First how far the group has come: what is below that was on the log by then.
-  const passed = await passedBy(database, { group, topic });
+  const passed = await readConsumedPartitions(database, { group, topic });
   const log = await admin.logRanges(topic);
   for (const [partition, { start, end, topicId }] of [...log].toSorted(([a], [b]) => a - b)) {
     const known = passed.get(partition);

@@ -8,9 +8,9 @@ import {
 import { type Admin, type LogRange } from "#kafka/ports.ts";
 import { type Checkpoint, clearCheckpoints, listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
-import { holdStopped, readControl } from "#postgres/consumers/control.ts";
+import { lockIfStopped, readControl } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { pastSilentWorkers } from "#postgres/consumers/stalled-sessions.ts";
+import { terminateStalledSessionsDuring } from "#postgres/consumers/stalled-sessions.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
@@ -96,12 +96,12 @@ export function createClearCheckpoints({ database, admin, withPermit, requireKno
 
   function clear(group: string, committed: Committed, logs: Logs): Promise<readonly Checkpoint[]> {
     const cleared = transaction(database, async (tx) => {
-      if (!(await holdStopped(tx, group))) throw hasMembers(group, "is not stopped");
+      if (!(await lockIfStopped(tx, group))) throw hasMembers(group, "is not stopped");
       const held = await clearCheckpoints(tx, group);
       requireNothingSkipped(group, held, committed, logs);
       return held;
     });
-    return pastSilentWorkers(database, cleared);
+    return terminateStalledSessionsDuring(database, cleared);
   }
 }
 

@@ -12,7 +12,7 @@ import {
   type SeekSchema,
 } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { type GroupMember as JoinedMember } from "#kafka/ports.ts";
-import { nextOf } from "#postgres/consumers/checkpoints.ts";
+import { resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import { type GroupMember } from "#postgres/consumers/control.ts";
 import { type Restart, type Seek } from "#postgres/consumers/restarts.ts";
 import { fromMicros, toDuration } from "../rpc/mappers.ts";
@@ -162,7 +162,7 @@ function toLogFields(
 ): MessageInitShape<typeof ConsumerPartitionSchema> {
   const committed = allCommitted.get(partition);
   const range = ranges.get(partition);
-  const next = range && nextOf(checkpoint, range, committed);
+  const next = range && resumeOffset(checkpoint, range, committed);
   const stored = checkpoint?.nextOffset;
   return {
     ...(committed !== undefined && { committed }),

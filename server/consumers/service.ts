@@ -4,7 +4,7 @@ import { type DesiredState as Desired, type GroupCommand } from "#core/consumers
 import { type ConsumerAdminService, type ConsumerSchema } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { type Admin } from "#kafka/ports.ts";
 import { listGroups } from "#postgres/consumers/checkpoints.ts";
-import { type Commanded, commandGroup, type GroupControl } from "#postgres/consumers/control.ts";
+import { type CommandResult, commandGroup, type GroupControl } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { stopGroup } from "#postgres/consumers/restarts.ts";
 import { transaction } from "#postgres/db/tx.ts";
@@ -106,7 +106,7 @@ export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<
 function applyCommand(
   database: Database,
   { group, command, by }: { readonly group: string; readonly command: Command; readonly by: string },
-): Promise<Commanded> {
+): Promise<CommandResult> {
   // Of a group that is being restarted the restart ends with it.
   if (command === "STOP") return stopGroup(database, { group, by });
   return transaction(database, (tx) => commandGroup(tx, { group, command, by }));

@@ -1,6 +1,6 @@
 import { firstTimestamp } from "#kafka/admin/first-timestamp.ts";
 import { type Admin, type GroupMember as JoinedMember, KafkaError, type LogRange } from "#kafka/ports.ts";
-import { type Checkpoint, listCheckpoints, nextOf } from "#postgres/consumers/checkpoints.ts";
+import { type Checkpoint, listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import {
   type GroupControl,
   type GroupMember,
@@ -115,7 +115,7 @@ async function readKafkaState(
   const times = await Promise.all(
     Array.from(ranges, async ([partition, range]) => {
       const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
-      const from = nextOf(checkpoint, range, committed.get(partition));
+      const from = resumeOffset(checkpoint, range, committed.get(partition));
       return from === undefined
         ? undefined
         : firstTimestamp(admin, { topic, partition }, { from, end: range.end });

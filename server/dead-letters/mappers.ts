@@ -7,14 +7,14 @@ import {
   DeadLetterSchema,
   type DeadRecordSchema,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
-import { type IndexedLetter } from "#postgres/dead-letters/dead-letters.ts";
+import { type IndexedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
 /** The parts of a record that a dead letter keeps. */
 export type RecordParts = Pick<DeadLetter, "key" | "value" | "headers">;
 
 /** A dead letter as a message; its record is in it where it is given. */
-export function toDeadLetterMessage(letter: IndexedLetter, record?: RecordParts): DeadLetterMessage {
+export function toDeadLetterMessage(letter: IndexedDeadLetter, record?: RecordParts): DeadLetterMessage {
   const { topic, partition, offset, group, event } = letter;
   const position = { topic, partition, offset };
   return create(DeadLetterSchema, {

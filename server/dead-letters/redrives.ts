@@ -12,7 +12,7 @@ import {
   type StartRedriveRequest,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { type Topic } from "#kafka/admin/topics.ts";
-import { selectLetters } from "#postgres/dead-letters/dead-letters.ts";
+import { selectDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   controlRedrive,
@@ -148,7 +148,7 @@ async function countLetters(
   let { after } = value;
   let isTruncated = false;
   do {
-    const page = await selectLetters(database, {
+    const page = await selectDeadLetters(database, {
       ...value,
       group: owner.group,
       letterTopic: letters.name,

@@ -12,10 +12,10 @@ import { type LogStarts, readDeadLetter } from "#kafka/dead-letters/reader.ts";
 import { type Admin } from "#kafka/ports.ts";
 import { type Topic } from "#kafka/admin/topics.ts";
 import {
-  findLetters,
-  type IndexedLetter,
-  type LetterCursor,
-  selectLetters,
+  findDeadLetters,
+  type IndexedDeadLetter,
+  type DeadLetterCursor,
+  selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Selection } from "./selection.ts";
@@ -38,11 +38,11 @@ const MAX_PLANNED = 1_000;
 /** A letter that is to be replayed, and what can be done with it; a name without a letter has none. */
 export interface Step {
   readonly name: string;
-  readonly letter: IndexedLetter | undefined;
+  readonly letter: IndexedDeadLetter | undefined;
   readonly plan: ReplayPlan | { readonly action: "NOT_FOUND"; readonly why: string };
 }
 
-type LetterStep = Step & { readonly letter: IndexedLetter };
+type LetterStep = Step & { readonly letter: IndexedDeadLetter };
 
 /** What is to be done, in the order of doing. */
 export interface Plan {
@@ -59,7 +59,7 @@ export async function planNamed(
   signal: AbortSignal,
 ): Promise<Plan> {
   const wanted = new Map(names.map((identity) => [formatDeadLetterName(identity), identity]));
-  const found = await findLetters(options.database, [...wanted.values()]);
+  const found = await findDeadLetters(options.database, [...wanted.values()]);
   const limits = { until: Number.POSITIVE_INFINITY, signal };
   const steps = inReplayOrder(await planLetters(options, found.toSorted(byTime), limits));
   for (const { name } of steps) wanted.delete(name);
@@ -69,7 +69,7 @@ export async function planNamed(
   return { steps: [...steps, ...missing], scanned: found.length, truncated: false, nextPageToken: "" };
 }
 
-function byTime(a: IndexedLetter, b: IndexedLetter): number {
+function byTime(a: IndexedDeadLetter, b: IndexedDeadLetter): number {
   return a.time < b.time
     ? -1
     : a.time > b.time
@@ -91,7 +91,7 @@ export async function planSelected(
   const steps: LetterStep[] = [];
   let [after, scanned, wanted] = [value.after, 0, limit];
   for (;;) {
-    const page = await selectLetters(options.database, {
+    const page = await selectDeadLetters(options.database, {
       ...value,
       group: options.owner.group,
       letterTopic: options.letters.name,
@@ -115,14 +115,14 @@ export async function planSelected(
   }
 }
 
-function cursorOf({ time, topic, partition, offset }: IndexedLetter): LetterCursor {
+function cursorOf({ time, topic, partition, offset }: IndexedDeadLetter): DeadLetterCursor {
   return { time, topic, partition, offset };
 }
 
 /** Plans letters, until there is no time to read another one; one is read always. */
 async function planLetters(
   options: PlanOptions,
-  letters: readonly IndexedLetter[],
+  letters: readonly IndexedDeadLetter[],
   { until, signal }: { readonly until: number; readonly signal: AbortSignal },
 ): Promise<LetterStep[]> {
   const steps: LetterStep[] = [];
@@ -142,7 +142,7 @@ async function planLetters(
 /** Letters are read one at a time and let go, when they are planned and again when they are published: each may be 16 MiB. */
 export function readDeadLetter(
   { admin, letters }: PlanOptions,
-  letter: IndexedLetter,
+  letter: IndexedDeadLetter,
   starts?: LogStarts,
 ): Promise<Result<DeadLetter> | undefined> {
   return readDeadLetter(admin, letters, { ...letter, writtenAt: Number(letter.time / 1_000n) }, starts);

@@ -9,8 +9,8 @@ import { ReplayAction, ReplayOutcome, type ReplayStepSchema } from "#gen/weir/ad
 import { replayRecord } from "#kafka/dead-letters/reader.ts";
 import { KafkaError, type Producer } from "#kafka/ports.ts";
 import {
-  type IndexedLetter,
-  markingReplayed,
+  type IndexedDeadLetter,
+  markReplayedStatement,
   type ReplayCause,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
@@ -119,7 +119,7 @@ function unavailable(why: string): StepResult {
  */
 async function replay(
   options: CausedRun,
-  letter: IndexedLetter,
+  letter: IndexedDeadLetter,
   attempt: number,
   signal: AbortSignal,
 ): Promise<StepResult> {
@@ -131,7 +131,7 @@ async function replay(
       isLocked = true;
       done = await publish(options, letter, attempt, signal);
       const { position } = done;
-      if (position) await tx.query(markingReplayed([{ letter, attempt, position }], options.by));
+      if (position) await tx.query(markReplayedStatement([{ letter, attempt, position }], options.by));
       return done;
     });
   } catch (error) {
@@ -149,7 +149,7 @@ const superseded: StepResult = {
 
 async function publish(
   options: CausedRun,
-  letter: IndexedLetter,
+  letter: IndexedDeadLetter,
   attempt: number,
   signal: AbortSignal,
 ): Promise<StepResult> {
@@ -188,7 +188,7 @@ async function publish(
 /** What is to be said where the database failed, before a letter was published or after. */
 function databaseFailed(
   { log }: RunOptions,
-  letter: IndexedLetter,
+  letter: IndexedDeadLetter,
   done: StepResult | undefined,
   error: unknown,
 ): StepResult {

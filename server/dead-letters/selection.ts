@@ -4,20 +4,20 @@ import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, pageTokenViolations } from "#core/search/page-token.ts";
 import { type Violation } from "#core/reason.ts";
 import {
-  LETTER_FIELDS,
-  type LetterCursor,
-  type LetterSelection,
+  DEAD_LETTER_FIELDS,
+  type DeadLetterCursor,
+  type DeadLetterSelection,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { readFilter } from "../rpc/filter.ts";
 
 /** Which dead letters a request chooses, with the page tokens that are bound to it. */
 export interface Selection {
-  readonly value: Pick<LetterSelection, "order" | "reason" | "filter" | "now" | "after">;
+  readonly value: Pick<DeadLetterSelection, "order" | "reason" | "filter" | "now" | "after">;
   /** The filter in its canonical form. */
   readonly canonical: string;
   /** The token to go on with after a letter; "" where there is none to go on after. */
-  tokenAfter(this: void, letter: LetterCursor | undefined): string;
+  tokenAfter(this: void, letter: DeadLetterCursor | undefined): string;
   readonly violations: readonly Violation[];
 }
 
@@ -31,9 +31,9 @@ export function readSelection({
   readonly filter: string;
   readonly reason: string;
   readonly pageToken: string;
-  readonly order: LetterSelection["order"];
+  readonly order: DeadLetterSelection["order"];
 }): Selection {
-  const parsed = readFilter(filter, LETTER_FIELDS);
+  const parsed = readFilter(filter, DEAD_LETTER_FIELDS);
   const violations: Violation[] = parsed.ok ? [] : [...parsed.violations];
   if (reason !== "" && !DEAD_LETTER_REASONS.some((each) => each === reason)) {
     const description = `${quote(reason)} is no reason of a dead letter: give one of ${DEAD_LETTER_REASONS.join(", ")}, or none.`;
@@ -47,7 +47,7 @@ export function readSelection({
   if (after?.ok === false) violations.push(...after.violations);
   const token = after?.ok ? after.value : undefined;
   const now = token?.askedAt ?? Date.now();
-  const cursor: LetterCursor | undefined = token && { ...token, topic: token.topic ?? "" };
+  const cursor: DeadLetterCursor | undefined = token && { ...token, topic: token.topic ?? "" };
   const value = {
     order,
     reason: reason === "" ? undefined : reason,
@@ -55,7 +55,7 @@ export function readSelection({
     now,
     after: cursor,
   };
-  const tokenAfter = (letter: LetterCursor | undefined): string =>
+  const tokenAfter = (letter: DeadLetterCursor | undefined): string =>
     letter === undefined ? "" : encodePageToken({ ...letter, askedAt: now }, query);
   return { value, canonical, tokenAfter, violations };
 }

@@ -6,10 +6,10 @@ import { type DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.t
 import { readDeadLetter } from "#kafka/dead-letters/reader.ts";
 import { type Admin, KafkaError } from "#kafka/ports.ts";
 import {
-  countLetters,
-  findLetters,
-  type IndexedLetter,
-  selectLetters,
+  countDeadLetters,
+  findDeadLetters,
+  type IndexedDeadLetter,
+  selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readSelection, rejectViolations } from "./selection.ts";
@@ -40,7 +40,7 @@ export function createDeadLetterAdmin(
       rejectViolations([...size.violations, ...selection.violations]);
       return withPermit(signal, async () => {
         const until = performance.now() + options.scanMs;
-        const page = await selectLetters(database, {
+        const page = await selectDeadLetters(database, {
           ...selection.value,
           group: owner.group,
           letterTopic: letters.name,
@@ -61,7 +61,7 @@ export function createDeadLetterAdmin(
       const identity = parseDeadLetterName(name);
       if (!identity.ok) throw toConnectError(failureOf(identity.violations));
       return withPermit(signal, async () => {
-        const [letter] = await findLetters(database, [identity.value]);
+        const [letter] = await findDeadLetters(database, [identity.value]);
         if (letter === undefined) throw notFound(name);
         const record = await recordOf(admin, letters, letter);
         if (typeof record === "string") throw goneFromTopic(letter, record);
@@ -77,7 +77,7 @@ export function createDeadLetterAdmin(
 async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions, topic: string) {
   const isKnown = !topic.includes("\0");
   const counted = isKnown
-    ? await countLetters(database, { group: owner.group, topic, letterTopic: letters.name })
+    ? await countDeadLetters(database, { group: owner.group, topic, letterTopic: letters.name })
     : { partitions: [], foreign: 0n };
   if (topic !== owner.topic && counted.partitions.length === 0) {
     throw toConnectError({
@@ -126,7 +126,7 @@ async function countRecords(admin: Pick<Admin, "logRanges">, topic: string): Pro
 async function recordOf(
   admin: DeadLetterAdminOptions["admin"],
   topic: ReplayOptions["letters"],
-  letter: IndexedLetter,
+  letter: IndexedDeadLetter,
 ): Promise<RecordParts | string> {
   const gone = `the topic ${topic.name} has it no longer`;
   if (letter.group === "") return (await admin.readAt(letter, letter.offset)) ?? gone;
@@ -146,7 +146,7 @@ function notFound(name: string): ConnectError {
   });
 }
 
-function goneFromTopic(letter: IndexedLetter, why: string): ConnectError {
+function goneFromTopic(letter: IndexedDeadLetter, why: string): ConnectError {
   const { reason, time, attempt, replays, letterPosition: position } = letter;
   return toConnectError({
     code: Code.NotFound,

@@ -1,4 +1,4 @@
-import { isDenied } from "#postgres/db/errors.ts";
+import { isPermissionDenied } from "#postgres/db/errors.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
 import { type Database, probe } from "#postgres/db/pool.ts";
 
@@ -19,7 +19,7 @@ export function createSchemaWatch(database: Database): SchemaWatch {
       if (unavailable !== undefined) return unavailable;
       const pending = await pendingMigrations(database).catch((error: unknown) => {
         // A role that may read events and not the history of the schema: whoever made it knows what it lacks.
-        if (isDenied(error)) return [];
+        if (isPermissionDenied(error)) return [];
         throw error;
       });
       behind =

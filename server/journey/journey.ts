@@ -11,7 +11,7 @@ import {
 } from "#gen/weir/v1/search_pb.ts";
 import { occurredAt } from "#postgres/persist/event-values.ts";
 import { isKeptOf, MOST, skipAt } from "#postgres/journey/facts.ts";
-import { type Passed, passedBy } from "#postgres/accounting/log-audit.ts";
+import { type ConsumedPartition, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { throwIfInvalid } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
@@ -46,7 +46,7 @@ type Answer = MessageInitShape<typeof GetEventJourneyResponseSchema>;
 interface StoreLook {
   readonly facts: Facts;
   /** The group's progress in each partition, read before the facts. */
-  readonly passed: ReadonlyMap<number, Passed>;
+  readonly passed: ReadonlyMap<number, ConsumedPartition>;
   readonly skips: readonly Skipped[];
 }
 
@@ -116,7 +116,7 @@ async function lookUp(
   signal: AbortSignal,
 ): Promise<StoreLook> {
   // Read progress first, so that the later queries see an outcome for every offset below it.
-  const passed = await passedBy(database, { group, topic }, signal);
+  const passed = await readConsumedPartitions(database, { group, topic }, signal);
   const { position } = sought;
   const since = position?.topic === topic ? passed.get(position.partition)?.logSinceMicros : undefined;
   const facts = await collectFacts(database, group, { ...sought, since }, signal);

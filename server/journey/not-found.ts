@@ -3,7 +3,7 @@ import { formatEventName } from "#core/event-name.ts";
 import { quote } from "#core/violations.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
 import { countUnread, firstMonth } from "#postgres/journey/facts.ts";
-import { type Passed } from "#postgres/accounting/log-audit.ts";
+import { type ConsumedPartition } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { type Facts, otherTimes, placeText, type Sought } from "./facts.ts";
@@ -15,7 +15,7 @@ export interface Vain {
   readonly sought: Sought;
   readonly facts: Facts;
   /** The group's progress by partition. */
-  readonly passed: ReadonlyMap<number, Passed>;
+  readonly passed: ReadonlyMap<number, ConsumedPartition>;
   /** What Kafka has at the requested position. */
   readonly onLog: LogAnswer | undefined;
   readonly look: LogLook;

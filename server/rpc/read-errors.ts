@@ -1,5 +1,5 @@
 import { Code, ConnectError } from "@connectrpc/connect";
-import { isUndefinedObject, isUnreadable, QueryTimeoutError } from "#postgres/db/errors.ts";
+import { isUndefinedObject, isTransientReadError, QueryTimeoutError } from "#postgres/db/errors.ts";
 import { toConnectError } from "./errors.ts";
 
 const RETRY_AFTER_MS = 1_000;
@@ -40,7 +40,7 @@ export function toReadError(
       error,
     );
   }
-  if (!isUnreadable(error)) return undefined;
+  if (!isTransientReadError(error)) return undefined;
   return toConnectError(
     {
       code: Code.Unavailable,

@@ -2,7 +2,7 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type LogOffsets, type LogPlace } from "#core/tail/cursor.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type TailEventsResponseSchema } from "#gen/weir/v1/tail_pb.ts";
-import { isUnreadable } from "#postgres/db/errors.ts";
+import { isTransientReadError } from "#postgres/db/errors.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { type CursorOf } from "./cursors.ts";
@@ -174,7 +174,7 @@ function createTail(
         const stored = await fromStore(ring.end);
         if (stored !== undefined) return stored;
       } catch (error) {
-        if (signal.aborted || !isUnreadable(error)) throw error;
+        if (signal.aborted || !isTransientReadError(error)) throw error;
         await ring.wait(Math.min(RETRY_MS, left), signal);
       }
     }

@@ -102,7 +102,7 @@ export async function createProxy(url: string): Promise<Proxy> {
   const target = new URL(url);
   const sockets = new Set<Socket>();
   let silent = false;
-  let trap: { text: string; when: "before" | "after" } | undefined;
+  let breakpoint: { text: string; when: "before" | "after" } | undefined;
   const server = createServer((client) => {
     const upstream = connect(Number(target.port), target.hostname);
     for (const socket of [client, upstream]) {
@@ -114,19 +114,19 @@ export async function createProxy(url: string): Promise<Proxy> {
         upstream.destroy();
       });
     }
-    let answerOpensTrap = false;
+    let breakOnResponse = false;
     client.on("data", (chunk) => {
       if (silent) return;
-      if (trap !== undefined && chunk.includes(trap.text)) {
-        const { when } = trap;
-        trap = undefined;
+      if (breakpoint !== undefined && chunk.includes(breakpoint.text)) {
+        const { when } = breakpoint;
+        breakpoint = undefined;
         if (when === "before") return void client.destroy();
-        answerOpensTrap = true;
+        breakOnResponse = true;
       }
       upstream.write(chunk);
     });
     upstream.on("data", (chunk) => {
-      if (answerOpensTrap) client.destroy();
+      if (breakOnResponse) client.destroy();
       else if (!silent) client.write(chunk);
     });
   });
@@ -151,7 +151,7 @@ export async function createProxy(url: string): Promise<Proxy> {
     cut,
     restore: () => listen(port),
     silence: () => (silent = true),
-    breakAt: (text, when) => (trap = { text, when }),
+    breakAt: (text, when) => (breakpoint = { text, when }),
     [Symbol.asyncDispose]: cut,
   };
 }

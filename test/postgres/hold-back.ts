@@ -3,7 +3,7 @@ import { randomInt } from "node:crypto";
 import { type Database } from "#postgres/db/pool.ts";
 
 /** Whoever would write to a table, held back. */
-export interface HeldBack extends AsyncDisposable {
+export interface BlockedWriters extends AsyncDisposable {
   /** How many wait at the moment. */
   count(): Promise<number>;
 }
@@ -12,7 +12,12 @@ export interface HeldBack extends AsyncDisposable {
  * Has the database hold back whoever writes so to a table, in the middle of the transaction, until it is disposed of. `event` and
  * `when` are a trigger's, such as "update of generation".
  */
-export async function holdBack(db: Database, table: string, event: string, when = "true"): Promise<HeldBack> {
+export async function holdBack(
+  db: Database,
+  table: string,
+  event: string,
+  when = "true",
+): Promise<BlockedWriters> {
   const key = randomInt(2 ** 31);
   const client = await db.pool.connect();
   await client.query(`create or replace function hold_back() returns trigger language plpgsql as $$ begin

@@ -7,7 +7,7 @@ import { type MemberState } from "#core/consumers/state.ts";
 import { ConsumerState, DesiredState, RestartStep } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { commandGroup, type GroupMember, listMembers } from "#postgres/consumers/control.ts";
-import { accountFor, passedBy } from "#postgres/accounting/log-audit.ts";
+import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { lastRestart } from "#postgres/consumers/restarts.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
@@ -85,7 +85,10 @@ async function underLoad<T>(work: () => Promise<T>): Promise<T> {
 async function expectAllStored(): Promise<void> {
   await expect.poll(() => bench.rows(), soon).toBe(published);
   const { group, events: topic } = bench;
-  for (const [partition, { highWater: to, logSince }] of await passedBy(bench.db, { group, topic })) {
+  for (const [partition, { highWater: to, logSince }] of await readConsumedPartitions(bench.db, {
+    group,
+    topic,
+  })) {
     const range = { group, topic, partition, from: 0n, to, logSince };
     const { duplicates, unaccounted, contradicted, skipped } = await accountFor(
       bench.db,

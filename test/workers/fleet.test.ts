@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { expect, test, vi } from "vitest";
 
-import { accountFor, passedBy } from "#postgres/accounting/log-audit.ts";
+import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 import { startWorkerProcess, type WorkerProcess } from "./process.ts";
@@ -14,7 +14,10 @@ const soon = { timeout: 40_000, interval: 100 };
 async function unaccounted(bench: Bench): Promise<bigint> {
   const { group, events: topic } = bench;
   let sum = 0n;
-  for (const [partition, { highWater: to, logSince }] of await passedBy(bench.db, { group, topic })) {
+  for (const [partition, { highWater: to, logSince }] of await readConsumedPartitions(bench.db, {
+    group,
+    topic,
+  })) {
     const range = { group, topic, partition, from: 0n, to, logSince };
     sum += (await accountFor(bench.db, range, AbortSignal.timeout(10_000))).unaccounted;
   }

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { ensureMonth } from "#postgres/schema/partitions.ts";
+import { ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
 
 import { createDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
@@ -16,8 +16,8 @@ test("a worker process keeps to WEIR_RETENTION, and gives the index back what it
   await using producer = kafkaClient.createProducer({ connection, topics, log, telemetry });
   await createDeadLetters({ ...bench, producer, deadLettersPartitions: 1 }, eventRecords(bench, 5));
   await bench.db.pool.query("delete from consumer.dead_letter");
-  await ensureMonth(bench.db, "2020-01");
-  await ensureMonth(bench.db, "2020-02");
+  await ensureMonthlyPartition(bench.db, "2020-01");
+  await ensureMonthlyPartition(bench.db, "2020-02");
   await using _worker = await startWorkerProcess(bench, {
     WEIR_WORKER_ROLES: "maintain",
     WEIR_RETENTION: "13mo",

@@ -2,12 +2,7 @@ import { randomUUID } from "node:crypto";
 
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
 import { topicTable } from "#kafka/admin/topics.ts";
-import {
-  getRedrive,
-  type Redrive,
-  type RedriveOrder,
-  startRedrive,
-} from "#postgres/dead-letters/redrives.ts";
+import { getRedrive, type Redrive, type NewRedrive, startRedrive } from "#postgres/dead-letters/redrives.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createRedriveRole, type RedriveRoleOptions } from "../../workers/dead-letters/redrive-role.ts";
@@ -43,7 +38,7 @@ export async function letters(
 }
 
 /** A redrive of all letters, as fast as it goes. */
-export function order(bench: Bench, change: Partial<RedriveOrder> = {}): RedriveOrder {
+export function order(bench: Bench, change: Partial<NewRedrive> = {}): NewRedrive {
   const id = randomUUID();
   return {
     id,
@@ -57,7 +52,7 @@ export function order(bench: Bench, change: Partial<RedriveOrder> = {}): Redrive
 }
 
 /** Begins a redrive, which no role runs yet. */
-export async function start(bench: Bench, change: Partial<RedriveOrder> = {}): Promise<Redrive> {
+export async function start(bench: Bench, change: Partial<NewRedrive> = {}): Promise<Redrive> {
   const { begun } = await startRedrive(bench.db, order(bench, change));
   if (begun === undefined) throw new Error("another has not ended");
   return begun;

@@ -5,9 +5,9 @@ import { promisify } from "node:util";
 import { describe, expect, test } from "vitest";
 
 import { insertEvents } from "#postgres/persist/events.ts";
-import { ensureMonth, ensurePartitions } from "#postgres/schema/partitions.ts";
+import { ensureMonthlyPartition, ensurePartitions } from "#postgres/schema/partitions.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { before, certainTime, retirePartitions } from "#postgres/schema/retention.ts";
+import { subtractAge, safeRetentionTime, retirePartitions } from "#postgres/schema/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
@@ -75,11 +75,11 @@ async function filled(stack: AsyncDisposableStack): Promise<Database> {
   const db = stack.use(openDatabase(database.url));
   // Not those of the real present.
   for (const name of (await months(db)).attached) await db.pool.query(`drop table events.event_${name}`);
-  for (const month of ["2020-10", "2020-11", "2020-12"]) await ensureMonth(db, month);
+  for (const month of ["2020-10", "2020-11", "2020-12"]) await ensureMonthlyPartition(db, month);
   await ensurePartitions(db, NOW);
   for (const month of ["2020-10", "2020-11", "2020-12", "2021-01"])
     await insert(db, `${month}-10T00:00:00Z`, new Date(`${month}-11T00:00:00Z`));
-  await ensureMonth(db, "2021-01");
+  await ensureMonthlyPartition(db, "2021-01");
   await insert(db, NOW.toISOString(), NOW);
   return db;
 }
@@ -104,7 +104,7 @@ test("months that are older as a whole leave the table, once, and their tables s
 test("to see that nothing of a month is needed any more takes no look at its events", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url, { poolSize: 1 });
-  await ensureMonth(db, "2020-01");
+  await ensureMonthlyPartition(db, "2020-01");
   await db.pool.query(
     `insert into events.event (occurred_at, receive_time, stored_at, "offset", partition, data_size, source, id, type, topic, principal, terms, extensions, tags)
      select '2020-01-10', '2020-01-10', '2020-01-10', n, 0, 0, '/old', n, 'old', 'events', 'alice', '{}', '{}', '{}' from generate_series(1, 50000) as n`,
@@ -119,7 +119,7 @@ test("to see that nothing of a month is needed any more takes no look at its eve
     return rows[0]!;
   };
   const before = await pages();
-  expect(await certainTime(db, NOW)).toEqual(new Date("2020-01-10T00:00:00Z"));
+  expect(await safeRetentionTime(db, NOW)).toEqual(new Date("2020-01-10T00:00:00Z"));
   const plan = { cutoff: NOW, loggedSince: new Date("2021-01-01T00:00:00Z"), drop: false };
   expect(await retirePartitions(db, plan)).toContainEqual({ name: "event_2020_01", outcome: "detached" });
   const after = await pages();
@@ -237,7 +237,7 @@ describe("an age", () => {
     ["2032-03-31T12:00:00Z", { months: 13, days: 0 }, "2031-02-28T12:00:00.000Z"],
     ["2031-06-15T12:00:00Z", { months: 0, days: 400 }, "2030-05-11T12:00:00.000Z"],
   ])("before %s is %o", (time, age, expected) => {
-    expect(before(new Date(time), age).toISOString()).toBe(expected);
+    expect(subtractAge(new Date(time), age).toISOString()).toBe(expected);
   });
 });
 

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { type OutgoingRecord } from "#kafka/ports.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { persistBatch } from "#postgres/persist/commit.ts";
-import { accountFor, passedBy } from "#postgres/accounting/log-audit.ts";
+import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 
 import { type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
@@ -220,12 +220,13 @@ test("a checkpoint of before takes the log that it meets for its own, once", asy
 }, 60_000);
 
 async function logSince(bench: Bench): Promise<string> {
-  return (await passedBy(bench.db, { group: bench.group, topic: bench.events })).get(0)!.logSince;
+  return (await readConsumedPartitions(bench.db, { group: bench.group, topic: bench.events })).get(0)!
+    .logSince;
 }
 
 /** What the audit says of partition 0. */
 async function audited(bench: Bench): Promise<unknown> {
-  const known = (await passedBy(bench.db, { group: bench.group, topic: bench.events })).get(0)!;
+  const known = (await readConsumedPartitions(bench.db, { group: bench.group, topic: bench.events })).get(0)!;
   const range = { group: bench.group, topic: bench.events, partition: 0, from: 0n, to: known.highWater };
   const accounts = await accountFor(
     bench.db,

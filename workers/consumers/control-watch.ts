@@ -1,5 +1,5 @@
 import { CONTROL_CHANNEL, type GroupControl, readControl } from "#postgres/consumers/control.ts";
-import { createListening } from "#postgres/db/listener.ts";
+import { createChannelListener } from "#postgres/db/listener.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -29,11 +29,11 @@ const POLL_MS = 1_000;
 /** One connection that listens, and one statement a second. */
 export function createControlWatch({ db, url, group, log }: ControlWatchOptions): ControlWatch {
   const wakeup = createWakeup();
-  const listening = createListening({
+  const listening = createChannelListener({
     url,
     channel: CONTROL_CHANNEL,
     applicationName: "weir workers control",
-    heard: wakeup.notify,
+    onNotify: wakeup.notify,
     log,
   });
   let control: GroupControl | undefined;

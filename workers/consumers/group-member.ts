@@ -9,7 +9,7 @@ import {
 import { type Consumer } from "#kafka/ports.ts";
 import {
   type GroupControl,
-  forgetMember,
+  deleteMember,
   type MemberReport,
   reportMember,
 } from "#postgres/consumers/control.ts";
@@ -189,7 +189,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
         finished.abort();
         await reporting;
       }
-      await forgetMember(db, { group, worker }).catch((error: unknown) => {
+      await deleteMember(db, { group, worker }).catch((error: unknown) => {
         log.debug("The member was not taken off the list", { error });
       });
     },

@@ -10,15 +10,15 @@ import { type Admin, type ReceivedRecord } from "#kafka/ports.ts";
 import { decodeRecord, principalOf } from "#kafka/record.ts";
 import { type Topic } from "#kafka/admin/topics.ts";
 import { type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
-import { findLetters } from "#postgres/dead-letters/dead-letters.ts";
+import { findDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   type Corrections,
-  filterPassed,
+  filterConsumed,
   findScan,
   type ForeignRecord,
-  forgetForeign,
-  type LetterScan,
+  deleteExpiredForeign,
+  type DeadLetterScan,
   saveCorrections,
 } from "#postgres/dead-letters/reconciliation.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -63,7 +63,7 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
     const ranges = await admin.logRanges(topic);
     for (const [partition, { start, end }] of ranges) {
       const at = { topic, partition };
-      await forgetForeign(db, at, start);
+      await deleteExpiredForeign(db, at, start);
       let before = await findScan(db, at);
       let scan = resumeScan(before, { start, end }, now);
       for (let fetches = 0; fetches < MAX_FETCHES && !signal.aborted; fetches += 1) {
@@ -82,7 +82,7 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
         }
         const { next } = fetched;
         const corrections = await findCorrections(fetched.records);
-        const after: LetterScan = { next, beganAt: scan.beganAt };
+        const after: DeadLetterScan = { next, beganAt: scan.beganAt };
         if (!(await saveCorrections(db, { ...at, before, after }, corrections.found))) break;
         corrections.count();
         before = scan = after;
@@ -96,7 +96,7 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
     const [found, foreign] = splitOwnAndForeign(records, owner);
     const names = new Map(found.map((each) => [formatDeadLetterName(each), each]));
     const rows = new Map(
-      (await findLetters(db, [...names.values()])).map((row) => [formatDeadLetterName(row), row]),
+      (await findDeadLetters(db, [...names.values()])).map((row) => [formatDeadLetterName(row), row]),
     );
     // The row that a worker wrote is what is right, not who else wrote under its name.
     const [own, forged] = [true, false].map((wanted) =>
@@ -110,7 +110,7 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
     // Of two copies in one portion the later counts.
     const latest = new Map(own!.map((each) => [formatDeadLetterName(each), each]));
     const unknown = [...latest.values()].filter((each) => !rows.has(formatDeadLetterName(each)));
-    const restored = await filterPassed(db, unknown);
+    const restored = await filterConsumed(db, unknown);
     const moved = [...latest].flatMap(([name, each]) => {
       const row = rows.get(name);
       const indexed = row?.letterPosition;
@@ -121,7 +121,10 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
     });
     return {
       found: {
-        letters: [...restored, ...moved].map((each) => ({ group: each.group, record: toIndexRecord(each) })),
+        deadLetters: [...restored, ...moved].map((each) => ({
+          group: each.group,
+          record: toIndexRecord(each),
+        })),
         foreign,
       },
       count() {
@@ -141,17 +144,17 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
 
 /** Where a partition is to be read from. */
 function resumeScan(
-  scan: LetterScan | undefined,
+  scan: DeadLetterScan | undefined,
   { start, end }: { readonly start: bigint; readonly end: bigint },
   now: Date,
-): LetterScan {
+): DeadLetterScan {
   // Beyond the end: it is not the log that was read before.
   if (scan === undefined || scan.next > end) return { next: start, beganAt: now };
   return scan.next < start ? { next: start, beganAt: scan.beganAt } : scan;
 }
 
 /** Whether a pass began so long ago that the next is due; also where a clock that was ahead says that it is still to begin. */
-function isFullScanDue({ beganAt }: LetterScan, now: Date): boolean {
+function isFullScanDue({ beganAt }: DeadLetterScan, now: Date): boolean {
   return Math.abs(now.getTime() - beganAt.getTime()) >= FULL_SCAN_INTERVAL_MS;
 }
 

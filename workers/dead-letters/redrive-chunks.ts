@@ -13,10 +13,10 @@ import { replayRecord } from "#kafka/dead-letters/reader.ts";
 import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";
 import { type Topic } from "#kafka/admin/topics.ts";
 import {
-  type IndexedLetter,
-  type LetterCursor,
-  type SelectedLetters,
-  selectLetters,
+  type IndexedDeadLetter,
+  type DeadLetterCursor,
+  type SelectedDeadLetters,
+  selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Redrive } from "#postgres/dead-letters/redrives.ts";
@@ -34,7 +34,7 @@ export interface ChunkOptions {
 }
 
 /** A letter with what can be done with it. */
-export type ChunkStep = { readonly letter: IndexedLetter } & (
+export type ChunkStep = { readonly letter: IndexedDeadLetter } & (
   | { readonly action: "REPLAY"; readonly attempt: number; readonly record: OutgoingRecord }
   | { readonly action: Exclude<ReplayPlan["action"], "REPLAY"> }
 );
@@ -44,7 +44,7 @@ export interface Chunk {
   /** In the order of publishing: possibly none. */
   readonly steps: readonly ChunkStep[];
   /** Its last letter in the order of the selection; where it has none, that of the chunk before. */
-  readonly cursor: LetterCursor | undefined;
+  readonly cursor: DeadLetterCursor | undefined;
   /** The redrive ends with it. */
   readonly isLast: boolean;
 }
@@ -73,7 +73,7 @@ export async function* chunksOf(
   const feed = createDeadLetterBulkReader(admin, letters);
   const maxSteps = Math.min(CHUNK_LETTERS, redrive.maxPerSecond);
 
-  async function plan(letter: IndexedLetter): Promise<{ step: ChunkStep; bytes: number }> {
+  async function plan(letter: IndexedDeadLetter): Promise<{ step: ChunkStep; bytes: number }> {
     const known = planByIndex(letter, owner);
     if (known !== undefined && known.action !== "REPLAY")
       return { step: { letter, action: known.action }, bytes: 0 };
@@ -90,8 +90,8 @@ export async function* chunksOf(
 
   const filter = parseFilter(redrive.filter);
   if (!filter.ok) throw new Error(`The redrive's filter cannot be read: ${filter.violations[0].description}`);
-  const select = (after: LetterCursor | undefined): Promise<SelectedLetters> =>
-    selectLetters(db, {
+  const select = (after: DeadLetterCursor | undefined): Promise<SelectedDeadLetters> =>
+    selectDeadLetters(db, {
       group: owner.group,
       letterTopic: letters.name,
       order: "oldest",
@@ -106,9 +106,9 @@ export async function* chunksOf(
       until: performance.now() + SCAN_MS,
     });
   let cursor = redrive.cursor;
-  let prefetched: Promise<SelectedLetters> | undefined;
+  let prefetched: Promise<SelectedDeadLetters> | undefined;
   for (let isLast = false; !isLast;) {
-    const { letters: taken, next }: SelectedLetters = await (prefetched ?? select(cursor));
+    const { letters: taken, next }: SelectedDeadLetters = await (prefetched ?? select(cursor));
     // Looked up while this one is published.
     prefetched = next && select(next);
     prefetched?.catch(() => undefined);
@@ -143,7 +143,7 @@ export async function* chunksOf(
   }
 }
 
-function cursorOf({ time, topic, partition, offset }: IndexedLetter): LetterCursor {
+function cursorOf({ time, topic, partition, offset }: IndexedDeadLetter): DeadLetterCursor {
   return { time, topic, partition, offset };
 }
 

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type DeadLetterIdentity, formatDeadLetterName } from "#core/dead-letters/name.ts";
 import { KafkaError, type Producer, type PublishResult } from "#kafka/ports.ts";
-import { type ReplayedLetter } from "#postgres/dead-letters/dead-letters.ts";
+import { type ReplayedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
 import {
   claimRedrive,
   type Redrive,
@@ -10,8 +10,8 @@ import {
   type RedriveOutcome,
   type RedriveProgress,
   type RedriveState,
-  releaseClaim,
-  renewClaim,
+  releaseRedrive,
+  renewRedrive,
   saveProgress,
   saveProgressIn,
 } from "#postgres/dead-letters/redrives.ts";
@@ -59,7 +59,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
     const logFields = { redrive: redrive.id, epoch: redrive.epoch };
     log.info("A redrive is run", { ...logFields, counts: redrive.counts });
     const end = await runChunks(redrive, signal);
-    if (end === "PAUSED" || end === "stopping") await releaseClaim(db, redrive);
+    if (end === "PAUSED" || end === "stopping") await releaseRedrive(db, redrive);
     log.info("A redrive is let go", { ...logFields, end });
   }
 
@@ -67,7 +67,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
     const counts: Partial<Record<RedriveOutcome, number>> = { ...redrive.counts };
     let { cursor, failures } = redrive;
     let due = performance.now();
-    const failing = (error: string, replayed: readonly ReplayedLetter[] = []): RedriveProgress => {
+    const failing = (error: string, replayed: readonly ReplayedDeadLetter[] = []): RedriveProgress => {
       telemetry.count("weir.redrive.chunks", { outcome: "failed" });
       const waitMs = Math.min(FIRST_WAIT_MS * 2 ** failures, leaseMs) * (0.8 + Math.random() * 0.2);
       log.warn("A chunk of a redrive was not done and is tried again", {
@@ -84,7 +84,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
         const letters = chunk.steps.flatMap(({ action, letter }) => (action === "REPLAY" ? [letter] : []));
         const unreplayed = await lockUnreplayed(tx, letters);
         // Reading and waiting for the locks may have taken longer than a claim lasts: one that is lost publishes nothing.
-        const wanted = await renewClaim(db, redrive, leaseMs);
+        const wanted = await renewRedrive(db, redrive, leaseMs);
         if (wanted !== "RUNNING") return { end: wanted };
         const { replayed, rejected, failure } = await publishAll(producer, chunk, unreplayed);
         due += (replayed.length / redrive.maxPerSecond) * 1_000;
@@ -175,7 +175,7 @@ type ChunkEnd =
 
 /** What became of a chunk's records. */
 interface Published {
-  readonly replayed: readonly ReplayedLetter[];
+  readonly replayed: readonly ReplayedDeadLetter[];
   /** What Kafka refused for its own sake, and why. */
   readonly rejected: ReadonlyMap<DeadLetterIdentity, string>;
   /** Why the chunk is not done. */
@@ -205,7 +205,7 @@ async function publishAll(
   const sent = steps.flatMap((step) =>
     step.action === "REPLAY" && unreplayed.has(step.letter) ? [{ step, published: publish(step) }] : [],
   );
-  const replayed: ReplayedLetter[] = [];
+  const replayed: ReplayedDeadLetter[] = [];
   const rejected = new Map<DeadLetterIdentity, string>();
   for (const { step, published } of sent) {
     const result = await published;

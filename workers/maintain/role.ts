@@ -4,8 +4,8 @@ import { countDefaultRows, countMonthsAhead, ensurePartitions } from "#postgres/
 import { type Database } from "#postgres/db/pool.ts";
 import {
   type Age,
-  before,
-  certainTime,
+  subtractAge,
+  safeRetentionTime,
   countDetached,
   deleteDuplicates,
   retirePartitions,
@@ -167,7 +167,7 @@ function dailyTasks({ db, telemetry, log, retention }: MaintainOptions): readonl
       name: "retention",
       everyMs: DAY_MS,
       async run(clock, signal) {
-        const time = await certainTime(db, clock);
+        const time = await safeRetentionTime(db, clock);
         if (clock.getTime() - time.getTime() > 30 * DAY_MS) {
           log.warn(
             "Retention goes by an earlier time than this worker's clock: PostgreSQL's, or that of the newest event",
@@ -175,7 +175,7 @@ function dailyTasks({ db, telemetry, log, retention }: MaintainOptions): readonl
           );
         }
         const loggedSince = new Date(time.getTime() - retention.logMs - SEGMENT_MS);
-        const plan = { cutoff: before(time, retention.age), loggedSince, drop: retention.drop };
+        const plan = { cutoff: subtractAge(time, retention.age), loggedSince, drop: retention.drop };
         const retired = await retirePartitions(db, plan);
         for (const { name: partition, outcome } of retired) {
           if (outcome === "failed") continue;

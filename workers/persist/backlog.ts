@@ -1,6 +1,6 @@
 import { firstTimestamp } from "#kafka/admin/first-timestamp.ts";
 import { type Admin, type LogRange } from "#kafka/ports.ts";
-import { listCheckpoints, nextOf } from "#postgres/consumers/checkpoints.ts";
+import { listCheckpoints, resumeOffset } from "#postgres/consumers/checkpoints.ts";
 import { listMembers } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -91,7 +91,7 @@ export function createBacklog(options: BacklogOptions): Backlog {
       const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
       const last = checkpoint?.owner ?? "";
       const isOwn = last === owner || (live[0] === owner && !live.includes(last));
-      const next = isOwn ? nextOf(checkpoint, range, committed.get(partition)) : undefined;
+      const next = isOwn ? resumeOffset(checkpoint, range, committed.get(partition)) : undefined;
       return next === undefined ? [] : [[partition, next] as const];
     });
     return { offsets: new Map(places.flat()), asOf };

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Database } from "#postgres/db/pool.ts";
-import { analyzeNewMonths } from "#postgres/schema/partitions.ts";
+import { analyzeNewPartitions } from "#postgres/schema/partitions.ts";
 import { mergeTerms } from "#postgres/search/term-index.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -54,7 +54,7 @@ export function createIndexTerms({ db, telemetry, log, intervalMs = 400 }: Index
         pauseMs = Math.min(2 * pauseMs, intervalMs);
         try {
           pending = (await mergeTerms(db))?.bytes;
-          if (pending !== undefined && pending > 0) await analyzeNewMonths(db);
+          if (pending !== undefined && pending > 0) await analyzeNewPartitions(db);
           if (pending !== undefined && pending > BUSY_BYTES) pauseMs = intervalMs * BUSY_PAUSE_FACTOR;
           fault = undefined;
         } catch (error) {

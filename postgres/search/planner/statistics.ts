@@ -1,7 +1,7 @@
 import { attributeTerms } from "#core/search/terms.ts";
 
 import { PAGE_INDEX_PREDICATE } from "./page-index.ts";
-import { MONTHS } from "../../schema/partitions.ts";
+import { MONTHLY_PARTITIONS } from "../../schema/partitions.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { type TimeRange } from "./time-range.ts";
@@ -140,7 +140,7 @@ function combine(
 const millis = (moment: string): string => `floor(date_part('epoch', ${moment}) * 1000)`;
 
 const MONTH = `month as (
-  select pg_class.oid, relname as name, reltuples, to_date(relname, '"event_"YYYY"_"MM')::timestamp as first from ${MONTHS}
+  select pg_class.oid, relname as name, reltuples, to_date(relname, '"event_"YYYY"_"MM')::timestamp as first from ${MONTHLY_PARTITIONS}
 )`;
 
 interface Counts extends Pick<MonthSample, "from" | "before" | "rows" | "added"> {

@@ -9,7 +9,7 @@ import {
 } from "#postgres/consumers/checkpoints.ts";
 import { type Claim, OtherGroupError, REJECTED_LOG, setLogId, takeOver } from "#postgres/persist/claims.ts";
 import { type Batch, skipRange, persistBatch } from "#postgres/persist/commit.ts";
-import { accountFor, type Accounts, passedBy } from "#postgres/accounting/log-audit.ts";
+import { accountFor, type OffsetAccounting, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
@@ -48,8 +48,8 @@ const restart = ({ group, topic }: Claim, to: bigint, log: Partial<CheckpointMov
 const clear = ({ group }: Claim) => transaction(suite.db, (tx) => clearCheckpoints(tx, group));
 
 /** What became of all that the checkpoint has passed. Nothing may ever be unaccounted or contradicted. */
-async function audit({ group, topic }: Claim, from = 0n): Promise<Partial<Accounts>> {
-  const passed = (await passedBy(suite.db, { group, topic })).get(0)!;
+async function audit({ group, topic }: Claim, from = 0n): Promise<Partial<OffsetAccounting>> {
+  const passed = (await readConsumedPartitions(suite.db, { group, topic })).get(0)!;
   const range = { group, topic, partition: 0, from, to: passed.highWater, logSince: passed.logSince };
   const accounts = await accountFor(suite.db, range, AbortSignal.timeout(5_000));
   expect(accounts).toMatchObject({ unaccountedRanges: [], contradictedRanges: [] });
@@ -93,10 +93,10 @@ test("a forward jump is a skip, which gives way piece by piece where it is read 
 });
 
 test("a skip gives way in its middle, and keeps both of its ends", async () => {
-  const former = await join();
-  await restart(former, 100n);
-  await restart(former, 40n);
-  const claim = await join(former);
+  const previous = await join();
+  await restart(previous, 100n);
+  await restart(previous, 40n);
+  const claim = await join(previous);
   await store(claim, 40, 60);
   // The same again, as after a COMMIT whose answer was lost.
   await store(claim, 40, 60);
@@ -174,9 +174,9 @@ test("a restart, too, finds the place free that cleared checkpoints held, also o
   const group = `${claim.group}-other`;
   const moves = [claim, empty].map(({ topic, partition }) => ({ topic, partition, to: 30n, ...LOG }));
   const move = () => transaction(suite.db, (tx) => moveCheckpoints(tx, { group, moves }));
-  const refusal = await move().catch((error: unknown) => error);
-  expect(refusal).toBeInstanceOf(OtherGroupError);
-  expect((refusal as Error).message).toContain(`The consumer group ${claim.group} stores ${claim.topic}`);
+  const rejection = await move().catch((error: unknown) => error);
+  expect(rejection).toBeInstanceOf(OtherGroupError);
+  expect((rejection as Error).message).toContain(`The consumer group ${claim.group} stores ${claim.topic}`);
   expect(await listCheckpoints(suite.db, claim.group)).toHaveLength(2);
   await clear(claim);
   await move();
@@ -187,11 +187,11 @@ test("a restart, too, finds the place free that cleared checkpoints held, also o
 test.each(["worker", "restart"])(
   "another group's %s, too, counts nothing of the log before the topic was made anew",
   async (first) => {
-    const former = await join();
-    await store(former, 0, 30);
-    await restart(former, 0n, { topicId: "another" });
-    await clear(former);
-    const other = { ...former, group: `${former.group}-other` };
+    const previous = await join();
+    await store(previous, 0, 30);
+    await restart(previous, 0n, { topicId: "another" });
+    await clear(previous);
+    const other = { ...previous, group: `${previous.group}-other` };
     if (first === "restart") await restart(other, 0n, { topicId: undefined });
     // The first try finds out that the place is free.
     else await takeOver(suite.db, other).catch(() => {});
@@ -200,11 +200,11 @@ test.each(["worker", "restart"])(
     expect(await skipRange(suite.db, claim, { from: 0n, to: 10n, kind: "ELSEWHERE" })).toBe(10n);
     expect(await audit(claim)).toEqual({ stored: 0n, skipped: 10n });
     // The sums by hour follow the group as well.
-    const eras = await suite.db.pool.query(
+    const segments = await suite.db.pool.query(
       "select group_id from events.rollup_era where topic = $1 and end_offset is null",
       [claim.topic],
     );
-    expect(eras.rows).toEqual([{ group_id: claim.group }]);
+    expect(segments.rows).toEqual([{ group_id: claim.group }]);
   },
 );
 
@@ -224,12 +224,12 @@ test.each([
   ["a restart", 0n, 0],
   ["the offset that Kafka has", undefined, 40],
 ])("a skip gives way to what is read once the checkpoints were cleared, from %s on", async (_, to, from) => {
-  const former = await join();
-  await store(former, 0, 40);
-  await restart(former, 100n);
-  await clear(former);
-  if (to !== undefined) await restart(former, to);
-  const claim = await join(former);
+  const previous = await join();
+  await store(previous, 0, 40);
+  await restart(previous, 100n);
+  await clear(previous);
+  if (to !== undefined) await restart(previous, to);
+  const claim = await join(previous);
   const batch = { events: eventsOf(claim, from, 60), deadLetters: [], skips: [], nextOffset: 60n };
   // As the workers do it: a small batch of what is new may share its transaction.
   await createBatchWriter(suite.db).persist(claim, batch);
@@ -238,12 +238,12 @@ test.each([
 });
 
 test("what is passed without a checkpoint is a skip only where the database has nothing of it", async () => {
-  const former = await join();
-  await store(former, 0, 10);
-  await restart(former, 20n);
-  await store(await join(former), 20, 30);
-  await clear(former);
-  const claim = await join(former);
+  const previous = await join();
+  await store(previous, 0, 10);
+  await restart(previous, 20n);
+  await store(await join(previous), 20, 30);
+  await clear(previous);
+  const claim = await join(previous);
   // Kafka says 25,040: 30 and the rest were read on behalf of another database.
   expect(await skipRange(suite.db, claim, { from: 0n, to: 25_040n, kind: "ELSEWHERE" })).toBe(25_010n);
   expect(await skips(claim)).toEqual([

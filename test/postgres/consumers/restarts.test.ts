@@ -8,7 +8,7 @@ const suite = useDatabase();
 
 test("a restart is left to its server until the lease is over, also where the clock goes back meanwhile", async () => {
   const leaseMs = 60_000;
-  const order = {
+  const request = {
     group: "g",
     kind: "EARLIEST",
     seeks: [],
@@ -16,7 +16,7 @@ test("a restart is left to its server until the lease is over, also where the cl
     owner: "one",
     leaseMs,
   } as const;
-  const begun = await beginRestart(suite.db, order);
+  const begun = await beginRestart(suite.db, request);
   if ("refused" in begun) throw new Error(begun.refused);
   const claim = () => claimRestart(suite.db, { owner: "other", leaseMs });
   expect(await claim()).toBeUndefined();

@@ -104,8 +104,8 @@ test("a connection that is always in use is made anew after five minutes, that o
   try {
     await using db = openDatabase(suite.url);
     const backends = async (): Promise<unknown[]> => {
-      const asked = [db.pool, db.probes].map((pool) => pool.query<{ pid: number }>(BACKEND));
-      return (await Promise.all(asked)).map(({ rows }) => rows[0]!.pid);
+      const queries = [db.pool, db.probes].map((pool) => pool.query<{ pid: number }>(BACKEND));
+      return (await Promise.all(queries)).map(({ rows }) => rows[0]!.pid);
     };
     const before = await backends();
     for (let seconds = 0; seconds < 280; seconds += 20) {

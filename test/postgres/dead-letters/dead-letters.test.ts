@@ -3,14 +3,14 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { parseFilter } from "#core/filter/parse.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import {
-  countLetters,
-  findLetters,
-  type IndexedLetter,
-  LETTER_FIELDS,
-  type LetterSelection,
-  markingReplayed,
+  countDeadLetters,
+  findDeadLetters,
+  type IndexedDeadLetter,
+  DEAD_LETTER_FIELDS,
+  type DeadLetterSelection,
+  markReplayedStatement,
   scanStatement,
-  selectLetters,
+  selectDeadLetters,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
@@ -45,7 +45,7 @@ beforeAll(async () => {
   await suite.db.pool.query("analyze consumer.dead_letter; analyze consumer.foreign_letter");
 }, 60_000);
 
-function selection(of: Partial<LetterSelection> = {}): LetterSelection {
+function selection(of: Partial<DeadLetterSelection> = {}): DeadLetterSelection {
   return {
     group: "big",
     letterTopic: "dlq",
@@ -65,15 +65,15 @@ function selection(of: Partial<LetterSelection> = {}): LetterSelection {
 const NAMED = { group: "named", letterTopic: "none" };
 
 function filterOf(text: string): Filter | undefined {
-  const parsed = parseFilter(text, LETTER_FIELDS);
+  const parsed = parseFilter(text, DEAD_LETTER_FIELDS);
   if (!parsed.ok) throw new Error(parsed.violations[0].description);
   return parsed.value;
 }
 
-async function everyPage(db: Database, of: LetterSelection): Promise<readonly IndexedLetter[]> {
-  const letters: IndexedLetter[] = [];
+async function everyPage(db: Database, of: DeadLetterSelection): Promise<readonly IndexedDeadLetter[]> {
+  const letters: IndexedDeadLetter[] = [];
   for (let { after } = of; ;) {
-    const page = await selectLetters(db, { ...of, after });
+    const page = await selectDeadLetters(db, { ...of, after });
     letters.push(...page.letters);
     if (page.next === undefined) return letters;
     after = page.next;
@@ -81,11 +81,12 @@ async function everyPage(db: Database, of: LetterSelection): Promise<readonly In
 }
 
 /** After the first ones. */
-const PASSED = { time: 1_793_491_300_000_000n, topic: "", partition: 0, offset: 0n };
+const AFTER_FIRST_ROWS = { time: 1_793_491_300_000_000n, topic: "", partition: 0, offset: 0n };
 
-const placeOf = ({ topic, partition, offset }: IndexedLetter): string => `${topic}/${partition}/${offset}`;
+const positionOf = ({ topic, partition, offset }: IndexedDeadLetter): string =>
+  `${topic}/${partition}/${offset}`;
 
-async function explain(of: LetterSelection, chunk: number): Promise<string> {
+async function explain(of: DeadLetterSelection, chunk: number): Promise<string> {
   const { text, values } = scanStatement(of, chunk);
   const { rows } = await suite.db.pool.query<{ "QUERY PLAN": string }>({
     text: `explain ${text}`,
@@ -98,9 +99,9 @@ describe("a selection", () => {
   test.each(["newest", "oldest"] as const)("gives every letter once, the %s first", async (order) => {
     const letters = await everyPage(suite.db, selection({ order, limit: 1_777 }));
     expect(letters).toHaveLength(MANY + 2);
-    expect(new Set(letters.map(placeOf)).size).toBe(MANY + 2);
+    expect(new Set(letters.map(positionOf)).size).toBe(MANY + 2);
     const sign = order === "oldest" ? 1 : -1;
-    const isOrdered = (a: IndexedLetter, b: IndexedLetter): boolean =>
+    const isOrdered = (a: IndexedDeadLetter, b: IndexedDeadLetter): boolean =>
       a.time === b.time
         ? a.topic < b.topic ||
           a.partition < b.partition ||
@@ -110,19 +111,22 @@ describe("a selection", () => {
   });
 
   test("ends with its last page, without an empty one after it", async () => {
-    const first = await selectLetters(suite.db, selection({ group: "small", letterTopic: "none", limit: 5 }));
+    const first = await selectDeadLetters(
+      suite.db,
+      selection({ group: "small", letterTopic: "none", limit: 5 }),
+    );
     expect(first).toMatchObject({ scanned: 5, truncated: false, next: undefined });
     expect(first.letters).toHaveLength(5);
-    const none = await selectLetters(suite.db, selection({ group: "none", letterTopic: "none" }));
+    const none = await selectDeadLetters(suite.db, selection({ group: "none", letterTopic: "none" }));
     expect(none).toEqual({ letters: [], scanned: 0, truncated: false, next: undefined });
   });
 
   test("of a reason looks at no others", async () => {
     const of = selection({ reason: "UNPERSISTABLE", limit: 3 });
-    const page = await selectLetters(suite.db, of);
+    const page = await selectDeadLetters(suite.db, of);
     expect(page.letters.map(({ detail }) => detail)).toEqual(["no. 80007", "no. 60007", "no. 40007"]);
     expect(page).toMatchObject({ scanned: 3, truncated: false });
-    const rest = await selectLetters(suite.db, { ...of, after: page.next });
+    const rest = await selectDeadLetters(suite.db, { ...of, after: page.next });
     expect(rest.letters.map(({ detail }) => detail)).toEqual(["no. 20007", "no. 7"]);
     expect(rest).toMatchObject({ scanned: 2, next: undefined });
   });
@@ -138,7 +142,7 @@ describe("a selection", () => {
     ["partition = 7 offset > 1", ["b"]],
     ['id = "1\\u0001" OR offset > 99999999999999999999', []],
   ])("of the filter %s takes those alone", async (text, details) => {
-    const { letters } = await selectLetters(suite.db, selection({ ...NAMED, filter: filterOf(text) }));
+    const { letters } = await selectDeadLetters(suite.db, selection({ ...NAMED, filter: filterOf(text) }));
     expect(letters.map(({ detail }) => detail)).toEqual(details);
   });
 
@@ -146,29 +150,29 @@ describe("a selection", () => {
     const filter = filterOf("partition < 2 time >= 2026-11-01T00:00:10Z offset < 30");
     const of = selection({ filter, order: "oldest", limit: 7 });
     const all = await everyPage(suite.db, of);
-    const byHand = (await everyPage(suite.db, { ...of, filter: undefined, limit: MANY })).filter(
+    const expected = (await everyPage(suite.db, { ...of, filter: undefined, limit: MANY })).filter(
       ({ partition, time, offset }) => partition < 2 && time >= 1_793_491_210_000_000n && offset < 30n,
     );
-    expect(all.map(placeOf)).toEqual(byHand.map(placeOf));
+    expect(all.map(positionOf)).toEqual(expected.map(positionOf));
     expect(all.map(({ detail }) => detail)).toEqual(expect.arrayContaining(["no JSON", "no value"]));
     expect(all.length).toBeGreaterThan(14);
   });
 
   test("filters before the limit, and says how many it looked at", async () => {
     const of = selection({ unreplayed: true, order: "oldest", limit: 4 });
-    const page = await selectLetters(suite.db, of);
+    const page = await selectDeadLetters(suite.db, of);
     expect(page.letters.map(({ detail }) => detail)).toEqual(["no. 7", "no JSON", "no. 20007", "no. 40007"]);
     expect(page.scanned).toBeGreaterThan(40_000);
     expect(page.scanned).toBeLessThan(40_020);
-    const rest = await selectLetters(suite.db, { ...of, after: page.next });
+    const rest = await selectDeadLetters(suite.db, { ...of, after: page.next });
     expect(rest.letters.map(({ detail }) => detail)).toEqual(["no. 60007", "no. 80007", "no value"]);
     expect(rest.next).toBeUndefined();
     expect(page.scanned + rest.scanned).toBe(MANY + 2);
   });
 
   test("stops where time runs out, says so, and goes on from there", async () => {
-    const of = selection({ unreplayed: true, order: "oldest", until: 0, after: PASSED });
-    const page = await selectLetters(suite.db, of);
+    const of = selection({ unreplayed: true, order: "oldest", until: 0, after: AFTER_FIRST_ROWS });
+    const page = await selectDeadLetters(suite.db, of);
     expect(page).toMatchObject({ letters: [], scanned: 5_000, truncated: true });
     expect(page.next).toBeDefined();
     const all = await everyPage(suite.db, of);
@@ -179,10 +183,10 @@ describe("a selection", () => {
   });
 
   test("has the foreign records of the topic among the letters, by their time", async () => {
-    const [newest] = (await selectLetters(suite.db, selection({ limit: 1 }))).letters;
+    const [newest] = (await selectDeadLetters(suite.db, selection({ limit: 1 }))).letters;
     expect(newest).toMatchObject({ group: "", reason: "", detail: "no value", valueSize: undefined });
     expect(newest!.letterPosition).toEqual({ topic: "dlq", partition: 1, offset: 6n });
-    const oldest = (await selectLetters(suite.db, selection({ order: "oldest", limit: 11 }))).letters;
+    const oldest = (await selectDeadLetters(suite.db, selection({ order: "oldest", limit: 11 }))).letters;
     expect(oldest.at(-1)).toMatchObject({ group: "", topic: "dlq", partition: 0, offset: 5n, valueSize: 3 });
     expect(String(oldest.at(-1)!.keyPreview)).toBe("k");
   });
@@ -218,7 +222,7 @@ describe("letters by name", () => {
   ];
 
   test("are found, whatever their group, and others are absent", async () => {
-    const found = await findLetters(suite.db, names);
+    const found = await findDeadLetters(suite.db, names);
     expect(found.map(({ group, offset }) => `${group}:${offset}`).toSorted()).toEqual([
       ":5",
       "big:0",
@@ -232,24 +236,27 @@ describe("letters by name", () => {
       letterPosition: { topic: "dlq", partition: 1, offset: 2n },
       valueSize: 600,
     });
-    expect(await findLetters(suite.db, [])).toEqual([]);
+    expect(await findDeadLetters(suite.db, [])).toEqual([]);
   });
 
   test("are marked when they were replayed, counted, and left out where those never replayed are wanted", async () => {
     const by = { principal: "alice", cause: "auditEntries/1" };
     for (const offset of [90n, 91n]) {
       const position = { topic: "events", partition: 0, offset };
-      await suite.db.pool.query(markingReplayed([{ letter: names[1]!, attempt: 1, position }], by));
+      await suite.db.pool.query(markReplayedStatement([{ letter: names[1]!, attempt: 1, position }], by));
     }
-    const [letter] = await findLetters(suite.db, [names[1]!]);
+    const [letter] = await findDeadLetters(suite.db, [names[1]!]);
     expect(letter!.replays).toBe(2);
     expect(Number(letter!.replayTime! / 1_000n)).toBeCloseTo(Date.now(), -5);
     const of = { group: "small", topic: "events", letterTopic: "dlq" };
-    expect(await countLetters(suite.db, of)).toEqual({
+    expect(await countDeadLetters(suite.db, of)).toEqual({
       partitions: [{ partition: 0, letters: 5n, replayed: 1n }],
       foreign: 2n,
     });
-    const left = await selectLetters(suite.db, selection({ ...of, letterTopic: "none", unreplayed: true }));
+    const left = await selectDeadLetters(
+      suite.db,
+      selection({ ...of, letterTopic: "none", unreplayed: true }),
+    );
     expect(left.letters.map(({ offset }) => offset)).toEqual([0n, 1n, 2n, 3n]);
     expect(left.scanned).toBe(5);
   });

@@ -9,8 +9,8 @@ import {
   listRedrives,
   type Redrive,
   type RedriveProgress,
-  releaseClaim,
-  renewClaim,
+  releaseRedrive,
+  renewRedrive,
   saveProgress,
   startRedrive,
 } from "#postgres/dead-letters/redrives.ts";
@@ -20,7 +20,7 @@ import { useDatabase } from "../fixture.ts";
 const suite = useDatabase();
 
 async function start(group: string = randomUUID()): Promise<Redrive> {
-  const order = {
+  const request = {
     id: randomUUID(),
     group,
     filter: "",
@@ -28,7 +28,7 @@ async function start(group: string = randomUUID()): Promise<Redrive> {
     maxPerSecond: 5,
     startedBy: "alice",
   };
-  const { begun } = await startRedrive(suite.db, order);
+  const { begun } = await startRedrive(suite.db, request);
   if (begun === undefined) throw new Error("another has not ended");
   return begun;
 }
@@ -37,7 +37,7 @@ function claim({ group }: Redrive, owner: string, leaseMs = 60_000): Promise<Red
   return claimRedrive(suite.db, { group, owner, leaseMs });
 }
 
-async function seen({ group, id }: Redrive): Promise<Redrive | undefined> {
+async function reload({ group, id }: Redrive): Promise<Redrive | undefined> {
   return getRedrive(suite.db, group, id);
 }
 
@@ -78,7 +78,7 @@ test("is claimed by one until its lease is over, and by that one again at any ti
     redrive.id,
   ]);
   expect(await claim(redrive, "other")).toMatchObject({ epoch: 3n, owner: "other" });
-  await releaseClaim(suite.db, (await seen(redrive))!);
+  await releaseRedrive(suite.db, (await reload(redrive))!);
   expect(await claim(redrive, "one")).toMatchObject({ epoch: 4n });
 });
 
@@ -95,18 +95,18 @@ test("is claimed though its lease ends later than any can, for the clock has gon
 
 test("who was overtaken marks what it has published, and writes nothing else: no progress, no lease", async () => {
   const redrive = await start();
-  const former = (await claim(redrive, "one"))!;
+  const stale = (await claim(redrive, "one"))!;
   const progress = await replayed(redrive);
-  const present = (await claim(redrive, "one"))!;
-  const before = await seen(redrive);
-  expect(await saveProgress(suite.db, former, progress)).toBe("fenced");
-  expect(await renewClaim(suite.db, former, 1)).toBe("fenced");
-  await releaseClaim(suite.db, former);
-  expect(await seen(redrive)).toEqual(before);
+  const current = (await claim(redrive, "one"))!;
+  const before = await reload(redrive);
+  expect(await saveProgress(suite.db, stale, progress)).toBe("fenced");
+  expect(await renewRedrive(suite.db, stale, 1)).toBe("fenced");
+  await releaseRedrive(suite.db, stale);
+  expect(await reload(redrive)).toEqual(before);
   expect(await replaysOf(redrive)).toBe(1);
 
-  expect(await saveProgress(suite.db, present, progress)).toBe("RUNNING");
-  expect(await seen(redrive)).toMatchObject({ counts: { REPLAYED: 1 }, cursor: progress.cursor });
+  expect(await saveProgress(suite.db, current, progress)).toBe("RUNNING");
+  expect(await reload(redrive)).toMatchObject({ counts: { REPLAYED: 1 }, cursor: progress.cursor });
   expect(await replaysOf(redrive)).toBe(2);
 });
 
@@ -116,7 +116,7 @@ test("what was published counts though it was cancelled meanwhile, and does not 
   const cancelled = await controlRedrive(suite.db, redrive.group, redrive.id, "CANCELLED");
   const progress = await replayed(redrive);
   expect(await saveProgress(suite.db, claimed, { ...progress, isLast: true })).toBe("CANCELLED");
-  expect(await seen(redrive)).toMatchObject({ counts: { REPLAYED: 1 }, endedAt: cancelled!.endedAt });
+  expect(await reload(redrive)).toMatchObject({ counts: { REPLAYED: 1 }, endedAt: cancelled!.endedAt });
   expect(await claim(redrive, "one")).toBeUndefined();
 });
 
@@ -125,7 +125,7 @@ test("a failure leaves it alone for a while, whoever asks, and resuming ends tha
   const claimed = (await claim(redrive, "one"))!;
   const progress = { ...(await replayed(redrive)), replayed: [], failure: { error: "away", waitMs: 60_000 } };
   await saveProgress(suite.db, claimed, progress);
-  expect(await seen(redrive)).toMatchObject({
+  expect(await reload(redrive)).toMatchObject({
     error: "away",
     failures: 1,
     owner: undefined,
@@ -137,7 +137,7 @@ test("a failure leaves it alone for a while, whoever asks, and resuming ends tha
   const again = (await claim(redrive, "other"))!;
   expect(again).toMatchObject({ failures: 0 });
   await saveProgress(suite.db, again, { ...progress, isLast: true, failure: undefined });
-  expect(await seen(redrive)).toMatchObject({ state: "COMPLETED", error: undefined });
+  expect(await reload(redrive)).toMatchObject({ state: "COMPLETED", error: undefined });
 });
 
 test("a paused one is claimed by nobody", async () => {

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
-import { ensureMonth } from "#postgres/schema/partitions.ts";
+import { ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { retirePartitions } from "#postgres/schema/retention.ts";
 import { MAX_VALUES, rollUp } from "#postgres/rollups/roll-up.ts";
@@ -304,8 +304,8 @@ test("an hour keeps so many types and sources apart, the most frequent first, an
 
 test("with a month that leaves the table its sums go, and what is behind adds nothing of it", async () => {
   const { db } = await openRollupDatabase();
-  await ensureMonth(db, "2020-01");
-  await ensureMonth(db, "2020-02");
+  await ensureMonthlyPartition(db, "2020-01");
+  await ensureMonthlyPartition(db, "2020-02");
   const claimed = await claim(db);
   const times = [
     "2020-01-31T23:59:59Z",

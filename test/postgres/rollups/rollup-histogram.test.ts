@@ -5,7 +5,7 @@ import { type Claim, takeOver } from "#postgres/persist/claims.ts";
 import { persistBatch } from "#postgres/persist/commit.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
-import { ensureMonth } from "#postgres/schema/partitions.ts";
+import { ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
 import { MAX_VALUES, rollUp } from "#postgres/rollups/roll-up.ts";
 import { MAX_TAIL } from "#postgres/rollups/counts.ts";
 import { histogramFromRollups, type HistogramRow, type IntervalScale } from "#postgres/rollups/histogram.ts";
@@ -174,7 +174,8 @@ test("behind a backlog they are left to the events, until it is summed up", asyn
 });
 
 test("of many months the sums by day answer as the events do, with what is not summed up yet", async () => {
-  for (const month of ["2026-05", "2026-06", "2026-07", "2026-08"]) await ensureMonth(suite.db, month);
+  for (const month of ["2026-05", "2026-06", "2026-07", "2026-08"])
+    await ensureMonthlyPartition(suite.db, month);
   await store(2_000, 200);
   while ((await rollUp(suite.db))!.lag > 0) continue;
   await store(100, 200);

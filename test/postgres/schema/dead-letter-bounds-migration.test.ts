@@ -24,7 +24,7 @@ test("dead letters from before the bounds are cut as new ones are, and others st
     id: `${"a".repeat(512)}…`,
     type: `${"a".repeat(256)}…`,
   });
-  for (const [name, bound] of Object.entries({
+  for (const [name, limit] of Object.entries({
     detail: 2_048,
     source: 1_024,
     id: 512,
@@ -33,6 +33,6 @@ test("dead letters from before the bounds are cut as new ones are, and others st
     principal: 1_024,
   })) {
     expect(other![name]).toMatch(/^é+…$/);
-    expect(Buffer.byteLength(other![name]!)).toBeLessThanOrEqual(bound + 3);
+    expect(Buffer.byteLength(other![name]!)).toBeLessThanOrEqual(limit + 3);
   }
 });

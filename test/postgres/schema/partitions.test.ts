@@ -4,11 +4,11 @@ import { expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { insertEvents } from "#postgres/persist/events.ts";
 import {
-  analyzeNewMonths,
+  analyzeNewPartitions,
   countDefaultRows,
   countMonthsAhead,
-  defaultMonths,
-  ensureMonth,
+  listDefaultPartitionMonths,
+  ensureMonthlyPartition,
   ensurePartitions,
 } from "#postgres/schema/partitions.ts";
 import { getEvent } from "#postgres/search/search.ts";
@@ -83,10 +83,10 @@ test("a new month is analyzed once, when it has some events", async () => {
     }),
   );
   await insert(events.slice(0, 10));
-  expect(await analyzeNewMonths(suite.db)).toEqual([]);
+  expect(await analyzeNewPartitions(suite.db)).toEqual([]);
   await insert(events.slice(10));
-  expect(await analyzeNewMonths(suite.db)).toEqual(["event_2086_06"]);
-  expect(await analyzeNewMonths(suite.db)).toEqual([]);
+  expect(await analyzeNewPartitions(suite.db)).toEqual(["event_2086_06"]);
+  expect(await analyzeNewPartitions(suite.db)).toEqual([]);
 });
 
 test("processes that make them at once make each once", async () => {
@@ -133,19 +133,19 @@ test("the months of the first and the last years are theirs, and no others", asy
     acceptTime: Date.parse("-000043-03-15T00:00:00Z"),
   });
   await insert([...events, ancient]);
-  const found = (await defaultMonths(suite.db)).filter(({ month }) => /BC$|^0|^9/.test(month));
+  const found = (await listDefaultPartitionMonths(suite.db)).filter(({ month }) => /BC$|^0|^9/.test(month));
   expect(found).toEqual(["0044-03 BC", ...months].map((month) => ({ month, rows: 1n })));
-  for (const month of months) expect(await ensureMonth(suite.db, month)).toBe("made");
+  for (const month of months) expect(await ensureMonthlyPartition(suite.db, month)).toBe("made");
   expect(await Promise.all(events.map(partitionOf))).toEqual(
     months.map((month) => `events.event_${month.replace("-", "_")}`),
   );
 });
 
 test("a month whose table was detached is told from one that is there", async () => {
-  expect(await ensureMonth(suite.db, "2101-01")).toBe("made");
-  expect(await ensureMonth(suite.db, "2101-01")).toBe("attached");
+  expect(await ensureMonthlyPartition(suite.db, "2101-01")).toBe("made");
+  expect(await ensureMonthlyPartition(suite.db, "2101-01")).toBe("attached");
   await suite.db.pool.query("alter table events.event detach partition events.event_2101_01");
-  expect(await ensureMonth(suite.db, "2101-01")).toBe("detached");
+  expect(await ensureMonthlyPartition(suite.db, "2101-01")).toBe("detached");
 });
 
 test("a partition that cannot be made for a lock is given up after 5 s, and what was made stays", async () => {

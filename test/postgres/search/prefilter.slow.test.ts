@@ -7,7 +7,7 @@ import { filterOf } from "#core/testing/event-sketch.ts";
 import { examine } from "#core/filter/examine.ts";
 import { insertEvents, occurredAt } from "#postgres/persist/events.ts";
 import { facetEvents } from "#postgres/search/facets.ts";
-import { ensureMonth } from "#postgres/schema/partitions.ts";
+import { ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type EventOrder, SEARCH_SETTINGS, searchEvents } from "#postgres/search/search.ts";
 import { MAX_KEYS } from "#postgres/search/planner/prefilter.ts";
@@ -187,7 +187,7 @@ test("events of no month are not gone through for each key, also where a month l
   const older = Array.from({ length: 2_000 }, (_, index) =>
     sketchEvent({ offset: BigInt(200_001 + index), source: "/shops/z", time: "2019-01-01T00:00:00Z" }),
   );
-  await ensureMonth(suite.db, "2020-03");
+  await ensureMonthlyPartition(suite.db, "2020-03");
   await transaction(suite.db, (tx) => insertEvents(tx, [far, ...older]));
   await suite.db.pool.query("analyze events.event");
   await using fresh = openDatabase(suite.url, { settings: SEARCH_SETTINGS });

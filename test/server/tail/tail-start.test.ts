@@ -2,8 +2,8 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { expect, test } from "vitest";
 
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
-import { ensureMonth } from "#postgres/schema/partitions.ts";
-import { before, retirePartitions } from "#postgres/schema/retention.ts";
+import { ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
+import { subtractAge, retirePartitions } from "#postgres/schema/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { groupOf, openTail, placeOf, storedPlace, storeSeen, type TailRequest, useTails } from "./tailing.ts";
@@ -23,10 +23,10 @@ test("from_time is valid after the last removed event, even if no earlier event 
   const time = new Date(removed).toISOString();
   const own = { source: "/retired", partition: 6 };
   await suite.store({ ...own, acceptTime: removed, time }, { ...own, acceptTime: removed, time });
-  await ensureMonth(suite.db, time.slice(0, 7));
+  await ensureMonthlyPartition(suite.db, time.slice(0, 7));
   const now = new Date();
   const plan = {
-    cutoff: before(now, { months: 5, days: 0 }),
+    cutoff: subtractAge(now, { months: 5, days: 0 }),
     loggedSince: now,
     drop: true,
   };
