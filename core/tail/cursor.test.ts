@@ -86,8 +86,8 @@ describe("a tail cursor", () => {
   });
 
   test("is rejected if its checksum is right but its content is malformed", () => {
-    const cursorOf = (...place: readonly number[]): string => {
-      const bytes = Uint8Array.from(place);
+    const cursorOf = (...body: readonly number[]): string => {
+      const bytes = Uint8Array.from(body);
       const check = new Uint8Array(4);
       new DataView(check.buffer).setInt32(0, murmur2(concatBytes([bytes, encodeUtf8("t")])));
       return encodeBase64(concatBytes([bytes, check]), "url");
@@ -97,7 +97,7 @@ describe("a tail cursor", () => {
       value: { since: 9, offsets: new Map([[3, 5n]]) },
     });
     const ones = Array<number>(9).fill(0xff);
-    for (const place of [
+    for (const body of [
       [2],
       // A time above Number.MAX_SAFE_INTEGER.
       [2, ...ones.slice(1), 0x01],
@@ -108,6 +108,6 @@ describe("a tail cursor", () => {
       [2, 9, 3, ...ones, 0x01],
       [2, 9, 3, ...ones, 0xff, 0x01],
     ])
-      expect(decodeTailCursor(cursorOf(...place), "t")).toMatchObject(REFUSED);
+      expect(decodeTailCursor(cursorOf(...body), "t")).toMatchObject(REFUSED);
   });
 });

@@ -43,10 +43,10 @@ export function encodeTailCursor({ offsets, since }: LogPlace, topic: string): s
     addInteger(bytes, offset);
     next = partition + 1;
   }
-  const place = Uint8Array.from(bytes);
+  const body = Uint8Array.from(bytes);
   const check = new Uint8Array(CHECK_BYTES);
-  new DataView(check.buffer).setInt32(0, checkOf(place, topic));
-  return encodeBase64(concatBytes([place, check]), "url");
+  new DataView(check.buffer).setInt32(0, checkOf(body, topic));
+  return encodeBase64(concatBytes([body, check]), "url");
 }
 
 /**
@@ -61,9 +61,9 @@ export function decodeTailCursor(cursor: string, topic: string): Result<LogPlace
   const bytes = decodeBase64(text, "url");
   if (bytes === undefined || bytes.length < 1 + CHECK_BYTES || bytes[0] !== VERSION)
     return refusal("The cursor is malformed.");
-  const place = bytes.subarray(0, bytes.length - CHECK_BYTES);
-  const check = new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getInt32(place.length);
-  const found = check === checkOf(place, topic) ? placeIn(place) : undefined;
+  const body = bytes.subarray(0, bytes.length - CHECK_BYTES);
+  const check = new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getInt32(body.length);
+  const found = check === checkOf(body, topic) ? placeIn(body) : undefined;
   return found !== undefined && moveOn(found.offsets, gotten)
     ? { ok: true, value: found }
     : refusal("The cursor belongs to another topic or was modified.");
@@ -80,13 +80,13 @@ function moveOn(offsets: Map<number, bigint>, events: readonly string[]): boolea
   });
 }
 
-function placeIn(place: Uint8Array): (LogPlace & { readonly offsets: Map<number, bigint> }) | undefined {
+function placeIn(body: Uint8Array): (LogPlace & { readonly offsets: Map<number, bigint> }) | undefined {
   const offsets = new Map<number, bigint>();
-  const reader = { bytes: place, at: 1 };
+  const reader = { bytes: body, at: 1 };
   const since = takeInteger(reader);
   if (since === undefined || since > Number.MAX_SAFE_INTEGER) return undefined;
   let next = 0;
-  while (reader.at < place.length) {
+  while (reader.at < body.length) {
     const [step, offset] = [takeInteger(reader), takeInteger(reader)];
     if (step === undefined || offset === undefined || offset > MAX_OFFSET) return undefined;
     const partition = next + Number(step);
@@ -125,6 +125,6 @@ function refusal(what: string): Result<never> {
   );
 }
 
-function checkOf(place: Uint8Array, topic: string): number {
-  return murmur2(concatBytes([place, encodeUtf8(topic)]));
+function checkOf(body: Uint8Array, topic: string): number {
+  return murmur2(concatBytes([body, encodeUtf8(topic)]));
 }

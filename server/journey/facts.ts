@@ -70,19 +70,19 @@ export async function collectFacts(
   };
   const seen = new Set<string>();
   let next: LogPosition[] = [];
-  const visit = (place: LogPosition): void => {
-    if (seen.has(placeKey(place))) return;
+  const visit = (position: LogPosition): void => {
+    if (seen.has(placeKey(position))) return;
     if (seen.size === MOST_PLACES) facts.truncated = true;
     else {
-      seen.add(placeKey(place));
-      next.push(place);
+      seen.add(placeKey(position));
+      next.push(position);
     }
   };
-  const place = sought.position && placeKey(sought.position);
+  const targetKey = sought.position && placeKey(sought.position);
   const isNamed = ({ source, id }: EventIdentity): boolean => source === sought.source && id === sought.id;
   /** If the topic was recreated, older rows at the same position belong to other events. */
   const isThere = (at: LogPosition, recordedAt: bigint): boolean =>
-    placeKey(at) === place && (sought.since === undefined || recordedAt >= sought.since);
+    placeKey(at) === targetKey && (sought.since === undefined || recordedAt >= sought.since);
   const add = ({ stored, repeats, letters }: Pick<typeof named, "stored" | "repeats" | "letters">): void => {
     for (const fact of stored) {
       const { event, position } = fact.event;
@@ -98,7 +98,7 @@ export async function collectFacts(
     for (const fact of letters) {
       const { letter, event, recordedAt } = fact;
       // A dead letter without an event is reached through the requested position or through a replay.
-      const isOwn = event === undefined ? placeKey(letter) !== place : isNamed(event);
+      const isOwn = event === undefined ? placeKey(letter) !== targetKey : isNamed(event);
       if (!isOwn && !isThere(letter, recordedAt)) continue;
       facts.letters.set(placeKey(letter), fact);
       visit(letter);
@@ -107,7 +107,8 @@ export async function collectFacts(
   if (sought.position !== undefined) visit(sought.position);
   add(named);
   const isOfName =
-    place !== undefined && [facts.stored, facts.repeats, facts.letters].some((rows) => rows.has(place));
+    targetKey !== undefined &&
+    [facts.stored, facts.repeats, facts.letters].some((rows) => rows.has(targetKey));
   for (let round = 0; next.length > 0; round += 1) {
     if (round === MOST_ROUNDS) {
       facts.truncated = true;
@@ -119,7 +120,7 @@ export async function collectFacts(
     facts.truncated ||= placed.truncated;
     add(placed);
     for (const replay of placed.replays) {
-      const touches = [replay.letter, replay.position].find((at) => placeKey(at) === place);
+      const touches = [replay.letter, replay.position].find((at) => placeKey(at) === targetKey);
       if (touches !== undefined && !isOfName && !isThere(touches, replay.time)) continue;
       facts.replays.set(placeKey(replay.position), replay);
       visit(replay.letter);

@@ -121,12 +121,12 @@ async function lookUp(
   const since = position?.topic === topic ? passed.get(position.partition)?.logSinceMicros : undefined;
   const facts = await collectFacts(database, group, { ...sought, since }, signal);
   const skips: Skipped[] = [];
-  for (const place of openPlaces(facts, position)) {
-    if (!isPassed(passed, topic, place)) continue;
-    const skip = await skipAt(database, group, place, signal);
-    const logSince = passed.get(place.partition)?.logSinceMicros;
+  for (const pending of openPlaces(facts, position)) {
+    if (!isPassed(passed, topic, pending)) continue;
+    const skip = await skipAt(database, group, pending, signal);
+    const logSince = passed.get(pending.partition)?.logSinceMicros;
     if (skip === undefined || (logSince !== undefined && skip.recordedAt < logSince)) continue;
-    skips.push({ ...skip, position: place });
+    skips.push({ ...skip, position: pending });
   }
   return { facts, passed, skips };
 }
@@ -137,15 +137,15 @@ function openPlaces(
   position: LogPosition | undefined,
 ): readonly LogPosition[] {
   const places = new Map(position && [[placeKey(position), position]]);
-  for (const [place, replay] of replays) places.set(place, replay.position);
+  for (const [posKey, replay] of replays) places.set(posKey, replay.position);
   const open = [...places].filter(
-    ([place]) => !stored.has(place) && !repeats.has(place) && !letters.has(place),
+    ([posKey]) => !stored.has(posKey) && !repeats.has(posKey) && !letters.has(posKey),
   );
-  return open.slice(0, MOST_OPEN).map(([, place]) => place);
+  return open.slice(0, MOST_OPEN).map(([, each]) => each);
 }
 
-function isPassed(passed: StoreLook["passed"], topic: string, place: LogPosition): boolean {
-  return place.topic === topic && place.offset < (passed.get(place.partition)?.highWater ?? 0n);
+function isPassed(passed: StoreLook["passed"], topic: string, position: LogPosition): boolean {
+  return position.topic === topic && position.offset < (passed.get(position.partition)?.highWater ?? 0n);
 }
 
 /** Reads the record at the position from Kafka, unless the database already knows when it was accepted. */
@@ -155,8 +155,8 @@ async function acceptanceOnLog(
   position: LogPosition | undefined,
 ): Promise<LogAnswer | undefined> {
   if (position === undefined) return undefined;
-  const place = placeKey(position);
-  return facts.stored.has(place) || facts.letters.has(place) ? undefined : look.recordAt(position);
+  const posKey = placeKey(position);
+  return facts.stored.has(posKey) || facts.letters.has(posKey) ? undefined : look.recordAt(position);
 }
 
 function eventOf(onLog: LogAnswer | undefined): StoredEvent | undefined {
@@ -170,8 +170,8 @@ function refuseAnother(
   logged: StoredEvent | undefined,
 ): void {
   if (position === undefined) return;
-  const place = placeKey(position);
-  const [row, repeat, letter] = [stored.get(place), repeats.get(place), letters.get(place)];
+  const posKey = placeKey(position);
+  const [row, repeat, letter] = [stored.get(posKey), repeats.get(posKey), letters.get(posKey)];
   const there = row?.event.event ?? repeat ?? letter?.event ?? logged?.event;
   const isSame =
     there === letter?.event && letter?.event !== undefined
@@ -260,17 +260,17 @@ function unknownAt(
 ): readonly string[] {
   if (position === undefined || onLog === undefined) return [];
   const { record, why } = onLog;
-  const place = placeText(position);
+  const where = placeText(position);
   if (why !== undefined)
-    return [`Could not check whether the record at ${place} exists or when it was accepted: ${why}.`];
+    return [`Could not check whether the record at ${where} exists or when it was accepted: ${why}.`];
   if (record === undefined)
-    return [`The accept time of the record at ${place} is unknown: Kafka no longer has it.`];
+    return [`The accept time of the record at ${where} is unknown: Kafka no longer has it.`];
   if (!record.event.ok)
     return [
-      `Could not check whether the record at ${place} is this event, because it cannot be decoded. ${record.event.violations[0].description}`,
+      `Could not check whether the record at ${where} is this event, because it cannot be decoded. ${record.event.violations[0].description}`,
     ];
   if (record.isReplay && !replays.has(placeKey(position)))
-    return [`The record at ${place} is a replay, but who replayed it was not recorded.`];
+    return [`The record at ${where} is a replay, but who replayed it was not recorded.`];
   return [];
 }
 

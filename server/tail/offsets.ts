@@ -36,6 +36,6 @@ export function distance(from: LogOffsets, to: LogOffsets): bigint {
 export function presentPart({ offsets, since }: LogPlace, began: ReadonlyMap<number, number>): LogOffsets {
   const isGone = ([partition, offset]: readonly [number, bigint]): boolean =>
     offset > 0n && (began.get(partition) ?? 0) > since;
-  const places = [...offsets];
-  return places.some(isGone) ? new Map(places.filter((place) => !isGone(place))) : offsets;
+  const entries = [...offsets];
+  return entries.some(isGone) ? new Map(entries.filter((entry) => !isGone(entry))) : offsets;
 }

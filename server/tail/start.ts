@@ -80,13 +80,13 @@ export async function findStart(
  */
 async function untilReached(
   ring: TailReader["ring"],
-  place: LogOffsets,
+  offsets: LogOffsets,
   until: number,
   signal: AbortSignal,
 ): Promise<void> {
   for (;;) {
     const end = ring.end ?? new Map<number, bigint>();
-    const ahead = [...place].find(([partition, offset]) => offset > (end.get(partition) ?? 0n));
+    const ahead = [...offsets].find(([partition, offset]) => offset > (end.get(partition) ?? 0n));
     if (ahead === undefined) return;
     const left = until - performance.now();
     if (left <= 0) throw cursorAhead(...ahead, end.get(ahead[0]) ?? 0n);

@@ -186,8 +186,8 @@ describe("a journey", () => {
     expect(lines).toEqual(expected);
     expect(stations[2]!.station.value).toMatchObject({ cause: redrive!.name });
     expect(event!.position).toMatchObject({ offset: row.offset });
-    for (const place of [position, row])
-      expect((await journeyOf(suite.clients, { name, position: place })).lines).toEqual(expected);
+    for (const each of [position, row])
+      expect((await journeyOf(suite.clients, { name, position: each })).lines).toEqual(expected);
   }, 60_000);
 
   test("of an event without a time shows it stored once, however often and late it is replayed", async () => {
