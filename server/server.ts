@@ -39,7 +39,7 @@ export async function createServer(process: ServerProcess, features: readonly Fe
   const bodies = createBodyBudget(http.bodyMemoryBytes);
   const shared = {
     authorize,
-    funnel: context.mapError,
+    mapError: context.mapError,
     bodies,
     telemetry,
     tracer,

@@ -131,7 +131,7 @@ function headersOf(request: ServerRequest, trace: TraceContext | undefined): Htt
 }
 
 async function respond(
-  { mapError: funnel, telemetry }: HttpRoutesOptions,
+  { mapError, telemetry }: HttpRoutesOptions,
   path: string,
   span: RequestSpan | undefined,
   request: ServerRequest,
@@ -142,7 +142,7 @@ async function respond(
   const settled = await work().then(
     (value) => ({ value, error: undefined }),
     (caught: unknown) => {
-      const error = funnel(caught, path);
+      const error = mapError(caught, path);
       const reason = reasonOf(error);
       if (reason !== undefined && reason !== "CANCELLED")
         telemetry.count("weir.request.refusals", { method: path, reason });

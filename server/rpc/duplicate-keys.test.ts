@@ -56,21 +56,21 @@ const { value } = fc.letrec<{ value: Written }>((tie) => ({
     string.map((text): Written => ({ text, hasDuplicate: false })),
     fc.array(tie("value"), { maxLength: 4 }).map((items) => ({
       text: `[${items.map(({ text }) => text).join(" , ")}]`,
-      isRepeated: items.some(({ hasDuplicate: isRepeated }) => isRepeated),
+      hasDuplicate: items.some(({ hasDuplicate }) => hasDuplicate),
     })),
     fc.array(fc.tuple(name, tie("value")), { maxLength: 5 }).map((members) => ({
       text: `{${members.map(([key, { text }]) => `${key} : ${text}`).join()}}`,
-      isRepeated:
+      hasDuplicate:
         new Set(members.map(([key]) => JSON.parse(key) as string)).size < members.length ||
-        members.some(([, { hasDuplicate: isRepeated }]) => isRepeated),
+        members.some(([, { hasDuplicate }]) => hasDuplicate),
     })),
   ),
 }));
 
 test("whatever the JSON, a name is found if, and only if, an object has it twice", () => {
   fc.assert(
-    fc.property(value, ({ text, hasDuplicate: isRepeated }) => {
-      expect(find(text) !== undefined).toBe(isRepeated);
+    fc.property(value, ({ text, hasDuplicate }) => {
+      expect(find(text) !== undefined).toBe(hasDuplicate);
     }),
     { numRuns: 3_000 },
   );

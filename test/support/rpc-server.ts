@@ -70,7 +70,7 @@ export async function startRpcServer(options: RpcServerOptions): Promise<RpcServ
       audience: undefined,
       leewayMs: 30_000,
     }),
-    funnel: createErrorMapper(log, readLimitBytes),
+    mapError: createErrorMapper(log, readLimitBytes),
     bodies,
     telemetry,
     tracer: options.tracer,
