@@ -1,6 +1,6 @@
 import { quote } from "../violations.ts";
 import { ANY_ELEMENT, MAX_PATH } from "../search/terms.ts";
-import { type Scan, type Written } from "./scan.ts";
+import { type Scan, type Written } from "./scanner.ts";
 import {
   type Condition,
   type DataField,

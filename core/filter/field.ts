@@ -1,6 +1,6 @@
 import { quote } from "../violations.ts";
 import { ANY_ELEMENT, MAX_PATH } from "../search/terms.ts";
-import { type Scan, take, takeQuoted } from "./scan.ts";
+import { type Scan, take, takeQuoted } from "./scanner.ts";
 import { nearest } from "./suggest.ts";
 import { type Field, type Segment } from "./tree.ts";
 

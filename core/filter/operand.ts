@@ -1,6 +1,6 @@
 import { quote } from "../violations.ts";
 import { type WrittenOperator } from "./condition.ts";
-import { peek, type Scan, skipSpace, take, takeQuoted, type Written, written } from "./scan.ts";
+import { peek, type Scan, skipSpace, take, takeQuoted, type Written, written } from "./scanner.ts";
 
 /** The list of operators, for error messages. */
 export const OPERATORS = "one of = != < <= > >= : (has)";

@@ -5,7 +5,16 @@ import { filterOf } from "./condition.ts";
 import { takeField } from "./field.ts";
 import { OPERATORS, takeOperator, takeValue } from "./operand.ts";
 import { printFilter } from "./print.ts";
-import { createScan, peek, type Scan, skipSpace, take, takeQuoted, type Written, written } from "./scan.ts";
+import {
+  createScan,
+  peek,
+  type Scan,
+  skipSpace,
+  take,
+  takeQuoted,
+  type Written,
+  written,
+} from "./scanner.ts";
 import { type Filter } from "./tree.ts";
 
 /** The size limit of a filter in UTF-8 bytes. It applies to the text as written and to its canonical form. */

@@ -2,7 +2,7 @@ import { quote } from "../violations.ts";
 import { SEVERITY_NAMES } from "../search/severity.ts";
 import { readTimestamp, toMicros } from "../encoding/timestamp.ts";
 import { decimalOf, plainLength, toPlain } from "./decimal.ts";
-import { type Scan, type Written } from "./scan.ts";
+import { type Scan, type Written } from "./scanner.ts";
 import { nearest } from "./suggest.ts";
 import { TIME_UNITS } from "./time-units.ts";
 import { type NumberValue, type SeverityValue, type TimeValue } from "./tree.ts";
