@@ -29,13 +29,13 @@ export const AuditLogRequestSchema: GenMessage<AuditLogRequest> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_accounting, 0);
 
 /**
- * What became of one partition of the log.
+ * The audit result for one partition.
  *
  * @generated from message weir.admin.v1.AuditLogResponse
  */
 export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
   /**
-   * The consumer group whose work this is: the one that stores events.
+   * The consumer group that stores events.
    *
    * @generated from field: string group = 1;
    */
@@ -56,96 +56,96 @@ export type AuditLogResponse = Message<"weir.admin.v1.AuditLogResponse"> & {
   partition: number;
 
   /**
-   * The first offset that is on the log still: the audit begins there.
+   * The log start offset, where the audit begins.
    *
    * @generated from field: int64 log_start = 4;
    */
   logStart: bigint;
 
   /**
-   * One past the last offset on the log.
+   * The log end offset (one past the last record).
    *
    * @generated from field: int64 log_end = 5;
    */
   logEnd: bigint;
 
   /**
-   * Every offset below it was passed. The audit ends there, or at log_end where that is less: then the log has lost its
-   * end, or is not the one that was read. Absent where the group has no checkpoint of the partition, has stored nothing of
-   * it yet, or has read another log (another_log); then nothing was audited.
+   * The group has processed every offset below this. The audit ends here, or at log_end if that is lower, which means
+   * that the log was truncated or replaced. Absent if the group has no checkpoint for the partition, has stored nothing
+   * from it, or read a different log (another_log); nothing is audited then.
    *
    * @generated from field: optional int64 high_water = 6;
    */
   highWater?: bigint | undefined;
 
   /**
-   * Offsets that are stored events.
+   * The number of offsets that are stored events.
    *
    * @generated from field: int64 stored = 7;
    */
   stored: bigint;
 
   /**
-   * Offsets of repeats of an event that was there already.
+   * The number of offsets that are duplicates of a stored event.
    *
    * @generated from field: int64 duplicates = 8;
    */
   duplicates: bigint;
 
   /**
-   * Offsets of dead letters.
+   * The number of offsets that are dead letters.
    *
    * @generated from field: int64 dead_letters = 9;
    */
   deadLetters: bigint;
 
   /**
-   * Offsets that were passed without a record, for a reason that is recorded.
+   * The number of offsets that were skipped for a recorded reason.
    *
    * @generated from field: int64 skipped = 10;
    */
   skipped: bigint;
 
   /**
-   * Offsets that are none of these: none should be.
+   * The number of offsets that are none of the above. Should be 0.
    *
    * @generated from field: int64 unaccounted = 11;
    */
   unaccounted: bigint;
 
   /**
-   * Where they are: the first 100 ranges.
+   * The first 100 ranges of those offsets.
    *
    * @generated from field: repeated weir.admin.v1.OffsetRange unaccounted_ranges = 12;
    */
   unaccountedRanges: OffsetRange[];
 
   /**
-   * The log is not the one that the group has read: its topic was made anew, or it ended below what was passed. Nothing of
-   * it was stored yet; /readyz of the workers says what to do.
+   * True if this is not the log that the group read: the topic was recreated, or truncated below the checkpoint.
+   * Nothing from it has been stored. The workers' /readyz explains what to do.
    *
    * @generated from field: bool another_log = 13;
    */
   anotherLog: boolean;
 
   /**
-   * Offsets that were passed without a record, by one table, and are a record by another. One of the two is wrong. A dead
-   * letter in what was passed unread is none: it was set aside before.
+   * The number of offsets that are recorded both as a skip and as a record, so one of the two entries is wrong. A dead
+   * letter inside a range that was later skipped unread does not count.
    *
    * @generated from field: int64 contradicted = 14;
    */
   contradicted: bigint;
 
   /**
-   * Where they are: the first 100 ranges.
+   * The first 100 ranges of those offsets.
    *
    * @generated from field: repeated weir.admin.v1.OffsetRange contradicted_ranges = 15;
    */
   contradictedRanges: OffsetRange[];
 
   /**
-   * Offsets without a record, by the table of skips, that were not looked at on the log, since they are too many. Of
-   * each partition 200 ranges are looked at, from everywhere.
+   * The number of offsets recorded as having no record that were not checked against Kafka. The audit checks a sample
+   * of 200 ranges per partition.
    *
    * @generated from field: int64 unchecked = 16;
    */
@@ -166,14 +166,14 @@ export const AuditLogResponseSchema: GenMessage<AuditLogResponse> = /*@__PURE__*
  */
 export type OffsetRange = Message<"weir.admin.v1.OffsetRange"> & {
   /**
-   * The first.
+   * The first offset.
    *
    * @generated from field: int64 from = 1;
    */
   from: bigint;
 
   /**
-   * One past the last.
+   * One past the last offset.
    *
    * @generated from field: int64 to = 2;
    */
@@ -194,23 +194,25 @@ export const OffsetRangeSchema: GenMessage<OffsetRange> = /*@__PURE__*/
  */
 export const AccountingService: GenService<{
   /**
-   * Compares the log of events with the database, a partition at a time: every offset from the log's start up to where
-   * the consumer group has come must be a stored event, a duplicate, a dead letter or a recorded skip. What is none of
-   * them is told as unaccounted. What is a skip and something else as well is told as a contradiction; and where a skip says
-   * that the log has no record, the log is looked at. Answers one message a partition, in their order, then ends.
+   * Compares the events topic with the database. Every offset from the log start to the consumer group's high-water
+   * mark must be a stored event, a duplicate, a dead letter or a recorded skip. Any other offset is reported as
+   * unaccounted. An offset that is both a skip and something else is reported as contradicted. Skips that claim the log
+   * has no record are checked against Kafka. The stream has one response per partition, in partition order.
    *
-   * All is accounted for where every partition whose log has anything has a high_water that is not above log_end, nothing
-   * unaccounted and nothing contradicted, and none has a high_water below log_start: what lies between has left the log, and
-   * the group had not come to it.
+   * Everything is accounted for if each non-empty partition has a high_water between log_start and log_end, and no
+   * unaccounted or contradicted offsets. A high_water below log_start means that records left the log before the group
+   * read them.
    *
-   * It reads PostgreSQL in steps, each bounded, so it may run beside everything else; over a long log it takes minutes,
-   * and the caller's deadline bounds it. An event that retention has removed from the store while its record is on the
-   * log still is told as unaccounted: keep events longer than the log.
+   * The audit reads PostgreSQL in small steps, so it is safe to run in production. It can take minutes on a long log,
+   * within the caller's deadline. An event that retention has removed from the database while its record is still in
+   * Kafka is reported as unaccounted, so keep events longer than Kafka does.
    *
-   * Errors: UNAVAILABLE with RetryInfo where PostgreSQL (DATABASE_UNAVAILABLE) or Kafka (KAFKA_UNAVAILABLE) is away or
-   * where as many audits run, or streams are open, as may (STREAM_CAPACITY); UNAVAILABLE (SHUTTING_DOWN) when the server
-   * stops; DEADLINE_EXCEEDED where a step takes longer than a read may (QUERY_TIMEOUT), after an hour by default
-   * (WEIR_MAX_STREAM_DURATION), and when the token expires.
+   * Errors:
+   * - UNAVAILABLE with RetryInfo if PostgreSQL (DATABASE_UNAVAILABLE) or Kafka (KAFKA_UNAVAILABLE) is unavailable, or
+   *   if too many audits or streams are open (STREAM_CAPACITY).
+   * - UNAVAILABLE (SHUTTING_DOWN) if the server stops.
+   * - DEADLINE_EXCEEDED if a step times out (QUERY_TIMEOUT), after WEIR_MAX_STREAM_DURATION (one hour by default), or
+   *   when the token expires.
    *
    * @generated from rpc weir.admin.v1.AccountingService.AuditLog
    */

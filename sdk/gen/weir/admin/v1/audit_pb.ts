@@ -22,14 +22,14 @@ export const file_weir_admin_v1_audit: GenFile = /*@__PURE__*/
  */
 export type ListAuditEntriesRequest = Message<"weir.admin.v1.ListAuditEntriesRequest"> & {
   /**
-   * How many entries at most: 50 if 0, at most 200 (more is taken for 200), and negative is an error.
+   * The maximum number of entries. 0 means 50, values above 200 are treated as 200, and negative values are rejected.
    *
    * @generated from field: int32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * Where to go on: next_page_token of the page before.
+   * The next_page_token of the previous page.
    *
    * @generated from field: string page_token = 2;
    */
@@ -57,7 +57,7 @@ export type ListAuditEntriesResponse = Message<"weir.admin.v1.ListAuditEntriesRe
   auditEntries: AuditEntry[];
 
   /**
-   * For the next page; empty where this one is the last.
+   * The token for the next page; empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -72,13 +72,13 @@ export const ListAuditEntriesResponseSchema: GenMessage<ListAuditEntriesResponse
   messageDesc(file_weir_admin_v1_audit, 1);
 
 /**
- * One call of an admin method that writes.
+ * One call to an admin method that writes.
  *
  * @generated from message weir.admin.v1.AuditEntry
  */
 export type AuditEntry = Message<"weir.admin.v1.AuditEntry"> & {
   /**
-   * The resource name, "auditEntries/{id}"; ids grow.
+   * The resource name, "auditEntries/{id}". Ids increase over time.
    *
    * @generated from field: string name = 1;
    */
@@ -92,7 +92,7 @@ export type AuditEntry = Message<"weir.admin.v1.AuditEntry"> & {
   time?: Timestamp | undefined;
 
   /**
-   * Who: the subject of the token.
+   * The subject of the caller's token.
    *
    * @generated from field: string principal = 3;
    */
@@ -106,31 +106,31 @@ export type AuditEntry = Message<"weir.admin.v1.AuditEntry"> & {
   method: string;
 
   /**
-   * The name of what it was about; empty where it was about several things, or none by name.
+   * The name of the affected resource; empty if the request named none or several.
    *
    * @generated from field: string resource = 5;
    */
   resource: string;
 
   /**
-   * It was a dry run: nothing was to be changed.
+   * True if the call was a dry run.
    *
    * @generated from field: bool dry_run = 6;
    */
   dryRun: boolean;
 
   /**
-   * STARTED: not ended yet, or cut off, and it is not known what was done. OK. Or the reason of the refusal or failure,
-   * such as "REPLAY_SET_UNSATISFIABLE".
+   * OK, the reason for a rejection or failure (such as "REPLAY_SET_UNSATISFIABLE"), or STARTED if the call is still
+   * running or was interrupted with an unknown outcome.
    *
    * @generated from field: string result = 7;
    */
   result: string;
 
   /**
-   * The request (its field "request") and what was done ("outcome"). Of a request that has more than 64 Ki characters as JSON
-   * there are, in place of "request", the first 4 Ki ("requestBegins") and how many it has ("requestCharacters"). Never a
-   * payload or a token.
+   * The request ("request") and what was done ("outcome"). If the request is longer than 65,536 characters as JSON,
+   * "request" is replaced by its first 4,096 characters ("requestBegins") and its length ("requestCharacters"). Never
+   * contains a payload or a token.
    *
    * @generated from field: google.protobuf.Struct detail = 8;
    */
@@ -145,21 +145,23 @@ export const AuditEntrySchema: GenMessage<AuditEntry> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_audit, 2);
 
 /**
- * What people did through the admin services: every call of a method whose scope is admin.write, dry runs and refused
- * calls included. Calls without that scope, and requests that cannot be read, are refused before, and have no entry.
+ * The audit trail of the admin services. Every call to a method with the scope admin.write has an entry, including dry
+ * runs and rejected calls. Calls that lack the scope or cannot be decoded are rejected earlier and have no entry.
  *
- * An entry is written before anything is done; where it cannot be written, nothing is done. So a call that a crash cut
- * off is there, with the result STARTED.
+ * The entry is written before the call does anything, and the call fails if it cannot be written. A call that was
+ * interrupted by a crash keeps the result STARTED.
  *
  * @generated from service weir.admin.v1.AuditService
  */
 export const AuditService: GenService<{
   /**
-   * Lists the entries, newest first, a page at a time.
+   * Lists audit entries, newest first.
    *
-   * Errors: INVALID_ARGUMENT for a negative page_size and for a page_token that is none (INVALID_PAGE_TOKEN);
-   * UNAVAILABLE with RetryInfo where PostgreSQL is away (DATABASE_UNAVAILABLE) and where as many calls run and wait as may
-   * (ADMIN_CAPACITY); DEADLINE_EXCEEDED where PostgreSQL does not answer in time (QUERY_TIMEOUT).
+   * Errors:
+   * - INVALID_ARGUMENT for a negative page_size or an invalid page_token (INVALID_PAGE_TOKEN).
+   * - UNAVAILABLE with RetryInfo if PostgreSQL is unavailable (DATABASE_UNAVAILABLE) or there are too many concurrent
+   *   calls (ADMIN_CAPACITY).
+   * - DEADLINE_EXCEEDED if the query times out (QUERY_TIMEOUT).
    *
    * @generated from rpc weir.admin.v1.AuditService.ListAuditEntries
    */

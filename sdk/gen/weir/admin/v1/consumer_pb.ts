@@ -29,36 +29,37 @@ export type Consumer = Message<"weir.admin.v1.Consumer"> & {
   name: string;
 
   /**
-   * What it is to do.
+   * The state that the group should be in.
    *
    * @generated from field: weir.admin.v1.DesiredState desired_state = 2;
    */
   desiredState: DesiredState;
 
   /**
-   * How it is: that of the members where they agree; otherwise that of those which still have to get there. FAILED where one
-   * has failed and none is on its way.
+   * The members' state if they agree, otherwise the state of those that have not settled yet. FAILED if a member has
+   * failed and none is in transition.
    *
    * @generated from field: weir.admin.v1.ConsumerState observed_state = 3;
    */
   observedState: ConsumerState;
 
   /**
-   * How often it was restarted, from 1 on.
+   * Starts at 1 and increases with each restart.
    *
    * @generated from field: int64 generation = 4;
    */
   generation: bigint;
 
   /**
-   * The workers, the living ones first. One that has died is GONE (gone is true) within 15 s, and left out after an hour.
+   * The workers, live ones first. A dead worker is marked as gone within 15 s and is dropped from the list after an
+   * hour.
    *
    * @generated from field: repeated weir.admin.v1.ConsumerMember members = 5;
    */
   members: ConsumerMember[];
 
   /**
-   * The last restart that was begun; absent where there was none.
+   * The most recent restart, if any.
    *
    * @generated from field: weir.admin.v1.ConsumerRestart restart = 6;
    */
@@ -72,43 +73,42 @@ export type Consumer = Message<"weir.admin.v1.Consumer"> & {
   partitions: ConsumerPartition[];
 
   /**
-   * Who wrote the desired state last: the subject of a token. Empty where nobody has.
+   * The token subject of whoever last set the desired state; empty if it was never set.
    *
    * @generated from field: string changed_by = 8;
    */
   changedBy: string;
 
   /**
-   * When that was.
+   * When the desired state was last set.
    *
    * @generated from field: google.protobuf.Timestamp change_time = 9;
    */
   changeTime?: Timestamp | undefined;
 
   /**
-   * The records that Kafka has beyond the checkpoints, of all partitions. Absent where that of one is not known.
+   * The total lag of all partitions, in records. Absent if the lag of any partition is unknown.
    *
    * @generated from field: optional int64 lag = 10;
    */
   lag?: bigint | undefined;
 
   /**
-   * How old the oldest record is that was not processed yet, by the time at which it was accepted. 0 s where there is none; absent
-   * where it is not known.
+   * The time since the oldest unprocessed record was accepted. 0 s if there is none; absent if unknown.
    *
    * @generated from field: google.protobuf.Duration oldest_age = 11;
    */
   oldestAge?: Duration | undefined;
 
   /**
-   * What could not be found out, and why. Empty where all is known.
+   * What could not be determined, and why. Empty if everything is known.
    *
    * @generated from field: string unknown = 12;
    */
   unknown: string;
 
   /**
-   * Members of the group, by Kafka, that are no worker of Weir's, as "client id (host)".
+   * Foreign members: members of the Kafka group that are not Weir workers, as "client id (host)".
    *
    * @generated from field: repeated string strangers = 13;
    */
@@ -129,35 +129,35 @@ export const ConsumerSchema: GenMessage<Consumer> = /*@__PURE__*/
  */
 export type ConsumerMember = Message<"weir.admin.v1.ConsumerMember"> & {
   /**
-   * Which process it is: a host and a process id.
+   * Identifies the process by host and process id.
    *
    * @generated from field: string worker = 1;
    */
   worker: string;
 
   /**
-   * How it is.
+   * The member's state.
    *
    * @generated from field: weir.admin.v1.ConsumerState state = 2;
    */
   state: ConsumerState;
 
   /**
-   * It has not been heard of for more than 12 s.
+   * True if it has sent no heartbeat for more than 12 s.
    *
    * @generated from field: bool gone = 3;
    */
   gone: boolean;
 
   /**
-   * The generation that it consumes, or consumed last.
+   * The generation that it is consuming, or consumed last.
    *
    * @generated from field: int64 generation = 4;
    */
   generation: bigint;
 
   /**
-   * The partitions that it is assigned; none once it is gone.
+   * Its assigned partitions; empty once it is gone.
    *
    * @generated from field: repeated int32 partitions = 5;
    */
@@ -171,7 +171,7 @@ export type ConsumerMember = Message<"weir.admin.v1.ConsumerMember"> & {
   records: bigint;
 
   /**
-   * Why it does not consume, or what it had trouble with last. Empty where all goes well.
+   * Why it is not consuming, or its latest problem. Empty if it is healthy.
    *
    * @generated from field: string error = 7;
    */
@@ -185,7 +185,7 @@ export type ConsumerMember = Message<"weir.admin.v1.ConsumerMember"> & {
   startTime?: Timestamp | undefined;
 
   /**
-   * When it was last heard of.
+   * When it last sent a heartbeat.
    *
    * @generated from field: google.protobuf.Timestamp heartbeat_time = 9;
    */
@@ -200,7 +200,7 @@ export const ConsumerMemberSchema: GenMessage<ConsumerMember> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_consumer, 1);
 
 /**
- * How far a group has come in a partition. What is not known is absent, never 0.
+ * A group's progress in one partition. Unknown values are absent, never 0.
  *
  * @generated from message weir.admin.v1.ConsumerPartition
  */
@@ -220,51 +220,51 @@ export type ConsumerPartition = Message<"weir.admin.v1.ConsumerPartition"> & {
   partition: number;
 
   /**
-   * Kafka's committed offset: the one to read next.
+   * Kafka's committed offset, which is the next offset to read.
    *
    * @generated from field: optional int64 committed = 3;
    */
   committed?: bigint | undefined;
 
   /**
-   * The checkpoint's: what is below it is accounted for in PostgreSQL.
+   * The checkpoint. Every offset below it is accounted for in PostgreSQL.
    *
    * @generated from field: optional int64 stored = 4;
    */
   stored?: bigint | undefined;
 
   /**
-   * The first offset on the log.
+   * The log start offset.
    *
    * @generated from field: optional int64 log_start = 5;
    */
   logStart?: bigint | undefined;
 
   /**
-   * One past the last offset on the log.
+   * The log end offset (one past the last record).
    *
    * @generated from field: optional int64 log_end = 6;
    */
   logEnd?: bigint | undefined;
 
   /**
-   * Records that are not processed yet: log_end less stored, or less where the group will begin while nothing is stored. Absent of
-   * a partition whose checkpoint is of another log.
+   * The number of unprocessed records: log_end minus stored, or minus the group's starting offset if nothing is stored
+   * yet. Absent if the checkpoint belongs to a different log.
    *
    * @generated from field: optional int64 lag = 7;
    */
   lag?: bigint | undefined;
 
   /**
-   * stored less committed. Above 0 for a moment after each batch, for the checkpoint comes first; below 0 it is a sign that
-   * somebody moved Kafka's offsets.
+   * stored minus committed. It is briefly positive after each batch, because the checkpoint is written first. A
+   * negative value suggests that someone moved Kafka's offsets.
    *
    * @generated from field: optional int64 divergence = 8;
    */
   divergence?: bigint | undefined;
 
   /**
-   * The worker that has it; empty where none has.
+   * The worker that the partition is assigned to; empty if unassigned.
    *
    * @generated from field: string worker = 9;
    */
@@ -285,49 +285,49 @@ export const ConsumerPartitionSchema: GenMessage<ConsumerPartition> = /*@__PURE_
  */
 export type ConsumerRestart = Message<"weir.admin.v1.ConsumerRestart"> & {
   /**
-   * How far it came.
+   * The step that it has reached.
    *
    * @generated from field: weir.admin.v1.RestartStep step = 1;
    */
   step: RestartStep;
 
   /**
-   * Why it has failed, at that step; empty where it has not. The group is stopped then.
+   * Why it failed at that step, leaving the group stopped. Empty if it has not failed.
    *
    * @generated from field: string error = 2;
    */
   error: string;
 
   /**
-   * The offsets that are moved.
+   * The offset change for each partition.
    *
    * @generated from field: repeated weir.admin.v1.Seek seeks = 3;
    */
   seeks: Seek[];
 
   /**
-   * The generation that it brings.
+   * The generation that it starts.
    *
    * @generated from field: int64 generation = 4;
    */
   generation: bigint;
 
   /**
-   * Who asked for it: the subject of the token.
+   * The token subject of whoever requested it.
    *
    * @generated from field: string started_by = 5;
    */
   startedBy: string;
 
   /**
-   * When.
+   * When it was requested.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 6;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * When it was completed or had failed; absent before.
+   * When it completed or failed; absent until then.
    *
    * @generated from field: google.protobuf.Timestamp end_time = 7;
    */
@@ -342,7 +342,7 @@ export const ConsumerRestartSchema: GenMessage<ConsumerRestart> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_consumer, 3);
 
 /**
- * A partition's way to another offset. All but `from` is always known: where JSON leaves out a number, as it does by protobuf's rules, it
+ * An offset change for one partition. Every field except `from` is always known, so a number that protobuf JSON omits
  * is 0.
  *
  * @generated from message weir.admin.v1.Seek
@@ -363,43 +363,43 @@ export type Seek = Message<"weir.admin.v1.Seek"> & {
   partition: number;
 
   /**
-   * Where the group was: its checkpoint, or Kafka's committed offset where it has none; absent where it has neither, or they are of
-   * another log.
+   * The group's checkpoint or, without one, Kafka's committed offset. Absent if there is neither, or if they belong to
+   * a different log.
    *
    * @generated from field: optional int64 from = 3;
    */
   from?: bigint | undefined;
 
   /**
-   * Where it goes on.
+   * The offset at which the group resumes.
    *
    * @generated from field: int64 to = 4;
    */
   to: bigint;
 
   /**
-   * The first offset on the log.
+   * The log start offset.
    *
    * @generated from field: int64 log_start = 5;
    */
   logStart: bigint;
 
   /**
-   * One past the last offset on the log.
+   * The log end offset (one past the last record).
    *
    * @generated from field: int64 log_end = 6;
    */
   logEnd: bigint;
 
   /**
-   * Records that are passed over, at most: those of the range from `from` to `to`. They are recorded as skipped.
+   * The maximum number of records skipped between `from` and `to`. They are recorded as skips.
    *
    * @generated from field: int64 skipped = 7;
    */
   skipped: bigint;
 
   /**
-   * Records that are read again, at most. Each is stored once.
+   * The maximum number of records read again. Each is stored only once.
    *
    * @generated from field: int64 repeated = 8;
    */
@@ -429,13 +429,13 @@ export const ListConsumersRequestSchema: GenMessage<ListConsumersRequest> = /*@_
   messageDesc(file_weir_admin_v1_consumer, 5);
 
 /**
- * The answer of ListConsumers.
+ * The response of ListConsumers.
  *
  * @generated from message weir.admin.v1.ListConsumersResponse
  */
 export type ListConsumersResponse = Message<"weir.admin.v1.ListConsumersResponse"> & {
   /**
-   * The groups, by name.
+   * The groups, sorted by name.
    *
    * @generated from field: repeated weir.admin.v1.Consumer consumers = 1;
    */
@@ -471,7 +471,7 @@ export const GetConsumerRequestSchema: GenMessage<GetConsumerRequest> = /*@__PUR
   messageDesc(file_weir_admin_v1_consumer, 7);
 
 /**
- * The answer of GetConsumer.
+ * The response of GetConsumer.
  *
  * @generated from message weir.admin.v1.GetConsumerResponse
  */
@@ -505,8 +505,8 @@ export type PauseConsumerRequest = Message<"weir.admin.v1.PauseConsumerRequest">
   name: string;
 
   /**
-   * How long to wait until every worker has done it: 0 to 60 s, within the call's deadline (30 s by default). 0 answers once it is
-   * written down.
+   * How long to wait for every worker to leave: 0 to 60 s, within the call's deadline (30 s by default). With 0, the
+   * call returns once the command is saved.
    *
    * @generated from field: google.protobuf.Duration wait = 2;
    */
@@ -521,27 +521,27 @@ export const PauseConsumerRequestSchema: GenMessage<PauseConsumerRequest> = /*@_
   messageDesc(file_weir_admin_v1_consumer, 9);
 
 /**
- * The answer of PauseConsumer.
+ * The response of PauseConsumer.
  *
  * @generated from message weir.admin.v1.PauseConsumerResponse
  */
 export type PauseConsumerResponse = Message<"weir.admin.v1.PauseConsumerResponse"> & {
   /**
-   * The group was not paused before.
+   * True if the group was not already paused.
    *
    * @generated from field: bool changed = 1;
    */
   changed: boolean;
 
   /**
-   * What it was to do before.
+   * The previous desired state.
    *
    * @generated from field: weir.admin.v1.DesiredState from = 2;
    */
   from: DesiredState;
 
   /**
-   * The group as it is now.
+   * The group's current state.
    *
    * @generated from field: weir.admin.v1.Consumer consumer = 3;
    */
@@ -569,8 +569,8 @@ export type ResumeConsumerRequest = Message<"weir.admin.v1.ResumeConsumerRequest
   name: string;
 
   /**
-   * How long to wait until a worker consumes: 0 to 60 s, within the call's deadline (30 s by default). 0 answers once it is
-   * written down.
+   * How long to wait for a worker to consume: 0 to 60 s, within the call's deadline (30 s by default). With 0, the call
+   * returns once the command is saved.
    *
    * @generated from field: google.protobuf.Duration wait = 2;
    */
@@ -585,27 +585,27 @@ export const ResumeConsumerRequestSchema: GenMessage<ResumeConsumerRequest> = /*
   messageDesc(file_weir_admin_v1_consumer, 11);
 
 /**
- * The answer of ResumeConsumer.
+ * The response of ResumeConsumer.
  *
  * @generated from message weir.admin.v1.ResumeConsumerResponse
  */
 export type ResumeConsumerResponse = Message<"weir.admin.v1.ResumeConsumerResponse"> & {
   /**
-   * The group was not running before.
+   * True if the group was not already running.
    *
    * @generated from field: bool changed = 1;
    */
   changed: boolean;
 
   /**
-   * What it was to do before.
+   * The previous desired state.
    *
    * @generated from field: weir.admin.v1.DesiredState from = 2;
    */
   from: DesiredState;
 
   /**
-   * The group as it is now.
+   * The group's current state.
    *
    * @generated from field: weir.admin.v1.Consumer consumer = 3;
    */
@@ -633,8 +633,8 @@ export type StopConsumerRequest = Message<"weir.admin.v1.StopConsumerRequest"> &
   name: string;
 
   /**
-   * How long to wait until every worker has done it: 0 to 60 s, within the call's deadline (30 s by default). 0 answers once it is
-   * written down.
+   * How long to wait for every worker to leave: 0 to 60 s, within the call's deadline (30 s by default). With 0, the
+   * call returns once the command is saved.
    *
    * @generated from field: google.protobuf.Duration wait = 2;
    */
@@ -649,27 +649,27 @@ export const StopConsumerRequestSchema: GenMessage<StopConsumerRequest> = /*@__P
   messageDesc(file_weir_admin_v1_consumer, 13);
 
 /**
- * The answer of StopConsumer.
+ * The response of StopConsumer.
  *
  * @generated from message weir.admin.v1.StopConsumerResponse
  */
 export type StopConsumerResponse = Message<"weir.admin.v1.StopConsumerResponse"> & {
   /**
-   * The group was not stopped before.
+   * True if the group was not already stopped.
    *
    * @generated from field: bool changed = 1;
    */
   changed: boolean;
 
   /**
-   * What it was to do before.
+   * The previous desired state.
    *
    * @generated from field: weir.admin.v1.DesiredState from = 2;
    */
   from: DesiredState;
 
   /**
-   * The group as it is now.
+   * The group's current state.
    *
    * @generated from field: weir.admin.v1.Consumer consumer = 3;
    */
@@ -697,8 +697,8 @@ export type StartConsumerRequest = Message<"weir.admin.v1.StartConsumerRequest">
   name: string;
 
   /**
-   * How long to wait until a worker consumes: 0 to 60 s, within the call's deadline (30 s by default). 0 answers once it is
-   * written down.
+   * How long to wait for a worker to consume: 0 to 60 s, within the call's deadline (30 s by default). With 0, the call
+   * returns once the command is saved.
    *
    * @generated from field: google.protobuf.Duration wait = 2;
    */
@@ -713,27 +713,27 @@ export const StartConsumerRequestSchema: GenMessage<StartConsumerRequest> = /*@_
   messageDesc(file_weir_admin_v1_consumer, 15);
 
 /**
- * The answer of StartConsumer.
+ * The response of StartConsumer.
  *
  * @generated from message weir.admin.v1.StartConsumerResponse
  */
 export type StartConsumerResponse = Message<"weir.admin.v1.StartConsumerResponse"> & {
   /**
-   * The group was not running before.
+   * True if the group was not already running.
    *
    * @generated from field: bool changed = 1;
    */
   changed: boolean;
 
   /**
-   * What it was to do before.
+   * The previous desired state.
    *
    * @generated from field: weir.admin.v1.DesiredState from = 2;
    */
   from: DesiredState;
 
   /**
-   * The group as it is now.
+   * The group's current state.
    *
    * @generated from field: weir.admin.v1.Consumer consumer = 3;
    */
@@ -761,13 +761,13 @@ export type RestartConsumerRequest = Message<"weir.admin.v1.RestartConsumerReque
   name: string;
 
   /**
-   * Where every partition goes on. Required.
+   * Where to resume. Required.
    *
    * @generated from oneof weir.admin.v1.RestartConsumerRequest.target
    */
   target: {
     /**
-     * Where the store has come to: the checkpoints, also where Kafka has forgotten the group's offsets.
+     * At the checkpoints, even if Kafka has lost the group's offsets.
      *
      * @generated from field: weir.admin.v1.StoredTarget stored = 2;
      */
@@ -775,7 +775,7 @@ export type RestartConsumerRequest = Message<"weir.admin.v1.RestartConsumerReque
     case: "stored";
   } | {
     /**
-     * The log's start: all is read again.
+     * At the log start. Everything is read again.
      *
      * @generated from field: weir.admin.v1.EarliestTarget earliest = 3;
      */
@@ -783,7 +783,7 @@ export type RestartConsumerRequest = Message<"weir.admin.v1.RestartConsumerReque
     case: "earliest";
   } | {
     /**
-     * The log's end: what is not processed yet is passed over.
+     * At the log end. Unprocessed records are skipped.
      *
      * @generated from field: weir.admin.v1.LatestTarget latest = 4;
      */
@@ -791,7 +791,8 @@ export type RestartConsumerRequest = Message<"weir.admin.v1.RestartConsumerReque
     case: "latest";
   } | {
     /**
-     * The first record that was accepted at this time or later; the log's end where there is none. Not in the future.
+     * At the first record accepted at or after this time, or at the log end if there is none. Must not be in the
+     * future.
      *
      * @generated from field: google.protobuf.Timestamp time = 5;
      */
@@ -799,7 +800,7 @@ export type RestartConsumerRequest = Message<"weir.admin.v1.RestartConsumerReque
     case: "time";
   } | {
     /**
-     * Offsets by partition.
+     * At the given offsets.
      *
      * @generated from field: weir.admin.v1.ExplicitTarget explicit = 6;
      */
@@ -808,15 +809,15 @@ export type RestartConsumerRequest = Message<"weir.admin.v1.RestartConsumerReque
   } | { case: undefined; value?: undefined };
 
   /**
-   * How long to wait until the group consumes again: 0 to 60 s, within the call's deadline (30 s by default). 0 answers once
-   * the restart has begun.
+   * How long to wait for the group to consume again: 0 to 60 s, within the call's deadline (30 s by default). With 0,
+   * the call returns once the restart has begun.
    *
    * @generated from field: google.protobuf.Duration wait = 7;
    */
   wait?: Duration | undefined;
 
   /**
-   * Say what would be moved, and stop and move nothing. True unless it is said to be false.
+   * Return the plan without changing anything. Defaults to true.
    *
    * @generated from field: optional bool dry_run = 8;
    */
@@ -831,7 +832,7 @@ export const RestartConsumerRequestSchema: GenMessage<RestartConsumerRequest> = 
   messageDesc(file_weir_admin_v1_consumer, 17);
 
 /**
- * Where the store has come to.
+ * Resume at the checkpoints.
  *
  * @generated from message weir.admin.v1.StoredTarget
  */
@@ -846,7 +847,7 @@ export const StoredTargetSchema: GenMessage<StoredTarget> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_consumer, 18);
 
 /**
- * The log's start.
+ * Resume at the log start.
  *
  * @generated from message weir.admin.v1.EarliestTarget
  */
@@ -861,7 +862,7 @@ export const EarliestTargetSchema: GenMessage<EarliestTarget> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_consumer, 19);
 
 /**
- * The log's end.
+ * Resume at the log end.
  *
  * @generated from message weir.admin.v1.LatestTarget
  */
@@ -876,13 +877,13 @@ export const LatestTargetSchema: GenMessage<LatestTarget> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_consumer, 20);
 
 /**
- * Offsets by partition; a partition that is not named goes on where it is.
+ * Resume at the given offsets. Partitions that are not listed keep their current offset.
  *
  * @generated from message weir.admin.v1.ExplicitTarget
  */
 export type ExplicitTarget = Message<"weir.admin.v1.ExplicitTarget"> & {
   /**
-   * At least one, each partition once.
+   * At least one offset, and at most one per partition.
    *
    * @generated from field: repeated weir.admin.v1.PartitionOffset offsets = 1;
    */
@@ -897,13 +898,13 @@ export const ExplicitTargetSchema: GenMessage<ExplicitTarget> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_consumer, 21);
 
 /**
- * An offset of a partition.
+ * An offset in a partition.
  *
  * @generated from message weir.admin.v1.PartitionOffset
  */
 export type PartitionOffset = Message<"weir.admin.v1.PartitionOffset"> & {
   /**
-   * The topic; the group's own if empty.
+   * The topic. Defaults to the group's topic.
    *
    * @generated from field: string topic = 1;
    */
@@ -917,7 +918,7 @@ export type PartitionOffset = Message<"weir.admin.v1.PartitionOffset"> & {
   partition: number;
 
   /**
-   * The offset to read next, from the log's start to its end.
+   * The next offset to read, between the log start and end offsets.
    *
    * @generated from field: int64 offset = 3;
    */
@@ -932,20 +933,20 @@ export const PartitionOffsetSchema: GenMessage<PartitionOffset> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_consumer, 22);
 
 /**
- * The answer of RestartConsumer.
+ * The response of RestartConsumer.
  *
  * @generated from message weir.admin.v1.RestartConsumerResponse
  */
 export type RestartConsumerResponse = Message<"weir.admin.v1.RestartConsumerResponse"> & {
   /**
-   * What is moved; in a dry run what would be.
+   * The offset changes. In a dry run they are only planned.
    *
    * @generated from field: repeated weir.admin.v1.Seek seeks = 1;
    */
   seeks: Seek[];
 
   /**
-   * The group as it is now.
+   * The group's current state.
    *
    * @generated from field: weir.admin.v1.Consumer consumer = 2;
    */
@@ -973,7 +974,7 @@ export type ClearCheckpointsRequest = Message<"weir.admin.v1.ClearCheckpointsReq
   name: string;
 
   /**
-   * Say what would be forgotten, and forget nothing. True unless it is said to be false.
+   * List the checkpoints without clearing them. Defaults to true.
    *
    * @generated from field: optional bool dry_run = 2;
    */
@@ -988,13 +989,13 @@ export const ClearCheckpointsRequestSchema: GenMessage<ClearCheckpointsRequest> 
   messageDesc(file_weir_admin_v1_consumer, 24);
 
 /**
- * The answer of ClearCheckpoints.
+ * The response of ClearCheckpoints.
  *
  * @generated from message weir.admin.v1.ClearCheckpointsResponse
  */
 export type ClearCheckpointsResponse = Message<"weir.admin.v1.ClearCheckpointsResponse"> & {
   /**
-   * The checkpoints that are forgotten; in a dry run those that would be.
+   * The checkpoints that were cleared, or would be in a dry run.
    *
    * @generated from field: repeated weir.admin.v1.ClearedCheckpoint cleared = 1;
    */
@@ -1009,7 +1010,7 @@ export const ClearCheckpointsResponseSchema: GenMessage<ClearCheckpointsResponse
   messageDesc(file_weir_admin_v1_consumer, 25);
 
 /**
- * A checkpoint that was forgotten.
+ * A cleared checkpoint.
  *
  * @generated from message weir.admin.v1.ClearedCheckpoint
  */
@@ -1029,14 +1030,14 @@ export type ClearedCheckpoint = Message<"weir.admin.v1.ClearedCheckpoint"> & {
   partition: number;
 
   /**
-   * What it said: the offset to read next. Absent where nothing was read yet.
+   * The checkpoint's next offset. Absent if nothing had been read.
    *
    * @generated from field: optional int64 stored = 3;
    */
   stored?: bigint | undefined;
 
   /**
-   * Kafka's committed offset, where the group goes on; absent where there is none (then it starts at the log's start).
+   * Kafka's committed offset, where the group will resume. If absent, it starts at the log start.
    *
    * @generated from field: optional int64 committed = 4;
    */
@@ -1051,13 +1052,13 @@ export const ClearedCheckpointSchema: GenMessage<ClearedCheckpoint> = /*@__PURE_
   messageDesc(file_weir_admin_v1_consumer, 26);
 
 /**
- * What a group is to do.
+ * The state that a group should be in.
  *
  * @generated from enum weir.admin.v1.DesiredState
  */
 export const DesiredState = {
   /**
-   * Not said.
+   * Not specified.
    *
    * @generated from enum value: DESIRED_STATE_UNSPECIFIED = 0;
    */
@@ -1071,21 +1072,21 @@ export const DesiredState = {
   RUNNING: 1,
 
   /**
-   * Stay out until it is resumed.
+   * Do not consume until resumed.
    *
    * @generated from enum value: DESIRED_STATE_PAUSED = 2;
    */
   PAUSED: 2,
 
   /**
-   * Stay out until it is started.
+   * Do not consume until started.
    *
    * @generated from enum value: DESIRED_STATE_STOPPED = 3;
    */
   STOPPED: 3,
 
   /**
-   * Stay out until its offsets are moved, then consume. `restart` says how far that is.
+   * Do not consume until the offsets have been moved. Consumer.restart shows the progress.
    *
    * @generated from enum value: DESIRED_STATE_RESTARTING = 4;
    */
@@ -1093,7 +1094,7 @@ export const DesiredState = {
 } as const;
 
 /**
- * What a group is to do.
+ * The state that a group should be in.
  *
  * @generated from enum weir.admin.v1.DesiredState
  */
@@ -1106,62 +1107,62 @@ export const DesiredStateSchema: GenEnum<DesiredState> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_consumer, 0);
 
 /**
- * How a worker's member is, and a group as a whole.
+ * The actual state of a member or of a whole group.
  *
  * @generated from enum weir.admin.v1.ConsumerState
  */
 export const ConsumerState = {
   /**
-   * Nothing is known; of a group: no worker of it lives.
+   * Unknown. For a group, this means that it has no live workers.
    *
    * @generated from enum value: CONSUMER_STATE_UNSPECIFIED = 0;
    */
   UNSPECIFIED: 0,
 
   /**
-   * It is about to join the group, or waits for Kafka or PostgreSQL.
+   * About to join the group, or waiting for Kafka or PostgreSQL.
    *
    * @generated from enum value: CONSUMER_STATE_STARTING = 1;
    */
   STARTING: 1,
 
   /**
-   * It is a member of the group and consumes what it is assigned.
+   * In the group and consuming its assigned partitions.
    *
    * @generated from enum value: CONSUMER_STATE_RUNNING = 2;
    */
   RUNNING: 2,
 
   /**
-   * It finishes what is in flight before it pauses.
+   * Finishing its work in flight before pausing.
    *
    * @generated from enum value: CONSUMER_STATE_PAUSING = 3;
    */
   PAUSING: 3,
 
   /**
-   * It is out of the group.
+   * Not in the group.
    *
    * @generated from enum value: CONSUMER_STATE_PAUSED = 4;
    */
   PAUSED: 4,
 
   /**
-   * It finishes what is in flight before it stops.
+   * Finishing its work in flight before stopping.
    *
    * @generated from enum value: CONSUMER_STATE_STOPPING = 5;
    */
   STOPPING: 5,
 
   /**
-   * It is out of the group.
+   * Not in the group.
    *
    * @generated from enum value: CONSUMER_STATE_STOPPED = 6;
    */
   STOPPED: 6,
 
   /**
-   * It cannot go on before a person has done something; error says what.
+   * Needs an operator. ConsumerMember.error explains why.
    *
    * @generated from enum value: CONSUMER_STATE_FAILED = 7;
    */
@@ -1169,7 +1170,7 @@ export const ConsumerState = {
 } as const;
 
 /**
- * How a worker's member is, and a group as a whole.
+ * The actual state of a member or of a whole group.
  *
  * @generated from enum weir.admin.v1.ConsumerState
  */
@@ -1182,41 +1183,41 @@ export const ConsumerStateSchema: GenEnum<ConsumerState> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_consumer, 1);
 
 /**
- * How far a restart is.
+ * The progress of a restart.
  *
  * @generated from enum weir.admin.v1.RestartStep
  */
 export const RestartStep = {
   /**
-   * Not said.
+   * Not specified.
    *
    * @generated from enum value: RESTART_STEP_UNSPECIFIED = 0;
    */
   UNSPECIFIED: 0,
 
   /**
-   * The members finish what is in flight and leave the group.
+   * The members are finishing their work in flight and leaving the group.
    *
    * @generated from enum value: RESTART_STEP_DRAINING = 1;
    */
   DRAINING: 1,
 
   /**
-   * The offsets are moved: Kafka's, then the checkpoints.
+   * Kafka's offsets and then the checkpoints are being moved.
    *
    * @generated from enum value: RESTART_STEP_MOVING = 2;
    */
   MOVING: 2,
 
   /**
-   * The offsets are moved and the group is to run: its members join it.
+   * The offsets have been moved, and the members are rejoining.
    *
    * @generated from enum value: RESTART_STEP_STARTING = 3;
    */
   STARTING: 3,
 
   /**
-   * The group runs from the new offsets on.
+   * The group is running from the new offsets.
    *
    * @generated from enum value: RESTART_STEP_COMPLETED = 4;
    */
@@ -1224,7 +1225,7 @@ export const RestartStep = {
 } as const;
 
 /**
- * How far a restart is.
+ * The progress of a restart.
  *
  * @generated from enum weir.admin.v1.RestartStep
  */
@@ -1237,30 +1238,32 @@ export const RestartStepSchema: GenEnum<RestartStep> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_consumer, 2);
 
 /**
- * Controls consumer groups as a whole, over all workers of the fleet.
+ * Controls consumer groups across all workers.
  *
- * What a group is to do (its desired state) is a row in PostgreSQL. Every worker watches it, acts on it, and says how it is
- * itself. So a command is done once it is written down, whoever is away at the moment, and it outlasts restarts of workers,
- * servers and the database: a worker that starts while its group is paused stays out. Two commands at once are done one after
- * the other.
+ * A group's desired state is a row in PostgreSQL. Every worker watches it, acts on it and reports its own state. A
+ * command therefore takes effect once it is saved, even if workers are down, and it survives restarts of workers,
+ * servers and the database: a worker that starts while its group is paused does not join. Concurrent commands are
+ * applied one after the other.
  *
- * Every call that writes is in the audit (AuditService), dry runs and refused ones too, but for those without the scope and
- * those whose request cannot be read.
+ * Every call that writes is recorded by AuditService, including dry runs and rejected calls, unless it lacks the scope
+ * or cannot be decoded.
  *
- * A call waits (`wait`) within its deadline, and ends the wait up to 3.5 s before it, to say how the group is. A call that brings
- * no deadline has 30 s by default (WEIR_REQUEST_TIMEOUT). To wait for as long or longer, give a deadline 5 s beyond the wait, as
- * `buf curl --timeout 65s` does for 60 s.
+ * A `wait` ends up to 3.5 s before the call's deadline, to leave time for describing the group. The default deadline is
+ * 30 s (WEIR_REQUEST_TIMEOUT). For a longer wait, set a deadline 5 s beyond it, such as `buf curl --timeout 65s` for 60
+ * s.
  *
- * Errors of every method: INVALID_ARGUMENT with every fault by field; NOT_FOUND (CONSUMER_NOT_FOUND) for a group of which
- * Weir knows nothing; UNAVAILABLE with RetryInfo where PostgreSQL is away (DATABASE_UNAVAILABLE) and where as many calls run
- * and wait as may (ADMIN_CAPACITY); DEADLINE_EXCEEDED where a read takes longer than WEIR_ADMIN_STATEMENT_TIMEOUT
- * (QUERY_TIMEOUT).
+ * Errors for every method:
+ * - INVALID_ARGUMENT with a violation for each invalid field.
+ * - NOT_FOUND (CONSUMER_NOT_FOUND) for an unknown group.
+ * - UNAVAILABLE with RetryInfo if PostgreSQL is unavailable (DATABASE_UNAVAILABLE) or there are too many concurrent
+ *   calls (ADMIN_CAPACITY).
+ * - DEADLINE_EXCEEDED (QUERY_TIMEOUT) if a query exceeds WEIR_ADMIN_STATEMENT_TIMEOUT.
  *
  * @generated from service weir.admin.v1.ConsumerAdminService
  */
 export const ConsumerAdminService: GenService<{
   /**
-   * Lists the consumer groups that Weir knows: its own, and those that have checkpoints.
+   * Lists the configured consumer group and every group that has checkpoints.
    *
    * @generated from rpc weir.admin.v1.ConsumerAdminService.ListConsumers
    */
@@ -1270,8 +1273,8 @@ export const ConsumerAdminService: GenService<{
     output: typeof ListConsumersResponseSchema;
   },
   /**
-   * Gives one group as it is at the moment: it waits for no transition. Where Kafka does not answer, what only Kafka knows is
-   * absent, and unknown says why.
+   * Returns a group's current state, without waiting for transitions. If Kafka is unavailable, the fields that come
+   * from Kafka are absent and `unknown` gives the reason.
    *
    * @generated from rpc weir.admin.v1.ConsumerAdminService.GetConsumer
    */
@@ -1281,14 +1284,17 @@ export const ConsumerAdminService: GenService<{
     output: typeof GetConsumerResponseSchema;
   },
   /**
-   * Pauses a group: every worker finishes what it has in flight, commits and leaves the group. ResumeConsumer takes it up again
-   * where it was. A group that is paused already stays so.
+   * Pauses a group: every worker finishes its work in flight, commits and leaves. ResumeConsumer continues at the same
+   * offsets. Pausing a paused group has no effect.
    *
-   * Errors: FAILED_PRECONDITION (CONSUMER_STOPPED) for a group that is stopped, which StartConsumer starts, and
-   * (RESTART_OPEN) while it is being restarted. DEADLINE_EXCEEDED where the workers are not done within `wait`, or as long as the
-   * call's deadline lets it wait: the metadata have the state that was reached, and the command stands. So it does with
-   * UNAVAILABLE (SHUTTING_DOWN), where the server stops while this call waits. FAILED_PRECONDITION also where the group is told
-   * something else meanwhile: the metadata have what it is to do now (desired_state), and who said so (changed_by).
+   * Errors:
+   * - FAILED_PRECONDITION if the group is stopped (CONSUMER_STOPPED; use StartConsumer) or being restarted
+   *   (RESTART_OPEN).
+   * - FAILED_PRECONDITION if another command supersedes this one while it waits. The metadata has the new desired_state
+   *   and changed_by.
+   * - DEADLINE_EXCEEDED if the workers do not finish within `wait` or the call's deadline. The command remains in
+   *   effect, and the metadata has the state reached so far.
+   * - UNAVAILABLE (SHUTTING_DOWN) if the server stops during the wait. The command remains in effect.
    *
    * @generated from rpc weir.admin.v1.ConsumerAdminService.PauseConsumer
    */
@@ -1298,9 +1304,9 @@ export const ConsumerAdminService: GenService<{
     output: typeof PauseConsumerResponseSchema;
   },
   /**
-   * Resumes a group that was paused. One that runs goes on.
+   * Resumes a paused group. Resuming a running group has no effect.
    *
-   * Errors: as PauseConsumer.
+   * Errors: as for PauseConsumer.
    *
    * @generated from rpc weir.admin.v1.ConsumerAdminService.ResumeConsumer
    */
@@ -1310,11 +1316,11 @@ export const ConsumerAdminService: GenService<{
     output: typeof ResumeConsumerResponseSchema;
   },
   /**
-   * Stops a group: as PauseConsumer does, but only StartConsumer and RestartConsumer start it again. Of a group that is being
-   * restarted the restart is given up, and the group is where the restart had come to.
+   * Stops a group. This is like PauseConsumer, except that only StartConsumer or RestartConsumer can start it again. A
+   * restart in progress is abandoned, and the offsets stay as that restart left them.
    *
-   * Errors: while it waits, as PauseConsumer. FAILED_PRECONDITION (RESTART_OPEN) where the restart is moving offsets at this
-   * moment: ask again in a few seconds.
+   * Errors: while waiting, as for PauseConsumer. FAILED_PRECONDITION (RESTART_OPEN) if a restart is moving offsets
+   * right now; retry in a few seconds.
    *
    * @generated from rpc weir.admin.v1.ConsumerAdminService.StopConsumer
    */
@@ -1324,9 +1330,9 @@ export const ConsumerAdminService: GenService<{
     output: typeof StopConsumerResponseSchema;
   },
   /**
-   * Starts a group that was stopped or paused, where it was. One that runs goes on.
+   * Starts a stopped or paused group at its current offsets. Starting a running group has no effect.
    *
-   * Errors: as PauseConsumer, but for CONSUMER_STOPPED before it waits.
+   * Errors: as for PauseConsumer, except that a stopped group is accepted.
    *
    * @generated from rpc weir.admin.v1.ConsumerAdminService.StartConsumer
    */
@@ -1336,25 +1342,32 @@ export const ConsumerAdminService: GenService<{
     output: typeof StartConsumerResponseSchema;
   },
   /**
-   * Starts a group at other offsets. It is a plan unless dry_run is false: then nothing is stopped or moved, and seeks say what
-   * would be.
+   * Restarts a group at different offsets. By default this is a dry run, which changes nothing and returns the planned
+   * seeks. Set dry_run to false to execute it.
    *
-   * The target is made concrete first, against the topic, its partitions and the log's start and end. Then every member is
-   * drained and leaves the group; then the offsets are moved, Kafka's and the checkpoints; then the group starts with a new
-   * generation. Whatever fails, the answer says at which step, and the group stays stopped rather than start at offsets that
-   * nobody chose: mend it, and call RestartConsumer again, or StartConsumer to go on where the group was.
+   * The target is first resolved to an offset for each partition. Then all members drain and leave the group, Kafka's
+   * offsets and the checkpoints are moved, and the group starts with a new generation. If a step fails, the error names
+   * it and the group stays stopped. Fix the cause and call RestartConsumer again, or call StartConsumer to continue at
+   * the current offsets.
    *
-   * A restart is a record: it goes on where the server dies that was asked for it, and GetConsumer tells how far it is.
+   * A restart is saved in the database, so another server continues it if this one dies. GetConsumer shows its
+   * progress.
    *
-   * What is read again is stored once; what is passed over is recorded as skipped, so that every offset stays accounted for.
+   * Records that are read again are stored only once, and skipped records are recorded as skips, so every offset stays
+   * accounted for.
    *
-   * Errors: INVALID_ARGUMENT (INVALID_TARGET) with every fault of the target. FAILED_PRECONDITION: NO_CHECKPOINTS for `stored`
-   * of a group that has none, and where another group stores the topic, which the message names; GROUP_HAS_MEMBERS where a
-   * member does not leave within 60 s, be it a worker or a stranger (of both: nothing was moved, and the group stays stopped);
-   * RESTART_OPEN while another restart has not moved the offsets yet; RESTART_ENDED where StopConsumer gives this one up.
-   * UNAVAILABLE (KAFKA_UNAVAILABLE): where it is told before the drain, nothing was stopped. DEADLINE_EXCEEDED where it is not done
-   * within `wait`, or as long as the call's deadline lets it wait: it goes on, and the metadata have its step. It goes on, too,
-   * with UNAVAILABLE (SHUTTING_DOWN), where the server stops while this call waits.
+   * Errors:
+   * - INVALID_ARGUMENT (INVALID_TARGET) with every violation in the target.
+   * - FAILED_PRECONDITION (NO_CHECKPOINTS) if the target is `stored` and the group has no checkpoints, or if another
+   *   group, named in the message, stores the topic.
+   * - FAILED_PRECONDITION (GROUP_HAS_MEMBERS) if a worker or a foreign member does not leave within 60 s. No offsets
+   *   are moved, and the group stays stopped.
+   * - FAILED_PRECONDITION (RESTART_OPEN) if another restart has not moved its offsets yet.
+   * - FAILED_PRECONDITION (RESTART_ENDED) if StopConsumer abandons this restart.
+   * - UNAVAILABLE (KAFKA_UNAVAILABLE). If this happens before the drain, the group is not stopped.
+   * - DEADLINE_EXCEEDED if the restart does not finish within `wait` or the call's deadline. It continues, and the
+   *   metadata has its current step.
+   * - UNAVAILABLE (SHUTTING_DOWN) if the server stops during the wait. The restart continues.
    *
    * @generated from rpc weir.admin.v1.ConsumerAdminService.RestartConsumer
    */
@@ -1364,13 +1377,15 @@ export const ConsumerAdminService: GenService<{
     output: typeof RestartConsumerResponseSchema;
   },
   /**
-   * Forgets the checkpoints of a group: what PostgreSQL knows of how far it has come. It is a plan unless dry_run is false.
-   * Kafka's committed offsets stay, and the group starts at them next; so this is for a group that is given up, or whose
-   * topic was moved. Events, dead letters and recorded skips stay.
+   * Clears a group's checkpoints in PostgreSQL. By default this is a dry run; set dry_run to false to execute it.
+   * Kafka's committed offsets remain, and the group starts from them next time. Use it for a group that is being
+   * retired or whose topic was moved. Events, dead letters and recorded skips remain.
    *
-   * Errors, of a plan too: FAILED_PRECONDITION, GROUP_HAS_MEMBERS where the group is not stopped, or has members;
-   * OFFSETS_AHEAD where Kafka's offsets lie beyond what is stored, so that the group would pass over the records between.
-   * UNAVAILABLE (KAFKA_UNAVAILABLE) where the brokers are away.
+   * Errors, also for a dry run:
+   * - FAILED_PRECONDITION (GROUP_HAS_MEMBERS) if the group is not stopped or still has members.
+   * - FAILED_PRECONDITION (OFFSETS_AHEAD) if Kafka's offsets are ahead of the checkpoints, so that records would be
+   *   skipped.
+   * - UNAVAILABLE (KAFKA_UNAVAILABLE) if Kafka is unavailable.
    *
    * @generated from rpc weir.admin.v1.ConsumerAdminService.ClearCheckpoints
    */

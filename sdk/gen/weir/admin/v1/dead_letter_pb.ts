@@ -24,7 +24,7 @@ export const file_weir_admin_v1_dead_letter: GenFile = /*@__PURE__*/
  */
 export type GetDeadLetterDepthRequest = Message<"weir.admin.v1.GetDeadLetterDepthRequest"> & {
   /**
-   * The topic that the records came from; the one of the events if empty.
+   * The topic that the records came from. Defaults to the events topic.
    *
    * @generated from field: string topic = 1;
    */
@@ -39,7 +39,7 @@ export const GetDeadLetterDepthRequestSchema: GenMessage<GetDeadLetterDepthReque
   messageDesc(file_weir_admin_v1_dead_letter, 0);
 
 /**
- * The answer of GetDeadLetterDepth.
+ * The response of GetDeadLetterDepth.
  *
  * @generated from message weir.admin.v1.GetDeadLetterDepthResponse
  */
@@ -52,14 +52,14 @@ export type GetDeadLetterDepthResponse = Message<"weir.admin.v1.GetDeadLetterDep
   topic: string;
 
   /**
-   * Every partition of the topic, those without a dead letter included.
+   * Every partition of the topic, including those without dead letters.
    *
    * @generated from field: repeated weir.admin.v1.PartitionDepth partitions = 2;
    */
   partitions: PartitionDepth[];
 
   /**
-   * All its dead letters: exact, from the index.
+   * The exact number of dead letters, from the index.
    *
    * @generated from field: int64 total = 3;
    */
@@ -73,7 +73,7 @@ export type GetDeadLetterDepthResponse = Message<"weir.admin.v1.GetDeadLetterDep
   replayed: bigint;
 
   /**
-   * Records of the dead-letter topic that are no dead letters of Weir's.
+   * The number of records in the dead-letter topic that are not Weir dead letters.
    *
    * @generated from field: int64 foreign = 5;
    */
@@ -87,8 +87,8 @@ export type GetDeadLetterDepthResponse = Message<"weir.admin.v1.GetDeadLetterDep
   letterTopic: string;
 
   /**
-   * How many records the dead-letter topic holds at most, by the ends of its log: an upper bound, since compaction
-   * leaves gaps and a letter may be there twice. Absent where the brokers do not answer.
+   * An upper limit on the records in the dead-letter topic, from its start and end offsets. Compaction leaves gaps, and
+   * a dead letter can appear twice. Absent if Kafka is unavailable.
    *
    * @generated from field: optional int64 letter_topic_records = 7;
    */
@@ -116,7 +116,7 @@ export type PartitionDepth = Message<"weir.admin.v1.PartitionDepth"> & {
   partition: number;
 
   /**
-   * Its dead letters.
+   * The number of dead letters.
    *
    * @generated from field: int64 dead_letters = 2;
    */
@@ -144,36 +144,39 @@ export const PartitionDepthSchema: GenMessage<PartitionDepth> = /*@__PURE__*/
  */
 export type ListDeadLettersRequest = Message<"weir.admin.v1.ListDeadLettersRequest"> & {
   /**
-   * Which dead letters; empty: all. The filter language of docs/filter.md, with the fields that the index has:
+   * A filter in the language of docs/filter.md; empty matches everything. Only indexed fields can be used:
    *
-   * - id, source, type, subject: of the record's event, where it had one (only of the reason UNPERSISTABLE). The index keeps
-   *   512, 1,024, 256 and 1,024 bytes of them, and "…" in place of the rest: what is longer is found by its beginning alone;
-   * - time: when the record was set aside, which is DeadLetter.time;
-   * - receive_time: the record's own timestamp, which is LogOrigin.record_time;
-   * - partition, offset: where the record stands that failed; of a foreign record: where it stands in the dead-letter topic.
+   * - id, source, type, subject: attributes of the record's event, available only for the reason UNPERSISTABLE. They
+   *   are truncated to 512, 1,024, 256 and 1,024 bytes with "…" appended, so longer values match only by prefix.
+   * - time: when the record was dead-lettered (DeadLetter.time).
+   * - receive_time: the record's timestamp (LogOrigin.record_time).
+   * - partition, offset: the position of the failed record or, for a foreign record, its position in the dead-letter
+   *   topic.
    *
-   * Every other field, and full text, is refused: the payload and the other attributes are in the dead-letter topic alone.
+   * Other fields and full-text terms are rejected, because payloads and other attributes are only in the dead-letter
+   * topic.
    *
    * @generated from field: string filter = 1;
    */
   filter: string;
 
   /**
-   * Only dead letters of this reason, such as "MALFORMED"; all if empty. Foreign records have none.
+   * Only dead letters with this reason, such as "MALFORMED"; empty matches all. Foreign records have no reason.
    *
    * @generated from field: string reason = 2;
    */
   reason: string;
 
   /**
-   * How many dead letters at most: 50 if 0, at most 200 (more is taken for 200), and negative is an error.
+   * The maximum number of dead letters. 0 means 50, values above 200 are treated as 200, and negative values are
+   * rejected.
    *
    * @generated from field: int32 page_size = 3;
    */
   pageSize: number;
 
   /**
-   * Where to go on: next_page_token of the page before, asked with the same filter and reason.
+   * The next_page_token of the previous page. The filter and reason must be the same.
    *
    * @generated from field: string page_token = 4;
    */
@@ -194,28 +197,28 @@ export const ListDeadLettersRequestSchema: GenMessage<ListDeadLettersRequest> = 
  */
 export type ListDeadLettersResponse = Message<"weir.admin.v1.ListDeadLettersResponse"> & {
   /**
-   * The dead letters, those set aside last first, without their records.
+   * The dead letters, newest first, without their records.
    *
    * @generated from field: repeated weir.admin.v1.DeadLetter dead_letters = 1;
    */
   deadLetters: DeadLetter[];
 
   /**
-   * How many letters were looked at for this page, those that did not match included.
+   * How many dead letters were scanned for this page, including those that did not match.
    *
    * @generated from field: int64 scanned = 2;
    */
   scanned: bigint;
 
   /**
-   * The time ran out before the page was full and before all were looked at: go on with next_page_token.
+   * True if the time limit was reached before the page was full. Continue with next_page_token.
    *
    * @generated from field: bool truncated = 3;
    */
   truncated: boolean;
 
   /**
-   * For the next page; empty where this one is the last.
+   * The token for the next page; empty on the last page.
    *
    * @generated from field: string next_page_token = 4;
    */
@@ -251,7 +254,7 @@ export const GetDeadLetterRequestSchema: GenMessage<GetDeadLetterRequest> = /*@_
   messageDesc(file_weir_admin_v1_dead_letter, 5);
 
 /**
- * The answer of GetDeadLetter.
+ * The response of GetDeadLetter.
  *
  * @generated from message weir.admin.v1.GetDeadLetterResponse
  */
@@ -278,23 +281,23 @@ export const GetDeadLetterResponseSchema: GenMessage<GetDeadLetterResponse> = /*
  */
 export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
   /**
-   * The resource name, "deadLetters/{group}:{topic}:{partition}:{offset}", by where the record stands that failed. Of a
-   * foreign record: with an empty group, by where it stands in the dead-letter topic.
+   * The resource name, "deadLetters/{group}:{topic}:{partition}:{offset}", with the position of the failed record. A
+   * foreign record has an empty group and its position in the dead-letter topic.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * Why: UNKNOWN_MODE, MALFORMED, INVALID_ATTRIBUTES, INVALID_DATA, TOO_LARGE, DECODER_FAULT or UNPERSISTABLE. Empty for
-   * a foreign record.
+   * One of UNKNOWN_MODE, MALFORMED, INVALID_ATTRIBUTES, INVALID_DATA, TOO_LARGE, DECODER_FAULT or UNPERSISTABLE. Empty
+   * for a foreign record.
    *
    * @generated from field: string reason = 2;
    */
   reason: string;
 
   /**
-   * What was wrong, for a person: 2,048 bytes at most, and "…" in place of the rest.
+   * A human-readable description of the problem, truncated to 2,048 bytes with "…" appended.
    *
    * @generated from field: string detail = 3;
    */
@@ -307,7 +310,7 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
    */
   origin: {
     /**
-     * A record of the log that a consumer group failed on.
+     * A record that a consumer group failed to store.
      *
      * @generated from field: weir.admin.v1.LogOrigin log = 4;
      */
@@ -315,7 +318,7 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
     case: "log";
   } | {
     /**
-     * A record of the dead-letter topic that is no dead letter of Weir's, or that cannot be read. It cannot be replayed.
+     * A record in the dead-letter topic that is not a valid Weir dead letter. It cannot be replayed.
      *
      * @generated from field: weir.admin.v1.ForeignOrigin foreign = 5;
      */
@@ -324,28 +327,28 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * Which replay of a record this was: 0 for the record as it first came.
+   * The replay attempt that failed; 0 for the original record.
    *
    * @generated from field: int32 attempt = 6;
    */
   attempt: number;
 
   /**
-   * When it was set aside; of a foreign record: its own timestamp.
+   * When the record was dead-lettered. For a foreign record, its own timestamp.
    *
    * @generated from field: google.protobuf.Timestamp time = 7;
    */
   time?: Timestamp | undefined;
 
   /**
-   * How often it has been replayed.
+   * How many times it has been replayed.
    *
    * @generated from field: int32 replays = 8;
    */
   replays: number;
 
   /**
-   * When it was replayed last; absent if never.
+   * When it was last replayed; absent if never.
    *
    * @generated from field: google.protobuf.Timestamp replay_time = 9;
    */
@@ -359,36 +362,36 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
   preview: Uint8Array;
 
   /**
-   * The size of the record's value in bytes; absent where it has none.
+   * The size of the record's value in bytes; absent if it has no value.
    *
    * @generated from field: optional int64 value_size = 11;
    */
   valueSize?: bigint | undefined;
 
   /**
-   * Where the letter stands in the dead-letter topic; absent where that is not known.
+   * The dead letter's position in the dead-letter topic; absent if unknown.
    *
    * @generated from field: weir.v1.LogPosition letter_position = 12;
    */
   letterPosition?: LogPosition | undefined;
 
   /**
-   * The event of the record, where it had one: "events/{source}:{id}". Only of the reason UNPERSISTABLE. A part that is
-   * longer than 1,024 and 512 bytes is cut there and ends with %E2%80%A6 ("…").
+   * The name of the record's event, "events/{source}:{id}". Set only for the reason UNPERSISTABLE. The source and id
+   * are truncated to 1,024 and 512 bytes with %E2%80%A6 ("…") appended.
    *
    * @generated from field: string event = 13;
    */
   event: string;
 
   /**
-   * Who sent it, where the record says so: the subject of the token, cut after 1,024 bytes as detail is.
+   * The subject of the sender's token, if the record has one, truncated to 1,024 bytes with "…" appended.
    *
    * @generated from field: string principal = 14;
    */
   principal: string;
 
   /**
-   * The record that failed, whole. In the answer of GetDeadLetter alone.
+   * The complete record. Set only in the response of GetDeadLetter.
    *
    * @generated from field: weir.admin.v1.DeadRecord record = 15;
    */
@@ -403,7 +406,7 @@ export const DeadLetterSchema: GenMessage<DeadLetter> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_dead_letter, 7);
 
 /**
- * A record of the log that a consumer group failed on.
+ * A record that a consumer group failed to store.
  *
  * @generated from message weir.admin.v1.LogOrigin
  */
@@ -416,14 +419,14 @@ export type LogOrigin = Message<"weir.admin.v1.LogOrigin"> & {
   group: string;
 
   /**
-   * Where the record stands.
+   * The record's position.
    *
    * @generated from field: weir.v1.LogPosition position = 2;
    */
   position?: LogPosition | undefined;
 
   /**
-   * The record's own timestamp, in milliseconds.
+   * The record's timestamp, with millisecond precision.
    *
    * @generated from field: google.protobuf.Timestamp record_time = 3;
    */
@@ -438,13 +441,13 @@ export const LogOriginSchema: GenMessage<LogOrigin> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_dead_letter, 8);
 
 /**
- * A record of the dead-letter topic that others wrote, or that cannot be read.
+ * A record in the dead-letter topic that another producer wrote or that cannot be decoded.
  *
  * @generated from message weir.admin.v1.ForeignOrigin
  */
 export type ForeignOrigin = Message<"weir.admin.v1.ForeignOrigin"> & {
   /**
-   * Where the record stands in the dead-letter topic.
+   * The record's position in the dead-letter topic.
    *
    * @generated from field: weir.v1.LogPosition position = 1;
    */
@@ -466,27 +469,27 @@ export const ForeignOriginSchema: GenMessage<ForeignOrigin> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_dead_letter, 9);
 
 /**
- * A record of Kafka's, byte for byte.
+ * An exact copy of a Kafka record.
  *
  * @generated from message weir.admin.v1.DeadRecord
  */
 export type DeadRecord = Message<"weir.admin.v1.DeadRecord"> & {
   /**
-   * The key; absent where the record has none.
+   * The key; absent if the record has none.
    *
    * @generated from field: optional bytes key = 1;
    */
   key?: Uint8Array | undefined;
 
   /**
-   * The value; absent where the record has none (which differs from an empty one).
+   * The value; absent if the record has none, which differs from an empty value.
    *
    * @generated from field: optional bytes value = 2;
    */
   value?: Uint8Array | undefined;
 
   /**
-   * The headers in their order; names may repeat.
+   * The headers, in order; names may repeat.
    *
    * @generated from field: repeated weir.admin.v1.RecordHeader headers = 3;
    */
@@ -507,14 +510,14 @@ export const DeadRecordSchema: GenMessage<DeadRecord> = /*@__PURE__*/
  */
 export type RecordHeader = Message<"weir.admin.v1.RecordHeader"> & {
   /**
-   * The name; bytes of it that are not UTF-8 are U+FFFD, here and where the record is replayed.
+   * The name. Invalid UTF-8 is replaced with U+FFFD, both here and in replays.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * The value; absent where the header has none.
+   * The value; absent if the header has none.
    *
    * @generated from field: optional bytes value = 2;
    */
@@ -535,45 +538,45 @@ export const RecordHeaderSchema: GenMessage<RecordHeader> = /*@__PURE__*/
  */
 export type ReplayDeadLettersRequest = Message<"weir.admin.v1.ReplayDeadLettersRequest"> & {
   /**
-   * The letters to replay, all or none of them; at most 200. Those that were replayed before are replayed again. Empty:
-   * filter, reason and limit choose.
+   * Up to 200 dead letters to replay, all or none, even if they were replayed before. If empty, filter, reason and
+   * limit select them.
    *
    * @generated from field: repeated string names = 1;
    */
   names: string[];
 
   /**
-   * Which dead letters, as in ListDeadLetters.
+   * A filter, as in ListDeadLetters.
    *
    * @generated from field: string filter = 2;
    */
   filter: string;
 
   /**
-   * Only dead letters of this reason; all if empty.
+   * Only dead letters with this reason; empty matches all.
    *
    * @generated from field: string reason = 3;
    */
   reason: string;
 
   /**
-   * How many to replay at most: 200 if 0, at most 200 (more is taken for 200), and negative is an error. Letters that
-   * cannot be replayed do not count.
+   * The maximum number to replay. 0 means 200, values above 200 are treated as 200, and negative values are rejected.
+   * Dead letters that cannot be replayed do not count.
    *
    * @generated from field: int32 limit = 4;
    */
   limit: number;
 
   /**
-   * Plan and publish nothing. True unless it is said to be false.
+   * Return the plan without publishing anything. Defaults to true.
    *
    * @generated from field: optional bool dry_run = 5;
    */
   dryRun?: boolean | undefined;
 
   /**
-   * Where to go on: next_page_token of a run or plan before, with the same filter and reason. It passes over what that
-   * one looked at, such as letters that cannot be replayed. Without it: from the oldest on.
+   * The next_page_token of an earlier call with the same filter and reason. It skips what that call scanned, such as
+   * dead letters that cannot be replayed. If empty, the scan starts at the oldest.
    *
    * @generated from field: string page_token = 6;
    */
@@ -588,13 +591,13 @@ export const ReplayDeadLettersRequestSchema: GenMessage<ReplayDeadLettersRequest
   messageDesc(file_weir_admin_v1_dead_letter, 12);
 
 /**
- * The answer of ReplayDeadLetters.
+ * The response of ReplayDeadLetters.
  *
  * @generated from message weir.admin.v1.ReplayDeadLettersResponse
  */
 export type ReplayDeadLettersResponse = Message<"weir.admin.v1.ReplayDeadLettersResponse"> & {
   /**
-   * What is to be done with each letter, in the order of doing.
+   * One step per dead letter, in execution order.
    *
    * @generated from field: repeated weir.admin.v1.ReplayStep plan = 1;
    */
@@ -608,60 +611,63 @@ export type ReplayDeadLettersResponse = Message<"weir.admin.v1.ReplayDeadLetters
   published: number;
 
   /**
-   * How many letters of the plan cannot be replayed.
+   * How many dead letters in the plan cannot be replayed.
    *
    * @generated from field: int32 skipped = 3;
    */
   skipped: number;
 
   /**
-   * The name of the letter that the run stopped at: its step says what became of it and why. Empty where the run came to
-   * its end.
+   * The name of the dead letter at which the run stopped; its step gives the outcome and reason. Empty if the run
+   * finished.
    *
    * @generated from field: string stopped_at = 4;
    */
   stoppedAt: string;
 
   /**
-   * How many letters were looked at.
+   * How many dead letters were scanned.
    *
    * @generated from field: int64 scanned = 5;
    */
   scanned: bigint;
 
   /**
-   * The plan ended before all were looked at, by the limit or in time: go on with next_page_token, or run again.
+   * True if the limit or the time limit ended the scan early. Continue with next_page_token, or repeat the call.
    *
    * @generated from field: bool truncated = 6;
    */
   truncated: boolean;
 
   /**
-   * Where a further plan goes on, after all that were looked at; empty where there are no more, for names, and where the
-   * run stopped (then run again as this was run).
+   * The token that continues after the scanned dead letters. Empty if there are no more, if names was used, or if the
+   * run stopped (then repeat the same request).
    *
    * @generated from field: string next_page_token = 7;
    */
   nextPageToken: string;
 
   /**
-   * It was a dry run.
+   * True if this was a dry run.
    *
    * @generated from field: bool dry_run = 8;
    */
   dryRun: boolean;
 
   /**
-   * Why it stopped, where it did: PRODUCER_UNAVAILABLE (the log did not take a record, or a letter could not be read),
-   * PUBLISH_OUTCOME_UNKNOWN (it is not known whether it did), DATABASE_UNAVAILABLE (it was published, and that could not
-   * be noted: a further run may publish it again), DEADLINE_EXCEEDED (the call's time was used up).
+   * Why the run stopped, if it did:
+   * - PRODUCER_UNAVAILABLE: Kafka did not accept a record, or a dead letter could not be read.
+   * - PUBLISH_OUTCOME_UNKNOWN: a record was sent but not acknowledged.
+   * - DATABASE_UNAVAILABLE: a dead letter could not be locked or marked as replayed. If it was published, a later run
+   *   may publish it again.
+   * - DEADLINE_EXCEEDED: the call's deadline was reached.
    *
    * @generated from field: string stop_reason = 9;
    */
   stopReason: string;
 
   /**
-   * How many records the log refused for their own sake, which the run passed over: their steps say why.
+   * How many records Kafka rejected individually. The run skipped them, and their steps give the reasons.
    *
    * @generated from field: int32 refused = 10;
    */
@@ -676,48 +682,48 @@ export const ReplayDeadLettersResponseSchema: GenMessage<ReplayDeadLettersRespon
   messageDesc(file_weir_admin_v1_dead_letter, 13);
 
 /**
- * What is to be done with one dead letter, and what was.
+ * The plan and outcome for one dead letter.
  *
  * @generated from message weir.admin.v1.ReplayStep
  */
 export type ReplayStep = Message<"weir.admin.v1.ReplayStep"> & {
   /**
-   * The letter.
+   * The dead letter's name.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * What can be done.
+   * The planned action.
    *
    * @generated from field: weir.admin.v1.ReplayAction action = 2;
    */
   action: ReplayAction;
 
   /**
-   * Which replay of the record it is, from 1 on; 0 where it is none.
+   * The number of this replay of the record, starting at 1; 0 if it is not replayed.
    *
    * @generated from field: int32 attempt = 3;
    */
   attempt: number;
 
   /**
-   * Why it is not replayed, or was not published, for a person.
+   * A human-readable reason if it cannot be replayed or was not published.
    *
    * @generated from field: string why = 4;
    */
   why: string;
 
   /**
-   * What was done.
+   * The outcome.
    *
    * @generated from field: weir.admin.v1.ReplayOutcome outcome = 5;
    */
   outcome: ReplayOutcome;
 
   /**
-   * Where the record stands now; of the outcome PUBLISHED alone.
+   * The record's new position. Set only for the outcome PUBLISHED.
    *
    * @generated from field: weir.v1.LogPosition position = 6;
    */
@@ -738,92 +744,92 @@ export const ReplayStepSchema: GenMessage<ReplayStep> = /*@__PURE__*/
  */
 export type Redrive = Message<"weir.admin.v1.Redrive"> & {
   /**
-   * The resource name, "redrives/{id}"; empty for a dry run, which is none.
+   * The resource name, "redrives/{id}"; empty for a dry run.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * How it is.
+   * The state.
    *
    * @generated from field: weir.admin.v1.RedriveState state = 2;
    */
   state: RedriveState;
 
   /**
-   * Which letters it takes, as it was started with, in the filter's canonical form; `now` in it is start_time.
+   * The filter, in canonical form. `now` in it means start_time.
    *
    * @generated from field: string filter = 3;
    */
   filter: string;
 
   /**
-   * Only letters of this reason; all if empty.
+   * Only dead letters with this reason; empty matches all.
    *
    * @generated from field: string reason = 4;
    */
   reason: string;
 
   /**
-   * How many records it publishes a second at most.
+   * The maximum number of records published per second.
    *
    * @generated from field: int32 max_per_second = 5;
    */
   maxPerSecond: number;
 
   /**
-   * It was a dry run: counts say what would be done.
+   * True for a dry run, in which case counts are the expected outcomes.
    *
    * @generated from field: bool dry_run = 6;
    */
   dryRun: boolean;
 
   /**
-   * The letters that it has come past, by what became of them.
+   * The dead letters processed so far, by outcome.
    *
    * @generated from field: weir.admin.v1.RedriveCounts counts = 7;
    */
   counts?: RedriveCounts | undefined;
 
   /**
-   * Who started it: the subject of the token.
+   * The token subject of whoever started it.
    *
    * @generated from field: string started_by = 8;
    */
   startedBy: string;
 
   /**
-   * When it started; it takes the letters that were set aside before.
+   * When it started. It covers the dead letters that existed then.
    *
    * @generated from field: google.protobuf.Timestamp start_time = 9;
    */
   startTime?: Timestamp | undefined;
 
   /**
-   * When it last got on, or was paused or resumed.
+   * When it last made progress, or was paused or resumed.
    *
    * @generated from field: google.protobuf.Timestamp update_time = 10;
    */
   updateTime?: Timestamp | undefined;
 
   /**
-   * When it was completed or cancelled; absent before.
+   * When it was completed or cancelled; absent until then.
    *
    * @generated from field: google.protobuf.Timestamp end_time = 11;
    */
   endTime?: Timestamp | undefined;
 
   /**
-   * Why the last chunk was not done, where it was not, with the name of the letter: it is tried again by itself. Empty where
-   * all goes well.
+   * Why the last chunk failed, with the dead letter's name. The chunk is retried automatically. Empty if there is no
+   * error.
    *
    * @generated from field: string error = 12;
    */
   error: string;
 
   /**
-   * The worker that runs it, or ran it last; empty where none does.
+   * The worker that is running it, or ran it last; empty if there is none.
    *
    * @generated from field: string worker = 13;
    */
@@ -838,20 +844,20 @@ export const RedriveSchema: GenMessage<Redrive> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_dead_letter, 15);
 
 /**
- * Letters by what became of them.
+ * Dead letters counted by outcome.
  *
  * @generated from message weir.admin.v1.RedriveCounts
  */
 export type RedriveCounts = Message<"weir.admin.v1.RedriveCounts"> & {
   /**
-   * Their records are on the log again; in a dry run: they would be.
+   * Their records were published, or would be in a dry run.
    *
    * @generated from field: int64 replayed = 1;
    */
   replayed: bigint;
 
   /**
-   * Their records could not be had.
+   * Their records could not be read.
    *
    * @generated from field: int64 undecodable = 2;
    */
@@ -865,21 +871,21 @@ export type RedriveCounts = Message<"weir.admin.v1.RedriveCounts"> & {
   foreignTopic: bigint;
 
   /**
-   * They had been replayed three times.
+   * Their records had already been replayed three times.
    *
    * @generated from field: int64 budget_exhausted = 4;
    */
   budgetExhausted: bigint;
 
   /**
-   * Their records would be larger than the topic of the events takes. In a dry run 0: that shows only as it is run.
+   * Their records would exceed the size limit of the events topic. Always 0 in a dry run.
    *
    * @generated from field: int64 too_large = 5;
    */
   tooLarge: bigint;
 
   /**
-   * Kafka refused their records for their own sake; the workers' log names each, with the reason. In a dry run 0.
+   * Kafka rejected their records individually. The workers log each name and reason. Always 0 in a dry run.
    *
    * @generated from field: int64 refused = 6;
    */
@@ -900,28 +906,28 @@ export const RedriveCountsSchema: GenMessage<RedriveCounts> = /*@__PURE__*/
  */
 export type StartRedriveRequest = Message<"weir.admin.v1.StartRedriveRequest"> & {
   /**
-   * Which dead letters, as in ListDeadLetters.
+   * A filter, as in ListDeadLetters.
    *
    * @generated from field: string filter = 1;
    */
   filter: string;
 
   /**
-   * Only dead letters of this reason; all if empty.
+   * Only dead letters with this reason; empty matches all.
    *
    * @generated from field: string reason = 2;
    */
   reason: string;
 
   /**
-   * How many records to publish a second at most: 1,000 if 0, at most 100,000.
+   * The maximum number of records to publish per second, up to 100,000. 0 means 1,000.
    *
    * @generated from field: int32 max_per_second = 3;
    */
   maxPerSecond: number;
 
   /**
-   * Count and start nothing. True unless it is said to be false.
+   * Count the dead letters without starting a redrive. Defaults to true.
    *
    * @generated from field: optional bool dry_run = 4;
    */
@@ -936,20 +942,20 @@ export const StartRedriveRequestSchema: GenMessage<StartRedriveRequest> = /*@__P
   messageDesc(file_weir_admin_v1_dead_letter, 17);
 
 /**
- * The answer of StartRedrive.
+ * The response of StartRedrive.
  *
  * @generated from message weir.admin.v1.StartRedriveResponse
  */
 export type StartRedriveResponse = Message<"weir.admin.v1.StartRedriveResponse"> & {
   /**
-   * The redrive that has started; of a dry run what it would do.
+   * The new redrive or, in a dry run, what it would do.
    *
    * @generated from field: weir.admin.v1.Redrive redrive = 1;
    */
   redrive?: Redrive | undefined;
 
   /**
-   * A dry run ended before all letters were counted, in time (WEIR_DEAD_LETTER_SCAN_TIME): there are more.
+   * True if a dry run reached its time limit (WEIR_DEAD_LETTER_SCAN_TIME) before counting every dead letter.
    *
    * @generated from field: bool truncated = 2;
    */
@@ -985,7 +991,7 @@ export const GetRedriveRequestSchema: GenMessage<GetRedriveRequest> = /*@__PURE_
   messageDesc(file_weir_admin_v1_dead_letter, 19);
 
 /**
- * The answer of GetRedrive.
+ * The response of GetRedrive.
  *
  * @generated from message weir.admin.v1.GetRedriveResponse
  */
@@ -1012,14 +1018,14 @@ export const GetRedriveResponseSchema: GenMessage<GetRedriveResponse> = /*@__PUR
  */
 export type ListRedrivesRequest = Message<"weir.admin.v1.ListRedrivesRequest"> & {
   /**
-   * How many redrives at most: 50 if 0, at most 200 (more is taken for 200), and negative is an error.
+   * The maximum number of redrives. 0 means 50, values above 200 are treated as 200, and negative values are rejected.
    *
    * @generated from field: int32 page_size = 1;
    */
   pageSize: number;
 
   /**
-   * Where to go on: next_page_token of the page before.
+   * The next_page_token of the previous page.
    *
    * @generated from field: string page_token = 2;
    */
@@ -1040,14 +1046,14 @@ export const ListRedrivesRequestSchema: GenMessage<ListRedrivesRequest> = /*@__P
  */
 export type ListRedrivesResponse = Message<"weir.admin.v1.ListRedrivesResponse"> & {
   /**
-   * The redrives, those started last first.
+   * The redrives, newest first.
    *
    * @generated from field: repeated weir.admin.v1.Redrive redrives = 1;
    */
   redrives: Redrive[];
 
   /**
-   * For the next page; empty where this one is the last.
+   * The token for the next page; empty on the last page.
    *
    * @generated from field: string next_page_token = 2;
    */
@@ -1083,13 +1089,13 @@ export const PauseRedriveRequestSchema: GenMessage<PauseRedriveRequest> = /*@__P
   messageDesc(file_weir_admin_v1_dead_letter, 23);
 
 /**
- * The answer of PauseRedrive.
+ * The response of PauseRedrive.
  *
  * @generated from message weir.admin.v1.PauseRedriveResponse
  */
 export type PauseRedriveResponse = Message<"weir.admin.v1.PauseRedriveResponse"> & {
   /**
-   * The redrive; the chunk under way may still be counted.
+   * The redrive. Its current chunk may still be added to the counts.
    *
    * @generated from field: weir.admin.v1.Redrive redrive = 1;
    */
@@ -1125,7 +1131,7 @@ export const ResumeRedriveRequestSchema: GenMessage<ResumeRedriveRequest> = /*@_
   messageDesc(file_weir_admin_v1_dead_letter, 25);
 
 /**
- * The answer of ResumeRedrive.
+ * The response of ResumeRedrive.
  *
  * @generated from message weir.admin.v1.ResumeRedriveResponse
  */
@@ -1167,13 +1173,13 @@ export const CancelRedriveRequestSchema: GenMessage<CancelRedriveRequest> = /*@_
   messageDesc(file_weir_admin_v1_dead_letter, 27);
 
 /**
- * The answer of CancelRedrive.
+ * The response of CancelRedrive.
  *
  * @generated from message weir.admin.v1.CancelRedriveResponse
  */
 export type CancelRedriveResponse = Message<"weir.admin.v1.CancelRedriveResponse"> & {
   /**
-   * The redrive; the chunk under way may still be counted.
+   * The redrive. Its current chunk may still be added to the counts.
    *
    * @generated from field: weir.admin.v1.Redrive redrive = 1;
    */
@@ -1188,13 +1194,13 @@ export const CancelRedriveResponseSchema: GenMessage<CancelRedriveResponse> = /*
   messageDesc(file_weir_admin_v1_dead_letter, 28);
 
 /**
- * What can be done with a dead letter.
+ * The planned action for a dead letter.
  *
  * @generated from enum weir.admin.v1.ReplayAction
  */
 export const ReplayAction = {
   /**
-   * Not said.
+   * Not specified.
    *
    * @generated from enum value: REPLAY_ACTION_UNSPECIFIED = 0;
    */
@@ -1208,35 +1214,35 @@ export const ReplayAction = {
   REPLAY: 1,
 
   /**
-   * Its record cannot be had: the letter cannot be read, is no dead letter of Weir's, or has left the dead-letter topic.
+   * Its record is unavailable: the dead letter cannot be decoded, is not Weir's, or has left the dead-letter topic.
    *
    * @generated from enum value: REPLAY_ACTION_UNDECODABLE = 2;
    */
   UNDECODABLE: 2,
 
   /**
-   * Its record came from a topic, or its letter is of a consumer group, that this server does not own.
+   * It belongs to a topic or consumer group that this server does not own.
    *
    * @generated from enum value: REPLAY_ACTION_FOREIGN_TOPIC = 3;
    */
   FOREIGN_TOPIC: 3,
 
   /**
-   * It has been replayed three times: a further replay would fail as those did.
+   * Its record has already been replayed three times, which is the limit.
    *
    * @generated from enum value: REPLAY_ACTION_BUDGET_EXHAUSTED = 4;
    */
   BUDGET_EXHAUSTED: 4,
 
   /**
-   * There is no dead letter of this name. Only of names.
+   * No dead letter has this name. Occurs only with names.
    *
    * @generated from enum value: REPLAY_ACTION_NOT_FOUND = 5;
    */
   NOT_FOUND: 5,
 
   /**
-   * Its record would be larger than the topic of the events takes: it gets headers by a replay.
+   * With the replay headers, its record would exceed the size limit of the events topic.
    *
    * @generated from enum value: REPLAY_ACTION_TOO_LARGE = 6;
    */
@@ -1244,7 +1250,7 @@ export const ReplayAction = {
 } as const;
 
 /**
- * What can be done with a dead letter.
+ * The planned action for a dead letter.
  *
  * @generated from enum weir.admin.v1.ReplayAction
  */
@@ -1257,48 +1263,48 @@ export const ReplayActionSchema: GenEnum<ReplayAction> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_dead_letter, 0);
 
 /**
- * What became of a replay.
+ * The outcome of a replay.
  *
  * @generated from enum weir.admin.v1.ReplayOutcome
  */
 export const ReplayOutcome = {
   /**
-   * Nothing was to be done: a dry run, or another action than REPLAY.
+   * Nothing was attempted, because this is a dry run or the action is not REPLAY.
    *
    * @generated from enum value: REPLAY_OUTCOME_UNSPECIFIED = 0;
    */
   UNSPECIFIED: 0,
 
   /**
-   * Its record is on the log again.
+   * The record was published.
    *
    * @generated from enum value: REPLAY_OUTCOME_PUBLISHED = 1;
    */
   PUBLISHED: 1,
 
   /**
-   * The log did not take it: nothing was published. Where it was for the record's own sake, the run went on.
+   * The record was not published. If the problem was specific to this record, the run continued.
    *
    * @generated from enum value: REPLAY_OUTCOME_REFUSED = 2;
    */
   REFUSED: 2,
 
   /**
-   * It was sent and no acknowledgement was seen: it may be on the log. A repeat is harmless.
+   * The record was sent but not acknowledged, so it may have been published. Retrying is safe.
    *
    * @generated from enum value: REPLAY_OUTCOME_UNKNOWN = 3;
    */
   UNKNOWN: 3,
 
   /**
-   * The run stopped before it.
+   * The run stopped before this step.
    *
    * @generated from enum value: REPLAY_OUTCOME_NOT_REACHED = 4;
    */
   NOT_REACHED: 4,
 
   /**
-   * Another call, or a redrive, has replayed it since it was planned: this run published nothing of it, and went on.
+   * Another call or a redrive replayed it after it was planned. This run skipped it and continued.
    *
    * @generated from enum value: REPLAY_OUTCOME_SUPERSEDED = 5;
    */
@@ -1306,7 +1312,7 @@ export const ReplayOutcome = {
 } as const;
 
 /**
- * What became of a replay.
+ * The outcome of a replay.
  *
  * @generated from enum weir.admin.v1.ReplayOutcome
  */
@@ -1319,34 +1325,34 @@ export const ReplayOutcomeSchema: GenEnum<ReplayOutcome> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_dead_letter, 1);
 
 /**
- * How a redrive is.
+ * The state of a redrive.
  *
  * @generated from enum weir.admin.v1.RedriveState
  */
 export const RedriveState = {
   /**
-   * Not said, and the state of a dry run.
+   * Not specified. Also used for dry runs.
    *
    * @generated from enum value: REDRIVE_STATE_UNSPECIFIED = 0;
    */
   UNSPECIFIED: 0,
 
   /**
-   * A worker runs it, or will soon.
+   * A worker is running it, or will soon.
    *
    * @generated from enum value: REDRIVE_STATE_RUNNING = 1;
    */
   RUNNING: 1,
 
   /**
-   * It waits to be resumed.
+   * It is waiting to be resumed.
    *
    * @generated from enum value: REDRIVE_STATE_PAUSED = 2;
    */
   PAUSED: 2,
 
   /**
-   * All its letters were come past.
+   * All its dead letters have been processed.
    *
    * @generated from enum value: REDRIVE_STATE_COMPLETED = 3;
    */
@@ -1361,7 +1367,7 @@ export const RedriveState = {
 } as const;
 
 /**
- * How a redrive is.
+ * The state of a redrive.
  *
  * @generated from enum weir.admin.v1.RedriveState
  */
@@ -1374,16 +1380,18 @@ export const RedriveStateSchema: GenEnum<RedriveState> = /*@__PURE__*/
   enumDesc(file_weir_admin_v1_dead_letter, 2);
 
 /**
- * What could not be stored: how much of it there is, what it is, why, and its way back onto the log.
+ * Counts, inspects and replays records that could not be stored.
  *
- * A record of the log that can never be stored becomes a dead letter: it stands whole in the dead-letter topic, and
- * nothing waits for it. PostgreSQL holds an index of the dead letters, written in one transaction with the batch that
- * passed the record, by which they are counted and listed. A replay publishes the record again and leaves the letter
- * where it is. Dead letters are those of the consumer group that this server is configured with (WEIR_PERSIST_GROUP).
+ * A record that can never be stored becomes a dead letter: it is copied in full to the dead-letter topic and does not
+ * block later records. PostgreSQL holds an index for counting and listing dead letters, written in the same transaction
+ * as the record's batch. A replay publishes the record again and keeps the dead letter. This service covers the
+ * consumer group set in WEIR_PERSIST_GROUP.
  *
- * Errors of every method: INVALID_ARGUMENT with every fault by field; UNAVAILABLE with RetryInfo where PostgreSQL is
- * away (DATABASE_UNAVAILABLE) and where as many calls run and wait as may (ADMIN_CAPACITY); DEADLINE_EXCEEDED where a read
- * of the index takes longer than WEIR_ADMIN_STATEMENT_TIMEOUT (QUERY_TIMEOUT).
+ * Errors for every method:
+ * - INVALID_ARGUMENT with a violation for each invalid field.
+ * - UNAVAILABLE with RetryInfo if PostgreSQL is unavailable (DATABASE_UNAVAILABLE) or there are too many concurrent
+ *   calls (ADMIN_CAPACITY).
+ * - DEADLINE_EXCEEDED (QUERY_TIMEOUT) if a query exceeds WEIR_ADMIN_STATEMENT_TIMEOUT.
  *
  * @generated from service weir.admin.v1.DeadLetterAdminService
  */
@@ -1391,8 +1399,7 @@ export const DeadLetterAdminService: GenService<{
   /**
    * Counts the dead letters.
    *
-   * Errors: NOT_FOUND (DEAD_LETTER_NOT_FOUND) for a topic that is not the one of the events and of which there is no
-   * dead letter.
+   * Errors: NOT_FOUND (DEAD_LETTER_NOT_FOUND) if the topic is not the events topic and has no dead letters.
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.GetDeadLetterDepth
    */
@@ -1402,15 +1409,17 @@ export const DeadLetterAdminService: GenService<{
     output: typeof GetDeadLetterDepthResponseSchema;
   },
   /**
-   * Lists dead letters, those set aside last first, a page at a time, without their records. What others wrote to the
-   * dead-letter topic, and what cannot be read there, is listed among them, with a foreign origin.
+   * Lists dead letters, newest first, without their records. Records that other producers wrote to the dead-letter
+   * topic, or that cannot be decoded, are listed with a foreign origin.
    *
-   * A page is bounded in time (WEIR_DEAD_LETTER_SCAN_TIME, 5 s): where few of many letters match, it may come with fewer
-   * than page_size, or none, and still have a next_page_token. scanned and truncated say so.
+   * Each page has a time limit (WEIR_DEAD_LETTER_SCAN_TIME, 5 s by default). If few dead letters match, a page can be
+   * short or empty and still have a next_page_token; see scanned and truncated.
    *
-   * Errors: INVALID_ARGUMENT for a negative page_size, a reason that no dead letter can have, a page_token that is none
-   * or belongs to another filter or reason (INVALID_PAGE_TOKEN), and a filter that is none or asks for a field that the index
-   * does not have (INVALID_FILTER, each fault with its position).
+   * Errors: INVALID_ARGUMENT for
+   * - a negative page_size or an unknown reason;
+   * - a page_token that is invalid or belongs to a different filter or reason (INVALID_PAGE_TOKEN);
+   * - a filter that is invalid or uses a field that is not indexed (INVALID_FILTER, with the position of each
+   *   violation).
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.ListDeadLetters
    */
@@ -1420,12 +1429,13 @@ export const DeadLetterAdminService: GenService<{
     output: typeof ListDeadLettersResponseSchema;
   },
   /**
-   * Gives one dead letter with its record, byte for byte, read from the dead-letter topic.
+   * Returns one dead letter with its exact record, read from the dead-letter topic.
    *
-   * Errors: INVALID_ARGUMENT (INVALID_NAME) for what is no name; NOT_FOUND (DEAD_LETTER_NOT_FOUND) where there is no
-   * such letter, or where the index knows it and the topic has it no longer: the metadata of the error then have what
-   * the index knows (reason, time, attempt, replays and the letter's place). UNAVAILABLE (KAFKA_UNAVAILABLE) where the
-   * brokers are away.
+   * Errors:
+   * - INVALID_ARGUMENT (INVALID_NAME) for an invalid name.
+   * - NOT_FOUND (DEAD_LETTER_NOT_FOUND) if it does not exist, or is indexed but no longer in the topic. In the second
+   *   case the error metadata has its reason, time, attempt, replays and position.
+   * - UNAVAILABLE (KAFKA_UNAVAILABLE) if Kafka is unavailable.
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.GetDeadLetter
    */
@@ -1435,27 +1445,28 @@ export const DeadLetterAdminService: GenService<{
     output: typeof GetDeadLetterResponseSchema;
   },
   /**
-   * Publishes records of dead letters again, onto the topic of the events: the original bytes, key and headers, with
-   * the headers weir-replay-attempt (which replay of the record it is) and weir-replay-of (the letter's name), and with
-   * weir-accept-time where it had none. It is a plan unless dry_run is false: without it nothing is published, and the
-   * answer says what would be done with each letter.
+   * Republishes the records of dead letters to the events topic with their original key, value and headers. It adds the
+   * headers weir-replay-attempt (the replay's number), weir-replay-of (the dead letter's name) and, if missing,
+   * weir-accept-time. By default this is a dry run, which publishes nothing and returns the plan. Set dry_run to false
+   * to execute it.
    *
-   * Either the letters that are named, all or none; or those that filter and reason choose and that were never replayed,
-   * the oldest first. Each is published after the one before was acknowledged, those of one partition in the order of the
-   * log. One that the log refuses for its own sake is passed over. Where the log takes none, it stops and says where: run it
-   * again to go on. A record that fails again becomes a new dead letter with a higher attempt. A record whose event was
-   * stored by now is a repeat, and is stored once.
+   * It replays either the named dead letters (all or none), or those that match filter and reason and were never
+   * replayed, oldest first. Records are published one at a time, in offset order within each partition. A record that
+   * Kafka rejects individually is skipped. If Kafka accepts nothing, the run stops and reports where; repeat the call
+   * to continue. A record that fails again becomes a new dead letter with a higher attempt. If its event has been
+   * stored in the meantime, it counts as a duplicate.
    *
-   * Several calls at a time, and a redrive beside them, publish each letter once: each sees what the one before did.
+   * Concurrent calls and redrives publish each dead letter only once.
    *
-   * Every call is in the audit (AuditService), dry runs and refused ones too, but for those without the scope and those whose
-   * request cannot be read.
+   * Every call is recorded by AuditService, including dry runs and rejected calls, unless it lacks the scope or cannot
+   * be decoded.
    *
-   * Errors: FAILED_PRECONDITION (REPLAY_SET_UNSATISFIABLE) where dry_run is false and one of the named letters cannot be
-   * replayed: every such name is told with its reason, as far as an error has room (a dry run tells all), and nothing
-   * was published. INVALID_ARGUMENT for names together with a filter, a reason, a limit or a page_token, more than 200 names,
-   * a name that is none, a negative limit, and as in ListDeadLetters. UNAVAILABLE (KAFKA_UNAVAILABLE, DATABASE_UNAVAILABLE):
-   * nothing was published. Once something was published, an answer says how far it came, not an error.
+   * Errors are returned only if nothing was published. After that, the response reports how far the run got.
+   * - FAILED_PRECONDITION (REPLAY_SET_UNSATISFIABLE) if dry_run is false and a named dead letter cannot be replayed.
+   *   The error lists as many such names and reasons as fit; a dry run lists all.
+   * - INVALID_ARGUMENT if names is combined with filter, reason, limit or page_token; for more than 200 names, an
+   *   invalid name or a negative limit; and as for ListDeadLetters.
+   * - UNAVAILABLE (KAFKA_UNAVAILABLE, DATABASE_UNAVAILABLE).
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.ReplayDeadLetters
    */
@@ -1465,20 +1476,20 @@ export const DeadLetterAdminService: GenService<{
     output: typeof ReplayDeadLettersResponseSchema;
   },
   /**
-   * Starts a redrive: a replay of all the letters that filter and reason choose and that were never replayed, however many
-   * there are. It is a plan unless dry_run is false: then nothing is started, and the answer counts what would become of
-   * the letters, by what the index knows. (A letter that has left the dead-letter topic, or cannot be read there, shows
-   * only as it is run.)
+   * Starts a redrive: a background replay of every dead letter that matches filter and reason and was never replayed.
+   * By default this is a dry run, which starts nothing and counts the expected outcomes from the index. Dead letters
+   * that have left the topic or cannot be decoded are found only in a real run. Set dry_run to false to start it.
    *
-   * A redrive is run by the workers (role redrive), one of them at a time, the oldest letter first, as ReplayDeadLetters
-   * does it, but in chunks of at most 1,000. It takes the letters that were set aside before it started. It goes on where it
-   * was after the death of a worker: then a chunk may be on the log twice, and each event of it is stored once. Where Kafka
-   * takes no records, or does not answer, it waits and tries again (1 to 30 s; error says why, and names the letter). A record
-   * that is refused for its own sake is counted and passed over.
+   * One worker with the redrive role runs it at a time, oldest first, like ReplayDeadLetters but in chunks of up to
+   * 1,000. It covers the dead letters that existed when it started. If the worker dies, another resumes it; one chunk
+   * may then be published twice, but each event is stored once. If Kafka is unavailable or accepts nothing, the redrive
+   * retries every 1 to 30 s, and Redrive.error gives the reason and the dead letter. A record that Kafka rejects
+   * individually is counted and skipped.
    *
-   * Errors: FAILED_PRECONDITION (REDRIVE_OPEN, with the name of the other one in the metadata) where dry_run is false and
-   * another redrive of the group has not ended. INVALID_ARGUMENT for a negative max_per_second, or one above 100,000, and as
-   * in ListDeadLetters.
+   * Errors:
+   * - FAILED_PRECONDITION (REDRIVE_OPEN) if dry_run is false and the group has another open redrive, which the metadata
+   *   names.
+   * - INVALID_ARGUMENT if max_per_second is negative or above 100,000, and as for ListDeadLetters.
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.StartRedrive
    */
@@ -1488,9 +1499,9 @@ export const DeadLetterAdminService: GenService<{
     output: typeof StartRedriveResponseSchema;
   },
   /**
-   * Gives one redrive, as it is at the moment.
+   * Returns the current state of a redrive.
    *
-   * Errors: INVALID_ARGUMENT (INVALID_NAME) for what is no name; NOT_FOUND (REDRIVE_NOT_FOUND).
+   * Errors: INVALID_ARGUMENT (INVALID_NAME) for an invalid name; NOT_FOUND (REDRIVE_NOT_FOUND).
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.GetRedrive
    */
@@ -1500,9 +1511,9 @@ export const DeadLetterAdminService: GenService<{
     output: typeof GetRedriveResponseSchema;
   },
   /**
-   * Lists the redrives, those started last first, a page at a time.
+   * Lists redrives, newest first.
    *
-   * Errors: INVALID_ARGUMENT for a negative page_size and for a page_token that is none (INVALID_PAGE_TOKEN).
+   * Errors: INVALID_ARGUMENT for a negative page_size or an invalid page_token (INVALID_PAGE_TOKEN).
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.ListRedrives
    */
@@ -1512,10 +1523,9 @@ export const DeadLetterAdminService: GenService<{
     output: typeof ListRedrivesResponseSchema;
   },
   /**
-   * Pauses a redrive: it stops after the chunk that is under way, and stays where it is until it is resumed. One that is
-   * paused stays so.
+   * Pauses a redrive after its current chunk. Pausing a paused redrive has no effect.
    *
-   * Errors: as GetRedrive; FAILED_PRECONDITION (REDRIVE_ENDED) where it is completed or cancelled.
+   * Errors: as for GetRedrive; FAILED_PRECONDITION (REDRIVE_ENDED) if it is completed or cancelled.
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.PauseRedrive
    */
@@ -1525,9 +1535,9 @@ export const DeadLetterAdminService: GenService<{
     output: typeof PauseRedriveResponseSchema;
   },
   /**
-   * Resumes a redrive that was paused, from where it is. One that waits after a failure is tried again at once.
+   * Resumes a paused redrive. A redrive that is waiting after a failure is retried immediately.
    *
-   * Errors: as PauseRedrive.
+   * Errors: as for PauseRedrive.
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.ResumeRedrive
    */
@@ -1537,10 +1547,9 @@ export const DeadLetterAdminService: GenService<{
     output: typeof ResumeRedriveResponseSchema;
   },
   /**
-   * Cancels a redrive for good, after the chunk that is under way: what was replayed stays so. One that is cancelled stays
-   * so.
+   * Cancels a redrive permanently after its current chunk. Replays are not undone. Cancelling it again has no effect.
    *
-   * Errors: as GetRedrive; FAILED_PRECONDITION (REDRIVE_ENDED) where it is completed.
+   * Errors: as for GetRedrive; FAILED_PRECONDITION (REDRIVE_ENDED) if it is completed.
    *
    * @generated from rpc weir.admin.v1.DeadLetterAdminService.CancelRedrive
    */
