@@ -1,5 +1,5 @@
 import { createEvaluator } from "#core/filter/evaluate.ts";
-import { examine } from "#core/filter/examine.ts.keep";
+import { examine } from "#core/filter/examine.ts";
 import { MAX_FILTER_BYTES, parseFilter } from "#core/filter/parse.ts";
 import { createGlob } from "#core/filter/strings.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";

@@ -5,7 +5,7 @@ import { INCOMPLETE_TERM, termsOf } from "../search/terms.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 import { createEvaluator } from "./evaluate.ts";
 import { filterOf, matches, NOW, type Sketch, stored } from "../testing/event-sketch.ts";
-import { examine } from "./examine.ts.keep";
+import { examine } from "./examine.ts";
 
 const payload = (data: string): Sketch => ({ data });
 

@@ -1,7 +1,7 @@
 import { INCOMPLETE_TERM } from "../search/terms.ts";
 import { cheapestFirst } from "./cost.ts";
 import { decimalOf } from "./decimal.ts";
-import { type ExaminedEvent, type JsonNode } from "./examine.ts.keep";
+import { type ExaminedEvent, type JsonNode } from "./examine.ts";
 import { fullTextOf } from "./full-text.ts";
 import { HOLDS, nodeTest, numberOf, someAt } from "./nodes.ts";
 import { createFinder, createGlob } from "./strings.ts";

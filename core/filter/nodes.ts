@@ -1,6 +1,6 @@
 import { ANY_ELEMENT } from "../search/terms.ts";
 import { compareDecimals, type Decimal, decimalOf, isDecimal } from "./decimal.ts";
-import { type JsonNode } from "./examine.ts.keep";
+import { type JsonNode } from "./examine.ts";
 import { compareStrings } from "./strings.ts";
 import { type Comparison, type NumberValue, type Operator, type Segment } from "./tree.ts";
 

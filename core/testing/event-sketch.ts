@@ -2,7 +2,7 @@ import { type CloudEvent, type StoredEvent } from "../event.ts";
 import { parseTimestamp } from "../encoding/timestamp.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 import { createEvaluator } from "../filter/evaluate.ts";
-import { examine } from "../filter/examine.ts.keep";
+import { examine } from "../filter/examine.ts";
 import { parseFilter } from "../filter/parse.ts";
 import { type Filter } from "../filter/tree.ts";
 

@@ -1,6 +1,6 @@
 import { toBinary } from "@bufbuild/protobuf";
 import { type Evaluator } from "#core/filter/evaluate.ts";
-import { examine, type ExaminedEvent } from "#core/filter/examine.ts.keep";
+import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { type LogEvent, type LogStretch } from "#postgres/log/reader.ts";

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
-import { examine } from "#core/filter/examine.ts.keep";
+import { examine } from "#core/filter/examine.ts";
 import { MAX_FILTER_BYTES, parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { type Filter } from "#core/filter/tree.ts";

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 
 import { decodeBatchJson } from "#core/cloudevents/batch-json.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
-import { type ExaminedEvent, examine } from "#core/filter/examine.ts.keep";
+import { type ExaminedEvent, examine } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { printFilter } from "#core/filter/print.ts";
 

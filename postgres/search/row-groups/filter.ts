@@ -1,4 +1,4 @@
-import { type ExaminedEvent } from "#core/filter/examine.ts.keep";
+import { type ExaminedEvent } from "#core/filter/examine.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { fullTextOf } from "#core/filter/full-text.ts";
 import { microsOf } from "#core/filter/time-bounds.ts";

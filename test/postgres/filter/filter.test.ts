@@ -4,7 +4,7 @@ import { beforeAll, expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
-import { examine, type ExaminedEvent } from "#core/filter/examine.ts.keep";
+import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { insertEvents } from "#postgres/persist/events.ts";
 import { compileFilter } from "#postgres/filter/compile.ts";

@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
-import { examine, type ExaminedEvent } from "#core/filter/examine.ts.keep";
+import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { type Field, type Filter } from "#core/filter/tree.ts";
 import { withoutField } from "#core/filter/without-field.ts";

@@ -4,7 +4,7 @@ import { beforeAll, expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
-import { examine } from "#core/filter/examine.ts.keep";
+import { examine } from "#core/filter/examine.ts";
 import { insertEvents, occurredAt } from "#postgres/persist/events.ts";
 import { facetEvents } from "#postgres/search/facets.ts";
 import { ensureMonthlyPartition } from "#postgres/schema/partitions.ts";

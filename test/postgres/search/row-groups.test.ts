@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
-import { examine, type ExaminedEvent } from "#core/filter/examine.ts.keep";
+import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { filterOf, type Sketch, stored } from "#core/testing/event-sketch.ts";
-import { examine } from "#core/filter/examine.ts.keep";
+import { examine } from "#core/filter/examine.ts";
 import { printFilter } from "#core/filter/print.ts";
 import { searchablePayload } from "#core/search/searchable.ts";
 import { MAX_TERMS_BYTES } from "#core/search/terms.ts";

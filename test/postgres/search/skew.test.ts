@@ -4,7 +4,7 @@ import { beforeAll, expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
-import { examine } from "#core/filter/examine.ts.keep";
+import { examine } from "#core/filter/examine.ts";
 import { insertEvents, occurredAt } from "#postgres/persist/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type EventOrder, SEARCH_SETTINGS, searchEvents } from "#postgres/search/search.ts";
