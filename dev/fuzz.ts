@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 
 const SUITES: Readonly<Record<string, string>> = {
   requests: "test/server/fuzz/requests.slow.test.ts",
-  filter: "test/core/filter-hostile.test.ts",
+  filter: "test/core/filter-fuzz.unit.test.ts",
 };
 
 const suite = SUITES[process.argv[2] ?? "requests"];

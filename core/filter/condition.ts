@@ -1,6 +1,6 @@
 import { quote } from "../violations.ts";
 import { ANY_ELEMENT, MAX_PATH } from "../search/terms.ts";
-import { type Scan, type Written } from "./scanner.ts";
+import { type Scanner, type Literal } from "./scanner.ts";
 import {
   type Condition,
   type DataField,
@@ -11,86 +11,89 @@ import {
   type StringField,
   type TagsField,
 } from "./tree.ts";
-import { isNumeric, meantNumber, numberValue, plainText, severityValue, timeValue } from "./values.ts";
+import { isNumeric, suggestNumber, numberValue, plainText, severityValue, timeValue } from "./values.ts";
 
 /** An operator as written in a filter; `:` means "has". */
-export type WrittenOperator = Operator | "!=" | ":";
+export type SourceOperator = Operator | "!=" | ":";
 
 /** The parts of a condition that ends at the scanner's current position. */
-export interface Parts {
+export interface ConditionParts {
   readonly position: number;
   readonly field: Field;
-  readonly op: WrittenOperator;
-  readonly value: Written;
+  readonly op: SourceOperator;
+  readonly value: Literal;
 }
 
 /** Builds the filter tree for a condition. Reports an error and returns undefined if the condition is invalid. */
-export function filterOf(scan: Scan, { position, field, op, value }: Parts): Filter | undefined {
+export function filterOf(
+  scanner: Scanner,
+  { position, field, op, value }: ConditionParts,
+): Filter | undefined {
   if (op === ":" && !value.isQuoted && plainText(value) === "*") return { kind: "present", field };
   if (field.kind === "tags" && op !== ":") {
-    const has = `tags:${scan.text.slice(value.position, scan.at)}`;
+    const has = `tags:${scanner.text.slice(value.position, scanner.at)}`;
     const suggestion = op === "=" ? has : op === "!=" ? `NOT ${has}` : undefined;
-    scan.fault(position, 'The tags field is a list, so it only supports the ":" operator.', {
+    scanner.report(position, 'The tags field is a list, so it only supports the ":" operator.', {
       expected: "tags:VALUE",
       ...(suggestion !== undefined && { suggestion }),
     });
     return undefined;
   }
-  if (field.kind === "data" && op === ":") return hasFilter(scan, position, field, value);
-  const condition = conditionOf(scan, field, op === "!=" || op === ":" ? "=" : op, value);
+  if (field.kind === "data" && op === ":") return hasFilter(scanner, position, field, value);
+  const condition = conditionOf(scanner, field, op === "!=" || op === ":" ? "=" : op, value);
   return op === "!=" && condition !== undefined ? { kind: "not", of: condition } : condition;
 }
 
 /** Expands `data.PATH:VALUE`, which matches the value at the path or any element of an array at the path. */
-function hasFilter(scan: Scan, position: number, field: DataField, value: Written): Filter | undefined {
+function hasFilter(scanner: Scanner, position: number, field: DataField, value: Literal): Filter | undefined {
   if (field.path.length === MAX_PATH) {
     const metadata = { limit: String(MAX_PATH), actual: String(MAX_PATH + 1), unit: "segments" };
-    scan.fault(
+    scanner.report(
       position,
       `The ":" operator adds an array segment, which exceeds the limit of ${MAX_PATH} path segments. Use "=" instead.`,
       metadata,
     );
     return undefined;
   }
-  const own = conditionOf(scan, field, "=", value);
-  if (own === undefined || own.kind === "text") return undefined;
-  const inside: DataField = { kind: "data", path: [...field.path, ANY_ELEMENT] };
-  return { kind: "or", of: [own, { ...own, field: inside } as Condition] };
+  const direct = conditionOf(scanner, field, "=", value);
+  if (direct === undefined || direct.kind === "text") return undefined;
+  const elements: DataField = { kind: "data", path: [...field.path, ANY_ELEMENT] };
+  return { kind: "or", of: [direct, { ...direct, field: elements } as Condition] };
 }
 
-function conditionOf(scan: Scan, field: Field, op: Operator, value: Written): Condition | undefined {
+function conditionOf(scanner: Scanner, field: Field, op: Operator, value: Literal): Condition | undefined {
   switch (field.kind) {
     case "time": {
-      const time = timeValue(scan, value);
+      const time = timeValue(scanner, value);
       return time && { kind: "compare", field, op, value: time };
     }
     case "severity": {
-      const severity = severityValue(scan, value);
+      const severity = severityValue(scanner, value);
       return severity && { kind: "compare", field, op, value: severity };
     }
     case "position": {
-      if (!isNumeric(value)) return wrongPosition(scan, field.name, value);
-      const number = numberValue(scan, value);
+      if (!isNumeric(value)) return reportNonNumeric(scanner, field.name, value);
+      const number = numberValue(scanner, value);
       return number && { kind: "compare", field, op, value: number };
     }
     case "data":
       return value.isQuoted
-        ? stringCondition(scan, field, op, value)
-        : bareDataCondition(scan, field, op, value);
+        ? stringCondition(scanner, field, op, value)
+        : bareDataCondition(scanner, field, op, value);
     case "extension": {
-      if (!isNumeric(value)) return stringCondition(scan, field, op, value);
-      const number = numberValue(scan, value);
+      if (!isNumeric(value)) return stringCondition(scanner, field, op, value);
+      const number = numberValue(scanner, value);
       return number && { kind: "compare", field, op, value: number };
     }
     default:
-      return stringCondition(scan, field, op, value);
+      return stringCondition(scanner, field, op, value);
   }
 }
 
-function wrongPosition(scan: Scan, name: string, value: Written): undefined {
+function reportNonNumeric(scanner: Scanner, name: string, value: Literal): undefined {
   const text = plainText(value);
   const isQuotedNumber = isNumeric({ ...value, isQuoted: false });
-  scan.fault(
+  scanner.report(
     value.position,
     `The ${name} field takes a number, not ${isQuotedNumber ? "the string " : ""}${quote(text)}.`,
     {
@@ -104,20 +107,20 @@ const CONSTANTS: Readonly<Record<string, boolean | null>> = { true: true, false:
 
 /** An unquoted value is a number, true, false or null if it parses as one, and a string otherwise. */
 function bareDataCondition(
-  scan: Scan,
+  scanner: Scanner,
   field: DataField,
   op: Operator,
-  value: Written,
+  value: Literal,
 ): Condition | undefined {
   if (isNumeric(value)) {
-    const number = numberValue(scan, value);
+    const number = numberValue(scanner, value);
     return number && { kind: "compare", field, op, value: number };
   }
   const text = plainText(value);
   const name = text.toLowerCase();
-  if (!Object.hasOwn(CONSTANTS, name)) return stringCondition(scan, field, op, value);
+  if (!Object.hasOwn(CONSTANTS, name)) return stringCondition(scanner, field, op, value);
   if (text !== name) {
-    scan.fault(value.position, `Write ${quote(text)} in lower case, or quote it to match a string.`, {
+    scanner.report(value.position, `Write ${quote(text)} in lower case, or quote it to match a string.`, {
       expected: "true, false, null or a quoted string",
       suggestion: name,
     });
@@ -125,21 +128,25 @@ function bareDataCondition(
   }
   if (op === "=")
     return { kind: "compare", field, op, value: { kind: "constant", value: CONSTANTS[name] ?? null } };
-  scan.fault(value.position, `The value ${name} cannot be compared with <, <=, > or >=. Use "=" or "!=".`, {
-    expected: "a number or a string",
-  });
+  scanner.report(
+    value.position,
+    `The value ${name} cannot be compared with <, <=, > or >=. Use "=" or "!=".`,
+    {
+      expected: "a number or a string",
+    },
+  );
   return undefined;
 }
 
 function stringCondition(
-  scan: Scan,
+  scanner: Scanner,
   field: StringField | ExtensionField | DataField | TagsField,
   op: Operator,
-  value: Written,
+  value: Literal,
 ): Condition | undefined {
   if (value.runs.length > 1) {
     if (op === "=") return { kind: "glob", field, runs: value.runs };
-    scan.fault(
+    scanner.report(
       value.position,
       String.raw`Wildcards only work with "=", "!=" and ":". For a literal asterisk, write \* inside quotes.`,
       {
@@ -148,8 +155,9 @@ function stringCondition(
     );
     return undefined;
   }
-  const mayBeOther = field.kind === "data" || field.kind === "extension";
-  if (mayBeOther && op !== "=" && !value.isQuoted && isMistaken(scan, value)) return undefined;
+  const isDynamicallyTyped = field.kind === "data" || field.kind === "extension";
+  if (isDynamicallyTyped && op !== "=" && !value.isQuoted && reportIfMistyped(scanner, value))
+    return undefined;
   const string = { kind: "string", text: plainText(value) } as const;
   if (field.kind === "tags") return { kind: "compare", field, op: "=", value: string };
   return { kind: "compare", field, op, value: string } as Condition;
@@ -159,11 +167,11 @@ function stringCondition(
  * Reports a value that looks like a number or a relative time but would be compared as a string. The results would be
  * misleading: no number would match, and timestamps would all sort before "now".
  */
-function isMistaken(scan: Scan, value: Written): boolean {
+function reportIfMistyped(scanner: Scanner, value: Literal): boolean {
   const text = plainText(value);
-  const number = meantNumber(text);
+  const number = suggestNumber(text);
   if (number !== undefined)
-    scan.fault(
+    scanner.report(
       value.position,
       `${quote(text)} is not a valid JSON number. Quote it to compare it as a string.`,
       {
@@ -172,7 +180,7 @@ function isMistaken(scan: Scan, value: Written): boolean {
       },
     );
   else if (/^now(?:[+-]|$)/i.test(text))
-    scan.fault(
+    scanner.report(
       value.position,
       `Relative times such as ${quote(text)} only work with time and receive_time. Use a timestamp in the format that the events use, such as "2026-11-01T09:30:00Z".`,
       { expected: "a quoted RFC 3339 timestamp or another quoted string" },

@@ -37,12 +37,12 @@ test("a payload is decoded at most once for all filters, and only if needed", ()
   });
   const examined = examine(event, termsOf(stored(payload('{"s":"declined"}')).event));
   decoded = 0;
-  const ask = (text: string): boolean => createEvaluator(filterOf(text))(examined, NOW);
-  expect(ask("data.a = 1 type = other")).toBe(false);
-  expect(ask("declined")).toBe(true);
+  const evaluate = (text: string): boolean => createEvaluator(filterOf(text))(examined, NOW);
+  expect(evaluate("data.a = 1 type = other")).toBe(false);
+  expect(evaluate("declined")).toBe(true);
   expect(decoded).toBe(0);
   for (const text of ["data.a = 1", "data.s = declined", '"declined"', '"declined" OR data.a > 5'])
-    expect(ask(text)).toBe(true);
+    expect(evaluate(text)).toBe(true);
   expect(decoded).toBe(1);
 });
 

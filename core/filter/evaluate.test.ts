@@ -299,11 +299,11 @@ describe.each<readonly [string, Sketch, readonly string[], readonly string[]]>([
     ],
   ],
   ["no filter", {}, ["", "  "], ["type = other"]],
-])("%s", (_, event, those, others) => {
-  test.each([...those])("%s", (text) => {
+])("%s", (_, event, matching, nonMatching) => {
+  test.each([...matching])("%s", (text) => {
     expect(matches(text, event)).toBe(true);
   });
-  test.each([...others])("not: %s", (text) => {
+  test.each([...nonMatching])("not: %s", (text) => {
     expect(matches(text, event)).toBe(false);
   });
 });

@@ -3,7 +3,7 @@ import { cheapestFirst } from "./cost.ts";
 import { decimalOf } from "./decimal.ts";
 import { type ExaminedEvent, type JsonNode } from "./examine.ts";
 import { fullTextOf } from "./full-text.ts";
-import { HOLDS, nodeTest, numberOf, someAt } from "./nodes.ts";
+import { SATISFIES, nodeTest, numberOf, someAt } from "./nodes.ts";
 import { createFinder, createGlob } from "./strings.ts";
 import { microsOf } from "./time-bounds.ts";
 import {
@@ -63,9 +63,9 @@ function textEvaluator(text: string): Evaluator {
   const { terms, folded, isPlainWord } = fullTextOf(text);
   const find = createFinder(folded);
   return (event) => {
-    const held = event.terms();
-    if (!held.has(INCOMPLETE_TERM)) {
-      if (!terms.every((term) => held.has(term))) return false;
+    const actual = event.terms();
+    if (!actual.has(INCOMPLETE_TERM)) {
+      if (!terms.every((term) => actual.has(term))) return false;
       if (isPlainWord) return true;
     }
     return find(event.foldedTexts(), 0) >= 0;
@@ -129,18 +129,18 @@ function comparisonEvaluator({ field, op, value }: Comparison): Evaluator {
 
 function timeEvaluator({ name }: TimeField, op: Operator, value: Comparison["value"]): Evaluator {
   if (value.kind !== "time" && value.kind !== "now") return () => false;
-  const holds = HOLDS[op];
+  const satisfies = SATISFIES[op];
   return (event, now) => {
-    const held = name === "time" ? event.time() : event.receiveTime();
-    const asked = microsOf(value, Math.floor(now));
-    return holds(held < asked ? -1 : held > asked ? 1 : 0);
+    const actual = name === "time" ? event.time() : event.receiveTime();
+    const operand = microsOf(value, Math.floor(now));
+    return satisfies(actual < operand ? -1 : actual > operand ? 1 : 0);
   };
 }
 
 function severityEvaluator(op: Operator, value: Comparison["value"]): Evaluator {
   if (value.kind !== "severity") return () => false;
   const { low, high } = value;
-  const holds: Readonly<Record<Operator, (severity: number) => boolean>> = {
+  const satisfies: Readonly<Record<Operator, (severity: number) => boolean>> = {
     "=": (severity) => severity >= low && severity <= high,
     "<": (severity) => severity < low,
     "<=": (severity) => severity <= high,
@@ -149,7 +149,7 @@ function severityEvaluator(op: Operator, value: Comparison["value"]): Evaluator 
   };
   return (event) => {
     const severity = event.severity();
-    return severity !== undefined && holds[op](severity);
+    return severity !== undefined && satisfies[op](severity);
   };
 }
 

@@ -67,9 +67,9 @@ export function examine(stored: StoredEvent, terms?: readonly number[]): Examine
   };
 }
 
-function lazily<T>(make: () => T): () => T {
-  let made: { readonly value: T } | undefined;
-  return () => (made ??= { value: make() }).value;
+function lazily<T>(compute: () => T): () => T {
+  let cached: { readonly value: T } | undefined;
+  return () => (cached ??= { value: compute() }).value;
 }
 
 // Doubles keep decimals of up to 15 digits distinct and in order. The pattern is first run on the whole payload,

@@ -5,7 +5,7 @@ import { compareStrings } from "./strings.ts";
 import { type Comparison, type NumberValue, type Operator, type Segment } from "./tree.ts";
 
 /** For each operator, whether a three-way comparison result (negative, 0 or positive) satisfies it. */
-export const HOLDS: Readonly<Record<Operator, (order: number) => boolean>> = {
+export const SATISFIES: Readonly<Record<Operator, (order: number) => boolean>> = {
   "=": (order) => order === 0,
   "<": (order) => order < 0,
   "<=": (order) => order <= 0,
@@ -15,14 +15,14 @@ export const HOLDS: Readonly<Record<Operator, (order: number) => boolean>> = {
 
 /** Builds a test for `node op value`. A node of a different type never passes. */
 export function nodeTest(op: Operator, value: Comparison["value"]): (node: JsonNode | undefined) => boolean {
-  const holds = HOLDS[op];
+  const satisfies = SATISFIES[op];
   switch (value.kind) {
     case "string":
       if (op === "=") return (node) => node === value.text;
-      return (node) => typeof node === "string" && holds(compareStrings(node, value.text));
+      return (node) => typeof node === "string" && satisfies(compareStrings(node, value.text));
     case "number": {
-      const order = orderTo(value);
-      return (node) => isNumber(node) && holds(order(node));
+      const order = comparerFor(value);
+      return (node) => isNumber(node) && satisfies(order(node));
     }
     case "constant":
       return (node) => node === value.value;
@@ -36,7 +36,7 @@ function isNumber(node: JsonNode | undefined): node is number | Decimal {
 }
 
 /** Builds an exact three-way comparison of a node with the given number. */
-function orderTo({ decimal }: NumberValue): (node: number | Decimal) => number {
+function comparerFor({ decimal }: NumberValue): (node: number | Decimal) => number {
   const exact = decimalOf(decimal);
   if (exact === undefined) return () => Number.NaN;
   // Plain numbers in a payload are exact, and so is a double of up to 15 digits, so they can be compared directly.

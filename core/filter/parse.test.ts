@@ -5,7 +5,7 @@ import { ANY_ELEMENT } from "../search/terms.ts";
 import { MAX_CONDITIONS, MAX_DEPTH, MAX_FILTER_BYTES, parseFilter } from "./parse.ts";
 
 /** The errors in a filter, each as "position: description". */
-function faultsOf(text: string): string[] {
+function errorsOf(text: string): string[] {
   const parsed = parseFilter(text);
   return parsed.ok ? [] : parsed.violations.map(({ description }) => description.replace(/^At /, ""));
 }
@@ -195,8 +195,8 @@ describe("an invalid filter is reported with the error's position", () => {
     ["()", "0: Empty parentheses."],
     ["type(x)", "4: Functions are not supported. To start a group, put a space before the parenthesis."],
     ['"a""b"', String.raw`3: Unexpected "\"b\"". Put text with special characters in quotes.`],
-  ])("%s", (text, fault) => {
-    expect(faultsOf(text)[0]).toBe(fault);
+  ])("%s", (text, error) => {
+    expect(errorsOf(text)[0]).toBe(error);
   });
 
   test("suggests a full timestamp for a partial one", () => {
@@ -238,7 +238,7 @@ describe("an invalid filter is reported with the error's position", () => {
 
   test("reports every error exactly once", () => {
     expect(
-      faultsOf("typ == x and severity >= WRAN tags = y && (offset > z OR time > now-1y data.a..b = 1"),
+      errorsOf("typ == x and severity >= WRAN tags = y && (offset > z OR time > now-1y data.a..b = 1"),
     ).toEqual([
       '0: Unknown field "typ". Did you mean type?',
       '4: Unknown operator "==". Did you mean =?',
@@ -334,10 +334,10 @@ describe("fuzzed input", () => {
     fc.assert(
       fc.property(text, (source) => {
         const parsed = parseFilter(source);
-        const places = parsed.ok
+        const positions = parsed.ok
           ? []
           : parsed.violations.map(({ metadata }) => Number(metadata?.["position"] ?? 0));
-        expect(places.filter((place) => !(place >= 0 && place <= source.length))).toEqual([]);
+        expect(positions.filter((position) => !(position >= 0 && position <= source.length))).toEqual([]);
       }),
       { numRuns: 20_000 },
     );

@@ -6,14 +6,14 @@ import { takeField } from "./field.ts";
 import { OPERATORS, takeOperator, takeValue } from "./operand.ts";
 import { printFilter } from "./print.ts";
 import {
-  createScan,
+  createScanner,
   peek,
-  type Scan,
+  type Scanner,
   skipSpace,
   take,
   takeQuoted,
-  type Written,
-  written,
+  type Literal,
+  bareLiteral,
 } from "./scanner.ts";
 import { type Filter } from "./tree.ts";
 
@@ -33,36 +33,49 @@ export const MAX_CONDITIONS = 64;
  *
  * @param allowedFields restricts the filter to these fields and disables full-text search.
  */
-export function parseFilter(text: string, only?: readonly string[]): Result<Filter | undefined> {
-  const scan = createScan(text, only);
+export function parseFilter(text: string, allowedFields?: readonly string[]): Result<Filter | undefined> {
+  const scanner = createScanner(text, allowedFields);
   const bytes = utf8Length(text);
-  const strange = text.isWellFormed() ? text.indexOf("\0") : 0;
+  const invalidAt = text.isWellFormed() ? text.indexOf("\0") : 0;
   if (bytes > MAX_FILTER_BYTES)
-    tooLarge(scan, `The filter is ${bytes} bytes long`, bytes, MAX_FILTER_BYTES, "bytes");
-  else if (strange >= 0) scan.fault(strange, "The filter cannot contain U+0000 or an unpaired surrogate.");
+    reportTooLarge(scanner, `The filter is ${bytes} bytes long`, bytes, MAX_FILTER_BYTES, "bytes");
+  else if (invalidAt >= 0)
+    scanner.report(invalidAt, "The filter cannot contain U+0000 or an unpaired surrogate.");
   else {
-    const filter = takeExpression(scan, 0);
-    if (filter !== undefined) checkSize(scan, filter);
-    return scan.result(() => filter);
+    const filter = takeExpression(scanner, 0);
+    if (filter !== undefined) checkSize(scanner, filter);
+    return scanner.result(() => filter);
   }
-  return scan.result(() => undefined);
+  return scanner.result(() => undefined);
 }
 
-function tooLarge(scan: Scan, what: string, actual: number, limit: number, unit: string): void {
+function reportTooLarge(scanner: Scanner, what: string, actual: number, limit: number, unit: string): void {
   const metadata = { limit: String(limit), actual: String(actual), unit };
-  scan.fault(0, `${what}; the limit is ${limit}.`, metadata);
+  scanner.report(0, `${what}; the limit is ${limit}.`, metadata);
 }
 
-function checkSize(scan: Scan, filter: Filter): void {
+function checkSize(scanner: Scanner, filter: Filter): void {
   const conditions = conditionsOf(filter);
   const depth = depthOf(filter);
   if (conditions > MAX_CONDITIONS)
-    tooLarge(scan, `The filter has ${conditions} conditions`, conditions, MAX_CONDITIONS, "conditions");
+    reportTooLarge(
+      scanner,
+      `The filter has ${conditions} conditions`,
+      conditions,
+      MAX_CONDITIONS,
+      "conditions",
+    );
   if (depth > MAX_DEPTH)
-    tooLarge(scan, `The filter is nested ${depth} levels deep`, depth, MAX_DEPTH, "levels");
+    reportTooLarge(scanner, `The filter is nested ${depth} levels deep`, depth, MAX_DEPTH, "levels");
   const bytes = utf8Length(printFilter(filter));
   if (bytes > MAX_FILTER_BYTES)
-    tooLarge(scan, `The filter's canonical form is ${bytes} bytes long`, bytes, MAX_FILTER_BYTES, "bytes");
+    reportTooLarge(
+      scanner,
+      `The filter's canonical form is ${bytes} bytes long`,
+      bytes,
+      MAX_FILTER_BYTES,
+      "bytes",
+    );
 }
 
 function conditionsOf(filter: Filter): number {
@@ -77,34 +90,34 @@ function depthOf(filter: Filter): number {
 }
 
 /** Reads up to the closing parenthesis or the end of the text. Returns undefined if no condition is valid. */
-function takeExpression(scan: Scan, depth: number): Filter | undefined {
+function takeExpression(scanner: Scanner, depth: number): Filter | undefined {
   const all: Filter[][] = [];
   let open: { readonly word: string; readonly position: number } | undefined;
   let hasLeft = false;
-  for (skipSpace(scan); scan.at < scan.text.length; skipSpace(scan)) {
-    const position = scan.at;
-    if (scan.text[position] === ")") {
+  for (skipSpace(scanner); scanner.at < scanner.text.length; skipSpace(scanner)) {
+    const position = scanner.at;
+    if (scanner.text[position] === ")") {
       if (depth > 0) break;
-      scan.at += 1;
-      scan.fault(position, "Unmatched closing parenthesis.");
+      scanner.at += 1;
+      scanner.report(position, "Unmatched closing parenthesis.");
       continue;
     }
-    const word = takeJoint(scan);
+    const word = takeConnective(scanner);
     if (word !== undefined) {
       if (!hasLeft || open !== undefined)
-        scan.fault(position, `Missing condition before ${word}.`, { expected: "a condition" });
+        scanner.report(position, `Missing condition before ${word}.`, { expected: "a condition" });
       open = { word, position };
       continue;
     }
-    const filter = takeTerm(scan, depth);
+    const filter = takeTerm(scanner, depth);
     if (filter !== undefined && open?.word === "OR" && all.length > 0) all.at(-1)?.push(filter);
     else if (filter !== undefined) all.push([filter]);
     open = undefined;
     hasLeft = true;
-    checkEndOfTerm(scan);
+    checkEndOfTerm(scanner);
   }
   if (open !== undefined)
-    scan.fault(open.position, `Missing condition after ${open.word}.`, { expected: "a condition" });
+    scanner.report(open.position, `Missing condition after ${open.word}.`, { expected: "a condition" });
   return joined(
     "and",
     all.map((each) => joined("or", each)).filter((each) => each !== undefined),
@@ -116,114 +129,120 @@ function joined(kind: "and" | "or", filters: readonly Filter[]): Filter | undefi
   return of.length > 1 ? { kind, of } : of[0];
 }
 
-const JOINTS: Readonly<Record<string, "AND" | "OR">> = { and: "AND", or: "OR", "&&": "AND", "||": "OR" };
+const CONNECTIVES: Readonly<Record<string, "AND" | "OR">> = { and: "AND", or: "OR", "&&": "AND", "||": "OR" };
 
 /** Reads AND or OR. Other spellings, such as "and" or "||", are reported and treated as the keyword. */
-function takeJoint(scan: Scan): "AND" | "OR" | undefined {
-  const position = scan.at;
-  const found = peek(scan, /(?:and|or)(?=[\s()]|$)(?!\s*(?:[=<>:~]|!=))|&&|\|\|/iy);
-  const joint = JOINTS[found?.toLowerCase() ?? ""];
-  if (found === undefined || joint === undefined) return undefined;
-  scan.at += found.length;
-  if (found !== joint) {
-    const words = /\w/.test(found) ? " To search for this word, put it in quotes." : "";
-    scan.fault(position, `Use upper-case ${joint} to combine conditions.${words}`, { suggestion: joint });
+function takeConnective(scanner: Scanner): "AND" | "OR" | undefined {
+  const position = scanner.at;
+  const found = peek(scanner, /(?:and|or)(?=[\s()]|$)(?!\s*(?:[=<>:~]|!=))|&&|\|\|/iy);
+  const connective = CONNECTIVES[found?.toLowerCase() ?? ""];
+  if (found === undefined || connective === undefined) return undefined;
+  scanner.at += found.length;
+  if (found !== connective) {
+    const hint = /\w/.test(found) ? " To search for this word, put it in quotes." : "";
+    scanner.report(position, `Use upper-case ${connective} to combine conditions.${hint}`, {
+      suggestion: connective,
+    });
   }
-  return joint;
+  return connective;
 }
 
 /**
  * Reads a condition or a group, with any negation before it. Reports an error and returns undefined if it is invalid.
  */
-function takeTerm(scan: Scan, depth: number): Filter | undefined {
+function takeTerm(scanner: Scanner, depth: number): Filter | undefined {
   let isNegated = false;
   for (;;) {
-    const position = scan.at;
-    const sign = take(scan, /-(?=[^\s)])|not(?=[\s()"']|$)(?!\s*(?:[=<>:~]|!=))|!(?![=~])/iy);
+    const position = scanner.at;
+    const sign = take(scanner, /-(?=[^\s)])|not(?=[\s()"']|$)(?!\s*(?:[=<>:~]|!=))|!(?![=~])/iy);
     if (sign === undefined) break;
     if (sign !== "-" && sign !== "NOT")
-      scan.fault(position, 'Use upper-case NOT or "-" to negate a condition.', {
+      scanner.report(position, 'Use upper-case NOT or "-" to negate a condition.', {
         suggestion: "NOT",
       });
-    skipSpace(scan);
-    if (/^[)]?$/.test(scan.text[scan.at] ?? "")) {
-      scan.fault(position, `Missing condition after ${sign}.`, { expected: "a condition" });
+    skipSpace(scanner);
+    if (/^[)]?$/.test(scanner.text[scanner.at] ?? "")) {
+      scanner.report(position, `Missing condition after ${sign}.`, { expected: "a condition" });
       return undefined;
     }
     isNegated = !isNegated;
   }
-  const filter = takeSimple(scan, depth);
+  const filter = takeSimple(scanner, depth);
   if (filter === undefined || !isNegated) return filter;
   return filter.kind === "not" ? filter.of : { kind: "not", of: filter };
 }
 
-function takeSimple(scan: Scan, depth: number): Filter | undefined {
-  const position = scan.at;
-  const first = scan.text[position] ?? "";
-  if (first === "(") return takeBracket(scan, depth);
-  if (first === '"' || first === "'") return takePhrase(scan);
-  const word = peek(scan, WORD);
+function takeSimple(scanner: Scanner, depth: number): Filter | undefined {
+  const position = scanner.at;
+  const first = scanner.text[position] ?? "";
+  if (first === "(") return takeGroup(scanner, depth);
+  if (first === '"' || first === "'") return takePhrase(scanner);
+  const word = peek(scanner, WORD);
   if (word === undefined || /^-+$/.test(word)) {
-    const stray = take(scan, STRAY) ?? "";
-    scan.fault(position, `A condition cannot start with ${quote(stray)}.`, { expected: "a condition" });
+    const stray = take(scanner, STRAY) ?? "";
+    scanner.report(position, `A condition cannot start with ${quote(stray)}.`, { expected: "a condition" });
     return undefined;
   }
-  scan.at += word.length;
+  scanner.at += word.length;
   const isField =
-    peek(scan, /\[|\s*(?:[=<>:~]|!=)/y) !== undefined ||
-    (word.endsWith(".") && peek(scan, /["']/y) !== undefined);
-  if (!isField) return textFilter(scan, written(word, position));
-  scan.at = position;
-  return takeCondition(scan);
+    peek(scanner, /\[|\s*(?:[=<>:~]|!=)/y) !== undefined ||
+    (word.endsWith(".") && peek(scanner, /["']/y) !== undefined);
+  if (!isField) return textFilter(scanner, bareLiteral(word, position));
+  scanner.at = position;
+  return takeCondition(scanner);
 }
 
 /** A bare word, or a field name including its dots. */
 const WORD = /(?:[^\s()"'=<>!:,[\]\\&|~]|&(?!&)|\|(?!\|))+/y;
 const STRAY = /[-=<>!:~]+|[^]/y;
 
-function takeBracket(scan: Scan, depth: number): Filter | undefined {
-  const position = scan.at;
+function takeGroup(scanner: Scanner, depth: number): Filter | undefined {
+  const position = scanner.at;
   if (depth >= MAX_DEPTH) {
     const metadata = { limit: String(MAX_DEPTH), unit: "levels" };
-    scan.fault(position, `Parentheses are nested too deeply; the limit is ${MAX_DEPTH} levels.`, metadata);
-    passBracket(scan);
+    scanner.report(
+      position,
+      `Parentheses are nested too deeply; the limit is ${MAX_DEPTH} levels.`,
+      metadata,
+    );
+    skipGroup(scanner);
     return undefined;
   }
-  scan.at += 1;
-  skipSpace(scan);
-  const isEmpty = scan.text[scan.at] === ")";
-  const filter = takeExpression(scan, depth + 1);
-  if (isEmpty) scan.fault(position, "Empty parentheses.", { expected: "a condition" });
-  if (take(scan, /\)/y) === undefined)
-    scan.fault(position, "Missing closing parenthesis.", { expected: ")" });
+  scanner.at += 1;
+  skipSpace(scanner);
+  const isEmpty = scanner.text[scanner.at] === ")";
+  const filter = takeExpression(scanner, depth + 1);
+  if (isEmpty) scanner.report(position, "Empty parentheses.", { expected: "a condition" });
+  if (take(scanner, /\)/y) === undefined)
+    scanner.report(position, "Missing closing parenthesis.", { expected: ")" });
   return filter;
 }
 
-function passBracket(scan: Scan): void {
+function skipGroup(scanner: Scanner): void {
   let open = 0;
   do {
-    const part = take(scan, /"(?:[^"\\]|\\[^])*"?|'(?:[^'\\]|\\[^])*'?|[()]|[^"'()]+/y);
+    const part = take(scanner, /"(?:[^"\\]|\\[^])*"?|'(?:[^'\\]|\\[^])*'?|[()]|[^"'()]+/y);
     if (part === "(") open += 1;
     else if (part === ")") open -= 1;
-  } while (open > 0 && scan.at < scan.text.length);
+  } while (open > 0 && scanner.at < scanner.text.length);
 }
 
-function takePhrase(scan: Scan): Filter | undefined {
-  const phrase = takeQuoted(scan);
-  const follows = peek(scan, /\s*(?:[=<>:~]+|!=)|\.|\[/y);
-  if (follows === undefined) return textFilter(scan, phrase);
-  scan.fault(phrase.position, "Field names cannot be quoted.", {
+function takePhrase(scanner: Scanner): Filter | undefined {
+  const phrase = takeQuoted(scanner);
+  const follows = peek(scanner, /\s*(?:[=<>:~]+|!=)|\.|\[/y);
+  if (follows === undefined) return textFilter(scanner, phrase);
+  scanner.report(phrase.position, "Field names cannot be quoted.", {
     suggestion: phrase.runs.join("*"),
   });
-  take(scan, /[.[][^\s=<>:]*/y);
-  if (takeOperator(scan) !== undefined) takeValue(scan);
+  take(scanner, /[.[][^\s=<>:]*/y);
+  if (takeOperator(scanner) !== undefined) takeValue(scanner);
   return undefined;
 }
 
-function textFilter(scan: Scan, { position, runs }: Written): Filter | undefined {
-  if (scan.only !== undefined) {
-    const expected = `a condition on one of ${scan.only.join(", ")}`;
-    scan.fault(position, "Full-text search is not supported here.", { expected });
+function textFilter(scanner: Scanner, { position, runs }: Literal): Filter | undefined {
+  if (scanner.allowedFields !== undefined) {
+    const expected = `a condition on one of ${scanner.allowedFields.join(", ")}`;
+    scanner.report(position, "Full-text search is not supported here.", { expected });
     return undefined;
   }
   if (runs.length === 1 && runs[0] !== "") return { kind: "text", text: runs[0] ?? "" };
@@ -231,35 +250,37 @@ function textFilter(scan: Scan, { position, runs }: Written): Filter | undefined
     runs.length === 1
       ? "The search phrase is empty."
       : String.raw`Full-text search matches whole words and does not support wildcards. For a literal asterisk, write \* inside quotes.`;
-  scan.fault(position, problem, {
+  scanner.report(position, problem, {
     expected: "whole words, or a wildcard on a field, such as type = com.acme.*",
   });
   return undefined;
 }
 
-function takeCondition(scan: Scan): Filter | undefined {
-  const position = scan.at;
-  const field = takeField(scan);
-  skipSpace(scan);
-  const missing = scan.at;
-  const op = takeOperator(scan);
+function takeCondition(scanner: Scanner): Filter | undefined {
+  const position = scanner.at;
+  const field = takeField(scanner);
+  skipSpace(scanner);
+  const missing = scanner.at;
+  const op = takeOperator(scanner);
   if (op === undefined) {
-    scan.fault(missing, "Missing operator after the field.", { expected: OPERATORS });
+    scanner.report(missing, "Missing operator after the field.", { expected: OPERATORS });
     return undefined;
   }
-  const value = takeValue(scan);
-  return value && field && filterOf(scan, { position, field, op, value });
+  const value = takeValue(scanner);
+  return value && field && filterOf(scanner, { position, field, op, value });
 }
 
 /** A condition must be followed by a space, a closing parenthesis or the end. Reports and skips anything else. */
-function checkEndOfTerm(scan: Scan): void {
-  const position = scan.at;
-  if (/[\s)]/.test(scan.text[position - 1] ?? "")) return;
-  const rest = take(scan, /(?!&&|\|\|)[^\s)]+/y);
+function checkEndOfTerm(scanner: Scanner): void {
+  const position = scanner.at;
+  if (/[\s)]/.test(scanner.text[position - 1] ?? "")) return;
+  const rest = take(scanner, /(?!&&|\|\|)[^\s)]+/y);
   if (rest === undefined) return;
   const isCall = rest.startsWith("(");
   const description = isCall
     ? "Functions are not supported. To start a group, put a space before the parenthesis."
     : `Unexpected ${quote(rest)}. Put text with special characters in quotes.`;
-  scan.fault(position, description, { expected: "a space, a closing parenthesis or the end of the filter" });
+  scanner.report(position, description, {
+    expected: "a space, a closing parenthesis or the end of the filter",
+  });
 }

@@ -91,13 +91,13 @@ function printedOperand(value: Comparison["value"]): string {
       return `"${timestampFrom(seconds, micros * 1_000).text}"`;
     }
     case "now":
-      return printedMoment(value.plusMs);
+      return printedRelativeTime(value.plusMs);
   }
 }
 
 const MILLION = 1_000_000n;
 
-function printedMoment(plusMs: number): string {
+function printedRelativeTime(plusMs: number): string {
   if (plusMs === 0) return "now";
   const [unit, ms] = TIME_UNITS.find(([, each]) => plusMs % each === 0) ?? ["s", 1_000];
   return `now${plusMs < 0 ? "-" : "+"}${Math.abs(plusMs / ms)}${unit}`;

@@ -33,9 +33,9 @@ test("a glob matches its runs in order, without overlap", () => {
     fc.property(
       fc.string({ unit, maxLength: 12 }),
       fc.array(run, { minLength: 2, maxLength: 5 }),
-      (held, runs) => {
+      (subject, runs) => {
         const expression = new RegExp(`^${runs.map((each) => each.replaceAll(".", "\\.")).join("[^]*")}$`);
-        expect(createGlob(runs)(held)).toBe(expression.test(held));
+        expect(createGlob(runs)(subject)).toBe(expression.test(subject));
       },
     ),
     { numRuns: 10_000 },
@@ -48,12 +48,12 @@ test("the finder returns the first occurrence, even for long patterns and near m
   const parts = fc.array(part, { maxLength: 4 }).map((each) => each.join(""));
   let found = 0;
   fc.assert(
-    fc.property(parts, part, parts, fc.boolean(), (before, sought, after, isThere) => {
-      const text = before + (isThere ? sought : sought.slice(0, -1)) + after;
+    fc.property(parts, part, parts, fc.boolean(), (before, pattern, after, isThere) => {
+      const text = before + (isThere ? pattern : pattern.slice(0, -1)) + after;
       const from = before.length >> 1;
-      const expected = text.indexOf(sought, from);
-      if (sought.length > 40 && expected > from) found += 1;
-      expect(createFinder(sought)(text, from)).toBe(expected);
+      const expected = text.indexOf(pattern, from);
+      if (pattern.length > 40 && expected > from) found += 1;
+      expect(createFinder(pattern)(text, from)).toBe(expected);
     }),
     { numRuns: 10_000 },
   );

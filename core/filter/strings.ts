@@ -20,27 +20,28 @@ export type Finder = (text: string, from: number) => number;
 const LONG = 32;
 
 /** Builds a substring search that takes time linear in the text for any input. */
-export function createFinder(part: string): Finder {
-  if (part.length <= LONG) return (text, from) => text.indexOf(part, from);
-  const fallbacks = fallbacksOf(part);
+export function createFinder(pattern: string): Finder {
+  if (pattern.length <= LONG) return (text, from) => text.indexOf(pattern, from);
+  const fallbacks = failureTable(pattern);
   return (text, from) => {
     let matched = 0;
     for (let at = from; at < text.length; at += 1) {
       const unit = text.charCodeAt(at);
-      while (matched > 0 && part.charCodeAt(matched) !== unit) matched = fallbacks[matched - 1]!;
-      if (part.charCodeAt(matched) === unit) matched += 1;
-      if (matched === part.length) return at + 1 - matched;
+      while (matched > 0 && pattern.charCodeAt(matched) !== unit) matched = fallbacks[matched - 1]!;
+      if (pattern.charCodeAt(matched) === unit) matched += 1;
+      if (matched === pattern.length) return at + 1 - matched;
     }
     return -1;
   };
 }
 
 // The Knuth–Morris–Pratt failure table: for each prefix, how much of the pattern still matches after a mismatch.
-function fallbacksOf(part: string): Uint16Array {
-  const fallbacks = new Uint16Array(part.length);
-  for (let at = 1, matched = 0; at < part.length; at += 1) {
-    while (matched > 0 && part.charCodeAt(matched) !== part.charCodeAt(at)) matched = fallbacks[matched - 1]!;
-    if (part.charCodeAt(matched) === part.charCodeAt(at)) matched += 1;
+function failureTable(pattern: string): Uint16Array {
+  const fallbacks = new Uint16Array(pattern.length);
+  for (let at = 1, matched = 0; at < pattern.length; at += 1) {
+    while (matched > 0 && pattern.charCodeAt(matched) !== pattern.charCodeAt(at))
+      matched = fallbacks[matched - 1]!;
+    if (pattern.charCodeAt(matched) === pattern.charCodeAt(at)) matched += 1;
     fallbacks[at] = matched;
   }
   return fallbacks;

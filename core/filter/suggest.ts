@@ -5,8 +5,8 @@ export function nearest(typed: string, names: readonly string[]): string | undef
   let best: string | undefined;
   let fewest = Math.min(3, Math.ceil(plain.length / 2));
   for (const name of names) {
-    const slips = slipsBetween(plain, simplified(name));
-    if (slips < fewest) [best, fewest] = [name, slips];
+    const edits = editDistance(plain, simplified(name));
+    if (edits < fewest) [best, fewest] = [name, edits];
   }
   return best;
 }
@@ -19,16 +19,16 @@ function simplified(name: string): string {
 }
 
 /** The number of insertions, deletions, substitutions and adjacent swaps that turn one string into the other. */
-function slipsBetween(a: string, b: string): number {
+function editDistance(a: string, b: string): number {
   let [beforeLast, last] = [[] as number[], Array.from({ length: b.length + 1 }, (_, at) => at)];
   for (let i = 1; i <= a.length; i += 1) {
     const row = [i];
     for (let j = 1; j <= b.length; j += 1) {
       const replaced = (last[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
-      let slips = Math.min((last[j] ?? 0) + 1, (row[j - 1] ?? 0) + 1, replaced);
+      let edits = Math.min((last[j] ?? 0) + 1, (row[j - 1] ?? 0) + 1, replaced);
       if (i > 1 && j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1])
-        slips = Math.min(slips, (beforeLast[j - 2] ?? 0) + 1);
-      row.push(slips);
+        edits = Math.min(edits, (beforeLast[j - 2] ?? 0) + 1);
+      row.push(edits);
     }
     [beforeLast, last] = [last, row];
   }

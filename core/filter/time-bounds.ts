@@ -22,12 +22,12 @@ export function timeBounds(filter: Filter, now: number, name: TimeField["name"] 
     case "and":
       return filter.of
         .map((each) => timeBounds(each, now, name))
-        .reduce((a, b) => stretch(latest(a.from, b.from), earliest(a.before, b.before)));
+        .reduce((a, b) => range(latest(a.from, b.from), earliest(a.before, b.before)));
     case "or":
       return filter.of
         .map((each) => timeBounds(each, now, name))
         .reduce((a, b) =>
-          stretch(
+          range(
             a.from === undefined || b.from === undefined ? undefined : earliest(a.from, b.from),
             a.before === undefined || b.before === undefined ? undefined : latest(a.before, b.before),
           ),
@@ -54,7 +54,7 @@ export function timeBounds(filter: Filter, now: number, name: TimeField["name"] 
   }
 }
 
-function stretch(from: bigint | undefined, before: bigint | undefined): TimeBounds {
+function range(from: bigint | undefined, before: bigint | undefined): TimeBounds {
   return { ...(from !== undefined && { from }), ...(before !== undefined && { before }) };
 }
 

@@ -2,7 +2,7 @@ import { quote } from "../violations.ts";
 import { SEVERITY_NAMES } from "../search/severity.ts";
 import { readTimestamp, toMicros } from "../encoding/timestamp.ts";
 import { decimalOf, plainLength, toPlain } from "./decimal.ts";
-import { type Scan, type Written } from "./scanner.ts";
+import { type Scanner, type Literal } from "./scanner.ts";
 import { nearest } from "./suggest.ts";
 import { TIME_UNITS } from "./time-units.ts";
 import { type NumberValue, type SeverityValue, type TimeValue } from "./tree.ts";
@@ -13,28 +13,28 @@ export const MAX_DIGITS = 38;
 const MAX_RELATIVE_MS = 36_500 * 86_400_000;
 
 /** The literal's text without quotes, treating `*` as an ordinary character. */
-export function plainText({ runs }: Written): string {
+export function plainText({ runs }: Literal): string {
   return runs.join("*");
 }
 
 /** Parses an unquoted JSON number. Returns undefined if it is not one, or if it is too long, which is also reported. */
-export function numberValue(scan: Scan, value: Written): NumberValue | undefined {
+export function numberValue(scanner: Scanner, value: Literal): NumberValue | undefined {
   const decimal = decimalOf(plainText(value));
   if (value.isQuoted || decimal === undefined) return undefined;
   const digits = plainLength(decimal);
   if (digits <= MAX_DIGITS) return { kind: "number", decimal: toPlain(decimal) };
   const metadata = { limit: String(MAX_DIGITS), actual: String(digits), unit: "digits" };
-  scan.fault(value.position, `The number has ${digits} digits; the limit is ${MAX_DIGITS}.`, metadata);
+  scanner.report(value.position, `The number has ${digits} digits; the limit is ${MAX_DIGITS}.`, metadata);
   return undefined;
 }
 
 /** Whether a literal is an unquoted JSON number of any length. */
-export function isNumeric(value: Written): boolean {
+export function isNumeric(value: Literal): boolean {
   return !value.isQuoted && decimalOf(plainText(value)) !== undefined;
 }
 
 /** Suggests the JSON spelling of a number written like +5, .5, 5., 007 or 1_000. */
-export function meantNumber(text: string): string | undefined {
+export function suggestNumber(text: string): string | undefined {
   const number = text
     .replaceAll("_", "")
     .replace(/^\+/, "")
@@ -47,7 +47,7 @@ export function meantNumber(text: string): string | undefined {
 const RELATIVE = /^now(?:([+-])(\d{1,12})([a-z]))?$/;
 
 /** Parses a time, quoted or not. Reports an error and returns undefined if it is invalid. */
-export function timeValue(scan: Scan, value: Written): TimeValue | undefined {
+export function timeValue(scanner: Scanner, value: Literal): TimeValue | undefined {
   const text = plainText(value);
   const relative = RELATIVE.exec(text);
   if (relative !== null) {
@@ -59,15 +59,15 @@ export function timeValue(scan: Scan, value: Written): TimeValue | undefined {
       ms === undefined
         ? `Unknown time unit ${quote(unit)}`
         : "A relative time must be within 100 years of now";
-    scan.fault(value.position, `${problem}.`, {
+    scanner.report(value.position, `${problem}.`, {
       expected: "a unit of s, m, h, d or w and at most 100 years, such as now-15m",
     });
     return undefined;
   }
   const time = readTimestamp(text);
   if (typeof time !== "string") return { kind: "time", micros: toMicros(time) };
-  const full = completed(text);
-  scan.fault(value.position, `The time ${quote(text)} ${time}.`, {
+  const full = suggestTimestamp(text);
+  scanner.report(value.position, `The time ${quote(text)} ${time}.`, {
     expected: "an RFC 3339 timestamp, or a relative time such as now, now-15m or now+1h",
     ...(full !== undefined && { suggestion: full }),
   });
@@ -75,7 +75,7 @@ export function timeValue(scan: Scan, value: Written): TimeValue | undefined {
 }
 
 /** Suggests a full timestamp for one that only lacks the time of day, the seconds or the time zone. */
-function completed(text: string): string | undefined {
+function suggestTimestamp(text: string): string | undefined {
   const match = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d)(:\d\d(?:\.\d{1,9})?)?)?(Z)?$/i.exec(text);
   if (match === null) return undefined;
   const [, day = "", minute = "00:00", second = ":00"] = match;
@@ -84,18 +84,18 @@ function completed(text: string): string | undefined {
 }
 
 /** Parses a severity name or number, quoted or not. Reports an error and returns undefined if it is invalid. */
-export function severityValue(scan: Scan, value: Written): SeverityValue | undefined {
+export function severityValue(scanner: Scanner, value: Literal): SeverityValue | undefined {
   const text = plainText(value);
   const [, name = "", step] = /^([A-Za-z]+)([2-4])?$/.exec(text) ?? [];
   const range = SEVERITY_NAMES.indexOf(name.toUpperCase());
   const number = range >= 0 ? range * 4 + Number(step ?? 1) : /^\d{1,2}$/.test(text) ? Number(text) : 0;
   if (range >= 0 && step === undefined) return { kind: "severity", low: number, high: number + 3 };
   if (number >= 1 && number <= 24) return { kind: "severity", low: number, high: number };
-  const near =
+  const suggestion =
     nearest(text, SEVERITY_NAMES) ?? SEVERITY_NAMES.find((each) => text.toUpperCase().startsWith(each));
-  scan.fault(value.position, `Unknown severity ${quote(text)}.`, {
+  scanner.report(value.position, `Unknown severity ${quote(text)}.`, {
     expected: `${SEVERITY_NAMES.join(", ")} or a number from 1 to 24`,
-    ...(near !== undefined && { suggestion: near }),
+    ...(suggestion !== undefined && { suggestion }),
   });
   return undefined;
 }

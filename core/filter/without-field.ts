@@ -5,21 +5,21 @@ import { type Field, type Filter } from "./tree.ts";
  * undefined if nothing remains.
  */
 export function withoutField(filter: Filter | undefined, field: Field): Filter | undefined {
-  if (filter === undefined || isAbout(filter, field)) return undefined;
+  if (filter === undefined || testsOnly(filter, field)) return undefined;
   if (filter.kind !== "and") return filter;
-  const left = filter.of.filter((each) => !isAbout(each, field));
-  if (left.length === filter.of.length) return filter;
-  return left.length > 1 ? { kind: "and", of: left } : left[0];
+  const remaining = filter.of.filter((each) => !testsOnly(each, field));
+  if (remaining.length === filter.of.length) return filter;
+  return remaining.length > 1 ? { kind: "and", of: remaining } : remaining[0];
 }
 
 /** Whether every condition in the filter tests the field. */
-function isAbout(filter: Filter, field: Field): boolean {
+function testsOnly(filter: Filter, field: Field): boolean {
   switch (filter.kind) {
     case "and":
     case "or":
-      return filter.of.every((each) => isAbout(each, field));
+      return filter.of.every((each) => testsOnly(each, field));
     case "not":
-      return isAbout(filter.of, field);
+      return testsOnly(filter.of, field);
     case "text":
       return false;
     default:

@@ -12,10 +12,10 @@ const offsets = fc
     maxLength: 50,
   })
   .map((entries) => new Map(entries));
-const logPlaces = fc.record({ offsets, since: fc.maxSafeNat() });
+const positions = fc.record({ offsets, since: fc.maxSafeNat() });
 const topics = fc.string({ unit: "grapheme", maxLength: 249 });
-const REFUSED = { ok: false, violations: [{ field: "cursor", reason: "INVALID_CURSOR" }] };
-const PLACE = {
+const REJECTED = { ok: false, violations: [{ field: "cursor", reason: "INVALID_CURSOR" }] };
+const POSITION = {
   since: 1_790_000_000_000,
   offsets: new Map([
     [0, 1n],
@@ -26,63 +26,72 @@ const PLACE = {
 describe("a tail cursor", () => {
   test("round-trips, is URL-safe and is unique for each position", () => {
     fc.assert(
-      fc.property(logPlaces, topics, (place, topic) => {
-        const cursor = encodeTailCursor(place, topic);
+      fc.property(positions, topics, (position, topic) => {
+        const cursor = encodeTailCursor(position, topic);
         expect(cursor).toMatch(/^[\w-]+$/);
         const decoded = decodeTailCursor(cursor, topic);
-        expect(decoded).toEqual({ ok: true, value: place });
+        expect(decoded).toEqual({ ok: true, value: position });
         const last = 2 ** 31 - 1;
-        const other = new Map([...place.offsets].toReversed()).set(last, place.offsets.get(last) ?? 0n);
-        expect(encodeTailCursor({ ...place, offsets: other }, topic)).toBe(cursor);
+        const other = new Map([...position.offsets].toReversed()).set(last, position.offsets.get(last) ?? 0n);
+        expect(encodeTailCursor({ ...position, offsets: other }, topic)).toBe(cursor);
       }),
     );
   });
 
   test("advances past the events that the client appended", () => {
-    const cursor = encodeTailCursor(PLACE, "t");
+    const cursor = encodeTailCursor(POSITION, "t");
     const moving = (since: string): unknown => decodeTailCursor(cursor + since, "t");
-    const moved = new Map([...PLACE.offsets, [7, 305n], [12, 1n]]);
-    expect(moving("~7.301~12.0~7.304")).toEqual({ ok: true, value: { ...PLACE, offsets: moved } });
-    expect(moving("~7.299~0.0")).toEqual({ ok: true, value: PLACE });
-    for (const none of ["~", "~7", "~7.", "~.7", "~7.-1", "~7.1.2", "~2147483648.1", `~1.${2n ** 63n - 1n}`])
-      expect(moving(none)).toMatchObject(REFUSED);
-    expect(decodeTailCursor("~7.1", "t")).toMatchObject(REFUSED);
+    const moved = new Map([...POSITION.offsets, [7, 305n], [12, 1n]]);
+    expect(moving("~7.301~12.0~7.304")).toEqual({ ok: true, value: { ...POSITION, offsets: moved } });
+    expect(moving("~7.299~0.0")).toEqual({ ok: true, value: POSITION });
+    for (const malformed of [
+      "~",
+      "~7",
+      "~7.",
+      "~.7",
+      "~7.-1",
+      "~7.1.2",
+      "~2147483648.1",
+      `~1.${2n ** 63n - 1n}`,
+    ])
+      expect(moving(malformed)).toMatchObject(REJECTED);
+    expect(decodeTailCursor("~7.1", "t")).toMatchObject(REJECTED);
   });
 
   test("fits the maximum number of partitions", () => {
     const every = Array.from({ length: 1_000 }, (_, partition) => [partition, 2n ** 63n - 1n] as const);
-    const place = { offsets: new Map(every), since: Date.now() };
-    const cursor = encodeTailCursor(place, "t");
+    const position = { offsets: new Map(every), since: Date.now() };
+    const cursor = encodeTailCursor(position, "t");
     expect(cursor.length).toBeLessThan(13.5 * 1024);
-    expect(decodeTailCursor(cursor, "t")).toEqual({ ok: true, value: place });
+    expect(decodeTailCursor(cursor, "t")).toEqual({ ok: true, value: position });
     expect(encodeTailCursor({ offsets: new Map(), since: Date.now() }, "t").length).toBeLessThan(16);
   });
 
   test("is rejected for another topic", () => {
     fc.assert(
-      fc.property(logPlaces, topics, topics, (place, topic, other) => {
+      fc.property(positions, topics, topics, (position, topic, other) => {
         fc.pre(topic !== other);
-        expect(decodeTailCursor(encodeTailCursor(place, topic), other)).toMatchObject(REFUSED);
+        expect(decodeTailCursor(encodeTailCursor(position, topic), other)).toMatchObject(REJECTED);
       }),
     );
   });
 
   test("is rejected if any bit was changed", () => {
-    const bytes = decodeBase64(encodeTailCursor(PLACE, "t"), "url")!;
+    const bytes = decodeBase64(encodeTailCursor(POSITION, "t"), "url")!;
     for (let bit = 0; bit < bytes.length * 8; bit += 1) {
       const altered = bytes.slice();
       altered[bit >> 3]! ^= 1 << (bit & 7);
-      expect(decodeTailCursor(encodeBase64(altered, "url"), "t")).toMatchObject(REFUSED);
+      expect(decodeTailCursor(encodeBase64(altered, "url"), "t")).toMatchObject(REJECTED);
     }
   });
 
   test("is rejected if it is arbitrary text", () => {
     fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
-        expect(decodeTailCursor(text, "t")).toMatchObject(REFUSED);
+        expect(decodeTailCursor(text, "t")).toMatchObject(REJECTED);
       }),
     );
-    expect(decodeTailCursor("A".repeat(16_385), "t")).toMatchObject(REFUSED);
+    expect(decodeTailCursor("A".repeat(16_385), "t")).toMatchObject(REJECTED);
   });
 
   test("is rejected if its checksum is right but its content is malformed", () => {
@@ -108,6 +117,6 @@ describe("a tail cursor", () => {
       [2, 9, 3, ...ones, 0x01],
       [2, 9, 3, ...ones, 0xff, 0x01],
     ])
-      expect(decodeTailCursor(cursorOf(...body), "t")).toMatchObject(REFUSED);
+      expect(decodeTailCursor(cursorOf(...body), "t")).toMatchObject(REJECTED);
   });
 });

@@ -11,7 +11,7 @@ import { concatBytes, encodeUtf8 } from "../encoding/utf8.ts";
 export type LogOffsets = ReadonlyMap<number, bigint>;
 
 /** A tail's offsets, and which incarnation of the topic they belong to. */
-export interface LogPlace {
+export interface TailPosition {
   readonly offsets: LogOffsets;
   /**
    * When Weir started reading the newest of the partitions' logs, in milliseconds since 1970. If a partition's log
@@ -21,32 +21,32 @@ export interface LogPlace {
 }
 
 const VERSION = 2;
-const CHECK_BYTES = 4;
+const CHECKSUM_BYTES = 4;
 const MAX_PARTITION = 2 ** 31 - 1;
 const MAX_OFFSET = 2n ** 63n - 1n;
 /** Enough for 1,000 partitions. */
 const MAX_CHARACTERS = 16_384;
 /** Separates the `~PARTITION.OFFSET` suffixes that a client appends for events received after the cursor. */
-const GOTTEN = "~";
+const EVENT_SEPARATOR = "~";
 
 /**
  * Encodes a position as an opaque, URL-safe cursor that is valid only for this topic. Equal positions give equal
  * cursors.
  */
-export function encodeTailCursor({ offsets, since }: LogPlace, topic: string): string {
+export function encodeTailCursor({ offsets, since }: TailPosition, topic: string): string {
   const bytes: number[] = [VERSION];
-  addInteger(bytes, BigInt(since));
+  writeVarint(bytes, BigInt(since));
   let next = 0;
   for (const [partition, offset] of [...offsets].toSorted(([a], [b]) => a - b)) {
     if (offset === 0n) continue;
-    addInteger(bytes, BigInt(partition - next));
-    addInteger(bytes, offset);
+    writeVarint(bytes, BigInt(partition - next));
+    writeVarint(bytes, offset);
     next = partition + 1;
   }
   const body = Uint8Array.from(bytes);
-  const check = new Uint8Array(CHECK_BYTES);
-  new DataView(check.buffer).setInt32(0, checkOf(body, topic));
-  return encodeBase64(concatBytes([body, check]), "url");
+  const checksum = new Uint8Array(CHECKSUM_BYTES);
+  new DataView(checksum.buffer).setInt32(0, checksumOf(body, topic));
+  return encodeBase64(concatBytes([body, checksum]), "url");
 }
 
 /**
@@ -56,21 +56,21 @@ export function encodeTailCursor({ offsets, since }: LogPlace, topic: string): s
  * Fails with INVALID_CURSOR on the field "cursor" if the cursor is malformed, belongs to another topic or was modified.
  * The 32-bit checksum catches mistakes, not forgery; a cursor grants no access.
  */
-export function decodeTailCursor(cursor: string, topic: string): Result<LogPlace> {
-  const [text = "", ...gotten] = cursor.length > MAX_CHARACTERS ? [] : cursor.split(GOTTEN);
+export function decodeTailCursor(cursor: string, topic: string): Result<TailPosition> {
+  const [text = "", ...received] = cursor.length > MAX_CHARACTERS ? [] : cursor.split(EVENT_SEPARATOR);
   const bytes = decodeBase64(text, "url");
-  if (bytes === undefined || bytes.length < 1 + CHECK_BYTES || bytes[0] !== VERSION)
-    return refusal("The cursor is malformed.");
-  const body = bytes.subarray(0, bytes.length - CHECK_BYTES);
-  const check = new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getInt32(body.length);
-  const found = check === checkOf(body, topic) ? placeIn(body) : undefined;
-  return found !== undefined && moveOn(found.offsets, gotten)
+  if (bytes === undefined || bytes.length < 1 + CHECKSUM_BYTES || bytes[0] !== VERSION)
+    return invalidCursor("The cursor is malformed.");
+  const body = bytes.subarray(0, bytes.length - CHECKSUM_BYTES);
+  const checksum = new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getInt32(body.length);
+  const found = checksum === checksumOf(body, topic) ? decodeBody(body) : undefined;
+  return found !== undefined && advance(found.offsets, received)
     ? { ok: true, value: found }
-    : refusal("The cursor belongs to another topic or was modified.");
+    : invalidCursor("The cursor belongs to another topic or was modified.");
 }
 
 /** Advances the offsets past each `PARTITION.OFFSET`. Returns false if one is malformed. */
-function moveOn(offsets: Map<number, bigint>, events: readonly string[]): boolean {
+function advance(offsets: Map<number, bigint>, events: readonly string[]): boolean {
   return events.every((event) => {
     const [, partition, digits] = /^(\d{1,10})\.(\d{1,19})$/.exec(event) ?? [];
     const offset = BigInt(digits ?? MAX_OFFSET);
@@ -80,14 +80,16 @@ function moveOn(offsets: Map<number, bigint>, events: readonly string[]): boolea
   });
 }
 
-function placeIn(body: Uint8Array): (LogPlace & { readonly offsets: Map<number, bigint> }) | undefined {
+function decodeBody(
+  body: Uint8Array,
+): (TailPosition & { readonly offsets: Map<number, bigint> }) | undefined {
   const offsets = new Map<number, bigint>();
   const reader = { bytes: body, at: 1 };
-  const since = takeInteger(reader);
+  const since = readVarint(reader);
   if (since === undefined || since > Number.MAX_SAFE_INTEGER) return undefined;
   let next = 0;
   while (reader.at < body.length) {
-    const [step, offset] = [takeInteger(reader), takeInteger(reader)];
+    const [step, offset] = [readVarint(reader), readVarint(reader)];
     if (step === undefined || offset === undefined || offset > MAX_OFFSET) return undefined;
     const partition = next + Number(step);
     if (partition > MAX_PARTITION) return undefined;
@@ -99,13 +101,13 @@ function placeIn(body: Uint8Array): (LogPlace & { readonly offsets: Map<number, 
 
 // Base-128 varints, as in Protocol Buffers.
 
-function addInteger(bytes: number[], value: bigint): void {
+function writeVarint(bytes: number[], value: bigint): void {
   let rest = value;
   for (; rest > 0x7fn; rest >>= 7n) bytes.push(Number(rest & 0x7fn) | 0x80);
   bytes.push(Number(rest));
 }
 
-function takeInteger(reader: { readonly bytes: Uint8Array; at: number }): bigint | undefined {
+function readVarint(reader: { readonly bytes: Uint8Array; at: number }): bigint | undefined {
   let value = 0n;
   for (let shift = 0n; shift < 64n; shift += 7n) {
     const byte = reader.bytes[reader.at];
@@ -117,7 +119,7 @@ function takeInteger(reader: { readonly bytes: Uint8Array; at: number }): bigint
   return undefined;
 }
 
-function refusal(what: string): Result<never> {
+function invalidCursor(what: string): Result<never> {
   return reject(
     "cursor",
     "INVALID_CURSOR",
@@ -125,6 +127,6 @@ function refusal(what: string): Result<never> {
   );
 }
 
-function checkOf(body: Uint8Array, topic: string): number {
+function checksumOf(body: Uint8Array, topic: string): number {
   return murmur2(concatBytes([body, encodeUtf8(topic)]));
 }

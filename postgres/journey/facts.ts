@@ -15,11 +15,11 @@ import { truncateText, DEAD_LETTER_TEXT_BYTES, replaceNul } from "../persist/rec
 // since 1970. `key` is the event time, which distinguishes events with the same name.
 
 /** The limit on returned rows of each kind. */
-export const MOST = 100;
+export const MAX_ROWS = 100;
 /** How many duplicates of a name are read to find the earliest. The index returns them in roughly recording order. */
-const MOST_REPEATS = 1_000;
+const MAX_DUPLICATES = 1_000;
 /** The limit on skip rows summed by {@link countUnread}. */
-const MOST_SKIPS = 100_000;
+const MAX_SKIPS = 100_000;
 
 /** A row of events.event. */
 export interface StoredFact {
@@ -29,7 +29,7 @@ export interface StoredFact {
 }
 
 /** A row of events.duplicate. */
-export interface RepeatFact extends EventIdentity {
+export interface DuplicateFact extends EventIdentity {
   readonly position: LogPosition;
   readonly key: bigint;
   readonly recordedAt: bigint;
@@ -37,8 +37,8 @@ export interface RepeatFact extends EventIdentity {
 }
 
 /** A row of consumer.dead_letter. */
-export interface LetterFact {
-  readonly letter: DeadLetterIdentity;
+export interface DeadLetterFact {
+  readonly deadLetter: DeadLetterIdentity;
   readonly reason: string;
   readonly detail: string;
   readonly attempt: number;
@@ -56,15 +56,15 @@ export interface LetterFact {
 }
 
 /** Whether a name stored with a dead letter matches `name`. Long names are stored truncated. */
-export function isKeptOf(kept: EventIdentity, name: EventIdentity): boolean {
+export function matchesStoredName(stored: EventIdentity, name: EventIdentity): boolean {
   return (["source", "id"] as const).every(
-    (part) => kept[part] === truncateText(replaceNul(name[part]), DEAD_LETTER_TEXT_BYTES[part]),
+    (part) => stored[part] === truncateText(replaceNul(name[part]), DEAD_LETTER_TEXT_BYTES[part]),
   );
 }
 
 /** A row of consumer.replay. */
 export interface ReplayFact {
-  readonly letter: DeadLetterIdentity;
+  readonly deadLetter: DeadLetterIdentity;
   readonly position: LogPosition;
   readonly attempt: number;
   readonly time: bigint;
@@ -86,17 +86,17 @@ export interface NamedFacts {
   /** In the order of acceptance. */
   readonly stored: readonly StoredFact[];
   /** The earliest duplicates. */
-  readonly repeats: readonly RepeatFact[];
-  readonly letters: readonly LetterFact[];
+  readonly duplicates: readonly DuplicateFact[];
+  readonly deadLetters: readonly DeadLetterFact[];
   /** At least one of the lists was cut off. */
   readonly truncated: boolean;
 }
 
 /** Rows found by log position. */
-export interface PlacedFacts {
+export interface PositionFacts {
   readonly stored: readonly StoredFact[];
-  readonly repeats: readonly RepeatFact[];
-  readonly letters: readonly LetterFact[];
+  readonly duplicates: readonly DuplicateFact[];
+  readonly deadLetters: readonly DeadLetterFact[];
   /** Replays from or to these positions. */
   readonly replays: readonly ReplayFact[];
   readonly truncated: boolean;
@@ -106,8 +106,8 @@ const MICROS = (column: string, name: string): string =>
   `(extract(epoch from ${column}) * 1000000)::bigint as ${name}`;
 
 const STORED = `${SUMMARY_COLUMNS}, ${MICROS("occurred_at", "key")}, ${MICROS("stored_at", "stored_micros")}`;
-const REPEAT = `topic, partition, "offset", source, id, differs, ${MICROS("occurred_at", "key")}, ${MICROS("recorded_at", "recorded_micros")}`;
-const LETTER = `group_id, topic, partition, "offset", reason, detail, attempt, principal, replays, source, id,
+const DUPLICATE = `topic, partition, "offset", source, id, differs, ${MICROS("occurred_at", "key")}, ${MICROS("recorded_at", "recorded_micros")}`;
+const DEAD_LETTER = `group_id, topic, partition, "offset", reason, detail, attempt, principal, replays, source, id,
   ${MICROS("time", "time")}, ${MICROS("recorded_at", "recorded_micros")}, ${MICROS("record_time", "record_micros")}, ${MICROS("replayed_at", "replay_micros")},
   ${MICROS("coalesce(event_time, record_time)", "key")}`;
 const REPLAY = `group_id, topic, partition, "offset", attempt, to_topic, to_partition, to_offset, principal, cause,
@@ -116,7 +116,7 @@ const REPLAY = `group_id, topic, partition, "offset", attempt, to_topic, to_part
 const AT = `unnest($1::text[], $2::int[], $3::bigint[]) as wanted (t, p, o)`;
 /** Selects rows by position. The lateral join forces one index lookup per position, whatever the planner estimates. */
 function eachAt(columns: string, from: string): string {
-  return `select ${columns} from ${AT} cross join lateral (select * from ${from} limit ${MOST}) as found limit ${MOST + 1}`;
+  return `select ${columns} from ${AT} cross join lateral (select * from ${from} limit ${MAX_ROWS}) as found limit ${MAX_ROWS + 1}`;
 }
 
 /** The names of the journey statements. */
@@ -138,16 +138,16 @@ export const STATEMENTS: Readonly<Record<StatementName, string>> = {
   // The id's term finds the rows through the term index. Rows with incomplete terms must be checked as well.
   named: `select ${STORED} from events.event
     where source = $1 and id = $2 and (terms @> $3::int4[] or ${INCOMPLETE})
-    order by receive_time, partition, "offset" limit ${MOST + 1}`,
+    order by receive_time, partition, "offset" limit ${MAX_ROWS + 1}`,
   keyed: `select ${STORED} from events.event where source = $1 and id = $2 and occurred_at = $3::timestamptz`,
-  duplicates: `select ${REPEAT} from (
-      select * from events.duplicate where source = $1 and id = $2 limit ${MOST_REPEATS}
-    ) as found order by recorded_at, topic, partition, "offset" limit ${MOST + 1}`,
-  deadLetters: `select ${LETTER} from consumer.dead_letter where source = $1 and id = $2 limit ${MOST + 1}`,
+  duplicates: `select ${DUPLICATE} from (
+      select * from events.duplicate where source = $1 and id = $2 limit ${MAX_DUPLICATES}
+    ) as found order by recorded_at, topic, partition, "offset" limit ${MAX_ROWS + 1}`,
+  deadLetters: `select ${DEAD_LETTER} from consumer.dead_letter where source = $1 and id = $2 limit ${MAX_ROWS + 1}`,
   storedAt: eachAt(STORED, `events.event where partition = p and "offset" = o and topic = t`),
-  duplicatesAt: eachAt(REPEAT, `events.duplicate where partition = p and "offset" = o and topic = t`),
+  duplicatesAt: eachAt(DUPLICATE, `events.duplicate where partition = p and "offset" = o and topic = t`),
   deadLettersAt: eachAt(
-    LETTER,
+    DEAD_LETTER,
     `consumer.dead_letter where group_id = $4 and topic = t and partition = p and "offset" = o`,
   ),
   replaysOf: eachAt(
@@ -158,10 +158,10 @@ export const STATEMENTS: Readonly<Record<StatementName, string>> = {
   // Ranges can overlap if offsets were read again in different batches.
   skip: `select from_offset, to_offset, kind, ${MICROS("recorded_at", "recorded_micros")} from (
       select * from consumer.skip where group_id = $1 and topic = $2 and partition = $3 and from_offset <= $4
-      order by from_offset desc limit ${MOST}
+      order by from_offset desc limit ${MAX_ROWS}
     ) as below where to_offset > $4 order by recorded_at desc limit 1`,
   unread: `select sum(to_offset - from_offset) as records from (
-      select * from consumer.skip where group_id = $1 and kind <> 'NO_RECORD' limit ${MOST_SKIPS}
+      select * from consumer.skip where group_id = $1 and kind <> 'NO_RECORD' limit ${MAX_SKIPS}
     ) as skip`,
 };
 
@@ -180,14 +180,14 @@ export async function factsByName(
   const named = await query<StoredRow>("named", [source, id, [idTerm(id)]]);
   const keyed =
     time === undefined ? [] : await query<StoredRow>("keyed", [source, id, encodeTimestamptz(time)]);
-  const repeats = await query<RepeatRow>("duplicates", [source, id]);
-  const letters = await query<LetterRow>("deadLetters", [source, id]);
-  const isKnown = ({ key }: StoredRow): boolean => named.slice(0, MOST).some((row) => row.key === key);
+  const duplicates = await query<DuplicateRow>("duplicates", [source, id]);
+  const deadLetters = await query<DeadLetterRow>("deadLetters", [source, id]);
+  const isKnown = ({ key }: StoredRow): boolean => named.slice(0, MAX_ROWS).some((row) => row.key === key);
   return {
-    stored: [...named.slice(0, MOST), ...keyed.filter((row) => !isKnown(row))].map(toStored),
-    repeats: repeats.slice(0, MOST).map(toRepeat),
-    letters: letters.slice(0, MOST).map(toLetter),
-    truncated: [named, repeats, letters].some(({ length }) => length > MOST),
+    stored: [...named.slice(0, MAX_ROWS), ...keyed.filter((row) => !isKnown(row))].map(toStored),
+    duplicates: duplicates.slice(0, MAX_ROWS).map(toDuplicate),
+    deadLetters: deadLetters.slice(0, MAX_ROWS).map(toDeadLetter),
+    truncated: [named, duplicates, deadLetters].some(({ length }) => length > MAX_ROWS),
   };
 }
 
@@ -197,40 +197,40 @@ export async function factsByName(
  * @param group the consumer group whose dead letters are read.
  * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
-export async function factsByPlace(
+export async function factsByPosition(
   db: Database,
   group: string,
-  places: readonly LogPosition[],
+  positions: readonly LogPosition[],
   signal: AbortSignal,
-): Promise<PlacedFacts> {
+): Promise<PositionFacts> {
   const at = [
     encodeArray(
       "text",
-      places.map(({ topic }) => topic),
+      positions.map(({ topic }) => topic),
     ),
     encodeArray(
       "int4",
-      places.map(({ partition }) => partition),
+      positions.map(({ partition }) => partition),
     ),
     encodeArray(
       "int8",
-      places.map(({ offset }) => offset),
+      positions.map(({ offset }) => offset),
     ),
   ];
   const query = <R extends object>(name: StatementName, ...more: readonly string[]) =>
     read<R>(db, { name: `journey.${name}`, text: STATEMENTS[name], values: [...at, ...more] }, signal);
   const stored = await query<StoredRow>("storedAt");
-  const repeats = await query<RepeatRow>("duplicatesAt");
-  const letters = await query<LetterRow>("deadLettersAt", group);
-  const onward = await query<ReplayRow>("replaysOf", group);
+  const duplicates = await query<DuplicateRow>("duplicatesAt");
+  const deadLetters = await query<DeadLetterRow>("deadLettersAt", group);
+  const forward = await query<ReplayRow>("replaysOf", group);
   const backward = await query<ReplayRow>("replaysTo");
-  const all = [stored, repeats, letters, onward, backward];
+  const all = [stored, duplicates, deadLetters, forward, backward];
   return {
-    stored: stored.slice(0, MOST).map(toStored),
-    repeats: repeats.slice(0, MOST).map(toRepeat),
-    letters: letters.slice(0, MOST).map(toLetter),
-    replays: [...onward.slice(0, MOST), ...backward.slice(0, MOST)].map(toReplay),
-    truncated: all.some(({ length }) => length > MOST),
+    stored: stored.slice(0, MAX_ROWS).map(toStored),
+    duplicates: duplicates.slice(0, MAX_ROWS).map(toDuplicate),
+    deadLetters: deadLetters.slice(0, MAX_ROWS).map(toDeadLetter),
+    replays: [...forward.slice(0, MAX_ROWS), ...backward.slice(0, MAX_ROWS)].map(toReplay),
+    truncated: all.some(({ length }) => length > MAX_ROWS),
   };
 }
 
@@ -277,7 +277,7 @@ export async function firstMonth(db: Database, signal: AbortSignal): Promise<str
   return row?.month ?? undefined;
 }
 
-interface PlaceRow {
+interface PositionRow {
   readonly topic: string;
   readonly partition: number;
   readonly offset: string;
@@ -288,13 +288,13 @@ interface StoredRow extends SummaryRow {
   readonly stored_micros: string;
 }
 
-interface RepeatRow extends PlaceRow, EventIdentity {
+interface DuplicateRow extends PositionRow, EventIdentity {
   readonly differs: boolean;
   readonly key: string;
   readonly recorded_micros: string;
 }
 
-interface LetterRow extends PlaceRow {
+interface DeadLetterRow extends PositionRow {
   readonly group_id: string;
   readonly reason: string;
   readonly detail: string;
@@ -310,7 +310,7 @@ interface LetterRow extends PlaceRow {
   readonly key: string;
 }
 
-interface ReplayRow extends PlaceRow {
+interface ReplayRow extends PositionRow {
   readonly group_id: string;
   readonly attempt: number;
   readonly to_topic: string;
@@ -328,7 +328,7 @@ interface SkipRow {
   readonly recorded_micros: string;
 }
 
-function placeOf({ topic, partition, offset }: PlaceRow): LogPosition {
+function positionOf({ topic, partition, offset }: PositionRow): LogPosition {
   return { topic, partition, offset: BigInt(offset) };
 }
 
@@ -336,23 +336,23 @@ function toStored(row: StoredRow): StoredFact {
   return { event: toSummary(row), key: BigInt(row.key), storedAt: BigInt(row.stored_micros) };
 }
 
-function toRepeat(row: RepeatRow): RepeatFact {
+function toDuplicate(row: DuplicateRow): DuplicateFact {
   const { source, id, differs } = row;
   return {
     source,
     id,
     differs,
-    position: placeOf(row),
+    position: positionOf(row),
     key: BigInt(row.key),
     recordedAt: BigInt(row.recorded_micros),
   };
 }
 
-function toLetter(row: LetterRow): LetterFact {
+function toDeadLetter(row: DeadLetterRow): DeadLetterFact {
   const { source, id, reason, detail, attempt, replays, principal } = row;
   const event = source === null || id === null ? undefined : { source, id };
   return {
-    letter: { group: row.group_id, ...placeOf(row) },
+    deadLetter: { group: row.group_id, ...positionOf(row) },
     reason,
     detail,
     attempt,
@@ -370,7 +370,7 @@ function toLetter(row: LetterRow): LetterFact {
 function toReplay(row: ReplayRow): ReplayFact {
   const { attempt, principal, cause } = row;
   return {
-    letter: { group: row.group_id, ...placeOf(row) },
+    deadLetter: { group: row.group_id, ...positionOf(row) },
     position: { topic: row.to_topic, partition: row.to_partition, offset: BigInt(row.to_offset) },
     attempt,
     principal,

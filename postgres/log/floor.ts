@@ -1,6 +1,6 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
 
-import { IS_OF_LOG, logBegins } from "./resets.ts";
+import { IS_IN_CURRENT_LOG, logStartTimes } from "./resets.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
@@ -20,7 +20,7 @@ from (
 ) as log
 cross join lateral (
   select "offset", receive_time from events.${month} as event
-  where event.topic = log.topic and event.partition = log.partition and ${IS_OF_LOG} order by "offset" desc limit 1
+  where event.topic = log.topic and event.partition = log.partition and ${IS_IN_CURRENT_LOG} order by "offset" desc limit 1
 ) as last
 on conflict (topic, partition) do update
 set log_since = excluded.log_since, next_offset = excluded.next_offset,
@@ -53,7 +53,7 @@ export async function logFloor(db: Database, topic: string, signal?: AbortSignal
     {
       name: "log-floor.read",
       text: `select partition, next_offset, floor(extract(epoch from receive_time) * 1000)::bigint as millis
-        from events.log_floor as floor left join ${logBegins("$1")} as log on log_partition = partition
+        from events.log_floor as floor left join ${logStartTimes("$1")} as log on log_partition = partition
         where topic = $1 and floor.log_since = coalesce(log.log_since, '-infinity')`,
       values: [topic],
     },

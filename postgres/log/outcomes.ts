@@ -1,7 +1,7 @@
 import { type LogPosition } from "#core/event.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
-import { IS_OF_LOG, logBegins } from "./resets.ts";
+import { IS_IN_CURRENT_LOG, logStartTimes } from "./resets.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 
@@ -12,39 +12,39 @@ import { read } from "../db/read.ts";
  * - dead_lettered: it became a dead letter.
  * - skipped: the checkpoint moved past it without reading it.
  */
-export type Fate = "stored" | "conflict" | "dead_lettered" | "skipped";
+export type RecordOutcome = "stored" | "conflict" | "dead_lettered" | "skipped";
 
 // The checkpoint alone proves nothing, because it may predate a recreation of the topic. So look for the record's row,
 // and ignore rows written before the current log started.
-const FATES = `
+const OUTCOMES = `
 select wanted.nth::int, coalesce(
-    (select 'stored' from events.event where topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and ${IS_OF_LOG} limit 1),
+    (select 'stored' from events.event where topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and ${IS_IN_CURRENT_LOG} limit 1),
     (select case when differs then 'conflict' else 'stored' end from events.duplicate
       where topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
     (select 'dead_lettered' from consumer.dead_letter
       where group_id = $1 and topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
     'skipped') as outcome
 from unnest($3::int4[], $4::int8[]) with ordinality as wanted (partition, "offset", nth)
-left join ${logBegins("$2")} as log on log_partition = wanted.partition`;
+left join ${logStartTimes("$2")} as log on log_partition = wanted.partition`;
 
 /**
  * Returns the outcome at each position, in order, with one statement. The group's checkpoint must have passed them all.
  *
  * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
-export async function fatesOf(
+export async function outcomesOf(
   db: Database,
   { group, topic }: { readonly group: string; readonly topic: string },
   positions: readonly Pick<LogPosition, "partition" | "offset">[],
-): Promise<readonly Fate[]> {
+): Promise<readonly RecordOutcome[]> {
   const partitions = positions.map(({ partition }) => partition);
   const offsets = positions.map(({ offset }) => offset);
-  const rows = await read<{ readonly nth: number; readonly outcome: Fate }>(db, {
+  const rows = await read<{ readonly nth: number; readonly outcome: RecordOutcome }>(db, {
     name: "outcomes.read",
-    text: FATES,
+    text: OUTCOMES,
     values: [group, topic, encodeArray("int4", partitions), encodeArray("int8", offsets)],
   });
-  const fates: Fate[] = positions.map(() => "skipped");
-  for (const { nth, outcome } of rows) fates[nth - 1] = outcome;
-  return fates;
+  const outcomes: RecordOutcome[] = positions.map(() => "skipped");
+  for (const { nth, outcome } of rows) outcomes[nth - 1] = outcome;
+  return outcomes;
 }

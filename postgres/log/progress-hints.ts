@@ -24,27 +24,27 @@ const NOTIFY = `select set_config('synchronous_commit', 'off', true), pg_notify(
  * fail are dropped, because listeners also poll.
  */
 export function createProgressHints(db: Pick<Database, "probes">, log: Pick<Logger, "debug">): ProgressHints {
-  const due = new Map<number, bigint>();
-  let isResting = false;
+  const pending = new Map<number, bigint>();
+  let isSending = false;
 
   async function send(): Promise<void> {
-    isResting = true;
-    while (due.size > 0) {
-      const hints = Array.from(due, ([partition, offset]) => `${String(partition)}:${String(offset)}`);
-      due.clear();
-      const rest = sleep(INTERVAL_MS, undefined, { ref: false });
+    isSending = true;
+    while (pending.size > 0) {
+      const hints = Array.from(pending, ([partition, offset]) => `${String(partition)}:${String(offset)}`);
+      pending.clear();
+      const interval = sleep(INTERVAL_MS, undefined, { ref: false });
       await db.probes
         .query({ name: "progress.notify", text: NOTIFY, values: [hints] })
         .catch((error: unknown) => log.debug("Failed to send a progress hint", { error }));
-      await rest;
+      await interval;
     }
-    isResting = false;
+    isSending = false;
   }
 
   return {
     passed(partition, nextOffset) {
-      due.set(partition, nextOffset);
-      if (!isResting) void send();
+      pending.set(partition, nextOffset);
+      if (!isSending) void send();
     },
   };
 }

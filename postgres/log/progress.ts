@@ -34,7 +34,7 @@ export interface ProgressOptions {
 }
 
 /** The minimum time between lookups, however many notifications arrive. */
-const REST_MS = 10;
+const MIN_INTERVAL_MS = 10;
 /** How long the LISTEN connection stays open after the last follower leaves. */
 const LINGER_MS = 60_000;
 
@@ -53,18 +53,18 @@ export function createProgress(options: ProgressOptions): Progress {
     onNotify: bell.notify,
     log,
   });
-  let isAway = false;
+  let isFailing = false;
 
-  async function look(): Promise<void> {
+  async function lookUp(): Promise<void> {
     let found: LogProgress;
     try {
       found = await logProgress(database, { group, topic });
     } catch (error) {
-      if (!isAway) log.warn("Failed to read the consumer group's progress; retrying", { error });
-      isAway = true;
+      if (!isFailing) log.warn("Failed to read the consumer group's progress; retrying", { error });
+      isFailing = true;
       return;
     }
-    isAway = false;
+    isFailing = false;
     for (const follower of followers) follower(found);
   }
 
@@ -73,19 +73,19 @@ export function createProgress(options: ProgressOptions): Progress {
     ready: Promise.resolve(),
     follow(follower) {
       // Wrapped so that the same function can follow more than once.
-      const own: Follower = (found) => follower(found);
-      followers.add(own);
+      const wrapper: Follower = (found) => follower(found);
+      followers.add(wrapper);
       bell.notify();
       return {
-        [Symbol.dispose]: () => void followers.delete(own),
+        [Symbol.dispose]: () => void followers.delete(wrapper),
       };
     },
     async run(signal) {
       while (!signal.aborted) {
         if (followers.size > 0) {
           listening.open();
-          await look();
-          await sleep(REST_MS, undefined, { signal }).catch(() => undefined);
+          await lookUp();
+          await sleep(MIN_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
           await bell.wait(pollMs, signal);
         } else {
           await bell.wait(LINGER_MS, signal);

@@ -3,7 +3,7 @@ import { type LogOffsets } from "#core/tail/cursor.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
-import { IS_OF_LOG, logBegins } from "./resets.ts";
+import { IS_IN_CURRENT_LOG, logStartTimes } from "./resets.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 
@@ -14,7 +14,7 @@ export interface LogEvent {
 }
 
 /** The result of one log read. */
-export interface LogStretch {
+export interface LogChunk {
   /** In offset order within each partition. Partitions are interleaved roughly by accept time. */
   readonly events: readonly LogEvent[];
   /** The offsets to continue from. */
@@ -31,10 +31,10 @@ select ${EVENT_COLUMNS}, terms, total::float8
 from (
   select event.*, sum(data_size::int8 + ${ROW_BYTES}) over (order by nth, partition) as total
   from unnest($2::int4[], $3::int8[], $4::int8[]) as span (part, low, high)
-  left join ${logBegins("$1")} as log on log_partition = part
+  left join ${logStartTimes("$1")} as log on log_partition = part
   cross join lateral (
     select *, row_number() over (order by "offset") as nth from events.event
-    where topic = $1 and partition = part and "offset" >= low and "offset" < high and ${IS_OF_LOG}
+    where topic = $1 and partition = part and "offset" >= low and "offset" < high and ${IS_IN_CURRENT_LOG}
     order by "offset" limit $5
   ) as event
 ) as summed
@@ -55,7 +55,7 @@ export async function readLog(
   topic: string,
   { from, to, bytes }: { readonly from: LogOffsets; readonly to: LogOffsets; readonly bytes: number },
   signal?: AbortSignal,
-): Promise<LogStretch> {
+): Promise<LogChunk> {
   const spans = [...to].filter(([partition, high]) => (from.get(partition) ?? 0n) < high);
   const next = new Map(from);
   if (spans.length === 0) return { events: [], next };
@@ -79,21 +79,21 @@ export async function readLog(
     },
     signal,
   );
-  const isCut = rows.some(({ total }) => total >= bytes);
+  const isTruncated = rows.some(({ total }) => total >= bytes);
   const counts = new Map<number, number>();
   for (const { partition } of rows) counts.set(partition, (counts.get(partition) ?? 0) + 1);
   for (const [partition, high] of spans) {
-    if (!isCut && (counts.get(partition) ?? 0) < limit) next.set(partition, high);
+    if (!isTruncated && (counts.get(partition) ?? 0) < limit) next.set(partition, high);
   }
   for (const { partition, offset } of rows) {
     // Rows are in offset order, so each partition's last row wins.
-    if (isCut || counts.get(partition) === limit) next.set(partition, BigInt(offset) + 1n);
+    if (isTruncated || counts.get(partition) === limit) next.set(partition, BigInt(offset) + 1n);
   }
-  return { events: mixed(rows), next };
+  return { events: interleave(rows), next };
 }
 
 /** Sorts by accept time but keeps each partition in offset order, which can differ because of clock skew. */
-function mixed(rows: readonly LogRow[]): LogEvent[] {
+function interleave(rows: readonly LogRow[]): LogEvent[] {
   let [partition, latest] = [-1, 0];
   const timed = rows.map((row) => {
     const stored = toStoredEvent(row);

@@ -4,9 +4,9 @@
  *
  * @param topic the SQL parameter that holds the topic name, such as "$1".
  */
-export function logBegins(topic: string): string {
+export function logStartTimes(topic: string): string {
   return `(select partition as log_partition, max(log_since) as log_since from consumer.checkpoint where topic = ${topic} group by partition)`;
 }
 
 /** SQL condition: the row aliased `event` belongs to the log that started at `log.log_since`. True if that is null. */
-export const IS_OF_LOG = "event.stored_at >= coalesce(log.log_since, '-infinity')";
+export const IS_IN_CURRENT_LOG = "event.stored_at >= coalesce(log.log_since, '-infinity')";

@@ -3,7 +3,7 @@ import { type LogOffsets } from "#core/tail/cursor.ts";
 
 import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
 import { compileFilter } from "../filter/compile.ts";
-import { IS_OF_LOG, logBegins } from "./resets.ts";
+import { IS_IN_CURRENT_LOG, logStartTimes } from "./resets.ts";
 import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -14,7 +14,7 @@ import { read } from "../db/read.ts";
 const STORED_SINCE = `
 with recursive search (partition, low, high, log_since) as (
   select part, 0::int8, high, log_since
-  from unnest($2::int4[], $3::int8[]) as span (part, high) left join ${logBegins("$1")} as log on log_partition = part
+  from unnest($2::int4[], $3::int8[]) as span (part, high) left join ${logStartTimes("$1")} as log on log_partition = part
   union all
   select log.partition, case when stored_at < $4::timestamptz then found + 1 else low end,
     case when stored_at < $4::timestamptz then high else middle end, log_since
@@ -22,7 +22,7 @@ with recursive search (partition, low, high, log_since) as (
   cross join lateral (select (low + high) / 2 as middle) as half
   left join lateral (
     select "offset" as found, stored_at from events.event
-    where topic = $1 and partition = log.partition and "offset" >= middle and "offset" < high and ${IS_OF_LOG}
+    where topic = $1 and partition = log.partition and "offset" >= middle and "offset" < high and ${IS_IN_CURRENT_LOG}
     order by "offset" limit 1
   ) as probe on true
   where low < high
@@ -30,28 +30,28 @@ with recursive search (partition, low, high, log_since) as (
 select partition, max(low) as "offset" from search group by partition`;
 
 /** Rows per partition that each statement of the linear scan reads: initially, and at most. */
-const PORTION = { first: 250, most: 4_000 };
+const SCAN_ROWS = { first: 250, most: 4_000 };
 
 // The limit is a subquery to hide it from the planner, which would assume a short range, read all of it and sort.
 const ACCEPTED_SINCE = `
 select part as partition, first is not null or seen < $6 as found,
   coalesce(first, case when seen < $6 then high else last + 1 end) as "offset"
 from unnest($2::int4[], $3::int8[], $4::int8[]) as span (part, low, high)
-left join ${logBegins("$1")} as log on log_partition = part
+left join ${logStartTimes("$1")} as log on log_partition = part
 cross join lateral (
   select min("offset") filter (where receive_time >= $5::timestamptz) as first, max("offset") as last, count(*) as seen
   from (
     select "offset", receive_time from events.event
-    where topic = $1 and partition = part and "offset" >= low and "offset" < high and ${IS_OF_LOG}
+    where topic = $1 and partition = part and "offset" >= low and "offset" < high and ${IS_IN_CURRENT_LOG}
     order by "offset" limit (select $6::int8)
   ) as event
 ) as batch`;
 
 /** The time limit of the linear scan. */
-const LOOK_MS = 2_000;
+const SCAN_TIMEOUT_MS = 2_000;
 
 /** Options of {@link offsetsSince}. */
-export interface Since {
+export interface SinceOptions {
   /** In milliseconds since 1970. */
   readonly time: number;
   /** The maximum clock skew between the servers and PostgreSQL, in milliseconds. */
@@ -67,10 +67,10 @@ export interface Since {
  *
  * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
-export async function placesSince(
+export async function offsetsSince(
   db: Database,
   topic: string,
-  { time, skew, to }: Since,
+  { time, skew, to }: SinceOptions,
   signal?: AbortSignal,
 ): Promise<LogOffsets> {
   const timestamp = (millis: number): Buffer => encodeTimestamptz(BigInt(Math.floor(millis)) * 1_000n);
@@ -88,11 +88,11 @@ export async function placesSince(
     },
     signal,
   );
-  const places = new Map(stored.map(({ partition, offset }) => [partition, BigInt(offset)]));
-  const until = performance.now() + LOOK_MS;
-  let portion = PORTION.first;
-  let open = [...places.keys()];
-  while (open.length > 0 && performance.now() < until) {
+  const offsets = new Map(stored.map(({ partition, offset }) => [partition, BigInt(offset)]));
+  const deadline = performance.now() + SCAN_TIMEOUT_MS;
+  let scanRows = SCAN_ROWS.first;
+  let unresolved = [...offsets.keys()];
+  while (unresolved.length > 0 && performance.now() < deadline) {
     const rows = await read<{ partition: number; offset: string; found: boolean }>(
       db,
       {
@@ -100,30 +100,30 @@ export async function placesSince(
         text: ACCEPTED_SINCE,
         values: [
           topic,
-          encodeArray("int4", open),
+          encodeArray("int4", unresolved),
           encodeArray(
             "int8",
-            open.map((partition) => places.get(partition)),
+            unresolved.map((partition) => offsets.get(partition)),
           ),
           encodeArray(
             "int8",
-            open.map((partition) => to.get(partition)),
+            unresolved.map((partition) => to.get(partition)),
           ),
           timestamp(time),
-          portion,
+          scanRows,
         ],
       },
       signal,
     );
-    for (const { partition, offset } of rows) places.set(partition, BigInt(offset));
-    portion = Math.min(4 * portion, PORTION.most);
-    open = rows.filter(({ found }) => !found).map(({ partition }) => partition);
+    for (const { partition, offset } of rows) offsets.set(partition, BigInt(offset));
+    scanRows = Math.min(4 * scanRows, SCAN_ROWS.most);
+    unresolved = rows.filter(({ found }) => !found).map(({ partition }) => partition);
   }
-  return places;
+  return offsets;
 }
 
 /** Options of {@link offsetsOfNewest}. */
-export interface Newest {
+export interface NewestOptions {
   /** Undefined matches all events. */
   readonly filter: Filter | undefined;
   /** The value of `now` in the filter, in milliseconds since 1970. */
@@ -142,10 +142,10 @@ export interface Newest {
  *
  * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
-export async function placesOfNewest(
+export async function offsetsOfNewest(
   db: Database,
   topic: string,
-  { filter, now, count, to, lookBack }: Newest,
+  { filter, now, count, to, lookBack }: NewestOptions,
   signal?: AbortSignal,
 ): Promise<LogOffsets> {
   const parameters = createParameters();
@@ -157,11 +157,11 @@ export async function placesOfNewest(
   const name = bind(topic, "text");
   const text = `
     select partition, min("offset") as "offset" from (
-      select partition, "offset", max(receive_time) over (partition by partition order by "offset") as latest from ${spans} left join ${logBegins(name)} as log on log_partition = part
+      select partition, "offset", max(receive_time) over (partition by partition order by "offset") as latest from ${spans} left join ${logStartTimes(name)} as log on log_partition = part
       cross join lateral (
         select partition, "offset", receive_time from (
           select * from events.event
-          where topic = ${name} and partition = part and ${IS_OF_LOG} and "offset" < high and "offset" >= high - ${bind(lookBack, "int8")}
+          where topic = ${name} and partition = part and ${IS_IN_CURRENT_LOG} and "offset" < high and "offset" >= high - ${bind(lookBack, "int8")}
           order by "offset" desc offset 0
         ) as event where ${matches} limit ${bind(count, "int8")}
       ) as found
@@ -172,7 +172,7 @@ export async function placesOfNewest(
     { text, values: [...parameters.values] },
     signal,
   );
-  const places = new Map(to);
-  for (const { partition, offset } of rows) places.set(partition, BigInt(offset));
-  return places;
+  const offsets = new Map(to);
+  for (const { partition, offset } of rows) offsets.set(partition, BigInt(offset));
+  return offsets;
 }

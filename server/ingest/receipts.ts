@@ -1,5 +1,5 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { fatesOf } from "#postgres/log/outcomes.ts";
+import { outcomesOf } from "#postgres/log/outcomes.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -27,7 +27,7 @@ export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reach
   return createStageWatch<Reached>({
     ...options,
     async lookUp(positions) {
-      const outcomes = await fatesOf(database, { group, topic }, positions);
+      const outcomes = await outcomesOf(database, { group, topic }, positions);
       return positions.map((position, index) => {
         switch (outcomes[index]) {
           case "stored":

@@ -3,10 +3,10 @@ import { type LogPosition } from "#core/event.ts";
 import { quote } from "#core/violations.ts";
 import {
   factsByName,
-  factsByPlace,
-  type LetterFact,
+  factsByPosition,
+  type DeadLetterFact,
   type ReplayFact,
-  type RepeatFact,
+  type DuplicateFact,
   type StoredFact,
 } from "#postgres/journey/facts.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -14,8 +14,8 @@ import { type Database } from "#postgres/db/pool.ts";
 /** The database rows about an event and the records that carried it, keyed by {@link positionKey}. */
 export interface Facts {
   readonly stored: Map<string, StoredFact>;
-  readonly repeats: Map<string, RepeatFact>;
-  readonly letters: Map<string, LetterFact>;
+  readonly duplicates: Map<string, DuplicateFact>;
+  readonly deadLetters: Map<string, DeadLetterFact>;
   /** Keyed by the position of the republished record. */
   readonly replays: Map<string, ReplayFact>;
   /** A limit was reached, so rows may be missing. */
@@ -23,7 +23,7 @@ export interface Facts {
 }
 
 /** The event whose journey is requested. */
-export interface Sought extends EventIdentity {
+export interface JourneyTarget extends EventIdentity {
   readonly time: bigint | undefined;
   readonly position: LogPosition | undefined;
 }
@@ -31,22 +31,22 @@ export interface Sought extends EventIdentity {
 /**
  * `since` is when the group started reading the position's current log, or undefined if the topic was never recreated.
  */
-interface SoughtOnLog extends Sought {
+interface TargetInLog extends JourneyTarget {
   readonly since: bigint | undefined;
 }
 
 /** A record can be replayed three times. In the worst case the replays form a chain, followed one step per round. */
-const MOST_ROUNDS = 8;
+const MAX_ROUNDS = 8;
 /** The limit on positions looked up for one journey. */
-const MOST_PLACES = 500;
+const MAX_POSITIONS = 500;
 
 /** Formats a position as a map key. */
-export function placeKey({ topic, partition, offset }: LogPosition): string {
+export function positionKey({ topic, partition, offset }: LogPosition): string {
   return `${partition}/${offset}/${topic}`;
 }
 
 /** Formats a position for messages. */
-export function placeText({ topic, partition, offset }: LogPosition): string {
+export function describePosition({ topic, partition, offset }: LogPosition): string {
   return `${quote(topic)} partition ${partition} offset ${offset}`;
 }
 
@@ -57,73 +57,77 @@ export function placeText({ topic, partition, offset }: LogPosition): string {
 export async function collectFacts(
   db: Database,
   group: string,
-  sought: SoughtOnLog,
+  target: TargetInLog,
   signal: AbortSignal,
 ): Promise<Facts> {
-  const named = await factsByName(db, sought, signal);
+  const named = await factsByName(db, target, signal);
   const facts: Facts = {
     stored: new Map(),
-    repeats: new Map(),
-    letters: new Map(),
+    duplicates: new Map(),
+    deadLetters: new Map(),
     replays: new Map(),
     truncated: named.truncated,
   };
   const seen = new Set<string>();
   let next: LogPosition[] = [];
   const visit = (position: LogPosition): void => {
-    if (seen.has(placeKey(position))) return;
-    if (seen.size === MOST_PLACES) facts.truncated = true;
+    if (seen.has(positionKey(position))) return;
+    if (seen.size === MAX_POSITIONS) facts.truncated = true;
     else {
-      seen.add(placeKey(position));
+      seen.add(positionKey(position));
       next.push(position);
     }
   };
-  const targetKey = sought.position && placeKey(sought.position);
-  const isNamed = ({ source, id }: EventIdentity): boolean => source === sought.source && id === sought.id;
+  const targetKey = target.position && positionKey(target.position);
+  const isNamed = ({ source, id }: EventIdentity): boolean => source === target.source && id === target.id;
   /** If the topic was recreated, older rows at the same position belong to other events. */
-  const isThere = (at: LogPosition, recordedAt: bigint): boolean =>
-    placeKey(at) === targetKey && (sought.since === undefined || recordedAt >= sought.since);
-  const add = ({ stored, repeats, letters }: Pick<typeof named, "stored" | "repeats" | "letters">): void => {
+  const isAtTarget = (at: LogPosition, recordedAt: bigint): boolean =>
+    positionKey(at) === targetKey && (target.since === undefined || recordedAt >= target.since);
+  const add = ({
+    stored,
+    duplicates,
+    deadLetters,
+  }: Pick<typeof named, "stored" | "repeats" | "letters">): void => {
     for (const fact of stored) {
       const { event, position } = fact.event;
-      if (!isNamed(event) && !isThere(position, fact.storedAt)) continue;
-      facts.stored.set(placeKey(position), fact);
+      if (!isNamed(event) && !isAtTarget(position, fact.storedAt)) continue;
+      facts.stored.set(positionKey(position), fact);
       visit(position);
     }
-    for (const fact of repeats) {
-      if (!isNamed(fact) && !isThere(fact.position, fact.recordedAt)) continue;
-      facts.repeats.set(placeKey(fact.position), fact);
+    for (const fact of duplicates) {
+      if (!isNamed(fact) && !isAtTarget(fact.position, fact.recordedAt)) continue;
+      facts.duplicates.set(positionKey(fact.position), fact);
       visit(fact.position);
     }
-    for (const fact of letters) {
-      const { letter, event, recordedAt } = fact;
+    for (const fact of deadLetters) {
+      const { deadLetter, event, recordedAt } = fact;
       // A dead letter without an event is reached through the requested position or through a replay.
-      const isOwn = event === undefined ? placeKey(letter) !== targetKey : isNamed(event);
-      if (!isOwn && !isThere(letter, recordedAt)) continue;
-      facts.letters.set(placeKey(letter), fact);
-      visit(letter);
+      const isOwn = event === undefined ? positionKey(deadLetter) !== targetKey : isNamed(event);
+      if (!isOwn && !isAtTarget(deadLetter, recordedAt)) continue;
+      facts.deadLetters.set(positionKey(deadLetter), fact);
+      visit(deadLetter);
     }
   };
-  if (sought.position !== undefined) visit(sought.position);
+  if (target.position !== undefined) visit(target.position);
   add(named);
   const isOfName =
     targetKey !== undefined &&
-    [facts.stored, facts.repeats, facts.letters].some((rows) => rows.has(targetKey));
+    [facts.stored, facts.duplicates, facts.deadLetters].some((rows) => rows.has(targetKey));
   for (let round = 0; next.length > 0; round += 1) {
-    if (round === MOST_ROUNDS) {
+    if (round === MAX_ROUNDS) {
       facts.truncated = true;
       break;
     }
-    const places = next;
+    const batch = next;
     next = [];
-    const placed = await factsByPlace(db, group, places, signal);
-    facts.truncated ||= placed.truncated;
-    add(placed);
-    for (const replay of placed.replays) {
-      const touches = [replay.letter, replay.position].find((at) => placeKey(at) === targetKey);
-      if (touches !== undefined && !isOfName && !isThere(touches, replay.time)) continue;
-      facts.replays.set(placeKey(replay.position), replay);
-      visit(replay.letter);
+    const found = await factsByPosition(db, group, batch, signal);
+    facts.truncated ||= found.truncated;
+    add(found);
+    for (const replay of found.replays) {
+      const touches = [replay.deadLetter, replay.position].find((at) => positionKey(at) === targetKey);
+      if (touches !== undefined && !isOfName && !isAtTarget(touches, replay.time)) continue;
+      facts.replays.set(positionKey(replay.position), replay);
+      visit(replay.deadLetter);
       visit(replay.position);
     }
   }
@@ -136,56 +140,61 @@ export async function collectFacts(
  *
  * @param logTime the event time of the Kafka record at the position.
  */
-export function keyOf(
-  { stored, repeats, letters }: Facts,
-  { time, position }: Sought,
-  onLog: bigint | undefined,
+export function targetTime(
+  { stored, duplicates, deadLetters }: Facts,
+  { time, position }: JourneyTarget,
+  logTime: bigint | undefined,
 ): bigint | undefined {
-  const place = position && placeKey(position);
-  const there =
-    place === undefined
+  const posKey = position && positionKey(position);
+  const timeAtPosition =
+    posKey === undefined
       ? undefined
-      : (stored.get(place)?.key ?? repeats.get(place)?.key ?? letters.get(place)?.key);
+      : (stored.get(posKey)?.key ?? duplicates.get(posKey)?.key ?? deadLetters.get(posKey)?.key);
   const [first] = [...stored.values()].toSorted(
     ({ event: a }, { event: b }) =>
       a.acceptTime - b.acceptTime ||
       a.position.partition - b.position.partition ||
       Number(a.position.offset - b.position.offset),
   );
-  const others = [...letters.values(), ...repeats.values()].flatMap(({ key }) => key ?? []);
-  return time ?? there ?? onLog ?? first?.key ?? others.toSorted((a, b) => (a < b ? -1 : 1))[0];
+  const others = [...deadLetters.values(), ...duplicates.values()].flatMap(({ key }) => key ?? []);
+  return time ?? timeAtPosition ?? logTime ?? first?.key ?? others.toSorted((a, b) => (a < b ? -1 : 1))[0];
 }
 
 /** Narrows the facts to the event with this time, plus its records that could not be decoded as an event. */
 export function factsOf(facts: Facts, key: bigint | undefined, position: LogPosition | undefined): Facts {
-  const own = new Set<string>(position && [placeKey(position)]);
-  for (const rows of [facts.stored, facts.repeats, facts.letters])
-    for (const [place, row] of rows) if (row.key === key && key !== undefined) own.add(place);
+  const own = new Set<string>(position && [positionKey(position)]);
+  for (const rows of [facts.stored, facts.duplicates, facts.deadLetters])
+    for (const [posKey, row] of rows) if (row.key === key && key !== undefined) own.add(posKey);
   // If either end of a replay belongs to the event, both do.
   for (let before = -1; before !== own.size;) {
     before = own.size;
-    for (const [place, { letter }] of facts.replays) {
-      if (own.has(place)) own.add(placeKey(letter));
-      else if (own.has(placeKey(letter))) own.add(place);
+    for (const [posKey, { deadLetter }] of facts.replays) {
+      if (own.has(posKey)) own.add(positionKey(deadLetter));
+      else if (own.has(positionKey(deadLetter))) own.add(posKey);
     }
   }
   const ofEvent = <T extends { readonly key?: bigint | undefined }>(
     rows: ReadonlyMap<string, T>,
   ): Map<string, T> =>
-    new Map([...rows].filter(([place, row]) => own.has(place) && (row.key === undefined || row.key === key)));
+    new Map(
+      [...rows].filter(([posKey, row]) => own.has(posKey) && (row.key === undefined || row.key === key)),
+    );
   return {
     stored: ofEvent(facts.stored),
-    repeats: ofEvent(facts.repeats),
-    letters: ofEvent(facts.letters),
-    replays: new Map([...facts.replays].filter(([place]) => own.has(place))),
+    duplicates: ofEvent(facts.duplicates),
+    deadLetters: ofEvent(facts.deadLetters),
+    replays: new Map([...facts.replays].filter(([posKey]) => own.has(posKey))),
     truncated: facts.truncated,
   };
 }
 
 /** The times of other events with the same name, oldest first. */
-export function otherTimes({ stored, repeats, letters }: Facts, key: bigint | undefined): readonly bigint[] {
+export function otherTimes(
+  { stored, duplicates, deadLetters }: Facts,
+  key: bigint | undefined,
+): readonly bigint[] {
   const times = new Set<bigint>();
-  for (const rows of [stored, repeats, letters])
+  for (const rows of [stored, duplicates, deadLetters])
     for (const row of rows.values()) if (row.key !== undefined && row.key !== key) times.add(row.key);
   return [...times].toSorted((a, b) => (a < b ? -1 : 1));
 }

@@ -10,7 +10,7 @@ import {
   type InFlightSchema,
 } from "#gen/weir/v1/search_pb.ts";
 import { occurredAt } from "#postgres/persist/event-values.ts";
-import { isKeptOf, MOST, skipAt } from "#postgres/journey/facts.ts";
+import { matchesStoredName, MAX_ROWS, skipAt } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { throwIfInvalid } from "../rpc/errors.ts";
@@ -21,29 +21,29 @@ import {
   collectFacts,
   type Facts,
   factsOf,
-  keyOf,
+  targetTime,
   otherTimes,
-  placeKey,
-  placeText,
-  type Sought,
+  positionKey,
+  describePosition,
+  type JourneyTarget,
 } from "./facts.ts";
-import { type LogAnswer, type LogLook, type LogOptions, lookAtLog } from "./log-lookup.ts";
+import { type RecordLookup, type LogLookup, type LogOptions, createLogLookup } from "./log-lookup.ts";
 import { notFound } from "./not-found.ts";
 import { type Acceptance, type Skipped, stationsOf } from "./stations.ts";
-import { type InReadTurn } from "../search/reads.ts";
+import { type RunRead } from "../search/reads.ts";
 
 /** Dependencies of GetEventJourney. */
 export interface JourneyOptions extends Omit<LogOptions, "turns"> {
   readonly database: Database;
-  readonly inReadTurn: InReadTurn;
+  readonly runRead: RunRead;
   /** The consumer group that stores the events of `topic`. */
   readonly group: string;
 }
 
-type Answer = MessageInitShape<typeof GetEventJourneyResponseSchema>;
+type JourneyResponse = MessageInitShape<typeof GetEventJourneyResponseSchema>;
 
 /** What the database knows about the event. */
-interface StoreLook {
+interface StoreLookup {
   readonly facts: Facts;
   /** The group's progress in each partition, read before the facts. */
   readonly passed: ReadonlyMap<number, ConsumedPartition>;
@@ -51,27 +51,25 @@ interface StoreLook {
 }
 
 /** Limits concurrent Kafka lookups across all journeys. */
-const KAFKA_TURNS = { concurrency: 8, queue: 64, waitMs: 1_000 };
+const KAFKA_LIMITS = { concurrency: 8, queue: 64, waitMs: 1_000 };
 /** The limit on reported records that have no outcome yet. */
-const MOST_OPEN = 10;
+const MAX_PENDING = 10;
 
 /**
  * Implements SearchService/GetEventJourney. Queries the database first, then Kafka for what the database cannot know.
  */
 export function createGetEventJourney(options: JourneyOptions) {
-  const log = { ...options, turns: createSemaphore(KAFKA_TURNS) };
-  return async (request: GetEventJourneyRequest, { signal }: HandlerContext): Promise<Answer> => {
-    const sought = readSought(request);
-    const store = await options.inReadTurn({ method: "journey", signal }, () =>
-      lookUp(options, sought, signal),
-    );
-    const look = lookAtLog(log, signal);
+  const log = { ...options, turns: createSemaphore(KAFKA_LIMITS) };
+  return async (request: GetEventJourneyRequest, { signal }: HandlerContext): Promise<JourneyResponse> => {
+    const target = readTarget(request);
+    const store = await options.runRead({ method: "journey", signal }, () => lookUp(options, target, signal));
+    const lookup = createLogLookup(log, signal);
     try {
-      const onLog = await acceptanceOnLog(look, store, sought.position);
-      refuseAnother(sought, store.facts, eventOf(onLog));
-      const answer = await understand(options, sought, store, onLog, look);
-      if (answer !== undefined) return answer;
-      throw await notFound(options, { sought, ...store, onLog, look }, signal);
+      const inKafka = await readFromKafka(lookup, store, target.position);
+      rejectOtherEvent(target, store.facts, eventOf(inKafka));
+      const response = await buildResponse(options, target, store, inKafka, lookup);
+      if (response !== undefined) return response;
+      throw await notFound(options, { target, ...store, inKafka, lookup }, signal);
     } catch (error) {
       if (signal.aborted) throw abortErrorOf(signal);
       throw error;
@@ -80,7 +78,7 @@ export function createGetEventJourney(options: JourneyOptions) {
 }
 
 /** @throws ConnectError listing every violation in the request. */
-function readSought({ name, time, position }: GetEventJourneyRequest): Sought {
+function readTarget({ name, time, position }: GetEventJourneyRequest): JourneyTarget {
   const identity = parseEventName(name);
   const faults: Violation[] = identity.ok ? [] : [...identity.violations];
   const invalid = (field: string, description: string): void =>
@@ -112,16 +110,16 @@ function toPosition({ topic, partition, offset }: LogPosition): LogPosition {
 
 async function lookUp(
   { database, group, topic }: JourneyOptions,
-  sought: Sought,
+  target: JourneyTarget,
   signal: AbortSignal,
-): Promise<StoreLook> {
+): Promise<StoreLookup> {
   // Read progress first, so that the later queries see an outcome for every offset below it.
   const passed = await readConsumedPartitions(database, { group, topic }, signal);
-  const { position } = sought;
+  const { position } = target;
   const since = position?.topic === topic ? passed.get(position.partition)?.logSinceMicros : undefined;
-  const facts = await collectFacts(database, group, { ...sought, since }, signal);
+  const facts = await collectFacts(database, group, { ...target, since }, signal);
   const skips: Skipped[] = [];
-  for (const pending of openPlaces(facts, position)) {
+  for (const pending of pendingPositions(facts, position)) {
     if (!isPassed(passed, topic, pending)) continue;
     const skip = await skipAt(database, group, pending, signal);
     const logSince = passed.get(pending.partition)?.logSinceMicros;
@@ -132,121 +130,128 @@ async function lookUp(
 }
 
 /** Positions that hold, or may hold, a record of the event with no outcome in the database. */
-function openPlaces(
-  { stored, repeats, letters, replays }: Facts,
+function pendingPositions(
+  { stored, duplicates, deadLetters, replays }: Facts,
   position: LogPosition | undefined,
 ): readonly LogPosition[] {
-  const places = new Map(position && [[placeKey(position), position]]);
-  for (const [posKey, replay] of replays) places.set(posKey, replay.position);
-  const open = [...places].filter(
-    ([posKey]) => !stored.has(posKey) && !repeats.has(posKey) && !letters.has(posKey),
+  const positions = new Map(position && [[positionKey(position), position]]);
+  for (const [posKey, replay] of replays) positions.set(posKey, replay.position);
+  const open = [...positions].filter(
+    ([posKey]) => !stored.has(posKey) && !duplicates.has(posKey) && !deadLetters.has(posKey),
   );
-  return open.slice(0, MOST_OPEN).map(([, each]) => each);
+  return open.slice(0, MAX_PENDING).map(([, each]) => each);
 }
 
-function isPassed(passed: StoreLook["passed"], topic: string, position: LogPosition): boolean {
+function isPassed(passed: StoreLookup["passed"], topic: string, position: LogPosition): boolean {
   return position.topic === topic && position.offset < (passed.get(position.partition)?.highWater ?? 0n);
 }
 
 /** Reads the record at the position from Kafka, unless the database already knows when it was accepted. */
-async function acceptanceOnLog(
-  look: LogLook,
-  { facts }: StoreLook,
+async function readFromKafka(
+  lookup: LogLookup,
+  { facts }: StoreLookup,
   position: LogPosition | undefined,
-): Promise<LogAnswer | undefined> {
+): Promise<RecordLookup | undefined> {
   if (position === undefined) return undefined;
-  const posKey = placeKey(position);
-  return facts.stored.has(posKey) || facts.letters.has(posKey) ? undefined : look.recordAt(position);
+  const posKey = positionKey(position);
+  return facts.stored.has(posKey) || facts.deadLetters.has(posKey) ? undefined : lookup.recordAt(position);
 }
 
-function eventOf(onLog: LogAnswer | undefined): StoredEvent | undefined {
-  return onLog?.record?.event.ok === true ? onLog.record.event.value : undefined;
+function eventOf(inKafka: RecordLookup | undefined): StoredEvent | undefined {
+  return inKafka?.record?.event.ok === true ? inKafka.record.event.value : undefined;
 }
 
 /** @throws ConnectError if the requested position holds a different event. */
-function refuseAnother(
-  { source, id, time, position }: Sought,
-  { stored, repeats, letters }: Facts,
+function rejectOtherEvent(
+  { source, id, time, position }: JourneyTarget,
+  { stored, duplicates, deadLetters }: Facts,
   logged: StoredEvent | undefined,
 ): void {
   if (position === undefined) return;
-  const posKey = placeKey(position);
-  const [row, repeat, letter] = [stored.get(posKey), repeats.get(posKey), letters.get(posKey)];
-  const there = row?.event.event ?? repeat ?? letter?.event ?? logged?.event;
+  const posKey = positionKey(position);
+  const [row, duplicate, deadLetter] = [stored.get(posKey), duplicates.get(posKey), deadLetters.get(posKey)];
+  const actual = row?.event.event ?? duplicate ?? deadLetter?.event ?? logged?.event;
   const isSame =
-    there === letter?.event && letter?.event !== undefined
-      ? isKeptOf(letter.event, { source, id })
-      : there?.source === source && there.id === id;
-  const key = row?.key ?? repeat?.key ?? letter?.key ?? (logged && occurredAt(logged));
-  const refuse = (description: string): void =>
+    actual === deadLetter?.event && deadLetter?.event !== undefined
+      ? matchesStoredName(deadLetter.event, { source, id })
+      : actual?.source === source && actual.id === id;
+  const key = row?.key ?? duplicate?.key ?? deadLetter?.key ?? (logged && occurredAt(logged));
+  const reject = (description: string): void =>
     throwIfInvalid([{ field: "position", reason: "INVALID_REQUEST", description }]);
-  if (there !== undefined && !isSame)
-    refuse(
-      `The position holds a different event: ${formatEventName(there.source, there.id)}. If the topic has been recreated, retry without the position.`,
+  if (actual !== undefined && !isSame)
+    reject(
+      `The position holds a different event: ${formatEventName(actual.source, actual.id)}. If the topic has been recreated, retry without the position.`,
     );
   if (time !== undefined && key !== undefined && key !== time)
-    refuse(
+    reject(
       `The event at this position has a different time: ${new Date(Number(key / 1_000n)).toISOString()}.`,
     );
 }
 
 /** Builds the response. Returns undefined if nothing is known about the event. */
-async function understand(
+async function buildResponse(
   { topic }: JourneyOptions,
-  sought: Sought,
-  { facts, passed, skips }: StoreLook,
-  onLog: LogAnswer | undefined,
-  look: LogLook,
-): Promise<Answer | undefined> {
-  const { position } = sought;
-  const logged = eventOf(onLog);
-  const key = keyOf(facts, sought, logged && occurredAt(logged));
+  target: JourneyTarget,
+  { facts, passed, skips }: StoreLookup,
+  inKafka: RecordLookup | undefined,
+  lookup: LogLookup,
+): Promise<JourneyResponse | undefined> {
+  const { position } = target;
+  const logged = eventOf(inKafka);
+  const key = targetTime(facts, target, logged && occurredAt(logged));
   const own = factsOf(facts, key, position);
   const accepted: Acceptance[] = [];
-  if (position !== undefined && logged !== undefined && onLog?.record?.isReplay === false) {
+  if (position !== undefined && logged !== undefined && inKafka?.record?.isReplay === false) {
     const { acceptTime, principal } = logged;
     accepted.push({ position, time: BigInt(acceptTime) * 1_000n, principal });
   }
-  const isHere = (place: LogPosition): boolean =>
-    position !== undefined && placeKey(place) === placeKey(position);
-  const open = openPlaces(own, position);
-  const ownSkips = skips.filter((skip) => open.some((place) => placeKey(place) === placeKey(skip.position)));
+  const isHere = (candidate: LogPosition): boolean =>
+    position !== undefined && positionKey(candidate) === positionKey(position);
+  const open = pendingPositions(own, position);
+  const ownSkips = skips.filter((skip) =>
+    open.some((candidate) => positionKey(candidate) === positionKey(skip.position)),
+  );
   const stations = stationsOf({ facts: own, accepted, skips: ownSkips });
   // A recorded replay proves that its record exists. A position from the caller must be confirmed by Kafka.
   const waiting = open.filter(
-    (place) =>
-      place.topic === topic &&
-      !isPassed(passed, topic, place) &&
-      (!isHere(place) || onLog?.record !== undefined || own.replays.has(placeKey(place))),
+    (candidate) =>
+      candidate.topic === topic &&
+      !isPassed(passed, topic, candidate) &&
+      (!isHere(candidate) || inKafka?.record !== undefined || own.replays.has(positionKey(candidate))),
   );
   if (stations.length === 0 && waiting.length === 0) return undefined;
-  const ranges = waiting.length > 0 ? await look.ranges() : undefined;
-  const hasLeft = ({ partition, offset }: LogPosition): boolean =>
+  const ranges = waiting.length > 0 ? await lookup.ranges() : undefined;
+  const isDeleted = ({ partition, offset }: LogPosition): boolean =>
     offset < (ranges?.get(partition)?.start ?? 0n);
   const others = otherTimes(facts, key);
   const event = eventMessage(own, logged);
   return {
     stations,
     ...(event && { event }),
-    inFlight: waiting.filter((place) => !hasLeft(place)).map((place) => toInFlight(place, passed, ranges)),
-    otherTimes: others.slice(0, MOST).map(fromMicros),
-    truncated: facts.truncated || others.length > MOST,
+    inFlight: waiting
+      .filter((candidate) => !isDeleted(candidate))
+      .map((candidate) => toInFlight(candidate, passed, ranges)),
+    otherTimes: others.slice(0, MAX_ROWS).map(fromMicros),
+    truncated: facts.truncated || others.length > MAX_ROWS,
     unknown: [
-      ...unknownAt(position, onLog, own),
+      ...unknownAt(position, inKafka, own),
       ...(waiting.length > 0 && ranges === undefined
         ? ["The consumer lag is unknown: Kafka did not return the log end offsets."]
         : []),
       ...waiting
-        .filter(hasLeft)
+        .filter(isDeleted)
         .map(
-          (place) =>
-            `The outcome of the record at ${placeText(place)} is unknown: Kafka deleted it before the consumer group read it.`,
+          (candidate) =>
+            `The outcome of the record at ${describePosition(candidate)} is unknown: Kafka deleted it before the consumer group read it.`,
         ),
       ...open
-        .filter((place) => isPassed(passed, topic, place) && !skips.some((skip) => skip.position === place))
+        .filter(
+          (candidate) =>
+            isPassed(passed, topic, candidate) && !skips.some((skip) => skip.position === candidate),
+        )
         .map(
-          (place) =>
-            `The outcome of the record at ${placeText(place)} is unknown: the consumer group has passed it, but the database has no trace of it. Either retention removed it or the topic was recreated.`,
+          (candidate) =>
+            `The outcome of the record at ${describePosition(candidate)} is unknown: the consumer group has passed it, but the database has no trace of it. Either retention removed it or the topic was recreated.`,
         ),
     ],
   };
@@ -255,21 +260,21 @@ async function understand(
 /** Explains what could not be learned from Kafka about the position. */
 function unknownAt(
   position: LogPosition | undefined,
-  onLog: LogAnswer | undefined,
+  inKafka: RecordLookup | undefined,
   { replays }: Facts,
 ): readonly string[] {
-  if (position === undefined || onLog === undefined) return [];
-  const { record, why } = onLog;
-  const where = placeText(position);
-  if (why !== undefined)
-    return [`Could not check whether the record at ${where} exists or when it was accepted: ${why}.`];
+  if (position === undefined || inKafka === undefined) return [];
+  const { record, failure } = inKafka;
+  const where = describePosition(position);
+  if (failure !== undefined)
+    return [`Could not check whether the record at ${where} exists or when it was accepted: ${failure}.`];
   if (record === undefined)
     return [`The accept time of the record at ${where} is unknown: Kafka no longer has it.`];
   if (!record.event.ok)
     return [
       `Could not check whether the record at ${where} is this event, because it cannot be decoded. ${record.event.violations[0].description}`,
     ];
-  if (record.isReplay && !replays.has(placeKey(position)))
+  if (record.isReplay && !replays.has(positionKey(position)))
     return [`The record at ${where} is a replay, but who replayed it was not recorded.`];
   return [];
 }
@@ -285,8 +290,8 @@ function eventMessage({ stored }: Facts, logged: StoredEvent | undefined): Event
 
 function toInFlight(
   position: LogPosition,
-  passed: StoreLook["passed"],
-  ranges: Awaited<ReturnType<LogLook["ranges"]>>,
+  passed: StoreLookup["passed"],
+  ranges: Awaited<ReturnType<LogLookup["ranges"]>>,
 ): MessageInitShape<typeof InFlightSchema> {
   const highWater = passed.get(position.partition)?.highWater;
   const logEnd = ranges?.get(position.partition)?.end;

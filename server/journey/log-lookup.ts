@@ -13,13 +13,13 @@ export interface LogOptions {
   readonly topic: string;
   readonly partitions: number;
   /** Limits concurrent lookups. */
-  readonly turns: Semaphore;
+  readonly semaphore: Semaphore;
 }
 
 /** The Kafka lookups of one request. They share a 5 s timeout. */
-export interface LogLook {
+export interface LogLookup {
   /** Reads the record at a position. */
-  recordAt(position: LogPosition): Promise<LogAnswer>;
+  recordAt(position: LogPosition): Promise<RecordLookup>;
   /** The offset range of each partition, or undefined if Kafka could not be queried. */
   ranges(): Promise<Ranges | undefined>;
 }
@@ -28,13 +28,13 @@ export interface LogLook {
 export type Ranges = ReadonlyMap<number, Pick<LogRange, "start" | "end" | "topicId">>;
 
 /** The result of reading one position from Kafka. */
-export interface LogAnswer {
+export interface RecordLookup {
   /** Undefined if there is no record or the lookup failed. */
   readonly record: LogRecord | undefined;
   /** Why the lookup failed, phrased to end a sentence. */
-  readonly why?: string;
+  readonly failure?: string;
   /** A retry may succeed. */
-  readonly isPassing?: boolean;
+  readonly isTransient?: boolean;
 }
 
 /** A decoded Kafka record. */
@@ -44,21 +44,24 @@ export interface LogRecord {
   readonly isReplay: boolean;
 }
 
-const MOST_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 
 /** Creates the lookup for one request. Its methods reject with the signal's reason if it is aborted. */
-export function lookAtLog({ admin, topic, partitions, turns }: LogOptions, signal: AbortSignal): LogLook {
-  let limit: AbortSignal | undefined;
-  const ask = async <T>(question: () => Promise<T>): Promise<{ readonly value: T } | string> => {
-    limit ??= AbortSignal.timeout(MOST_MS);
-    const either = AbortSignal.any([signal, limit]);
+export function createLogLookup(
+  { admin, topic, partitions, semaphore }: LogOptions,
+  signal: AbortSignal,
+): LogLookup {
+  let timeout: AbortSignal | undefined;
+  const query = async <T>(request: () => Promise<T>): Promise<{ readonly value: T } | string> => {
+    timeout ??= AbortSignal.timeout(TIMEOUT_MS);
+    const either = AbortSignal.any([signal, timeout]);
     try {
-      using turn = await turns.acquire(either);
-      if (turn === undefined) return "too many concurrent Kafka lookups";
-      return { value: await abortable(question(), either) };
+      using permit = await semaphore.acquire(either);
+      if (permit === undefined) return "too many concurrent Kafka lookups";
+      return { value: await abortable(request(), either) };
     } catch (error) {
       signal.throwIfAborted();
-      if (limit.aborted) return "Kafka did not respond in time";
+      if (timeout.aborted) return "Kafka did not respond in time";
       if (error instanceof KafkaError) return "Kafka is unavailable";
       throw error;
     }
@@ -68,18 +71,18 @@ export function lookAtLog({ admin, topic, partitions, turns }: LogOptions, signa
       if (position.topic !== topic || position.partition >= partitions)
         return {
           record: undefined,
-          why: `this server only reads ${topic}, partitions 0 to ${partitions - 1}`,
+          failure: `this server only reads ${topic}, partitions 0 to ${partitions - 1}`,
         };
-      const answer = await ask(() => admin.readAt(position, position.offset));
-      if (typeof answer === "string") return { record: undefined, why: answer, isPassing: true };
-      const record = answer.value;
+      const result = await query(() => admin.readAt(position, position.offset));
+      if (typeof result === "string") return { record: undefined, failure: result, isTransient: true };
+      const record = result.value;
       if (record === undefined) return { record };
       const isReplay = record.headers.some(([name]) => name === REPLAY_OF);
       return { record: { event: decodeRecord(record), isReplay } };
     },
     async ranges() {
-      const answer = await ask(() => admin.logRanges(topic));
-      return typeof answer === "string" ? undefined : answer.value;
+      const result = await query(() => admin.logRanges(topic));
+      return typeof result === "string" ? undefined : result.value;
     },
   };
 }

@@ -6,50 +6,50 @@ import { countUnread, firstMonth } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { toConnectError } from "../rpc/errors.ts";
-import { type Facts, otherTimes, placeText, type Sought } from "./facts.ts";
-import { type LogAnswer, type LogLook, type Ranges } from "./log-lookup.ts";
-import { type InReadTurn } from "../search/reads.ts";
+import { type Facts, otherTimes, describePosition, type JourneyTarget } from "./facts.ts";
+import { type RecordLookup, type LogLookup, type Ranges } from "./log-lookup.ts";
+import { type RunRead } from "../search/reads.ts";
 
 /** The results of a lookup that did not find the event. */
-export interface Vain {
-  readonly sought: Sought;
+export interface FailedLookup {
+  readonly target: JourneyTarget;
   readonly facts: Facts;
   /** The group's progress by partition. */
   readonly passed: ReadonlyMap<number, ConsumedPartition>;
   /** What Kafka has at the requested position. */
-  readonly onLog: LogAnswer | undefined;
-  readonly look: LogLook;
+  readonly inKafka: RecordLookup | undefined;
+  readonly lookup: LogLookup;
 }
 
 /** Builds the error for an event that was not found, with hints about where it might be. */
 export async function notFound(
   {
     database,
-    inReadTurn,
+    runRead,
     group,
-  }: { readonly database: Database; readonly inReadTurn: InReadTurn; readonly group: string },
-  { sought, facts, passed, onLog, look }: Vain,
+  }: { readonly database: Database; readonly runRead: RunRead; readonly group: string },
+  { target, facts, passed, inKafka, lookup }: FailedLookup,
   signal: AbortSignal,
 ): Promise<ConnectError> {
-  const name = quote(formatEventName(sought.source, sought.id));
-  if (sought.position !== undefined && onLog?.isPassing === true)
+  const name = quote(formatEventName(target.source, target.id));
+  if (target.position !== undefined && inKafka?.isTransient === true)
     return toConnectError({
       code: Code.Unavailable,
       reason: "KAFKA_UNAVAILABLE",
-      message: `The database has no trace of ${name}, and the record at ${placeText(sought.position)} could not be read: ${onLog.why}. Retry later.`,
+      message: `The database has no trace of ${name}, and the record at ${describePosition(target.position)} could not be read: ${inKafka.failure}. Retry later.`,
       retryAfterMs: 1_000,
     });
-  const ranges = await look.ranges();
-  const [month, unread] = await inReadTurn({ method: "journey", signal }, async () => [
+  const ranges = await lookup.ranges();
+  const [month, unread] = await runRead({ method: "journey", signal }, async () => [
     await firstMonth(database, signal),
     await countUnread(database, group, signal),
   ]);
   const waiting = ranges && inFlight(ranges, passed);
-  const others = otherTimes(facts, sought.time).length;
-  const told = [
-    `Event ${name}${sought.time === undefined ? "" : " with this time"} was not found among stored events or dead letters.`,
+  const others = otherTimes(facts, target.time).length;
+  const sentences = [
+    `Event ${name}${target.time === undefined ? "" : " with this time"} was not found among stored events or dead letters.`,
     ...(others > 0 ? [`Events with this name and a different time: ${others}.`] : []),
-    ...(sought.position === undefined ? [] : [atPosition(sought.position, onLog, ranges)]),
+    ...(target.position === undefined ? [] : [atPosition(target.position, inKafka, ranges)]),
     waiting === undefined
       ? `The consumer lag is unknown: ${ranges === undefined ? "Kafka did not return the log end offsets" : "the consumer group has no checkpoint for some partitions"}.`
       : waiting === 0n
@@ -65,7 +65,7 @@ export async function notFound(
   return toConnectError({
     code: Code.NotFound,
     reason: "EVENT_NOT_FOUND",
-    message: told.join(" "),
+    message: sentences.join(" "),
     metadata: {
       ...(waiting !== undefined && { in_flight: String(waiting) }),
       ...(unread > 0n && { passed_over: String(unread) }),
@@ -79,7 +79,7 @@ export async function notFound(
  * Counts unconsumed records. Returns undefined if a non-empty partition has no checkpoint, because its progress is
  * unknown.
  */
-function inFlight(ranges: Ranges, passed: Vain["passed"]): bigint | undefined {
+function inFlight(ranges: Ranges, passed: FailedLookup["passed"]): bigint | undefined {
   let sum = 0n;
   for (const [partition, { start, end, topicId }] of ranges) {
     if (start === end) continue;
@@ -94,14 +94,14 @@ function inFlight(ranges: Ranges, passed: Vain["passed"]): bigint | undefined {
 }
 
 function atPosition(
-  position: NonNullable<Sought["position"]>,
-  onLog: LogAnswer | undefined,
+  position: NonNullable<JourneyTarget["position"]>,
+  inKafka: RecordLookup | undefined,
   ranges: Ranges | undefined,
 ): string {
-  const place = placeText(position);
-  if (onLog?.why !== undefined) return `The record at ${place} could not be read: ${onLog.why}.`;
+  const where = describePosition(position);
+  if (inKafka?.failure !== undefined) return `The record at ${where} could not be read: ${inKafka.failure}.`;
   const range = ranges?.get(position.partition);
-  const holds =
+  const rangeHint =
     range && ` The partition's log start offset is ${range.start} and its log end offset is ${range.end}.`;
-  return `There is no record at ${place}.${holds ?? ""}`;
+  return `There is no record at ${where}.${rangeHint ?? ""}`;
 }

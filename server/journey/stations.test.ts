@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 
-import { type LetterFact, type ReplayFact, type StoredFact } from "#postgres/journey/facts.ts";
-import { type Facts, placeKey } from "./facts.ts";
+import { type DeadLetterFact, type ReplayFact, type StoredFact } from "#postgres/journey/facts.ts";
+import { type Facts, positionKey } from "./facts.ts";
 import { stationsOf } from "./stations.ts";
 
-const place = (offset: bigint) => ({ topic: "events", partition: 0, offset });
+const positionAt = (offset: bigint) => ({ topic: "events", partition: 0, offset });
 const NAME = { source: "/a", id: "1" };
 
 function stored(offset: bigint, acceptTime: number, storedAt: bigint): StoredFact {
@@ -14,7 +14,7 @@ function stored(offset: bigint, acceptTime: number, storedAt: bigint): StoredFac
       event,
       acceptTime,
       principal: "alice",
-      position: place(offset),
+      position: positionAt(offset),
       dataSize: 0,
       severity: undefined,
       tags: [],
@@ -26,9 +26,14 @@ function stored(offset: bigint, acceptTime: number, storedAt: bigint): StoredFac
   };
 }
 
-function letter(offset: bigint, attempt: number, time: bigint, more: Partial<LetterFact> = {}): LetterFact {
+function deadLetterAt(
+  offset: bigint,
+  attempt: number,
+  time: bigint,
+  more: Partial<DeadLetterFact> = {},
+): DeadLetterFact {
   return {
-    letter: { group: "g", ...place(offset) },
+    deadLetter: { group: "g", ...positionAt(offset) },
     reason: "UNPERSISTABLE",
     detail: "",
     attempt,
@@ -45,32 +50,32 @@ function letter(offset: bigint, attempt: number, time: bigint, more: Partial<Let
 }
 
 function replay(from: bigint, to: bigint, attempt: number, time: bigint): ReplayFact {
-  const [origin, position] = [{ group: "g", ...place(from) }, place(to)];
-  return { letter: origin, position, attempt, time, principal: "bob", cause: "auditEntries/1" };
+  const [origin, position] = [{ group: "g", ...positionAt(from) }, positionAt(to)];
+  return { deadLetter: origin, position, attempt, time, principal: "bob", cause: "auditEntries/1" };
 }
 
 function factsWith(facts: {
   readonly stored?: readonly StoredFact[];
-  readonly letters?: readonly LetterFact[];
+  readonly deadLetters?: readonly DeadLetterFact[];
   readonly replays?: readonly ReplayFact[];
-  readonly repeats?: readonly bigint[];
+  readonly duplicates?: readonly bigint[];
 }): Facts {
-  const { stored: rows = [], letters = [], replays = [], repeats = [] } = facts;
+  const { stored: rows = [], deadLetters = [], replays = [], duplicates = [] } = facts;
   return {
-    stored: new Map(rows.map((fact) => [placeKey(fact.event.position), fact])),
-    letters: new Map(letters.map((fact) => [placeKey(fact.letter), fact])),
-    replays: new Map(replays.map((fact) => [placeKey(fact.position), fact])),
-    repeats: new Map(
-      repeats.map((offset) => {
-        const position = place(offset);
-        return [placeKey(position), { ...NAME, position, key: 0n, recordedAt: 0n, differs: false }];
+    stored: new Map(rows.map((fact) => [positionKey(fact.event.position), fact])),
+    deadLetters: new Map(deadLetters.map((fact) => [positionKey(fact.deadLetter), fact])),
+    replays: new Map(replays.map((fact) => [positionKey(fact.position), fact])),
+    duplicates: new Map(
+      duplicates.map((offset) => {
+        const position = positionAt(offset);
+        return [positionKey(position), { ...NAME, position, key: 0n, recordedAt: 0n, differs: false }];
       }),
     ),
     truncated: false,
   };
 }
 
-function told(facts: Facts): string[] {
+function linesOf(facts: Facts): string[] {
   return stationsOf({ facts, accepted: [], skips: [] }).map(
     ({ station, position }) => `${station?.case} ${position?.offset ?? "?"}`,
   );
@@ -78,12 +83,12 @@ function told(facts: Facts): string[] {
 
 test("causes come before effects, even if clocks disagree", () => {
   const facts = factsWith({
-    letters: [letter(1n, 0, 900n, { replays: 2 }), letter(5n, 1, 500n, { replays: 1 })],
+    deadLetters: [deadLetterAt(1n, 0, 900n, { replays: 2 }), deadLetterAt(5n, 1, 500n, { replays: 1 })],
     replays: [replay(1n, 5n, 1, 400n), replay(5n, 9n, 2, 300n), replay(1n, 7n, 2, 2_000n)],
     stored: [stored(9n, 1, 100n)],
-    repeats: [7n],
+    duplicates: [7n],
   });
-  expect(told(facts)).toEqual([
+  expect(linesOf(facts)).toEqual([
     "accepted 1",
     "deadLettered 1",
     "replayed 5",
@@ -96,31 +101,28 @@ test("causes come before effects, even if clocks disagree", () => {
 });
 
 test("a replayed event is accepted only once, even if the replay was not recorded", () => {
-  const letters = [letter(1n, 0, 2_000n, { replays: 1, lastReplay: 3_000n })];
+  const deadLetters = [deadLetterAt(1n, 0, 2_000n, { replays: 1, lastReplay: 3_000n })];
   const rows = [stored(9n, 1, 4_000n)];
-  expect(told(factsWith({ letters, stored: rows }))).toEqual([
+  expect(linesOf(factsWith({ deadLetters, stored: rows }))).toEqual([
     "accepted 1",
     "deadLettered 1",
     "replayed ?",
     "stored 9",
   ]);
   // An event that the producer sent again is accepted twice.
-  expect(told(factsWith({ letters: [letter(1n, 0, 2_000n)], stored: [stored(9n, 3, 4_000n)] }))).toEqual([
-    "accepted 1",
-    "deadLettered 1",
-    "accepted 9",
-    "stored 9",
-  ]);
+  expect(
+    linesOf(factsWith({ deadLetters: [deadLetterAt(1n, 0, 2_000n)], stored: [stored(9n, 3, 4_000n)] })),
+  ).toEqual(["accepted 1", "deadLettered 1", "accepted 9", "stored 9"]);
 });
 
 test("a cycle of replays terminates", () => {
-  const letters = [letter(1n, 1, 1n), letter(2n, 1, 2n)];
+  const deadLetters = [deadLetterAt(1n, 1, 1n), deadLetterAt(2n, 1, 2n)];
   const replays = [replay(1n, 2n, 2, 3n), replay(2n, 1n, 2, 4n)];
-  expect(told(factsWith({ letters, replays }))).toHaveLength(4);
+  expect(linesOf(factsWith({ deadLetters, replays }))).toHaveLength(4);
 });
 
 test("a record that was dead-lettered, read again and stored lists the dead letter first", () => {
-  const facts = factsWith({ stored: [stored(1n, 1, 9_000n)], letters: [letter(1n, 0, 5_000n)] });
+  const facts = factsWith({ stored: [stored(1n, 1, 9_000n)], deadLetters: [deadLetterAt(1n, 0, 5_000n)] });
   const cases = stationsOf({ facts, accepted: [], skips: [] }).map(({ station }) => station!.case);
   expect(cases).toEqual(["accepted", "deadLettered", "stored"]);
 });

@@ -4,7 +4,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { exportMessages } from "./export.ts";
 
-const question = { tokenAfter: ({ position }: StoredEvent) => `after ${position.offset}` };
+const query = { tokenAfter: ({ position }: StoredEvent) => `after ${position.offset}` };
 
 function exported(offset: number, bytes: number, extensions: readonly [string, string][] = []): StoredEvent {
   return {
@@ -29,7 +29,7 @@ function exported(offset: number, bytes: number, extensions: readonly [string, s
 
 async function messagesOf(...chunks: readonly (readonly StoredEvent[])[]) {
   const messages = [];
-  for await (const message of exportMessages(eachOf(chunks), question, false)) {
+  for await (const message of exportMessages(eachOf(chunks), query, false)) {
     messages.push(create(ExportEventsResponseSchema, message));
   }
   return messages;

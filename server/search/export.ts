@@ -5,7 +5,7 @@ import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { type ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toEventMessage, viewOf } from "../rpc/mappers.ts";
-import { type Question } from "./query.ts";
+import { type SearchQuery } from "./query.ts";
 
 /** The size limit of an export message in protobuf bytes: a quarter of the default limit of gRPC clients. */
 const MESSAGE_BYTES = 1024 * 1024;
@@ -20,7 +20,7 @@ const RETRY_AFTER_MS = 10_000;
  */
 export async function* exportMessages(
   chunks: AsyncIterable<readonly StoredEvent[]>,
-  { tokenAfter }: Pick<Question, "tokenAfter">,
+  { tokenAfter }: Pick<SearchQuery, "tokenAfter">,
   json: boolean,
 ): AsyncGenerator<MessageInitShape<typeof ExportEventsResponseSchema>> {
   for await (const chunk of chunks) {

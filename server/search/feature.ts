@@ -10,8 +10,8 @@ import { createSearchService } from "./service.ts";
 export function searchFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, schema, readDatabase: database } = context;
   const { concurrency, queue, queueWaitMs, exports, exportStatementTimeoutMs } = config.search;
-  const turns = createSemaphore({ concurrency, queue, waitMs: queueWaitMs });
-  context.resources.use(telemetry.observe("weir.search.waiting", () => [[{}, turns.waiting]]));
+  const semaphore = createSemaphore({ concurrency, queue, waitMs: queueWaitMs });
+  context.resources.use(telemetry.observe("weir.search.waiting", () => [[{}, semaphore.waiting]]));
   const exportDatabase = openReadPool(context, {
     applicationName: "weir server export",
     poolSize: exports,
@@ -22,15 +22,15 @@ export function searchFeature(context: ServerContext): FeatureParts {
     database,
     exportDatabase,
     schema,
-    turns,
+    semaphore,
     // One permit per connection, and no queue: an export that finds none is rejected at once.
-    exportTurns: createSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }),
+    exportSemaphore: createSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }),
     facetExtensions: config.facets.extensions,
     telemetry,
     funnel: context.mapError,
     log: { ...context.persist, admin: context.kafkaAdmin, partitions: context.eventsTopic.partitions },
   });
-  const overview = createOverviewService({ database, schema, turns, telemetry });
+  const overview = createOverviewService({ database, schema, semaphore, telemetry });
   return {
     rpcServices: [
       rpcService(SearchService, ["postgresql"], search),

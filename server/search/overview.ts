@@ -7,7 +7,7 @@ import { readOverview, type TopValues } from "#postgres/rollups/overview.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { MAX_BUCKETS, searchEvents } from "#postgres/search/index.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
-import { createInReadTurn, type ReadsOptions } from "./reads.ts";
+import { createReadRunner, type ReadsOptions } from "./reads.ts";
 import { toHistogramMessage } from "./summary-mappers.ts";
 import { fromMicros, toDuration, toEventMessage, toMicros } from "../rpc/mappers.ts";
 
@@ -30,7 +30,7 @@ const ERROR = { kind: "severity", low: 17, high: 20 } as const;
 /** Implements weir.v1.OverviewService on the hourly rollups. */
 export function createOverviewService(options: OverviewServiceOptions): ServiceImpl<typeof OverviewService> {
   const { database } = options;
-  const inReadTurn = createInReadTurn(options);
+  const runRead = createReadRunner(options);
   return {
     async getOverview(request, { signal }) {
       const now = Date.now();
@@ -40,7 +40,7 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
         (each) => Math.ceil(endHour / each) - Math.floor(firstHour / each) <= MAX_BUCKETS,
       )!;
       const advice = "Request a shorter time range.";
-      const [sums, alerts] = await inReadTurn({ method: "overview", signal, advice }, async () => [
+      const [totals, alerts] = await runRead({ method: "overview", signal, advice }, async () => [
         await readOverview(database, { ...range, intervalHours, values: VALUES }, signal),
         await searchEvents(
           database,
@@ -48,7 +48,7 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
           signal,
         ),
       ]);
-      const { buckets } = sums.histogram;
+      const { buckets } = totals.histogram;
       const errors = buckets.map(({ bySeverity }) =>
         [...bySeverity].reduce((sum, [from = 0, count]) => (from >= ERROR.low ? sum + count : sum), 0),
       );
@@ -57,13 +57,13 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
         endTime: fromMicros(BigInt(endHour) * HOUR),
         count: BigInt(buckets.reduce((sum, { count }) => sum + count, 0)),
         errorCount: BigInt(errors.reduce((sum, count) => sum + count, 0)),
-        histogram: toHistogramMessage(sums.histogram),
-        types: toValueMessages(sums.types),
-        sources: toValueMessages(sums.sources),
-        otherTypesCount: BigInt(sums.types.untracked),
-        otherSourcesCount: BigInt(sums.sources.untracked),
+        histogram: toHistogramMessage(totals.histogram),
+        types: toValueMessages(totals.types),
+        sources: toValueMessages(totals.sources),
+        otherTypesCount: BigInt(totals.types.untracked),
+        otherSourcesCount: BigInt(totals.sources.untracked),
         alerts: alerts.map((event) => toEventMessage(event)),
-        ...(sums.stalenessMs !== undefined && { staleness: toDuration(sums.stalenessMs) }),
+        ...(totals.stalenessMs !== undefined && { staleness: toDuration(totals.stalenessMs) }),
       };
     },
   };

@@ -8,7 +8,7 @@ import { type Cursor, type EventOrder } from "#postgres/search/index.ts";
 import { readFilter } from "../rpc/filter.ts";
 
 /** A validated search: which events, in what order, and where to resume. */
-export interface Question {
+export interface SearchQuery {
   /** Undefined matches all events. */
   readonly filter: Filter | undefined;
   /** The value of `now` in the filter: when the first page was requested, in milliseconds since 1970. */
@@ -17,16 +17,16 @@ export interface Question {
   /** Undefined for the first page. */
   readonly after: Cursor | undefined;
   /** Returns the page token for resuming after an event. */
-  tokenAfter(this: void, event: Placed): string;
+  tokenAfter(this: void, event: SortableEvent): string;
 }
 
 /** The fields of an event that determine its sort order. */
-export type Placed = Pick<StoredEvent, "acceptTime" | "position"> & {
+export type SortableEvent = Pick<StoredEvent, "acceptTime" | "position"> & {
   readonly event: Pick<StoredEvent["event"], "time">;
 };
 
 /** The request fields that define a query. */
-export interface QuestionFields {
+export interface QueryFields {
   readonly filter: string;
   readonly orderBy: string;
   readonly pageToken: string;
@@ -39,10 +39,10 @@ const ORDERS: readonly EventOrder[] = ["time desc", "time"];
  * Validates a query and returns all violations. If one field is invalid, the others are still checked as far as
  * possible.
  */
-export function readQuestion(fields: QuestionFields): Result<Question> {
+export function readQuery(fields: QueryFields): Result<SearchQuery> {
   const faults: Violation[] = [];
-  const asked = readFilter(fields.filter);
-  if (!asked.ok) faults.push(...asked.violations);
+  const parsed = readFilter(fields.filter);
+  if (!parsed.ok) faults.push(...parsed.violations);
   const wanted = fields.orderBy.trim().replace(/\s+/g, " ") || DEFAULT_ORDER;
   const order = ORDERS.find((each) => each === wanted);
   if (order === undefined) {
@@ -50,16 +50,16 @@ export function readQuestion(fields: QuestionFields): Result<Question> {
     faults.push({ field: "order_by", reason: "INVALID_ORDER_BY", description });
   }
   const { pageToken } = fields;
-  if (!asked.ok || order === undefined) {
+  if (!parsed.ok || order === undefined) {
     if (pageToken !== "") faults.push(...pageTokenViolations(pageToken));
     return { ok: false, violations: faults as [Violation, ...Violation[]] };
   }
-  const pages = { filter: asked.value.canonical, order };
+  const pages = { filter: parsed.value.canonical, order };
   const cursor = pageToken === "" ? undefined : decodePageToken(pageToken, pages);
   if (cursor?.ok === false) return cursor;
   const now = cursor?.value.askedAt ?? Date.now();
-  const value: Question = {
-    filter: asked.value.filter,
+  const value: SearchQuery = {
+    filter: parsed.value.filter,
     now,
     order,
     after: cursor && { ...cursor.value, occurredAt: cursor.value.time },

@@ -11,7 +11,7 @@ import { type Semaphore, type Priority } from "../semaphore.ts";
 export interface ReadsOptions {
   readonly schema: Pick<SchemaWatch, "behind">;
   /** Limits concurrent reads: one permit per connection in the read pool. */
-  readonly turns: Semaphore;
+  readonly semaphore: Semaphore;
   readonly telemetry: Telemetry;
 }
 
@@ -22,7 +22,7 @@ export interface Read {
   /** Aborted when the caller no longer needs the result. */
   readonly signal: AbortSignal;
   /** Defaults to "soon". */
-  readonly urgency?: Priority;
+  readonly priority?: Priority;
   /** A sentence of advice for the timeout error. */
   readonly advice?: string;
 }
@@ -32,19 +32,19 @@ export interface Read {
  *
  * @throws ConnectError for every expected failure.
  */
-export type InReadTurn = <T>(read: Read, work: () => Promise<T>) => Promise<T>;
+export type RunRead = <T>(read: Read, work: () => Promise<T>) => Promise<T>;
 
 const RETRY_AFTER_MS = 1_000;
 
 /** Creates a runner that limits and measures database reads. */
-export function createInReadTurn({ turns, schema, telemetry }: ReadsOptions): InReadTurn {
-  return async ({ method, signal, urgency = "soon", advice }, work) => {
+export function createReadRunner({ semaphore, schema, telemetry }: ReadsOptions): RunRead {
+  return async ({ method, signal, priority = "soon", advice }, work) => {
     const startedAt = performance.now();
     const measure = (outcome: "ok" | Reason): void =>
       telemetry.record("weir.search.duration", { method, outcome }, (performance.now() - startedAt) / 1000);
     try {
-      using turn = await turns.acquire(signal, urgency);
-      if (turn === undefined) throw capacityReached();
+      using permit = await semaphore.acquire(signal, priority);
+      if (permit === undefined) throw capacityReached();
       const value = await work();
       measure("ok");
       return value;

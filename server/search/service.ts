@@ -18,9 +18,9 @@ import { type SchemaWatch } from "../health/schema-watch.ts";
 import { adviceFor } from "./advice.ts";
 import { createGetEventJourney, type JourneyOptions } from "../journey/journey.ts";
 import { exportCapacityReached, exportMessages } from "./export.ts";
-import { type Question, readQuestion } from "./query.ts";
-import { createInReadTurn } from "./reads.ts";
-import { readSummaries, summarize, type Wanted } from "./summaries.ts";
+import { type SearchQuery, readQuery } from "./query.ts";
+import { createReadRunner } from "./reads.ts";
+import { readSummaries, summarize, type SummaryKind } from "./summaries.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { fromMicros, toEventMessage, toMicros, viewOf } from "../rpc/mappers.ts";
 
@@ -32,9 +32,9 @@ export interface SearchServiceOptions {
   readonly exportDatabase: Database;
   readonly schema: Pick<SchemaWatch, "behind">;
   /** Limits concurrent reads: one permit per connection of `database`. */
-  readonly turns: Semaphore;
+  readonly semaphore: Semaphore;
   /** Limits concurrent exports: one permit per connection of `exportDatabase`. */
-  readonly exportTurns: Semaphore;
+  readonly exportSemaphore: Semaphore;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
   readonly telemetry: Telemetry;
@@ -48,58 +48,58 @@ const MAX_PAGE_SIZE = 500;
 
 /** Implements weir.v1.SearchService. A page takes one SQL statement, and so does each summary. */
 export function createSearchService(options: SearchServiceOptions): ServiceImpl<typeof SearchService> {
-  const { database, exportDatabase, schema, exportTurns } = options;
-  const inReadTurn = createInReadTurn(options);
-  const summaries = { ...options, inReadTurn };
+  const { database, exportDatabase, schema, exportSemaphore } = options;
+  const runRead = createReadRunner(options);
+  const summaries = { ...options, inReadTurn: runRead };
   return {
     async searchEvents(request, context) {
-      const { question, size, wanted } = readSearch(request);
+      const { query, size, wanted } = readSearch(request);
       using work = abortable(context.signal);
       const { signal } = work;
-      const page = inReadTurn({ method: "search", signal, advice: adviceFor(question) }, () =>
+      const page = runRead({ method: "search", signal, advice: adviceFor(query) }, () =>
         // The extra row shows whether there is a next page.
-        searchEvents(database, { ...question, limit: size + 1 }, signal),
+        searchEvents(database, { ...query, limit: size + 1 }, signal),
       );
       // The page has already requested its permit, so its summaries cannot overtake it.
-      const summed = summarize(summaries, question, wanted, signal);
+      const summarized = summarize(summaries, query, wanted, signal);
       const found = await page;
       const events = found.slice(0, size);
       const last = found.length > size ? events.at(-1) : undefined;
       return {
         events: events.map((event) => toEventMessage(event)),
-        nextPageToken: last === undefined ? "" : question.tokenAfter(last),
-        ...(await summed),
+        nextPageToken: last === undefined ? "" : query.tokenAfter(last),
+        ...(await summarized),
       };
     },
 
     async getEvent(request, context) {
       const key = readKey(request);
       const { signal } = context;
-      const found = await inReadTurn({ method: "get", signal }, async () => {
+      const found = await runRead({ method: "get", signal }, async () => {
         const event = isStorable(key) ? await getEvent(database, key, signal) : undefined;
         if (event === undefined) throw notFound(request);
         return event;
       });
       return {
-        event: toEventMessage(viewOf(found.event), speaksJson(context)),
+        event: toEventMessage(viewOf(found.event), wantsJson(context)),
         otherTimes: found.otherTimes.map(fromMicros),
       };
     },
 
-    getEventJourney: createGetEventJourney({ ...options.log, database, inReadTurn }),
+    getEventJourney: createGetEventJourney({ ...options.log, database, runRead }),
 
     async *exportEvents(request, context) {
-      const asked = readQuestion(request);
-      if (!asked.ok) throw refusal(asked.violations);
-      const { value: question } = asked;
+      const parsed = readQuery(request);
+      if (!parsed.ok) throw toInvalidArgument(parsed.violations);
+      const { value: query } = parsed;
       const { signal } = context;
       try {
-        using turn = await exportTurns.acquire(signal);
-        if (turn === undefined) throw exportCapacityReached();
-        yield* exportMessages(exportEvents(exportDatabase, question, signal), question, speaksJson(context));
+        using permit = await exportSemaphore.acquire(signal);
+        if (permit === undefined) throw exportCapacityReached();
+        yield* exportMessages(exportEvents(exportDatabase, query, signal), query, wantsJson(context));
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);
-        throw toReadError(cause, schema.behind, adviceFor(question)) ?? cause;
+        throw toReadError(cause, schema.behind, adviceFor(query)) ?? cause;
       }
     },
   };
@@ -118,26 +118,26 @@ function abortable(signal: AbortSignal): Disposable & { readonly signal: AbortSi
 const ENDED = new Error("The search has ended.");
 
 interface Search {
-  readonly question: Question;
+  readonly query: SearchQuery;
   /** The page size. */
   readonly size: number;
-  readonly wanted: readonly Wanted[];
+  readonly wanted: readonly SummaryKind[];
 }
 
 /** @throws ConnectError listing every violation in the request. */
 function readSearch(request: SearchEventsRequest): Search {
   const { pageSize, pageToken } = request;
-  const question = readQuestion(request);
+  const query = readQuery(request);
   const { wanted, faults } = readSummaries(request.summaries, pageToken === "");
   const sizeFaults: Violation[] = [];
   if (pageSize < 0) {
     const description = `Invalid page size ${pageSize}. Use 1 to ${MAX_PAGE_SIZE}, or 0 for the default of ${DEFAULT_PAGE_SIZE}.`;
     sizeFaults.push({ field: "page_size", reason: "INVALID_PAGE_SIZE", description });
   }
-  const all = [...(question.ok ? [] : question.violations), ...sizeFaults, ...faults];
-  if (!question.ok || all.length > 0) throw refusal(all);
+  const all = [...(query.ok ? [] : query.violations), ...sizeFaults, ...faults];
+  if (!query.ok || all.length > 0) throw toInvalidArgument(all);
   const size = Math.min(pageSize === 0 ? DEFAULT_PAGE_SIZE : pageSize, MAX_PAGE_SIZE);
-  return { question: question.value, size, wanted };
+  return { query: query.value, size, wanted };
 }
 
 /** @throws ConnectError listing every violation in the request. */
@@ -149,12 +149,12 @@ function readKey({ name, time }: GetEventRequest): EventKey {
     const description = "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
     faults.push({ field: "time", reason: "INVALID_REQUEST", description });
   }
-  if (!identity.ok || faults.length > 0) throw refusal(faults);
+  if (!identity.ok || faults.length > 0) throw toInvalidArgument(faults);
   return { ...identity.value, time: micros };
 }
 
 /** @param violations must not be empty. */
-function refusal(faults: readonly Violation[]): ConnectError {
+function toInvalidArgument(faults: readonly Violation[]): ConnectError {
   return toConnectError(failureOf(faults as [Violation, ...Violation[]]));
 }
 
@@ -176,7 +176,7 @@ function notFound({ name, time }: GetEventRequest): ConnectError {
  * Whether the response will be encoded as JSON. Connect, gRPC and gRPC-Web use the request's content type; a Connect
  * GET uses the `encoding` parameter.
  */
-export function speaksJson({ requestHeader, requestMethod, url }: HandlerContext): boolean {
+export function wantsJson({ requestHeader, requestMethod, url }: HandlerContext): boolean {
   if (requestMethod === "GET") return new URL(url).searchParams.get("encoding") === "json";
   return /[/+]json\b/i.test(requestHeader.get("content-type") ?? "");
 }

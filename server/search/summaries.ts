@@ -11,14 +11,14 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { reasonOf } from "../rpc/errors.ts";
 import { adviceFor } from "./advice.ts";
-import { type Question } from "./query.ts";
-import { type InReadTurn, type Read } from "./reads.ts";
+import { type SearchQuery } from "./query.ts";
+import { type RunRead, type Read } from "./reads.ts";
 import { toFacetMessage, toHistogramMessage } from "./summary-mappers.ts";
 
 /** A summary that a search can request. */
-export type Wanted = typeof Summary.FACETS | typeof Summary.HISTOGRAM | typeof Summary.TOTAL;
+export type SummaryKind = typeof Summary.FACETS | typeof Summary.HISTOGRAM | typeof Summary.TOTAL;
 
-const ALL: readonly Wanted[] = [Summary.FACETS, Summary.HISTOGRAM, Summary.TOTAL];
+const ALL: readonly SummaryKind[] = [Summary.FACETS, Summary.HISTOGRAM, Summary.TOTAL];
 
 const KNOWN: readonly Summary[] = [...ALL, Summary.NONE];
 
@@ -35,23 +35,23 @@ const TOTAL_LIMIT = 10_001;
 
 /** Validates the requested summaries. The default is all of them on a first page and none on later pages. */
 export function readSummaries(
-  asked: readonly Summary[],
+  requested: readonly Summary[],
   isFirstPage: boolean,
-): { readonly wanted: readonly Wanted[]; readonly faults: readonly Violation[] } {
-  const faults = asked.flatMap((each, index): Violation[] => {
+): { readonly wanted: readonly SummaryKind[]; readonly faults: readonly Violation[] } {
+  const faults = requested.flatMap((each, index): Violation[] => {
     if (KNOWN.includes(each)) return [];
     const description = `Unknown summary ${each}. Use SUMMARY_FACETS, SUMMARY_HISTOGRAM, SUMMARY_TOTAL or SUMMARY_NONE.`;
     return [{ field: `summaries[${index}]`, reason: "INVALID_REQUEST", description }];
   });
-  if (asked.length === 0) return { wanted: isFirstPage ? ALL : [], faults };
-  return { wanted: ALL.filter((each) => asked.includes(each)), faults };
+  if (requested.length === 0) return { wanted: isFirstPage ? ALL : [], faults };
+  return { wanted: ALL.filter((each) => requested.includes(each)), faults };
 }
 
 /** Dependencies of {@link summarize}. */
 export interface SummariesOptions {
   /** Read-only. */
   readonly database: Database;
-  readonly inReadTurn: InReadTurn;
+  readonly runRead: RunRead;
   readonly funnel: ErrorMapper;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
@@ -68,20 +68,20 @@ export type SummariesMessage = Pick<
  * summary that fails is listed in `missing` and does not affect the others. Never rejects.
  */
 export async function summarize(
-  { database, inReadTurn, funnel, facetExtensions }: SummariesOptions,
-  question: Pick<Question, "filter" | "now">,
-  wanted: readonly Wanted[],
+  { database, runRead, funnel, facetExtensions }: SummariesOptions,
+  query: Pick<SearchQuery, "filter" | "now">,
+  wanted: readonly SummaryKind[],
   signal: AbortSignal,
 ): Promise<SummariesMessage> {
   const missing: MessageInitShape<typeof MissingSummarySchema>[] = [];
   const attempt = async <T>(
-    summary: Wanted,
+    summary: SummaryKind,
     method: Read["method"],
     work: () => Promise<T>,
   ): Promise<T | undefined> => {
     if (!wanted.includes(summary)) return undefined;
     try {
-      return await inReadTurn({ method, signal, urgency: "later", advice: adviceFor(question) }, work);
+      return await runRead({ method, signal, priority: "later", advice: adviceFor(query) }, work);
     } catch (cause) {
       const error: ConnectError = funnel(cause, `weir.v1.SearchService/SearchEvents ${method}`);
       missing.push({ summary, reason: reasonOf(error) ?? "INTERNAL", message: error.rawMessage });
@@ -96,12 +96,12 @@ export async function summarize(
     attempt(Summary.FACETS, "facets", () =>
       facetEvents(
         database,
-        { ...question, fields, candidates: FACET_CANDIDATES, sample: FACET_SAMPLE, values: FACET_VALUES },
+        { ...query, fields, candidates: FACET_CANDIDATES, sample: FACET_SAMPLE, values: FACET_VALUES },
         signal,
       ),
     ),
-    attempt(Summary.HISTOGRAM, "histogram", () => histogramEvents(database, question, signal)),
-    attempt(Summary.TOTAL, "total", () => countEvents(database, { ...question, limit: TOTAL_LIMIT }, signal)),
+    attempt(Summary.HISTOGRAM, "histogram", () => histogramEvents(database, query, signal)),
+    attempt(Summary.TOTAL, "total", () => countEvents(database, { ...query, limit: TOTAL_LIMIT }, signal)),
   ]);
   return {
     facets: facets?.map(toFacetMessage) ?? [],

@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 
-import { createStretch } from "./chunk.ts";
+import { createChunk } from "./chunk.ts";
 
 const data = vi.fn<() => Uint8Array<ArrayBuffer>>(() => new TextEncoder().encode('{"n": 7}'));
 /** An event that counts reads of its payload. */
@@ -32,19 +32,17 @@ const stored = (offset: bigint): StoredEvent => ({
 
 test("tails share filter results and messages for an event", () => {
   const events = [0n, 1n, 2n].map((offset) => ({ stored: stored(offset), terms: [] }));
-  const stretch = createStretch(new Map(), { events, next: new Map([[0, 3n]]) });
+  const chunk = createChunk(new Map(), { events, next: new Map([[0, 3n]]) });
   const matches = vi.fn<(event: { readonly stored: StoredEvent }) => boolean>(
     ({ stored: { event } }) => event.id !== "1",
   );
   data.mockClear();
   for (let tail = 0; tail < 1_000; tail += 1) {
     // Each tail has its own copy of the same filter.
-    expect([...stretch.matching({ canonical: "same", matches: (event) => matches(event) }, 0)]).toEqual([
-      0, 2,
-    ]);
-    const [event] = stretch.events;
-    expect(event!.shown("data")).toBe(event!.shown("data"));
-    expect(event!.shown("summary").message).not.toBe(event!.shown("data").message);
+    expect([...chunk.matching({ canonical: "same", matches: (event) => matches(event) }, 0)]).toEqual([0, 2]);
+    const [event] = chunk.events;
+    expect(event!.toMessage("data")).toBe(event!.toMessage("data"));
+    expect(event!.toMessage("summary").message).not.toBe(event!.toMessage("data").message);
   }
   expect(matches).toHaveBeenCalledTimes(3);
   expect(data.mock.calls.length).toBeLessThan(10);
@@ -52,34 +50,35 @@ test("tails share filter results and messages for an event", () => {
 
 test("the match cache is limited, however many filters there are", () => {
   const events = [{ stored: stored(0n), terms: [] }];
-  const stretch = createStretch(new Map(), { events, next: new Map([[0, 1n]]) });
-  let asked = 0;
+  const chunk = createChunk(new Map(), { events, next: new Map([[0, 1n]]) });
+  let evaluations = 0;
   for (let round = 0; round < 2; round += 1) {
     for (let filter = 0; filter < 1_000; filter += 1) {
-      const matches = (): boolean => (asked += 1) > 0;
-      expect([...stretch.matching({ canonical: `ext.tenant = "t${filter}"`, matches }, 0)]).toEqual([0]);
+      const matches = (): boolean => (evaluations += 1) > 0;
+      expect([...chunk.matching({ canonical: `ext.tenant = "t${filter}"`, matches }, 0)]).toEqual([0]);
     }
   }
-  expect(2_000 - asked).toBeGreaterThan(0);
-  expect(2_000 - asked).toBeLessThan(10);
+  expect(2_000 - evaluations).toBeGreaterThan(0);
+  expect(2_000 - evaluations).toBeLessThan(10);
 });
 
 test("an uncached filter is evaluated only for the events that are consumed", () => {
   const events = Array.from({ length: 100 }, (_, offset) => ({ stored: stored(BigInt(offset)), terms: [] }));
-  const stretch = createStretch(new Map(), { events, next: new Map([[0, 100n]]) });
+  const chunk = createChunk(new Map(), { events, next: new Map([[0, 100n]]) });
   const odd = ({ stored: { position } }: { readonly stored: StoredEvent }): boolean =>
     position.offset % 2n === 1n;
   const seen = new Set<number>();
   for (let filter = 0; filter < 200; filter += 1) {
-    let asked = 0;
-    const matches = (event: { readonly stored: StoredEvent }): boolean => (asked += 1) > 0 && odd(event);
+    let evaluations = 0;
+    const matches = (event: { readonly stored: StoredEvent }): boolean =>
+      (evaluations += 1) > 0 && odd(event);
     const taken: number[] = [];
-    for (const index of stretch.matching({ canonical: String(filter), matches }, 50)) {
+    for (const index of chunk.matching({ canonical: String(filter), matches }, 50)) {
       taken.push(index);
       if (taken.length === 3) break;
     }
     expect(taken).toEqual([51, 53, 55]);
-    seen.add(asked);
+    seen.add(evaluations);
   }
   expect([...seen]).toEqual([100, 6]);
 });

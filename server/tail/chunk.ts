@@ -3,7 +3,7 @@ import { type Evaluator } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
-import { type LogEvent, type LogStretch } from "#postgres/log/reader.ts";
+import { type LogEvent, type LogChunk } from "#postgres/log/reader.ts";
 import { toEventMessage, viewOf } from "../rpc/mappers.ts";
 
 /** How an event is sent: without its payload, with it, or with it in a JSON response. */
@@ -20,7 +20,7 @@ export interface TailEvent {
   readonly examined: ExaminedEvent;
   readonly partition: number;
   readonly offset: bigint;
-  shown(form: Form): SizedMessage;
+  toMessage(form: Form): SizedMessage;
 }
 
 /** A filter, with the key under which chunks cache its matches. */
@@ -31,12 +31,12 @@ export interface TailFilter {
 }
 
 /** The events between two sets of offsets. */
-export interface Stretch {
+export interface Chunk {
   readonly start: LogOffsets;
   readonly end: LogOffsets;
   readonly events: readonly TailEvent[];
   /** Estimated memory use in bytes. */
-  readonly weight: number;
+  readonly bytes: number;
   /**
    * The indices of the matching events from `first` on, in order. Results for the first few filters are cached, with
    * `now` fixed at the first call. Other filters are evaluated lazily.
@@ -45,40 +45,40 @@ export interface Stretch {
 }
 
 /** The estimated size of an empty chunk, which holds offsets for every partition. */
-const STRETCH_WEIGHT = 1_024;
+const CHUNK_BYTES = 1_024;
 /** A generous estimate of an event's size, excluding its payload and values derived from the payload. */
-const EVENT_WEIGHT = 4_096;
+const EVENT_BYTES = 4_096;
 /**
  * The part of each event's estimate that the match cache may use, and the fixed overhead of a cache entry, in bytes.
  * Without a limit, memory would grow with the number of distinct filters.
  */
-const ANSWERS_WEIGHT = 512;
-const ANSWER_WEIGHT = 64;
+const CACHE_BYTES_PER_EVENT = 512;
+const CACHE_ENTRY_BYTES = 64;
 /** A payload may be held as bytes, text, parsed JSON, folded text and terms (48 bytes each). */
 const DATA_FACTOR = 7;
 
 /** Creates a chunk from the events that were read starting at `start`. */
-export function createStretch(start: LogOffsets, { events: read, next }: LogStretch): Stretch {
+export function createChunk(start: LogOffsets, { events: read, next }: LogChunk): Chunk {
   const events = read.map(createTailEvent);
-  const found = new Map<string, readonly number[]>();
-  let room = events.length * ANSWERS_WEIGHT;
+  const cache = new Map<string, readonly number[]>();
+  let room = events.length * CACHE_BYTES_PER_EVENT;
   return {
     start,
     end: next,
     events,
-    weight: read.reduce((sum, { stored }) => {
+    bytes: read.reduce((sum, { stored }) => {
       const size = stored.event.data?.bytes.byteLength ?? 0;
-      return sum + EVENT_WEIGHT + DATA_FACTOR * size;
-    }, STRETCH_WEIGHT),
+      return sum + EVENT_BYTES + DATA_FACTOR * size;
+    }, CHUNK_BYTES),
     matching({ canonical, matches }, first) {
       const now = Date.now();
       const isMatch = (index: number): boolean => matches(events[index]!.examined, now);
-      let indices = found.get(canonical);
-      const weight = ANSWER_WEIGHT + 2 * canonical.length;
-      if (indices === undefined && weight + 8 * events.length <= room) {
+      let indices = cache.get(canonical);
+      const entryBytes = CACHE_ENTRY_BYTES + 2 * canonical.length;
+      if (indices === undefined && entryBytes + 8 * events.length <= room) {
         indices = [...events.keys()].filter(isMatch);
-        room -= weight + 8 * indices.length;
-        found.set(canonical, indices);
+        room -= entryBytes + 8 * indices.length;
+        cache.set(canonical, indices);
       }
       if (indices !== undefined) return indices.filter((index) => index >= first);
       return (function* () {
@@ -95,16 +95,16 @@ function createTailEvent({ stored, terms }: LogEvent): TailEvent {
     examined: examine(stored, terms),
     partition,
     offset,
-    shown(form) {
-      let shown = forms.get(form);
-      if (shown === undefined) {
+    toMessage(form) {
+      let sized = forms.get(form);
+      if (sized === undefined) {
         const view = viewOf(stored);
         const { data: _, ...event } = view.event;
         const message = toEventMessage(form === "summary" ? { ...view, event } : view, form === "json");
-        shown = { message, size: toBinary(EventSchema, message).byteLength };
-        forms.set(form, shown);
+        sized = { message, size: toBinary(EventSchema, message).byteLength };
+        forms.set(form, sized);
       }
-      return shown;
+      return sized;
     },
   };
 }

@@ -1,16 +1,16 @@
-import { encodeTailCursor, type LogPlace } from "#core/tail/cursor.ts";
+import { encodeTailCursor, type TailPosition } from "#core/tail/cursor.ts";
 
 /** Encodes a position as a cursor. Results are cached, because many tails share the same position. */
-export type CursorOf = (place: LogPlace) => string;
+export type CursorOf = (position: TailPosition) => string;
 
 /** Creates the cursor encoder for a topic. */
 export function createCursorOf(topic: string): CursorOf {
-  const cursors = new WeakMap<LogPlace["offsets"], { readonly since: number; readonly cursor: string }>();
-  return (place) => {
-    let known = cursors.get(place.offsets);
-    if (known?.since !== place.since) {
-      known = { since: place.since, cursor: encodeTailCursor(place, topic) };
-      cursors.set(place.offsets, known);
+  const cursors = new WeakMap<TailPosition["offsets"], { readonly since: number; readonly cursor: string }>();
+  return (position) => {
+    let known = cursors.get(position.offsets);
+    if (known?.since !== position.since) {
+      known = { since: position.since, cursor: encodeTailCursor(position, topic) };
+      cursors.set(position.offsets, known);
     }
     return known.cursor;
   };

@@ -24,7 +24,7 @@ export function tailFeature(context: ServerContext): FeatureParts {
     log: context.log.scope("tail"),
   });
   resources.use(telemetry.observe("weir.tail.streams", () => [[{}, reader.tails]]));
-  resources.use(telemetry.observe("weir.tail.ring.size", () => [[{}, reader.ring.weight]]));
+  resources.use(telemetry.observe("weir.tail.ring.size", () => [[{}, reader.ring.bytes]]));
   const service = createTailService({ ...config.tail, database, schema, reader, topic, telemetry });
   return { rpcServices: [rpcService(TailService, ["postgresql"], service)] };
 }

@@ -23,7 +23,7 @@ test("a tail stays open when a replica cancels its read because of a recovery co
     {
       filter: undefined,
       matching: { canonical: "", matches: () => true },
-      start: { at: "cursor", place: from },
+      start: { at: "cursor", position: from },
       skips: false,
       heartbeatMs: 100,
       withData: false,

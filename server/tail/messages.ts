@@ -1,17 +1,17 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
-import { type LogOffsets, type LogPlace } from "#core/tail/cursor.ts";
+import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type TailEventsResponseSchema } from "#gen/weir/v1/tail_pb.ts";
 import { isTransientReadError } from "#postgres/db/errors.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { type CursorOf } from "./cursors.ts";
-import { distance, furthest, presentPart } from "./offsets.ts";
+import { distance, furthest, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
 import { cursorExpired } from "./errors.ts";
-import { type TailQuestion } from "./request.ts";
+import { type TailQuery } from "./request.ts";
 import { type TailStore } from "./store.ts";
-import { type Form, type Stretch, type TailEvent } from "./chunk.ts";
+import { type Form, type Chunk, type TailEvent } from "./chunk.ts";
 
 /** A response message of TailEvents. */
 export type TailMessage = MessageInitShape<typeof TailEventsResponseSchema>;
@@ -38,57 +38,57 @@ const RETRY_MS = 1_000;
  */
 export async function* tailMessages(
   options: TailMessagesOptions,
-  question: TailQuestion & { readonly from: LogPlace; readonly form: Form },
+  query: TailQuery & { readonly from: TailPosition; readonly form: Form },
   signal: AbortSignal,
 ): AsyncGenerator<TailMessage> {
-  const next = createTail(options, question, signal);
+  const next = createTail(options, query, signal);
   // No variable holds the message, so it can be garbage-collected while the client is stalled.
   for (;;) yield await next();
 }
 
 function createTail(
   { reader, store, cursorOf, telemetry }: TailMessagesOptions,
-  { from, form, matching, start, skips, heartbeatMs }: TailQuestion & { from: LogPlace; form: Form },
+  { from, form, matching, start, skips, heartbeatMs }: TailQuery & { from: TailPosition; form: Form },
   signal: AbortSignal,
 ): () => Promise<TailMessage> {
-  const own = {};
+  const cacheKey = {};
   const { ring } = reader;
-  let { offsets: at, since } = from;
+  let { offsets, since } = from;
   // The number of the next chunk in the ring (undefined if the tail is outside the ring) and its first unread event.
-  let number: number | undefined;
+  let chunkNumber: number | undefined;
   let index = 0;
   // A tail that asked to start in the past only counts as lagging after it has caught up once.
-  let mayBeMoved = skips && (start.at === "cursor" || start.at === "latest");
+  let maySkip = skips && (start.at === "cursor" || start.at === "latest");
 
-  const cursor = (): string => cursorOf({ offsets: at, since });
+  const cursor = (): string => cursorOf({ offsets, since });
 
   /**
    * Takes the next batch from a chunk and advances past it. `rest` is the index to continue at, or undefined if the
    * chunk is finished.
    */
   function take(
-    stretch: Stretch,
+    chunk: Chunk,
     first: number,
   ): { readonly events: Event[]; readonly rest: number | undefined } {
-    const isWhole = at === stretch.start;
+    const isWhole = offsets === chunk.start;
     const taken: TailEvent[] = [];
     const events: Event[] = [];
     let bytes = 0;
-    for (const each of stretch.matching(matching, first)) {
-      const event = stretch.events[each]!;
-      if (!isWhole && event.offset < (at.get(event.partition) ?? 0n)) continue;
-      const { message, size } = event.shown(form);
+    for (const each of chunk.matching(matching, first)) {
+      const event = chunk.events[each]!;
+      if (!isWhole && event.offset < (offsets.get(event.partition) ?? 0n)) continue;
+      const { message, size } = event.toMessage(form);
       if (events.length > 0 && (bytes + size > BATCH_BYTES || events.length === BATCH_EVENTS)) {
-        const place = new Map(at);
-        for (const { partition, offset } of taken) place.set(partition, offset + 1n);
-        at = place;
+        const target = new Map(offsets);
+        for (const { partition, offset } of taken) target.set(partition, offset + 1n);
+        offsets = target;
         return { events, rest: each };
       }
       taken.push(event);
       events.push(message);
       bytes += size;
     }
-    at = furthest(at, stretch.end);
+    offsets = furthest(offsets, chunk.end);
     return { events, rest: undefined };
   }
 
@@ -97,42 +97,42 @@ function createTail(
     return { message: { case: "batch", value: { events, cursor: cursor() } } };
   }
 
-  function gapTo(place: LogOffsets, reason: "LAG" | "EXPIRED"): TailMessage {
+  function gapTo(target: LogOffsets, reason: "LAG" | "EXPIRED"): TailMessage {
     telemetry.count("weir.tail.gaps", { reason });
-    const [missed, fromCursor] = [distance(at, place), cursor()];
+    const [missed, fromCursor] = [distance(offsets, target), cursor()];
     ({ since } = reader.logs);
-    at = place;
-    number = undefined;
+    offsets = target;
+    chunkNumber = undefined;
     return { message: { case: "gap", value: { missed, cursor: cursor(), reason, fromCursor } } };
   }
 
   /** Handles a recreated topic: returns a gap or throws if this tail's offsets are affected. */
-  function fromAnotherLog(): TailMessage | undefined {
-    const present = presentPart({ offsets: at, since }, reader.logs.began);
-    if (present !== at && skips) return gapTo(present, "EXPIRED");
+  function onLogReset(): TailMessage | undefined {
+    const valid = validOffsets({ offsets, since }, reader.logs.began);
+    if (valid !== offsets && skips) return gapTo(valid, "EXPIRED");
     ({ since } = reader.logs);
-    number = undefined;
-    if (present !== at) throw cursorExpired(cursorOf({ offsets: present, since }), "ANOTHER_LOG");
+    chunkNumber = undefined;
+    if (valid !== offsets) throw cursorExpired(cursorOf({ offsets: valid, since }), "ANOTHER_LOG");
     return undefined;
   }
 
   /** The next batch from the ring, or undefined if there is nothing new or the tail is too far behind. */
   function fromRing(): TailMessage | undefined {
     for (;;) {
-      if (number === undefined) {
-        number = ring.numberFor(at);
+      if (chunkNumber === undefined) {
+        chunkNumber = ring.numberFor(offsets);
         index = 0;
-        if (number === undefined) return undefined;
+        if (chunkNumber === undefined) return undefined;
       }
-      mayBeMoved = skips;
-      const stretch = ring.get(number);
-      if (stretch === undefined) {
-        if (number >= ring.next) return undefined;
-        number = undefined;
+      maySkip = skips;
+      const chunk = ring.get(chunkNumber);
+      if (chunk === undefined) {
+        if (chunkNumber >= ring.next) return undefined;
+        chunkNumber = undefined;
         continue;
       }
-      const { events, rest } = take(stretch, index);
-      if (rest === undefined) number += 1;
+      const { events, rest } = take(chunk, index);
+      if (rest === undefined) chunkNumber += 1;
       index = rest ?? 0;
       if (events.length > 0) return batchOf(events, "ring");
     }
@@ -140,8 +140,8 @@ function createTail(
 
   /** The next message from the database for a tail that is behind the ring, or undefined if there is none yet. */
   async function fromStore(to: LogOffsets): Promise<TailMessage | undefined> {
-    if (mayBeMoved && distance(at, to) > SKIP_RECORDS) return gapTo(to, "LAG");
-    const found = await store.read(own, at, to, signal);
+    if (maySkip && distance(offsets, to) > SKIP_RECORDS) return gapTo(to, "LAG");
+    const found = await store.read(cacheKey, offsets, to, signal);
     switch (found.outcome) {
       case "busy":
         return undefined;
@@ -149,7 +149,7 @@ function createTail(
         if (!skips) throw cursorExpired(cursorOf({ offsets: found.oldest, since }), "RETENTION");
         return gapTo(found.oldest, "EXPIRED");
       case "chunk": {
-        const { events } = take(found.stretch, 0);
+        const { events } = take(found.chunk, 0);
         return events.length > 0 ? batchOf(events, "store") : undefined;
       }
     }
@@ -159,14 +159,14 @@ function createTail(
     const due = performance.now() + heartbeatMs;
     for (;;) {
       signal.throwIfAborted();
-      const live = (since === reader.logs.since ? undefined : fromAnotherLog()) ?? fromRing();
+      const live = (since === reader.logs.since ? undefined : onLogReset()) ?? fromRing();
       if (live !== undefined) return live;
       const left = due - performance.now();
       if (left <= 0)
         return {
           message: { case: "heartbeat", value: { cursor: cursor(), time: fromMillis(Date.now()) } },
         };
-      if (number !== undefined || ring.end === undefined) {
+      if (chunkNumber !== undefined || ring.end === undefined) {
         await ring.wait(left, signal);
         continue;
       }

@@ -1,18 +1,18 @@
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 
-import { distance, furthest, hasReached, presentPart } from "./offsets.ts";
+import { distance, furthest, hasReached, validOffsets } from "./offsets.ts";
 
-const places = fc
+const offsetMaps = fc
   .array(fc.tuple(fc.nat(4), fc.bigInt({ min: 0n, max: 5n })), { maxLength: 5 })
   .map((entries) => new Map(entries));
-const at = (place: ReadonlyMap<number, bigint>): bigint[] =>
-  [0, 1, 2, 3, 4].map((partition) => place.get(partition) ?? 0n);
+const at = (position: ReadonlyMap<number, bigint>): bigint[] =>
+  [0, 1, 2, 3, 4].map((partition) => position.get(partition) ?? 0n);
 
 describe("log offsets", () => {
   test("are compared, merged and subtracted per partition", () => {
     fc.assert(
-      fc.property(places, places, (a, b) => {
+      fc.property(offsetMaps, offsetMaps, (a, b) => {
         expect(hasReached(a, b)).toBe(at(a).every((offset, partition) => offset >= at(b)[partition]!));
         expect(at(furthest(a, b))).toEqual(
           at(a).map((offset, partition) => (offset > at(b)[partition]! ? offset : at(b)[partition]!)),
@@ -34,11 +34,13 @@ describe("log offsets", () => {
       [1, 7n],
       [2, 0n],
     ]);
-    const place = { offsets, since: 100 };
+    const position = { offsets, since: 100 };
     const began = (...times: readonly number[]) => new Map(times.entries());
-    expect(presentPart(place, began(100, 50, 100, 200))).toBe(offsets);
+    expect(validOffsets(position, began(100, 50, 100, 200))).toBe(offsets);
     // Offset 0 is valid in any log.
-    expect(presentPart(place, began(100, 50, 101))).toBe(offsets);
-    expect(presentPart(place, began(100, 101))).toEqual(new Map([...offsets].filter(([each]) => each !== 1)));
+    expect(validOffsets(position, began(100, 50, 101))).toBe(offsets);
+    expect(validOffsets(position, began(100, 101))).toEqual(
+      new Map([...offsets].filter(([each]) => each !== 1)),
+    );
   });
 });

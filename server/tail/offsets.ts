@@ -1,8 +1,8 @@
-import { type LogOffsets, type LogPlace } from "#core/tail/cursor.ts";
+import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
 
 /** Whether `offsets` is at or past `other` in every partition. */
-export function hasReached(place: LogOffsets, other: LogOffsets): boolean {
-  for (const [partition, offset] of other) if ((place.get(partition) ?? 0n) < offset) return false;
+export function hasReached(offsets: LogOffsets, other: LogOffsets): boolean {
+  for (const [partition, offset] of other) if ((offsets.get(partition) ?? 0n) < offset) return false;
   return true;
 }
 
@@ -10,11 +10,11 @@ export function hasReached(place: LogOffsets, other: LogOffsets): boolean {
 export function furthest(a: LogOffsets, b: LogOffsets): LogOffsets {
   if (hasReached(b, a)) return b;
   if (hasReached(a, b)) return a;
-  const place = new Map(a);
+  const offsets = new Map(a);
   for (const [partition, offset] of b) {
-    if ((place.get(partition) ?? 0n) < offset) place.set(partition, offset);
+    if ((offsets.get(partition) ?? 0n) < offset) offsets.set(partition, offset);
   }
-  return place;
+  return offsets;
 }
 
 /** The number of offsets by which `from` is behind `to`. */
@@ -33,9 +33,12 @@ export function distance(from: LogOffsets, to: LogOffsets): bigint {
  *
  * @param began when each partition's current log started, in milliseconds since 1970.
  */
-export function presentPart({ offsets, since }: LogPlace, began: ReadonlyMap<number, number>): LogOffsets {
-  const isGone = ([partition, offset]: readonly [number, bigint]): boolean =>
+export function validOffsets(
+  { offsets, since }: TailPosition,
+  began: ReadonlyMap<number, number>,
+): LogOffsets {
+  const isStale = ([partition, offset]: readonly [number, bigint]): boolean =>
     offset > 0n && (began.get(partition) ?? 0) > since;
   const entries = [...offsets];
-  return entries.some(isGone) ? new Map(entries.filter((entry) => !isGone(entry))) : offsets;
+  return entries.some(isStale) ? new Map(entries.filter((entry) => !isStale(entry))) : offsets;
 }

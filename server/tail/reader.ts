@@ -7,7 +7,7 @@ import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { furthest, hasReached } from "./offsets.ts";
 import { createRing, type Ring } from "./ring.ts";
-import { createStretch } from "./chunk.ts";
+import { createChunk } from "./chunk.ts";
 
 /** Reads new events into the ring. All tails in a process share one reader. */
 export interface TailReader {
@@ -45,36 +45,36 @@ export function createTailReader(options: TailReaderOptions): TailReader {
   let target: LogOffsets = new Map();
   let reading: Disposable | undefined;
   let logs: TailReader["logs"] = { began: new Map(), since: 0 };
-  let isAway = false;
+  let isFailing = false;
 
-  function heard({ passed, began, since }: LogProgress): void {
+  function onProgress({ passed, began, since }: LogProgress): void {
     // If the topic was recreated, the old offsets are meaningless.
-    const isAnew = ring.end === undefined || since !== logs.since;
+    const isReset = ring.end === undefined || since !== logs.since;
     logs = { began, since };
-    target = isAnew ? passed : furthest(target, passed);
-    if (isAnew) ring.begin(target);
+    target = isReset ? passed : furthest(target, passed);
+    if (isReset) ring.begin(target);
     void read();
   }
 
   async function read(): Promise<void> {
     if (reading !== undefined && reading === following) return;
-    const own = (reading = following);
+    const subscription = (reading = following);
     try {
-      while (following === own && ring.end !== undefined && !hasReached(ring.end, target)) {
+      while (following === subscription && ring.end !== undefined && !hasReached(ring.end, target)) {
         const from = ring.end;
-        const stretch = await readLog(database, topic, { from, to: target, bytes: READ_BYTES });
+        const chunk = await readLog(database, topic, { from, to: target, bytes: READ_BYTES });
         telemetry.count("weir.tail.reads", { by: "reader" });
-        if (isAway) log.info("Reading new events for tails has recovered");
-        isAway = false;
+        if (isFailing) log.info("Reading new events for tails has recovered");
+        isFailing = false;
         // Discard the result if the ring was cleared or reset during the read.
-        if (following === own && ring.end === from) ring.push(createStretch(from, stretch));
+        if (following === subscription && ring.end === from) ring.push(createChunk(from, chunk));
       }
     } catch (error) {
       // Every progress hint retries, dozens of times a second, so log only the first failure.
-      if (!isAway) log.warn("Failed to read new events for tails; retrying", { error });
-      isAway = true;
+      if (!isFailing) log.warn("Failed to read new events for tails; retrying", { error });
+      isFailing = true;
     } finally {
-      if (reading === own) reading = undefined;
+      if (reading === subscription) reading = undefined;
     }
   }
 
@@ -89,7 +89,7 @@ export function createTailReader(options: TailReaderOptions): TailReader {
     follow() {
       let isFollowing = true;
       tails += 1;
-      following ??= progress.follow(heard);
+      following ??= progress.follow(onProgress);
       return {
         [Symbol.dispose]() {
           if (!isFollowing) return;

@@ -1,7 +1,7 @@
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Violation, type Result } from "#core/reason.ts";
-import { decodeTailCursor, type LogPlace } from "#core/tail/cursor.ts";
+import { decodeTailCursor, type TailPosition } from "#core/tail/cursor.ts";
 import { OnLag, OnLagSchema, type TailEventsRequest } from "#gen/weir/v1/tail_pb.ts";
 import { readFilter } from "../rpc/filter.ts";
 import { toMicros } from "../rpc/mappers.ts";
@@ -9,14 +9,14 @@ import { type TailFilter } from "./chunk.ts";
 
 /** Where a tail starts. */
 export type TailStart =
-  | { readonly at: "cursor"; readonly place: LogPlace }
+  | { readonly at: "cursor"; readonly position: TailPosition }
   | { readonly at: "latest" }
   /** In milliseconds since 1970. */
   | { readonly at: "time"; readonly time: number }
   | { readonly at: "last"; readonly count: number };
 
 /** A validated TailEvents request. */
-export interface TailQuestion {
+export interface TailQuery {
   /** Undefined matches all events. */
   readonly filter: Filter | undefined;
   /** The same filter, prepared for evaluation. */
@@ -38,13 +38,13 @@ const TIME_AHEAD_MS = 60_000;
 export function readTailRequest(
   request: TailEventsRequest,
   { topic, now }: { readonly topic: string; readonly now: number },
-): Result<TailQuestion> {
+): Result<TailQuery> {
   const faults: Violation[] = [];
   const invalid = (field: string, description: string): void => {
     faults.push({ field, reason: "INVALID_REQUEST", description });
   };
-  const asked = readFilter(request.filter);
-  if (!asked.ok) faults.push(...asked.violations);
+  const parsed = readFilter(request.filter);
+  if (!parsed.ok) faults.push(...parsed.violations);
   const start = readStart(request.start, topic, now, faults);
   const { onLag } = request;
   if (OnLagSchema.value[onLag] === undefined)
@@ -57,8 +57,8 @@ export function readTailRequest(
   if (!(heartbeatMs >= HEARTBEAT_MS.least && heartbeatMs <= HEARTBEAT_MS.most))
     invalid("heartbeat_interval", "The interval must be between 1 and 60 seconds.");
   const [first, ...more] = faults;
-  if (first !== undefined || !asked.ok) return { ok: false, violations: [first!, ...more] };
-  const { filter, canonical } = asked.value;
+  if (first !== undefined || !parsed.ok) return { ok: false, violations: [first!, ...more] };
+  const { filter, canonical } = parsed.value;
   return {
     ok: true,
     value: {
@@ -83,9 +83,9 @@ function readStart(
   };
   switch (start.case) {
     case "cursor": {
-      const place = decodeTailCursor(start.value, topic);
-      if (place.ok) return { at: "cursor", place: place.value };
-      faults.push(...place.violations);
+      const position = decodeTailCursor(start.value, topic);
+      if (position.ok) return { at: "cursor", position: position.value };
+      faults.push(...position.violations);
       break;
     }
     case "fromTime": {

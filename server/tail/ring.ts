@@ -1,6 +1,6 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { hasReached } from "./offsets.ts";
-import { type Stretch } from "./chunk.ts";
+import { type Chunk } from "./chunk.ts";
 
 /** A size-limited buffer of the newest chunks of the log. Chunks are contiguous and numbered in sequence. */
 export interface Ring {
@@ -9,38 +9,38 @@ export interface Ring {
   /** The number that the next chunk will get. */
   readonly next: number;
   /** The estimated size of all chunks in bytes. */
-  readonly weight: number;
+  readonly bytes: number;
   /** Resets the ring to be empty at the given offsets. */
-  begin(place: LogOffsets): void;
+  begin(offsets: LogOffsets): void;
   /** Appends a chunk that starts at `end`, evicts the oldest chunks if over capacity, and wakes all waiters. */
-  push(stretch: Stretch): void;
+  push(chunk: Chunk): void;
   /** Drops all chunks and forgets the end. */
   clear(): void;
   /** Returns undefined if the chunk was evicted or does not exist yet. */
-  get(number: number): Stretch | undefined;
+  get(number: number): Chunk | undefined;
   /**
    * The number of the chunk from which a tail at these offsets can continue without missing anything. That chunk and
    * later ones may include events that the tail has already seen. Returns undefined if the chunk was evicted.
    */
-  numberFor(place: LogOffsets): number | undefined;
+  numberFor(offsets: LogOffsets): number | undefined;
   /** Resolves when the ring changes, after `ms` milliseconds, or when the signal is aborted. */
   wait(ms: number, signal: AbortSignal): Promise<void>;
 }
 
 /** @param capacity in bytes. The newest chunk is kept even if it is larger. */
 export function createRing(capacity: number): Ring {
-  let stretches: Stretch[] = [];
+  let chunks: Chunk[] = [];
   let first = 0;
-  let weight = 0;
+  let bytes = 0;
   let end: LogOffsets | undefined;
   const waiting = new Set<() => void>();
   const wake = (): void => {
     waiting.forEach((each) => each());
   };
   const clear = (): void => {
-    first += stretches.length;
-    stretches = [];
-    weight = 0;
+    first += chunks.length;
+    chunks = [];
+    bytes = 0;
     end = undefined;
   };
 
@@ -49,33 +49,32 @@ export function createRing(capacity: number): Ring {
       return end;
     },
     get next() {
-      return first + stretches.length;
+      return first + chunks.length;
     },
-    get weight() {
-      return weight;
+    get bytes() {
+      return bytes;
     },
-    begin(place) {
+    begin(offsets) {
       clear();
-      end = place;
+      end = offsets;
       wake();
     },
-    push(stretch) {
-      stretches.push(stretch);
-      weight += stretch.weight;
-      end = stretch.end;
+    push(chunk) {
+      chunks.push(chunk);
+      bytes += chunk.bytes;
+      end = chunk.end;
       let excess = 0;
-      for (; weight > capacity && excess < stretches.length - 1; excess += 1)
-        weight -= stretches[excess]!.weight;
-      stretches.splice(0, excess);
+      for (; bytes > capacity && excess < chunks.length - 1; excess += 1) bytes -= chunks[excess]!.bytes;
+      chunks.splice(0, excess);
       first += excess;
       wake();
     },
     clear,
-    get: (number) => stretches[number - first],
-    numberFor(place) {
+    get: (number) => chunks[number - first],
+    numberFor(offsets) {
       if (end === undefined) return undefined;
-      if (hasReached(place, end)) return first + stretches.length;
-      const index = stretches.findLastIndex(({ start }) => hasReached(place, start));
+      if (hasReached(offsets, end)) return first + chunks.length;
+      const index = chunks.findLastIndex(({ start }) => hasReached(offsets, start));
       return index < 0 ? undefined : first + index;
     },
     wait(ms, signal) {

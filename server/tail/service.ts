@@ -8,7 +8,7 @@ import { abortErrorOf } from "../http/deadlines.ts";
 import { onAbort } from "../rpc/call.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
-import { speaksJson } from "../search/service.ts";
+import { wantsJson } from "../search/service.ts";
 import { createCursorOf } from "./cursors.ts";
 import { tailMessages } from "./messages.ts";
 import { type TailReader } from "./reader.ts";
@@ -34,20 +34,20 @@ export interface TailServiceOptions {
 }
 
 /** How long a tail waits for a read permit before it checks whether a heartbeat is due. */
-const TURN_MS = 500;
+const PERMIT_WAIT_MS = 500;
 const ADVICE = "Request fewer events, or narrow the filter with a more selective condition.";
 
 /** Implements weir.v1.TailService with the shared reader for new events and the database for older ones. */
 export function createTailService(options: TailServiceOptions): ServiceImpl<typeof TailService> {
   const { reader, schema, topic, streams, reads } = options;
-  const turns = createSemaphore({ concurrency: reads, queue: streams, waitMs: TURN_MS });
+  const semaphore = createSemaphore({ concurrency: reads, queue: streams, waitMs: PERMIT_WAIT_MS });
   const cursorOf = createCursorOf(topic);
-  const store = createTailStore({ ...options, turns });
-  const parts = { ...options, store, cursorOf, turns };
+  const store = createTailStore({ ...options, semaphore });
+  const parts = { ...options, store, cursorOf, turns: semaphore };
   return {
     async *tailEvents(request, context) {
-      const asked = readTailRequest(request, { topic, now: Date.now() });
-      if (!asked.ok) throw refusal(asked.violations);
+      const parsed = readTailRequest(request, { topic, now: Date.now() });
+      if (!parsed.ok) throw toInvalidArgument(parsed.violations);
       const { signal, responseHeader } = context;
       if (reader.tails >= streams) throw tailCapacityReached(streams, "WEIR_TAIL_STREAMS");
       using following = reader.follow();
@@ -57,10 +57,10 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
       responseHeader.set("cache-control", "no-store");
       responseHeader.set("x-accel-buffering", "no");
       try {
-        const from = await findStart(parts, asked.value, signal);
+        const from = await findStart(parts, parsed.value, signal);
         yield { message: { case: "opened", value: { cursor: cursorOf(from) } } };
-        const form = !asked.value.withData ? "summary" : speaksJson(context) ? "json" : "data";
-        yield* tailMessages(parts, { ...asked.value, from, form }, signal);
+        const form = !parsed.value.withData ? "summary" : wantsJson(context) ? "json" : "data";
+        yield* tailMessages(parts, { ...parsed.value, from, form }, signal);
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);
         throw toReadError(cause, schema.behind, ADVICE) ?? cause;
@@ -69,6 +69,6 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
   };
 }
 
-function refusal(faults: readonly [Violation, ...Violation[]]): ConnectError {
+function toInvalidArgument(faults: readonly [Violation, ...Violation[]]): ConnectError {
   return toConnectError(failureOf(faults));
 }

@@ -1,12 +1,12 @@
-import { type LogOffsets, type LogPlace } from "#core/tail/cursor.ts";
-import { placesOfNewest, placesSince } from "#postgres/log/seek.ts";
+import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
+import { offsetsOfNewest, offsetsSince } from "#postgres/log/seek.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { type CursorOf } from "./cursors.ts";
-import { furthest, hasReached, presentPart } from "./offsets.ts";
+import { furthest, hasReached, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
 import { cursorAhead, cursorExpired, progressUnknown, tailCapacityReached } from "./errors.ts";
-import { type TailQuestion } from "./request.ts";
+import { type TailQuery } from "./request.ts";
 import { type TailStore } from "./store.ts";
 
 /** Dependencies of {@link findStart}. */
@@ -16,13 +16,13 @@ export interface TailStartOptions {
   readonly reader: TailReader;
   readonly store: TailStore;
   /** Limits database reads by tails to `reads` at once. */
-  readonly turns: Semaphore;
+  readonly semaphore: Semaphore;
   readonly reads: number;
   readonly cursorOf: CursorOf;
 }
 
 /** How long to wait for the consumer group's progress to be known and to reach the cursor. */
-const KNOWN_MS = 3_000;
+const PROGRESS_WAIT_MS = 3_000;
 /** The assumed maximum skew between the servers' clocks (accept times) and PostgreSQL's clock (store times). */
 const SKEW_MS = 60_000;
 /** How many records per partition `last` searches. */
@@ -35,16 +35,16 @@ const LOOK_BACK = 100_000n;
  */
 export async function findStart(
   options: TailStartOptions,
-  question: TailQuestion,
+  query: TailQuery,
   signal: AbortSignal,
-): Promise<LogPlace> {
-  const { start, skips } = question;
+): Promise<TailPosition> {
+  const { start, skips } = query;
   const { reader, cursorOf } = options;
   const { ring } = reader;
   const now = Date.now();
-  const until = performance.now() + KNOWN_MS;
+  const deadline = performance.now() + PROGRESS_WAIT_MS;
   while (ring.end === undefined) {
-    const left = until - performance.now();
+    const left = deadline - performance.now();
     if (left <= 0) throw progressUnknown();
     await ring.wait(left, signal);
     signal.throwIfAborted();
@@ -53,16 +53,16 @@ export async function findStart(
   if (start.at === "latest") return { offsets: ring.end, since };
   if (start.at === "cursor") {
     // With ON_LAG_SKIP, the stream itself reports the gap.
-    const present = presentPart(start.place, reader.logs.began);
-    if (present !== start.place.offsets) {
-      if (skips) return start.place;
-      throw cursorExpired(cursorOf({ offsets: present, since }), "ANOTHER_LOG");
+    const valid = validOffsets(start.position, reader.logs.began);
+    if (valid !== start.position.offsets) {
+      if (skips) return start.position;
+      throw cursorExpired(cursorOf({ offsets: valid, since }), "ANOTHER_LOG");
     }
-    await untilReached(ring, present, until, signal);
-    if (ring.numberFor(present) !== undefined) return { offsets: present, since };
+    await untilReached(ring, valid, deadline, signal);
+    if (ring.numberFor(valid) !== undefined) return { offsets: valid, since };
   }
   const offsets =
-    start.at === "cursor" ? start.place.offsets : await search(options, question, ring.end, now, signal);
+    start.at === "cursor" ? start.position.offsets : await search(options, query, ring.end, now, signal);
   const floor = await options.store.floor();
   const oldest = furthest(offsets, floor.offsets);
   // `last` only promises events that still exist, so retention is not an error.
@@ -81,14 +81,14 @@ export async function findStart(
 async function untilReached(
   ring: TailReader["ring"],
   offsets: LogOffsets,
-  until: number,
+  deadline: number,
   signal: AbortSignal,
 ): Promise<void> {
   for (;;) {
     const end = ring.end ?? new Map<number, bigint>();
     const ahead = [...offsets].find(([partition, offset]) => offset > (end.get(partition) ?? 0n));
     if (ahead === undefined) return;
-    const left = until - performance.now();
+    const left = deadline - performance.now();
     if (left <= 0) throw cursorAhead(...ahead, end.get(ahead[0]) ?? 0n);
     await ring.wait(left, signal);
     signal.throwIfAborted();
@@ -96,18 +96,18 @@ async function untilReached(
 }
 
 async function search(
-  { database, topic, turns, reads }: TailStartOptions,
-  { filter, start }: TailQuestion,
+  { database, topic, semaphore, reads }: TailStartOptions,
+  { filter, start }: TailQuery,
   to: LogOffsets,
   now: number,
   signal: AbortSignal,
 ): Promise<LogOffsets> {
-  using turn = await turns.acquire(signal);
-  if (turn === undefined) throw tailCapacityReached(reads, "WEIR_TAIL_READS");
+  using permit = await semaphore.acquire(signal);
+  if (permit === undefined) throw tailCapacityReached(reads, "WEIR_TAIL_READS");
   if (start.at === "time")
-    return placesSince(database, topic, { time: start.time, skew: SKEW_MS, to }, signal);
+    return offsetsSince(database, topic, { time: start.time, skew: SKEW_MS, to }, signal);
   if (start.at !== "last") return to;
-  return placesOfNewest(
+  return offsetsOfNewest(
     database,
     topic,
     { filter, now, count: start.count, to, lookBack: LOOK_BACK },

@@ -5,20 +5,20 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { furthest, hasReached } from "./offsets.ts";
-import { createStretch, type Stretch } from "./chunk.ts";
+import { createChunk, type Chunk } from "./chunk.ts";
 
 /** Dependencies of {@link createTailStore}. */
 export interface TailStoreOptions {
   readonly database: Database;
   readonly topic: string;
   /** Limits concurrent reads. */
-  readonly turns: Semaphore;
+  readonly semaphore: Semaphore;
   readonly telemetry: Pick<Telemetry, "count">;
 }
 
 /** The result of a catch-up read. */
-export type Found =
-  | { readonly outcome: "chunk"; readonly stretch: Stretch }
+export type CatchUpRead =
+  | { readonly outcome: "chunk"; readonly chunk: Chunk }
   /** Retention has removed some of the requested events. Nothing is missing from `oldest` onwards. */
   | { readonly outcome: "expired"; readonly oldest: LogOffsets }
   /** No permit was available. Try again. */
@@ -30,7 +30,7 @@ export interface TailStore {
    * Reads the next chunk from `from` towards `to`. The chunk is cached for this tail, so that the tail can continue in
    * it without holding it or reading it again.
    */
-  read(tail: object, from: LogOffsets, to: LogOffsets, signal: AbortSignal): Promise<Found>;
+  read(tail: object, from: LogOffsets, to: LogOffsets, signal: AbortSignal): Promise<CatchUpRead>;
   /** How far retention has advanced. May be a few seconds stale. */
   floor(): Promise<LogFloor>;
 }
@@ -40,22 +40,22 @@ const READ_BYTES = 1024 * 1024;
 /** The limit when the chunk cannot be cached: about one message, so that little is read twice. */
 const MESSAGE_BYTES = 128 * 1024;
 /** How many chunks are cached across all tails, and how long one must be unused before another tail may evict it. */
-const MOST_KEPT = 16;
-const KEPT_MS = 1_000;
+const MAX_CACHED = 16;
+const EVICT_AFTER_MS = 1_000;
 /** How long `floor` is cached. Many tails reconnect at once after a server outage. */
 const FLOOR_MS = 5_000;
 
 /** Creates the catch-up reader, which limits both concurrent reads and the memory cached for all tails. */
-export function createTailStore({ database, topic, turns, telemetry }: TailStoreOptions): TailStore {
+export function createTailStore({ database, topic, semaphore, telemetry }: TailStoreOptions): TailStore {
   /** Least recently used first. */
-  const kept = new Map<object, { readonly stretch: Stretch; readonly askedAt: number }>();
+  const cache = new Map<object, { readonly chunk: Chunk; readonly usedAt: number }>();
 
   /** Evicts the least recently used chunk if necessary and allowed. Returns whether there is room for another. */
   function makeRoom(): boolean {
-    if (kept.size < MOST_KEPT) return true;
-    const [oldest] = kept;
-    if (oldest === undefined || performance.now() - oldest[1].askedAt < KEPT_MS) return false;
-    return kept.delete(oldest[0]);
+    if (cache.size < MAX_CACHED) return true;
+    const [oldest] = cache;
+    if (oldest === undefined || performance.now() - oldest[1].usedAt < EVICT_AFTER_MS) return false;
+    return cache.delete(oldest[0]);
   }
 
   let floor: { readonly at: number; readonly known: Promise<LogFloor> } | undefined;
@@ -71,28 +71,28 @@ export function createTailStore({ database, topic, turns, telemetry }: TailStore
       return floor.known;
     },
     async read(tail, from, to, signal) {
-      const known = kept.get(tail)?.stretch;
-      kept.delete(tail);
+      const known = cache.get(tail)?.chunk;
+      cache.delete(tail);
       if (known !== undefined && hasReached(from, known.start) && !hasReached(from, known.end)) {
-        kept.set(tail, { stretch: known, askedAt: performance.now() });
-        return { outcome: "chunk", stretch: known };
+        cache.set(tail, { chunk: known, usedAt: performance.now() });
+        return { outcome: "chunk", chunk: known };
       }
-      using turn = await turns.acquire(signal);
-      if (turn === undefined) return { outcome: "busy" };
-      const isKept = makeRoom();
+      using permit = await semaphore.acquire(signal);
+      if (permit === undefined) return { outcome: "busy" };
+      const canCache = makeRoom();
       const read = await readLog(
         database,
         topic,
-        { from, to, bytes: isKept ? READ_BYTES : MESSAGE_BYTES },
+        { from, to, bytes: canCache ? READ_BYTES : MESSAGE_BYTES },
         signal,
       );
       telemetry.count("weir.tail.reads", { by: "catch_up" });
       // Check after the read, to detect anything that retention removed before it.
       const { offsets: first } = await logFloor(database, topic, signal);
       if (!hasReached(from, first)) return { outcome: "expired", oldest: furthest(from, first) };
-      const stretch = createStretch(from, read);
-      if (isKept && stretch.events.length > 0) kept.set(tail, { stretch, askedAt: performance.now() });
-      return { outcome: "chunk", stretch };
+      const chunk = createChunk(from, read);
+      if (canCache && chunk.events.length > 0) cache.set(tail, { chunk, usedAt: performance.now() });
+      return { outcome: "chunk", chunk };
     },
   };
 }

@@ -6,8 +6,8 @@ import { insertEvents } from "#postgres/persist/events.ts";
 import {
   countUnread,
   factsByName,
-  factsByPlace,
-  MOST,
+  factsByPosition,
+  MAX_ROWS,
   type StatementName,
   STATEMENTS,
 } from "#postgres/journey/facts.ts";
@@ -85,8 +85,8 @@ test.each(Object.entries(CASES))("%s reads only a range of its index", async (na
 test("returns the first hundred of thousands of duplicates and sets truncated", async () => {
   const signal = AbortSignal.timeout(10_000);
   const facts = await factsByName(db, { source: "/a", id: "often", time: undefined }, signal);
-  expect(facts.repeats.map(({ position }) => position.offset)).toEqual(
-    Array.from({ length: MOST }, (_, index) => BigInt(index + 1)),
+  expect(facts.duplicates.map(({ position }) => position.offset)).toEqual(
+    Array.from({ length: MAX_ROWS }, (_, index) => BigInt(index + 1)),
   );
   expect(facts.truncated).toBe(true);
 });
@@ -96,15 +96,15 @@ test("counts unread skips, however many NO_RECORD skips there are", async () => 
 });
 
 test("looks up a hundred positions in one call", async () => {
-  const places = Array.from({ length: MOST }, (_, index): LogPosition => ({
+  const positions = Array.from({ length: MAX_ROWS }, (_, index): LogPosition => ({
     topic: "events",
     partition: index % 12,
     offset: BigInt(index),
   }));
-  const facts = await factsByPlace(db, "g", places, AbortSignal.timeout(10_000));
-  expect(facts.stored).toHaveLength(MOST);
-  expect(facts.letters).toHaveLength(MOST - 1);
-  expect(facts.repeats).toHaveLength(MOST - 1);
-  expect(facts.replays).toHaveLength(MOST - 1);
+  const facts = await factsByPosition(db, "g", positions, AbortSignal.timeout(10_000));
+  expect(facts.stored).toHaveLength(MAX_ROWS);
+  expect(facts.deadLetters).toHaveLength(MAX_ROWS - 1);
+  expect(facts.duplicates).toHaveLength(MAX_ROWS - 1);
+  expect(facts.replays).toHaveLength(MAX_ROWS - 1);
   expect(facts.truncated).toBe(false);
 });

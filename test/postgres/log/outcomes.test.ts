@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { takeOver } from "#postgres/persist/claims.ts";
 import { persistBatch } from "#postgres/persist/commit.ts";
-import { fatesOf } from "#postgres/log/outcomes.ts";
+import { outcomesOf } from "#postgres/log/outcomes.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
 
@@ -22,8 +22,8 @@ test("an identical duplicate counts as stored, and a different one as a conflict
     }),
   );
   await persistBatch(suite.db, claim, { events, deadLetters: [], skips: [], nextOffset: 3n });
-  const places = events.map(({ position }) => position);
-  expect(await fatesOf(suite.db, { group, topic }, places)).toEqual(["stored", "stored", "conflict"]);
+  const positions = events.map(({ position }) => position);
+  expect(await outcomesOf(suite.db, { group, topic }, positions)).toEqual(["stored", "stored", "conflict"]);
 });
 
 test("outcomes come from the rows of the current log only", async () => {
@@ -32,7 +32,7 @@ test("outcomes come from the rows of the current log only", async () => {
   const event = (offset: bigint, id: string) =>
     sketchEvent({ topic, partition: 0, offset, id, time: "2026-11-30T10:00:00Z" });
   const position = { topic, partition: 0, offset: 2n };
-  const letter = {
+  const deadLetter = {
     position,
     reason: "UNPERSISTABLE" as const,
     detail: "",
@@ -46,26 +46,26 @@ test("outcomes come from the rows of the current log only", async () => {
   };
   await persistBatch(suite.db, claim, {
     events: [event(0n, topic), event(1n, topic)],
-    deadLetters: [letter],
+    deadLetters: [deadLetter],
     skips: [{ from: 3n, to: 4n, kind: "NO_RECORD" }],
     nextOffset: 4n,
   });
-  const fates = () =>
-    fatesOf(
+  const outcomes = () =>
+    outcomesOf(
       suite.db,
       { group, topic },
       [0n, 1n, 2n, 3n].map((offset) => ({ partition: 0, offset })),
     );
-  expect(await fates()).toEqual(["stored", "stored", "dead_lettered", "skipped"]);
+  expect(await outcomes()).toEqual(["stored", "stored", "dead_lettered", "skipped"]);
 
   // Recreate the topic: these offsets now hold other records, and one of them gets stored.
   await suite.db.pool.query({
     text: "update consumer.checkpoint set log_since = clock_timestamp() where topic = $1",
     values: [topic],
   });
-  expect(await fates()).toEqual(["skipped", "skipped", "skipped", "skipped"]);
+  expect(await outcomes()).toEqual(["skipped", "skipped", "skipped", "skipped"]);
   const again = await takeOver(suite.db, { group, topic, partition: 0, owner: "b" });
   const events = [event(2n, `${topic} again`)];
   await persistBatch(suite.db, again, { events, deadLetters: [], skips: [], nextOffset: 4n });
-  expect(await fates()).toEqual(["skipped", "skipped", "stored", "skipped"]);
+  expect(await outcomes()).toEqual(["skipped", "skipped", "stored", "skipped"]);
 });

@@ -36,8 +36,8 @@ function watch(topic: string, { pollMs = MINUTE_MS, url = suite.url } = {}) {
     end.abort();
     await running;
   });
-  const heard: ReadonlyMap<number, bigint>[] = [];
-  return { progress, log, heard, following: progress.follow(({ passed }) => heard.push(passed)) };
+  const updates: ReadonlyMap<number, bigint>[] = [];
+  return { progress, log, heard: updates, following: progress.follow(({ passed }) => updates.push(passed)) };
 }
 
 /** Resolves when a connection to this database is listening on the progress channel. */
@@ -58,19 +58,19 @@ describe("progress hints", () => {
     const client = new pg.Client({ connectionString: suite.url });
     await client.connect();
     cleanUp.push(() => client.end());
-    const heard: string[] = [];
-    client.on("notification", ({ payload }) => heard.push(payload ?? ""));
+    const updates: string[] = [];
+    client.on("notification", ({ payload }) => updates.push(payload ?? ""));
     await client.query(`listen ${PROGRESS_CHANNEL}`);
     const hints = createProgressHints(suite.db, silentLogger);
     hints.passed(3, 7n);
-    await expect.poll(() => heard).toEqual(["3:7"]);
+    await expect.poll(() => updates).toEqual(["3:7"]);
     for (let offset = 1; offset <= 1_000; offset += 1) {
       hints.passed(0, BigInt(offset));
       hints.passed(1, BigInt(offset));
       if (offset % 100 === 0) await new Promise(setImmediate);
     }
-    await expect.poll(() => heard.slice(-2).toSorted()).toEqual(["0:1000", "1:1000"]);
-    expect(heard.length).toBeLessThan(20);
+    await expect.poll(() => updates.slice(-2).toSorted()).toEqual(["0:1000", "1:1000"]);
+    expect(updates.length).toBeLessThan(20);
   });
 
   test("are dropped if they cannot be sent", async () => {
@@ -95,47 +95,47 @@ describe("progress hints", () => {
 describe("progress", () => {
   test("is reported on first follow and after a hint", async () => {
     await moveTo("hinted", 0, 5);
-    const { heard } = watch("hinted");
-    await expect.poll(() => heard.at(-1)).toEqual(new Map([[0, 5n]]));
+    const { heard: updates } = watch("hinted");
+    await expect.poll(() => updates.at(-1)).toEqual(new Map([[0, 5n]]));
     await untilListening();
     await moveTo("hinted", 1, 9);
     createProgressHints(suite.db, silentLogger).passed(1, 9n);
-    await expect.poll(() => heard.at(-1)?.get(1)).toBe(9n);
+    await expect.poll(() => updates.at(-1)?.get(1)).toBe(9n);
   });
 
   test("is polled when there are no hints", async () => {
-    const { heard } = watch("polled", { pollMs: 50 });
-    await expect.poll(() => heard.length).toBeGreaterThan(0);
-    expect(heard[0]).toEqual(new Map());
+    const { heard: updates } = watch("polled", { pollMs: 50 });
+    await expect.poll(() => updates.length).toBeGreaterThan(0);
+    expect(updates[0]).toEqual(new Map());
     await moveTo("polled", 0, 1);
-    await expect.poll(() => heard.at(-1)?.get(0)).toBe(1n);
+    await expect.poll(() => updates.at(-1)?.get(0)).toBe(1n);
   });
 
   test("is reported immediately after the connection is restored", async () => {
     const proxy = await createProxy(suite.url);
     cleanUp.push(() => proxy[Symbol.asyncDispose]());
-    const { heard, log } = watch("lost", { url: proxy.url });
+    const { heard: updates, log } = watch("lost", { url: proxy.url });
     await untilListening();
     await proxy.cut();
     await moveTo("lost", 0, 3);
     await proxy.restore();
-    await expect.poll(() => heard.at(-1)?.get(0), { timeout: 5_000 }).toBe(3n);
+    await expect.poll(() => updates.at(-1)?.get(0), { timeout: 5_000 }).toBe(3n);
     expect(log.info).toHaveBeenCalledWith("Notifications are heard again");
   });
 
   test("runs no queries while there are no followers", async () => {
     const query = vi.spyOn(suite.db.pool, "query");
     cleanUp.push(() => Promise.resolve(query.mockRestore()));
-    const { heard, following, progress } = watch("asleep", { pollMs: 50 });
-    await expect.poll(() => heard.length).toBeGreaterThan(2);
+    const { heard: updates, following, progress } = watch("asleep", { pollMs: 50 });
+    await expect.poll(() => updates.length).toBeGreaterThan(2);
     following[Symbol.dispose]();
     // A lookup that was already running may still finish.
     await new Promise((resolve) => setTimeout(resolve, 100));
     query.mockClear();
     await new Promise((resolve) => setTimeout(resolve, 300));
     expect(query).not.toHaveBeenCalled();
-    const count = heard.length;
-    progress.follow(({ passed }) => heard.push(passed));
-    await expect.poll(() => heard.length).toBeGreaterThan(count);
+    const count = updates.length;
+    progress.follow(({ passed }) => updates.push(passed));
+    await expect.poll(() => updates.length).toBeGreaterThan(count);
   });
 });

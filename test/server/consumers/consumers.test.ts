@@ -14,7 +14,7 @@ import { consume } from "../../kafka/consuming.ts";
 import { startWorkerProcess, type WorkerProcess } from "../../workers/process.ts";
 import { type Clients, createClients, rejectionOf } from "../clients.ts";
 import { auditClean, type Fleet, newestEntry, openFleet } from "./consumer-fleet.ts";
-import { openTail, type OpenTail, placeOf, untilCome } from "../tail/tailing.ts";
+import { openTail, type OpenTail, positionOf, untilOffset } from "../tail/tailing.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
 const wait = { seconds: 25n, nanos: 0 };
@@ -245,8 +245,8 @@ describe("a restart", () => {
     expect(seeks).toMatchObject([{ from: 15n, to: 19n, skipped: 4n }, { skipped: 0n }, { skipped: 0n }]);
     await untilStored(25);
     expect(await auditClean(clients)).toEqual({ stored: 25n, skipped: 4n });
-    shown.push(...(await tail.events(25)).map(placeOf));
-    await untilCome(tail, fleet.bench.events, [0, 19n]);
+    shown.push(...(await tail.events(25)).map(positionOf));
+    await untilOffset(tail, fleet.bench.events, [0, 19n]);
     const target: RestartTarget = { case: "explicit", value: { offsets: [{ partition: 0, offset: 15n }] } };
     await restart(target);
     await untilStored(29);
@@ -274,7 +274,7 @@ describe("a restart", () => {
   });
 
   test("is passed by an open tail: it has shown each event once, but for what it was passed over with", async () => {
-    shown.push(...(await tail.events(3)).map(placeOf));
+    shown.push(...(await tail.events(3)).map(positionOf));
     const passed = [15, 16, 17, 18].map((offset) => `0:${offset}`);
     const all = [19, 13].flatMap((end, partition) =>
       Array.from({ length: end }, (_, at) => `${partition}:${at}`),

@@ -7,7 +7,7 @@ import { type LogPosition } from "#gen/weir/v1/event_pb.ts";
 import { brokerConnection, openBroker } from "../../kafka/broker.ts";
 import { createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
-import { headersOf, journeyOf, placeOf } from "./journey.ts";
+import { headersOf, journeyOf, positionOf } from "./journey.ts";
 import { publish, sql, usePoisoned } from "../dead-letters/poison.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
@@ -41,7 +41,7 @@ beforeAll(async () => {
 });
 
 /** Runs `work` while the checkpoints are locked, so that the workers cannot store anything. */
-async function whileHeld<T>(work: () => Promise<T>): Promise<T> {
+async function whileBlocked<T>(work: () => Promise<T>): Promise<T> {
   const holder = new pg.Client({ connectionString: suite.weir.databaseUrl });
   await holder.connect();
   try {
@@ -56,10 +56,10 @@ describe("a journey", () => {
   test("of a stored event has accepted and stored stations, each with a time and position", async () => {
     const time = new Date().toISOString();
     const position = await send({ source: "/a", id: "stored", time }, "hello");
-    const place = placeOf(position);
+    const where = positionOf(position);
     await untilLines("events/%2Fa:stored", 2);
     const journey = await journeyOf(suite.clients, { name: "events/%2Fa:stored" });
-    expect(journey.lines).toEqual([`accepted ${place} from alice`, `stored ${place}`]);
+    expect(journey.lines).toEqual([`accepted ${where} from alice`, `stored ${where}`]);
     expect(journey).toMatchObject({ inFlight: [], otherTimes: [], truncated: false, unknown: [] });
     expect(journey.event).toMatchObject({ name: "events/%2Fa:stored", dataSize: 5n, position });
     expect(journey.event!.cloudEvent!.data.case).toBeUndefined();
@@ -73,8 +73,11 @@ describe("a journey", () => {
     const again = await journeyOf(suite.clients, { name: "events/%2Fa:stored", position });
     expect([again.lines, again.unknown]).toEqual([journey.lines, []]);
     const seconds = BigInt(Math.floor(Date.parse(time) / 1_000));
-    const asked = { name: "events/%2Fa:stored", time: { seconds, nanos: (Date.parse(time) % 1_000) * 1e6 } };
-    expect((await journeyOf(suite.clients, asked)).lines).toEqual(journey.lines);
+    const request = {
+      name: "events/%2Fa:stored",
+      time: { seconds, nanos: (Date.parse(time) % 1_000) * 1e6 },
+    };
+    expect((await journeyOf(suite.clients, request)).lines).toEqual(journey.lines);
   });
 
   test("lists duplicates and conflicts, and gets the accept time at the requested position from Kafka", async () => {
@@ -85,18 +88,18 @@ describe("a journey", () => {
     await untilLines("events/%2Fa:again", 3);
     const other = await send({ source: "/a", id: "again", time }, "two");
     expect(await untilLines("events/%2Fa:again", 4)).toEqual([
-      `accepted ${placeOf(first)} from alice`,
-      `stored ${placeOf(first)}`,
-      `duplicate ${placeOf(same)}`,
-      `conflict ${placeOf(other)}`,
+      `accepted ${positionOf(first)} from alice`,
+      `stored ${positionOf(first)}`,
+      `duplicate ${positionOf(same)}`,
+      `conflict ${positionOf(other)}`,
     ]);
     const { lines } = await journeyOf(suite.clients, { name: "events/%2Fa:again", position: other });
     expect(lines).toEqual([
-      `accepted ${placeOf(first)} from alice`,
-      `stored ${placeOf(first)}`,
-      `duplicate ${placeOf(same)}`,
-      `accepted ${placeOf(other)} from alice`,
-      `conflict ${placeOf(other)}`,
+      `accepted ${positionOf(first)} from alice`,
+      `stored ${positionOf(first)}`,
+      `duplicate ${positionOf(same)}`,
+      `accepted ${positionOf(other)} from alice`,
+      `conflict ${positionOf(other)}`,
     ]);
   });
 
@@ -110,12 +113,18 @@ describe("a journey", () => {
       .poll(async () => (await journeyOf(suite.clients, { name: "events/%2Fa:shared" })).otherTimes, soon)
       .toHaveLength(1);
     const journey = await journeyOf(suite.clients, { name: "events/%2Fa:shared" });
-    expect(journey.lines).toEqual([`accepted ${placeOf(first)} from alice`, `stored ${placeOf(first)}`]);
+    expect(journey.lines).toEqual([
+      `accepted ${positionOf(first)} from alice`,
+      `stored ${positionOf(first)}`,
+    ]);
     expect(Number(journey.otherTimes[0]!.seconds)).toBe(Math.floor(Date.parse(at(2)) / 1_000));
-    const letter = [`accepted ${placeOf(second)} from alice`, `dead-lettered ${placeOf(second)} attempt 0`];
+    const deadLetter = [
+      `accepted ${positionOf(second)} from alice`,
+      `dead-lettered ${positionOf(second)} attempt 0`,
+    ];
     for (const one of [{ position: second }, { time: journey.otherTimes[0]! }]) {
       const other = await journeyOf(suite.clients, { name: "events/%2Fa:shared", ...one });
-      expect(other.lines).toEqual(letter);
+      expect(other.lines).toEqual(deadLetter);
       expect(other.event).toBeUndefined();
       expect(Number(other.otherTimes[0]!.seconds)).toBe(Math.floor(Date.parse(at(1)) / 1_000));
     }
@@ -134,10 +143,10 @@ describe("a journey", () => {
       await untilLines(name, 2 + 2 * attempt);
     }
     const { lines, stations, event } = await journeyOf(suite.clients, { name });
-    const at = (index: number): string => placeOf(stations[index]!.position!);
+    const at = (index: number): string => positionOf(stations[index]!.position!);
     expect(lines).toEqual([
-      `accepted ${placeOf(position)} from alice`,
-      `dead-lettered ${placeOf(position)} attempt 0`,
+      `accepted ${positionOf(position)} from alice`,
+      `dead-lettered ${positionOf(position)} attempt 0`,
       ...[1, 2, 3].flatMap((attempt) => [
         `replayed ${at(2 * attempt)} attempt ${attempt} by bob in auditEntries`,
         `dead-lettered ${at(2 * attempt)} attempt ${attempt}`,
@@ -178,10 +187,10 @@ describe("a journey", () => {
     const { lines, stations, event } = await journeyOf(suite.clients, { name });
     const row = stations[3]!.position!;
     const expected = [
-      `accepted ${placeOf(position)} from alice`,
-      `dead-lettered ${placeOf(position)} attempt 0`,
-      `replayed ${placeOf(row)} attempt 1 by alice in redrives`,
-      `stored ${placeOf(row)}`,
+      `accepted ${positionOf(position)} from alice`,
+      `dead-lettered ${positionOf(position)} attempt 0`,
+      `replayed ${positionOf(row)} attempt 1 by alice in redrives`,
+      `stored ${positionOf(row)}`,
     ];
     expect(lines).toEqual(expected);
     expect(stations[2]!.station.value).toMatchObject({ cause: redrive!.name });
@@ -196,8 +205,8 @@ describe("a journey", () => {
     // Old enough that Kafka would soon delete the replays if they kept this timestamp.
     const timestamp = Date.now() - 6 * 24 * 3_600_000;
     const [offset] = await publish(suite.weir, [{ partition: 1, headers, timestamp }]);
-    const replay = async (letter: string, lines: number): Promise<void> => {
-      await suite.clients.deadLetters.replayDeadLetters({ names: [letter], dryRun: false });
+    const replay = async (deadLetter: string, lines: number): Promise<void> => {
+      await suite.clients.deadLetters.replayDeadLetters({ names: [deadLetter], dryRun: false });
       await untilLines(name, lines);
     };
     await untilLines(name, 2);
@@ -228,25 +237,25 @@ describe("a journey", () => {
     const { lines, stations } = await journeyOf(suite.clients, { name });
     expect(lines.slice(2)).toEqual(["replayed ? attempt 0 by  in ", "replayed ? attempt 0 by  in "]);
     expect(stations.slice(2).filter(({ time }) => time !== undefined)).toHaveLength(1);
-    expect(lines[0]).toBe(`accepted ${placeOf(position)} from alice`);
+    expect(lines[0]).toBe(`accepted ${positionOf(position)} from alice`);
   });
 
   test("of an undecodable record is found by position and includes its replay", async () => {
     const [offset] = await publish(suite.weir, [{ partition: 2, value: Buffer.from("no event") }]);
     const position = { topic: suite.weir.topic, partition: 2, offset: offset! };
     const name = "events/%2Fwhoever:whatever";
-    const asked = { name, position };
+    const request = { name, position };
     await expect
-      .poll(async () => (await journeyOf(suite.clients, asked).catch(() => undefined))?.lines, soon)
+      .poll(async () => (await journeyOf(suite.clients, request).catch(() => undefined))?.lines, soon)
       .toEqual([`accepted 2/${offset} from `, `dead-lettered 2/${offset} attempt 0`]);
     await suite.clients.deadLetters.replayDeadLetters({ names: [suite.nameOf(offset!, 2)], dryRun: false });
-    await expect.poll(async () => (await journeyOf(suite.clients, asked)).lines.length, soon).toBe(4);
-    expect((await journeyOf(suite.clients, asked)).lines.slice(2)).toEqual([
+    await expect.poll(async () => (await journeyOf(suite.clients, request)).lines.length, soon).toBe(4);
+    expect((await journeyOf(suite.clients, request)).lines.slice(2)).toEqual([
       expect.stringMatching(/^replayed 2\/\d+ attempt 1 by alice in auditEntries$/),
       expect.stringMatching(/^dead-lettered 2\/\d+ attempt 1$/),
     ]);
     // The replay's position leads back to the original record.
-    const { lines, stations } = await journeyOf(suite.clients, asked);
+    const { lines, stations } = await journeyOf(suite.clients, request);
     const back = await journeyOf(suite.clients, { name, position: stations[2]!.position! });
     expect(back.lines).toEqual(lines);
 
@@ -264,12 +273,12 @@ describe("a journey", () => {
     };
     const [offset] = await publish(suite.weir, [record]);
     const position = { topic: suite.weir.topic, partition: 2, offset: offset! };
-    const asked = { name: `events/%2Flong:${id}`, position };
+    const request = { name: `events/%2Flong:${id}`, position };
     await expect
-      .poll(async () => (await journeyOf(suite.clients, asked).catch(() => undefined))?.lines.at(-1), soon)
+      .poll(async () => (await journeyOf(suite.clients, request).catch(() => undefined))?.lines.at(-1), soon)
       .toBe(`dead-lettered 2/${offset} attempt 0`);
     const other = await rejectionOf(
-      suite.clients.search.getEventJourney({ ...asked, name: "events/%2Flong:y" }),
+      suite.clients.search.getEventJourney({ ...request, name: "events/%2Flong:y" }),
     );
     expect(other.message).toContain("The position holds a different event");
   });
@@ -278,9 +287,9 @@ describe("a journey", () => {
     const position = await send({ source: "/c", id: "passed" });
     await untilLines("events/%2Fc:passed", 2);
     await sql(suite.weir, "delete from events.event where id = 'passed'");
-    const asked = { name: "events/%2Fc:passed", position };
-    const gone = await journeyOf(suite.clients, asked);
-    expect(gone.lines).toEqual([`accepted ${placeOf(position)} from alice`]);
+    const request = { name: "events/%2Fc:passed", position };
+    const gone = await journeyOf(suite.clients, request);
+    expect(gone.lines).toEqual([`accepted ${positionOf(position)} from alice`]);
     expect(gone.unknown).toEqual([expect.stringContaining("the consumer group has passed it") as string]);
     await sql(
       suite.weir,
@@ -288,10 +297,10 @@ describe("a journey", () => {
          ($1, $2, $3, $4::bigint, $4 + 1, 'RESTART'), ($1, $2, $3, $4 - 5, $4 - 1, 'NO_RECORD')`,
       [suite.group, position.topic, position.partition, position.offset],
     );
-    const skipped = await journeyOf(suite.clients, asked);
+    const skipped = await journeyOf(suite.clients, request);
     expect(skipped.lines).toEqual([
-      `accepted ${placeOf(position)} from alice`,
-      `skipped ${placeOf(position)} RESTART`,
+      `accepted ${positionOf(position)} from alice`,
+      `skipped ${positionOf(position)} RESTART`,
     ]);
     expect(skipped.unknown).toEqual([]);
     expect(skipped.stations[1]!.station.value).toMatchObject({
@@ -314,15 +323,15 @@ test("rows from before the topic was recreated are not attributed to the event",
      values (now(), $1, 1, false, $2, '/c', 'old')`,
     [position.offset, position.topic],
   );
-  const ask = (): ReturnType<typeof rejectionOf> =>
+  const lookUp = (): ReturnType<typeof rejectionOf> =>
     rejectionOf(suite.clients.search.getEventJourney({ name, position }));
-  expect((await ask()).message).toContain("The position holds a different event: events/%2Fc:old.");
+  expect((await lookUp()).message).toContain("The position holds a different event: events/%2Fc:old.");
   await suite.insertLetter({ offset: 1_000_000 });
   await sql(suite.weir, 'update consumer.dead_letter set partition = 1 where "offset" = 1000000');
   await sql(suite.weir, "delete from events.duplicate where id = 'old'");
   expect((await journeyOf(suite.clients, { name, position })).lines.at(-1)).toMatch(/^dead-lettered/);
   await sql(suite.weir, "update consumer.checkpoint set log_since = now() where partition = 1");
-  expect((await ask()).reason).toBe("EVENT_NOT_FOUND");
+  expect((await lookUp()).reason).toBe("EVENT_NOT_FOUND");
   await sql(suite.weir, "update consumer.checkpoint set log_since = '-infinity' where partition = 1");
 });
 
@@ -330,13 +339,13 @@ describe("an event in flight", () => {
   test("is found by position with the lag; without a position, the error gives the number of unconsumed records", async () => {
     const before = await send({ source: "/d", id: "before", partitionkey: "d" });
     await untilLines("events/%2Fd:before", 2);
-    await whileHeld(async () => {
+    await whileBlocked(async () => {
       const [first, second] = [
         await send({ source: "/d", id: "first", partitionkey: "d" }, "x"),
         await send({ source: "/d", id: "second", partitionkey: "d" }, "y"),
       ];
       const journey = await journeyOf(suite.clients, { name: "events/%2Fd:second", position: second });
-      expect(journey.lines).toEqual([`accepted ${placeOf(second)} from alice`]);
+      expect(journey.lines).toEqual([`accepted ${positionOf(second)} from alice`]);
       expect(journey.inFlight).toMatchObject([
         { position: second, highWater: before.offset + 1n, logEnd: second.offset + 1n },
       ]);
@@ -352,8 +361,8 @@ describe("an event in flight", () => {
         metadata: { in_flight: "2" },
       });
       expect(unseen.message).toContain("2 records have not been consumed yet");
-      const asked = { name: "events/%2Fd:second", position: first };
-      const wrong = await rejectionOf(suite.clients.search.getEventJourney(asked));
+      const request = { name: "events/%2Fd:second", position: first };
+      const wrong = await rejectionOf(suite.clients.search.getEventJourney(request));
       expect(wrong).toMatchObject({ code: Code.InvalidArgument, violations: [{ field: "position" }] });
       expect(wrong.message).toContain("events/%2Fd:first");
     });
@@ -364,9 +373,9 @@ describe("an event in flight", () => {
     const name = "events/%2Fd:back";
     const position = await send({ source: "/d", id: "back", type: "com.example.unlucky" });
     await untilLines(name, 2);
-    await whileHeld(async () => {
-      const letter = suite.nameOf(position.offset, position.partition);
-      await suite.clients.deadLetters.replayDeadLetters({ names: [letter], dryRun: false });
+    await whileBlocked(async () => {
+      const deadLetter = suite.nameOf(position.offset, position.partition);
+      await suite.clients.deadLetters.replayDeadLetters({ names: [deadLetter], dryRun: false });
       const { lines, inFlight, stations } = await journeyOf(suite.clients, { name });
       expect(lines).toHaveLength(3);
       expect(inFlight).toMatchObject([{ position: { offset: stations[2]!.position!.offset } }]);
@@ -380,7 +389,7 @@ describe("an event in flight", () => {
     const name = "events/%2Fd:late";
     const position = await send({ source: "/d", id: "late", type: "com.example.unlucky" });
     await untilLines(name, 2);
-    await whileHeld(async () => {
+    await whileBlocked(async () => {
       const names = [suite.nameOf(position.offset, position.partition)];
       await suite.clients.deadLetters.replayDeadLetters({ names, dryRun: false });
       const { topic, partition, offset } = (await journeyOf(suite.clients, { name })).inFlight[0]!.position!;

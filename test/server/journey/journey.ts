@@ -12,29 +12,29 @@ import { type Clients } from "../clients.ts";
 
 /** Formats a station as one line: its kind, its position and its distinguishing details. */
 export function lineOf({ position, station }: Station): string {
-  const place = position === undefined ? "?" : placeOf(position);
+  const where = position === undefined ? "?" : positionOf(position);
   switch (station.case) {
     case "accepted":
-      return `accepted ${place} from ${station.value.principal}`;
+      return `accepted ${where} from ${station.value.principal}`;
     case "stored":
-      return `stored ${place}`;
+      return `stored ${where}`;
     case "duplicate":
-      return `${station.value.differs ? "conflict" : "duplicate"} ${place}`;
+      return `${station.value.differs ? "conflict" : "duplicate"} ${where}`;
     case "deadLettered":
-      return `dead-lettered ${place} attempt ${station.value.attempt}`;
+      return `dead-lettered ${where} attempt ${station.value.attempt}`;
     case "replayed": {
       const { attempt, principal, cause } = station.value;
-      return `replayed ${place} attempt ${attempt} by ${principal} in ${cause.split("/")[0]}`;
+      return `replayed ${where} attempt ${attempt} by ${principal} in ${cause.split("/")[0]}`;
     }
     case "skipped":
-      return `skipped ${place} ${station.value.kind}`;
+      return `skipped ${where} ${station.value.kind}`;
     case undefined:
-      return `nothing ${place}`;
+      return `nothing ${where}`;
   }
 }
 
 /** Formats a position as "partition/offset". */
-export function placeOf({ partition, offset }: Pick<LogPosition, "partition" | "offset">): string {
+export function positionOf({ partition, offset }: Pick<LogPosition, "partition" | "offset">): string {
   return `${partition}/${offset}`;
 }
 

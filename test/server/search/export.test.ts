@@ -154,9 +154,9 @@ describe("ExportEvents", () => {
   test("reports every violation before streaming", async () => {
     const next = (request: object): Promise<unknown> =>
       clients.search.exportEvents(request)[Symbol.asyncIterator]().next();
-    const refusal = await rejectionOf(next({ filter: "typ = x", orderBy: "id", pageToken: "made-up" }));
-    expect(refusal.code).toBe(Code.InvalidArgument);
-    expect(refusal.violations.map(({ field }) => field)).toEqual(["filter", "order_by", "page_token"]);
+    const rejection = await rejectionOf(next({ filter: "typ = x", orderBy: "id", pageToken: "made-up" }));
+    expect(rejection.code).toBe(Code.InvalidArgument);
+    expect(rejection.violations.map(({ field }) => field)).toEqual(["filter", "order_by", "page_token"]);
     const { nextPageToken: pageToken } = await clients.search.searchEvents({ pageSize: 1 });
     expect(await rejectionOf(next({ filter: "id = x", pageToken }))).toMatchObject({
       reason: "INVALID_PAGE_TOKEN",
@@ -164,19 +164,19 @@ describe("ExportEvents", () => {
   });
 
   test("is rejected at the concurrency limit, and admitted once another export ends or is cancelled", async () => {
-    const gone = new AbortController();
+    const caller = new AbortController();
     const running = clients.search
-      .exportEvents({ filter: "type = big" }, { signal: gone.signal })
+      .exportEvents({ filter: "type = big" }, { signal: caller.signal })
       [Symbol.asyncIterator]();
     expect((await running.next()).done).toBe(false);
-    const refusal = await rejectionOf(clients.search.exportEvents({})[Symbol.asyncIterator]().next());
-    expect(refusal).toMatchObject({
+    const rejection = await rejectionOf(clients.search.exportEvents({})[Symbol.asyncIterator]().next());
+    expect(rejection).toMatchObject({
       code: Code.Unavailable,
       reason: "STREAM_CAPACITY",
       retryAfterMs: 10_000,
     });
-    expect(refusal.metadata).toEqual({ setting: "WEIR_SEARCH_EXPORTS" });
-    gone.abort();
+    expect(rejection.metadata).toEqual({ setting: "WEIR_SEARCH_EXPORTS" });
+    caller.abort();
     await expect(running.next()).rejects.toMatchObject({ code: Code.Canceled });
     await untilFree();
   });
@@ -193,10 +193,13 @@ describe("ExportEvents", () => {
     await blocker.query("begin");
     await blocker.query("lock table events.event in access exclusive mode");
     try {
-      const gone = new AbortController();
-      const waiting = clients.search.exportEvents({}, { signal: gone.signal })[Symbol.asyncIterator]().next();
+      const caller = new AbortController();
+      const waiting = clients.search
+        .exportEvents({}, { signal: caller.signal })
+        [Symbol.asyncIterator]()
+        .next();
       await expect.poll(active, { timeout: 10_000 }).toBe(1);
-      gone.abort();
+      caller.abort();
       await expect(waiting).rejects.toBeInstanceOf(ConnectError);
       await expect.poll(active, { timeout: 10_000 }).toBe(0);
     } finally {
@@ -208,7 +211,7 @@ describe("ExportEvents", () => {
   test("uses constant memory for a large export", async () => {
     const hash = (bytes: Uint8Array): string => createHash("md5").update(bytes).digest("hex");
     // The first third warms the process up. Memory must not grow much after that.
-    let [seen, early, most] = [0, 0, 0];
+    let [seen, early, peak] = [0, 0, 0];
     for await (const { events } of clients.search.exportEvents({ filter: "type = big", orderBy: "time" })) {
       for (const event of events) {
         seen += 1;
@@ -217,17 +220,17 @@ describe("ExportEvents", () => {
       }
       const memory = seen % 20 === 0 ? await metric("process_memory_usage") : 0;
       if (seen <= BIG / 3) early = Math.max(early, memory);
-      else most = Math.max(most, memory);
+      else peak = Math.max(peak, memory);
     }
     expect(seen).toBe(BIG);
-    expect(most).toBeGreaterThan(0);
-    expect(most - early).toBeLessThan(60_000_000);
+    expect(peak).toBeGreaterThan(0);
+    expect(peak - early).toBeLessThan(60_000_000);
   }, 120_000);
 
   test("pauses for a stalled client, and releases its permit when the client disconnects", async () => {
     const stalled = await openStalled();
     let [last, same] = ["", 0];
-    const repeats = async (): Promise<number> => {
+    const idlePolls = async (): Promise<number> => {
       const { rows } = await observer.query<{ at: string }>(
         "select max(query_start)::text as at from pg_stat_activity where application_name = 'weir server export'",
       );
@@ -237,7 +240,7 @@ describe("ExportEvents", () => {
       return same;
     };
     // Without backpressure, statements would follow each other within milliseconds.
-    await expect.poll(repeats, { interval: 50, timeout: 20_000 }).toBeGreaterThan(20);
+    await expect.poll(idlePolls, { interval: 50, timeout: 20_000 }).toBeGreaterThan(20);
     expect(await metric("weir_streams_active")).toBe(1);
     expect(await metric('weir_database_connections{pool="export",state="used"}')).toBe(0);
     stalled.destroy();

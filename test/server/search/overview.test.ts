@@ -240,9 +240,9 @@ test.each([
   ],
   ["a time beyond the year 9999", { endTime: { seconds: 2n ** 40n, nanos: 0 } }, "years 0001 to 9999"],
 ] as const)("rejects %s", async (_, request, text) => {
-  const refusal = await rejectionOf(clients.overview.getOverview(request));
-  expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
-  expect(JSON.stringify(refusal.violations)).toContain(text);
+  const rejection = await rejectionOf(clients.overview.getOverview(request));
+  expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
+  expect(JSON.stringify(rejection.violations)).toContain(text);
 });
 
 test("requires the events.read scope", async () => {

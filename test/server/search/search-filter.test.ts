@@ -77,8 +77,8 @@ describe("SearchEvents with a filter", () => {
     expect([...ids(first), ...ids(second)]).toEqual(Array.from({ length: 25 }, (_, at) => `e${48 - 2 * at}`));
     expect(second.nextPageToken).toBe("");
     for (const other of ["", "source = /even", "source = /even ext.tenant = other"]) {
-      const refusal = await rejectionOf(clients.search.searchEvents({ filter: other, pageToken }));
-      expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_PAGE_TOKEN" });
+      const rejection = await rejectionOf(clients.search.searchEvents({ filter: other, pageToken }));
+      expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_PAGE_TOKEN" });
     }
   });
 
@@ -97,11 +97,11 @@ describe("SearchEvents with a filter", () => {
     async (protocol) => {
       const { search } = createClients(weir.baseUrl, token, protocol);
       const filter = 'typ = "a" severity > BAD "unclosed';
-      const refusal = await rejectionOf(
+      const rejection = await rejectionOf(
         search.searchEvents({ filter, pageSize: -1, pageToken: "made-up", orderBy: "id" }),
       );
-      expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_PAGE_SIZE" });
-      expect(refusal.violations).toEqual([
+      expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_PAGE_SIZE" });
+      expect(rejection.violations).toEqual([
         {
           field: "filter",
           reason: "INVALID_FILTER",
@@ -151,13 +151,13 @@ describe("search summaries", () => {
     ]);
     expect(parts(first)).toEqual({ facets: 7, buckets: 50, total: 50n, missing: [] });
     const later = { filter, pageSize: 1, pageToken: first.nextPageToken };
-    const asked = async (request: object): Promise<unknown> =>
+    const partsFor = async (request: object): Promise<unknown> =>
       parts(await clients.search.searchEvents(request));
-    expect(await asked(later)).toEqual(NONE);
-    expect(await asked({ ...later, summaries: [Summary.TOTAL] })).toEqual({ ...NONE, total: 50n });
-    expect(await asked({ filter, summaries: [Summary.NONE] })).toEqual(NONE);
+    expect(await partsFor(later)).toEqual(NONE);
+    expect(await partsFor({ ...later, summaries: [Summary.TOTAL] })).toEqual({ ...NONE, total: 50n });
+    expect(await partsFor({ filter, summaries: [Summary.NONE] })).toEqual(NONE);
     const two = [Summary.HISTOGRAM, Summary.NONE, Summary.FACETS];
-    expect(await asked({ filter, summaries: two })).toEqual({ ...NONE, facets: 7, buckets: 50 });
+    expect(await partsFor({ filter, summaries: two })).toEqual({ ...NONE, facets: 7, buckets: 50 });
   });
 
   test("list the most frequent values, each facet ignoring conditions on its own field", async () => {
@@ -206,14 +206,14 @@ describe("search summaries", () => {
   });
 
   test("are empty if nothing matches", async () => {
-    const answer = await clients.search.searchEvents({ filter: "id = none" });
-    expect(parts(answer)).toEqual({ ...NONE, facets: 7, total: 0n });
-    expect(answer.facets.flatMap(({ values }) => values)).toEqual([]);
+    const response = await clients.search.searchEvents({ filter: "id = none" });
+    expect(parts(response)).toEqual({ ...NONE, facets: 7, total: 0n });
+    expect(response.facets.flatMap(({ values }) => values)).toEqual([]);
   });
 
   test("are rejected by index if unknown", async () => {
     const summaries = [Summary.TOTAL, Summary.UNSPECIFIED, 9 as Summary];
-    const refusal = await rejectionOf(clients.search.searchEvents({ summaries }));
-    expect(refusal.violations.map(({ field }) => field)).toEqual(["summaries[1]", "summaries[2]"]);
+    const rejection = await rejectionOf(clients.search.searchEvents({ summaries }));
+    expect(rejection.violations.map(({ field }) => field)).toEqual(["summaries[1]", "summaries[2]"]);
   });
 });

@@ -60,7 +60,7 @@ const noLog = {
 async function serve(
   options: {
     readonly database?: Partial<DatabaseOptions>;
-    readonly turns?: Partial<SemaphoreOptions>;
+    readonly limits?: Partial<SemaphoreOptions>;
     readonly facetExtensions?: readonly string[];
   } = {},
 ): Promise<Searching> {
@@ -79,8 +79,8 @@ async function serve(
             database,
             exportDatabase: database,
             schema: { behind: undefined },
-            turns: createSemaphore({ concurrency: 8, queue: 64, waitMs: 5_000, ...options.turns }),
-            exportTurns: createSemaphore({ concurrency: 1, queue: 0, waitMs: 0 }),
+            semaphore: createSemaphore({ concurrency: 8, queue: 64, waitMs: 5_000, ...options.limits }),
+            exportSemaphore: createSemaphore({ concurrency: 1, queue: 0, waitMs: 0 }),
             facetExtensions: options.facetExtensions ?? [],
             telemetry: silentTelemetry,
             funnel: createErrorMapper(log, 1),
@@ -206,7 +206,7 @@ describe("SearchEvents", () => {
   });
 
   test("omits summaries that cannot get a permit", async () => {
-    await using searching = await serve({ turns: { concurrency: 1, queue: 0 } });
+    await using searching = await serve({ limits: { concurrency: 1, queue: 0 } });
     const page = await searching.search.searchEvents({ pageSize: 10 });
     expect(page.events).toHaveLength(10);
     expect(page.missing.map(({ reason }) => reason)).toEqual(Array(3).fill("SEARCH_CAPACITY"));
@@ -216,9 +216,9 @@ describe("SearchEvents", () => {
   test("says how to narrow the filter if the page times out", async () => {
     await using searching = await serve({ database: { statementTimeoutMs: 500 } });
     await using _ = await lockEvents();
-    const refusal = await rejectionOf(searching.search.searchEvents({ filter: "id = x" }));
-    expect(refusal).toMatchObject({ code: Code.DeadlineExceeded, reason: "QUERY_TIMEOUT" });
-    expect(refusal.message).toContain("add a time range, such as time >= now-1d.");
+    const rejection = await rejectionOf(searching.search.searchEvents({ filter: "id = x" }));
+    expect(rejection).toMatchObject({ code: Code.DeadlineExceeded, reason: "QUERY_TIMEOUT" });
+    expect(rejection.message).toContain("add a time range, such as time >= now-1d.");
   });
 
   test("fails if the page fails, and cancels the summaries", async () => {
@@ -238,10 +238,10 @@ describe("SearchEvents", () => {
   test("cancels its PostgreSQL statements when the call is cancelled", async () => {
     await using searching = await serve({ database: { statementTimeoutMs: 60_000 } });
     await using _ = await lockEvents();
-    const gone = new AbortController();
-    const call = searching.search.searchEvents({}, { signal: gone.signal });
+    const caller = new AbortController();
+    const call = searching.search.searchEvents({}, { signal: caller.signal });
     await untilActive(4);
-    gone.abort();
+    caller.abort();
     await expect(call).rejects.toMatchObject({ code: Code.Canceled });
     await untilActive(0);
     const late = rejectionOf(searching.search.searchEvents({}, { timeoutMs: 300 }));
@@ -250,7 +250,10 @@ describe("SearchEvents", () => {
   });
 
   test("runs two searches at once and rejects a third after the queue wait", async () => {
-    await using searching = await serve({ database: { statementTimeoutMs: 60_000 }, turns: { waitMs: 300 } });
+    await using searching = await serve({
+      database: { statementTimeoutMs: 60_000 },
+      limits: { waitMs: 300 },
+    });
     await using stack = new AsyncDisposableStack();
     const lock = stack.use(await lockEvents());
     const two = Promise.all([searching.search.searchEvents({}), searching.search.searchEvents({})]);

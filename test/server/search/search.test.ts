@@ -37,11 +37,11 @@ async function store(...events: readonly StoredEvent[]): Promise<void> {
 const nameOf = ({ event }: StoredEvent): string => formatEventName(event.source, event.id);
 
 describe("SearchEvents", () => {
-  const moment = (seconds: number): string => new Date(Date.UTC(2026, 10, 20, 0, 0, seconds)).toISOString();
+  const timeAt = (seconds: number): string => new Date(Date.UTC(2026, 10, 20, 0, 0, seconds)).toISOString();
   // Offsets 0 to 22 across two partitions. Three events share each timestamp.
   const sketches: EventSketch[] = Array.from({ length: 23 }, (_, index) => ({
     id: `e${index}`,
-    time: moment(Math.floor(index / 3)),
+    time: timeAt(Math.floor(index / 3)),
     partition: index % 2,
     offset: BigInt(index),
   }));
@@ -92,7 +92,7 @@ describe("SearchEvents", () => {
 
   test("resumes at the same position after new events arrive", async () => {
     const { nextPageToken } = await clients.search.searchEvents({ pageSize: 3 });
-    const late = sketchEvent({ id: "late", time: moment(60), offset: 100n });
+    const late = sketchEvent({ id: "late", time: timeAt(60), offset: 100n });
     await transaction(database, (tx) => insertEvents(tx, [late]));
     try {
       const { events: second } = await clients.search.searchEvents({ pageSize: 3, pageToken: nextPageToken });
@@ -165,9 +165,9 @@ describe("SearchEvents", () => {
   test.each(PROTOCOLS)("reports every violation at once, over %s", async (protocol) => {
     const { search } = createClients(weir.baseUrl, token, protocol);
     const request = { filter: 'typ = "a"', orderBy: "id", pageSize: -1, pageToken: "made-up" };
-    const refusal = await rejectionOf(search.searchEvents(request));
-    expect(refusal.code).toBe(Code.InvalidArgument);
-    expect(refusal.violations.map(({ field, reason }) => `${field} ${reason}`).toSorted()).toEqual([
+    const rejection = await rejectionOf(search.searchEvents(request));
+    expect(rejection.code).toBe(Code.InvalidArgument);
+    expect(rejection.violations.map(({ field, reason }) => `${field} ${reason}`).toSorted()).toEqual([
       "filter INVALID_FILTER",
       "order_by INVALID_ORDER_BY",
       "page_size INVALID_PAGE_SIZE",
@@ -184,9 +184,9 @@ describe("SearchEvents", () => {
       ["time", altered],
       ["time", nextPageToken.slice(1)],
     ] as const) {
-      const refusal = await rejectionOf(clients.search.searchEvents({ orderBy, pageToken }));
-      expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_PAGE_TOKEN" });
-      expect(refusal.violations.map(({ field }) => field)).toEqual(["page_token"]);
+      const rejection = await rejectionOf(clients.search.searchEvents({ orderBy, pageToken }));
+      expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_PAGE_TOKEN" });
+      expect(rejection.violations.map(({ field }) => field)).toEqual(["page_token"]);
     }
   });
 
@@ -293,24 +293,26 @@ describe("GetEvent", () => {
     const second = await clients.search.getEvent({ name, time: at("2026-11-20T00:00:00Z", 1_999) });
     expect(second.event?.timeText).toBe(times[1]);
     expect(second.otherTimes).toHaveLength(2);
-    const refusal = await rejectionOf(clients.search.getEvent({ name, time: at("2026-11-18T00:00:00Z", 0) }));
-    expect(refusal).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
+    const rejection = await rejectionOf(
+      clients.search.getEvent({ name, time: at("2026-11-18T00:00:00Z", 0) }),
+    );
+    expect(rejection).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
   });
 
   test.each(PROTOCOLS)("distinguishes missing events from invalid requests, over %s", async (protocol) => {
     const { search } = createClients(weir.baseUrl, token, protocol);
     for (const name of ["events/%2Fs:nowhere", "events/%00:%00"]) {
-      const refusal = await rejectionOf(search.getEvent({ name }));
-      expect(refusal).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
-      expect(refusal.message).toContain(name);
+      const rejection = await rejectionOf(search.getEvent({ name }));
+      expect(rejection).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
+      expect(rejection.message).toContain(name);
     }
     const time = { seconds: 253_402_300_800n, nanos: 0 };
     // The JSON encoding cannot represent this time.
     const request = protocol === "Connect JSON" ? { name: "events/a" } : { name: "events/a", time };
-    const refusal = await rejectionOf(search.getEvent(request));
-    expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_NAME" });
+    const rejection = await rejectionOf(search.getEvent(request));
+    expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_NAME" });
     const fields = protocol === "Connect JSON" ? ["name"] : ["name", "time"];
-    expect(refusal.violations.map(({ field }) => field)).toEqual(fields);
+    expect(rejection.violations.map(({ field }) => field)).toEqual(fields);
   });
 
   test.each([

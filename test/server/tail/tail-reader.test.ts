@@ -14,12 +14,12 @@ test("logs repeated read failures once, and logs the recovery", async () => {
   const connect = vi.spyOn(database.pool, "connect");
   const lines: string[] = [];
   const keep = (message: string): void => void lines.push(message);
-  let tell: Follower | undefined;
+  let notify: Follower | undefined;
   const reader = createTailReader({
     database,
     progress: {
       follow(follower) {
-        tell = follower;
+        notify = follower;
         return { [Symbol.dispose]: () => {} };
       },
     },
@@ -30,7 +30,7 @@ test("logs repeated read failures once, and logs the recovery", async () => {
   });
   using _following = reader.follow();
   const passed = (offset: bigint): void =>
-    tell?.({ passed: new Map([[0, offset]]), began: new Map(), since: 0 });
+    notify?.({ passed: new Map([[0, offset]]), began: new Map(), since: 0 });
 
   passed(0n);
   await proxy.cut();

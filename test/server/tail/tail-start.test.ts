@@ -6,7 +6,15 @@ import { ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
 import { subtractAge, retirePartitions } from "#postgres/schema/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { groupOf, openTail, placeOf, storedPlace, storeSeen, type TailRequest, useTails } from "./tailing.ts";
+import {
+  groupOf,
+  openTail,
+  positionOf,
+  storedPosition,
+  storeSeen,
+  type TailRequest,
+  useTails,
+} from "./tailing.ts";
 
 const suite = useTails();
 const DAY_MS = 86_400_000;
@@ -36,7 +44,7 @@ test("from_time is valid after the last removed event, even if no earlier event 
     start: fromTime(Date.now() - 3_600_000),
   });
   const next = await suite.store(own);
-  expect((await tail.events(1)).map(placeOf)).toEqual(next.map(storedPlace));
+  expect((await tail.events(1)).map(positionOf)).toEqual(next.map(storedPosition));
 });
 
 test.each([
@@ -62,12 +70,12 @@ test.each([
         [base, suite.weir.topic, partition],
       );
     const filter = `source = /replayed partition = ${partition}`;
-    const expected = stored.slice(50).map(storedPlace);
+    const expected = stored.slice(50).map(storedPosition);
     await using tail = await openTail(suite.clients, { filter, start: fromTime(base + 500_000) });
     const start = { case: "cursor", value: tail.cursor } as const;
-    expect((await tail.events(expected.length)).map(placeOf)).toEqual(expected);
+    expect((await tail.events(expected.length)).map(positionOf)).toEqual(expected);
     await using again = await openTail(suite.clients, { filter, start });
-    expect((await again.events(expected.length)).map(placeOf)).toEqual(expected);
+    expect((await again.events(expected.length)).map(positionOf)).toEqual(expected);
   },
 );
 
@@ -85,8 +93,8 @@ test("last returns the requested number of events even if accept times are out o
     start: { case: "last", value: 2 },
   });
   const next = await suite.store(at(3, 60));
-  const expected = [...stored.slice(0, 2), ...next].map(storedPlace);
-  expect((await tail.events(3)).map(placeOf)).toEqual(expected);
+  const expected = [...stored.slice(0, 2), ...next].map(storedPosition);
+  expect((await tail.events(3)).map(positionOf)).toEqual(expected);
 });
 
 test("clearing checkpoints neither hides nor repeats events, for new and open tails", async () => {
@@ -104,12 +112,12 @@ test("clearing checkpoints neither hides nor repeats events, for new and open ta
   await clear();
   await using first = await openTail(suite.clients, request);
   const [resumed] = await suite.store(own);
-  expect((await first.events(1)).map(placeOf)).toEqual([storedPlace(resumed!)]);
+  expect((await first.events(1)).map(positionOf)).toEqual([storedPosition(resumed!)]);
 
   await clear();
   // Once this event arrives, the server has seen the cleared checkpoints.
   const beside = await suite.store({ ...own, partition: 5 });
-  expect((await first.events(1)).map(placeOf)).toEqual(beside.map(storedPlace));
+  expect((await first.events(1)).map(positionOf)).toEqual(beside.map(storedPosition));
   const next = await suite.store(own);
-  expect((await first.events(1)).map(placeOf)).toEqual(next.map(storedPlace));
+  expect((await first.events(1)).map(positionOf)).toEqual(next.map(storedPosition));
 });

@@ -10,15 +10,26 @@ import { transaction } from "#postgres/db/tx.ts";
 import { dataOf } from "../../../sdk/cloudevents/cloud-event.ts";
 import { sketchEvent } from "../../postgres/fixture.ts";
 import { PROTOCOLS, rejectionOf } from "../clients.ts";
-import { groupOf, openTail, placeOf, storedPlace, storeSeen, type TailRequest, useTails } from "./tailing.ts";
+import {
+  groupOf,
+  openTail,
+  positionOf,
+  storedPosition,
+  storeSeen,
+  type TailRequest,
+  useTails,
+} from "./tailing.ts";
 
 const suite = useTails();
 const seconds = (count: number) => ({ heartbeatInterval: { seconds: BigInt(count) } });
 const text = (data: string): Uint8Array => new TextEncoder().encode(data);
 
 /** Groups positions by partition, keeping their order. */
-function byPartition(places: readonly string[]): Record<string, readonly string[]> {
-  return Object.groupBy(places, (place) => place.split(":")[0]!) as Record<string, readonly string[]>;
+function byPartition(positions: readonly string[]): Record<string, readonly string[]> {
+  return Object.groupBy(positions, (position) => position.split(":")[0]!) as Record<
+    string,
+    readonly string[]
+  >;
 }
 
 describe("TailEvents", () => {
@@ -45,16 +56,16 @@ describe("TailEvents", () => {
   });
 
   test("sends headers that prevent caching and proxy buffering", async () => {
-    const gone = new AbortController();
+    const caller = new AbortController();
     const response = await fetch(`${suite.weir.baseUrl}/weir.v1.TailService/TailEvents`, {
       method: "POST",
-      signal: gone.signal,
+      signal: caller.signal,
       headers: { authorization: `Bearer ${suite.token}`, "content-type": "application/connect+json" },
       body: new Uint8Array([0, 0, 0, 0, 2, 0x7b, 0x7d]),
     });
     expect(response.headers.get("cache-control")).toBe("no-store");
     expect(response.headers.get("x-accel-buffering")).toBe("no");
-    gone.abort();
+    caller.abort();
   });
 
   test("resumes from any cursor with each event exactly once, in partition order", async () => {
@@ -72,18 +83,18 @@ describe("TailEvents", () => {
       }));
       stored.push(...(await suite.store(...sketches)));
     }
-    const expected = stored.filter(({ event }) => event.source === "/resumed").map(storedPlace);
+    const expected = stored.filter(({ event }) => event.source === "/resumed").map(storedPosition);
     const seen: string[] = [];
     while (seen.length < expected.length) {
       const message = await tail.next();
       if (message.case !== "batch") throw new Error(`Unexpected message: ${String(message.case)}`);
-      seen.push(...message.value.events.map(placeOf));
+      seen.push(...message.value.events.map(positionOf));
       cursors.push({ cursor: message.value.cursor, before: seen.length });
     }
     expect(byPartition(seen)).toEqual(byPartition(expected));
     for (const { cursor, before } of cursors) {
       await using again = await openTail(suite.clients, { filter, start: { case: "cursor", value: cursor } });
-      const rest = (await again.events(expected.length - before)).map(placeOf);
+      const rest = (await again.events(expected.length - before)).map(positionOf);
       expect(rest.toSorted()).toEqual(seen.slice(before).toSorted());
       expect(byPartition([...seen.slice(0, before), ...rest])).toEqual(byPartition(expected));
     }
@@ -118,10 +129,10 @@ describe("TailEvents", () => {
   test("rejects a cursor beyond the log's end instead of hiding new events", async () => {
     await using tail = await openTail(suite.clients, {});
     const start = { case: "cursor", value: `${tail.cursor}~0.99999999` } as const;
-    const refusal = await rejectionOf(
+    const rejection = await rejectionOf(
       suite.clients.tail.tailEvents({ start })[Symbol.asyncIterator]().next(),
     );
-    expect(refusal).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
+    expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
   });
 
   test("with last starts at the newest matches, oldest first, and continues with new events", async () => {
@@ -132,18 +143,18 @@ describe("TailEvents", () => {
         acceptTime: Date.now() - 40_000 + index * 1_000,
       })),
     );
-    const expected = stored.filter(({ event }) => event.source === "/last").map(storedPlace);
+    const expected = stored.filter(({ event }) => event.source === "/last").map(storedPosition);
     const request = (last: number): TailRequest => ({
       filter: "source = /last",
       start: { case: "last", value: last },
     });
     await using tail = await openTail(suite.clients, request(5));
-    expect((await tail.events(5)).map(placeOf)).toEqual(expected.slice(-5));
+    expect((await tail.events(5)).map(positionOf)).toEqual(expected.slice(-5));
     const [next] = await suite.store({ source: "/last" });
-    expect((await tail.events(1)).map(placeOf)).toEqual([storedPlace(next!)]);
+    expect((await tail.events(1)).map(positionOf)).toEqual([storedPosition(next!)]);
     await using all = await openTail(suite.clients, request(1_000));
-    expect((await all.events(21)).map(placeOf).toSorted()).toEqual(
-      [...expected, storedPlace(next!)].toSorted(),
+    expect((await all.events(21)).map(positionOf).toSorted()).toEqual(
+      [...expected, storedPosition(next!)].toSorted(),
     );
   });
 
@@ -163,15 +174,15 @@ describe("TailEvents", () => {
     const from = base + 30_000;
     const expected = [10, 11, 12].flatMap((partition) => {
       const own = stored.filter(({ position }) => position.partition === partition);
-      return own.slice(own.findIndex(({ acceptTime }) => acceptTime >= from)).map(storedPlace);
+      return own.slice(own.findIndex(({ acceptTime }) => acceptTime >= from)).map(storedPosition);
     });
     await using tail = await openTail(suite.clients, {
       filter: "source = /timed",
       start: { case: "fromTime", value: timestampFromMs(from) },
     });
-    expect((await tail.events(expected.length)).map(placeOf).toSorted()).toEqual(expected.toSorted());
+    expect((await tail.events(expected.length)).map(positionOf).toSorted()).toEqual(expected.toSorted());
     const [next] = await suite.store({ source: "/timed" });
-    expect((await tail.events(1)).map(placeOf)).toEqual([storedPlace(next!)]);
+    expect((await tail.events(1)).map(positionOf)).toEqual([storedPosition(next!)]);
   });
 
   test("sends heartbeats whose cursor is past non-matching events", async () => {
@@ -184,10 +195,10 @@ describe("TailEvents", () => {
     expect(Number(beats[1]!.time!.seconds)).toBeLessThanOrEqual(Date.now() / 1_000);
     expect(beats[1]!.cursor).not.toBe(cursor);
     await using before = await openTail(suite.clients, { start: { case: "cursor", value: cursor } });
-    expect((await before.events(1)).map(placeOf)).toEqual([storedPlace(noise!)]);
+    expect((await before.events(1)).map(positionOf)).toEqual([storedPosition(noise!)]);
     await using after = await openTail(suite.clients, { start: { case: "cursor", value: beats[1]!.cursor } });
     const [next] = await suite.store({ type: "next" });
-    expect((await after.events(1)).map(placeOf)).toEqual([storedPlace(next!)]);
+    expect((await after.events(1)).map(positionOf)).toEqual([storedPosition(next!)]);
   });
 
   test("is not blocked by an unrelated open transaction", async () => {
@@ -200,7 +211,9 @@ describe("TailEvents", () => {
          values ('/beside', 'open', 't', now(), '{}', '{}', '{}', 0, now(), '', 'another', 0, 1)`,
       );
       const stored = await suite.store({ source: "/beside" }, { source: "/beside", partition: 1 });
-      expect((await tail.events(2)).map(placeOf).toSorted()).toEqual(stored.map(storedPlace).toSorted());
+      expect((await tail.events(2)).map(positionOf).toSorted()).toEqual(
+        stored.map(storedPosition).toSorted(),
+      );
     } finally {
       await other.query("rollback");
       other.release();
@@ -218,7 +231,7 @@ describe("TailEvents", () => {
        values ($1, $2, 9, 'test', 1, 1, 1)`,
       [groupOf(suite.weir), topic],
     );
-    expect((await tail.events(1)).map(placeOf)).toEqual([storedPlace(row)]);
+    expect((await tail.events(1)).map(positionOf)).toEqual([storedPosition(row)]);
   });
 
   test("reports a recreated topic to open and reconnecting tails, then streams the new topic from its start", async () => {
@@ -237,17 +250,17 @@ describe("TailEvents", () => {
     );
     const ended = await rejectionOf(tail.next());
     expect(ended).toMatchObject({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED" });
-    const refused = await rejectionOf(
+    const rejected = await rejectionOf(
       suite.clients.tail.tailEvents({ start })[Symbol.asyncIterator]().next(),
     );
-    expect(refused).toMatchObject({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED" });
+    expect(rejected).toMatchObject({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED" });
     expect(await moved.next()).toMatchObject({ case: "gap", value: { reason: "EXPIRED" } });
 
     // Reuses the offset of a row from the old topic.
     const [first] = await suite.store({ ...own, offset: 0n });
     const starts: TailRequest["start"][] = [
       { case: "cursor", value: ended.metadata["oldest_cursor"]! },
-      { case: "cursor", value: refused.metadata["oldest_cursor"]! },
+      { case: "cursor", value: rejected.metadata["oldest_cursor"]! },
       { case: "last", value: 10 },
       { case: "fromTime", value: timestampFromMs(Date.now() - 60_000) },
     ];
@@ -273,9 +286,9 @@ describe("TailEvents", () => {
   });
 
   test("reports every violation before streaming", async () => {
-    const refused = (request: TailRequest) =>
+    const rejected = (request: TailRequest) =>
       rejectionOf(suite.clients.tail.tailEvents(request)[Symbol.asyncIterator]().next());
-    const all = await refused({
+    const all = await rejected({
       filter: "typ = x",
       start: { case: "cursor", value: "made-up" },
       onLag: 7 as OnLag,
@@ -289,11 +302,11 @@ describe("TailEvents", () => {
       "heartbeat_interval INVALID_REQUEST",
     ]);
     for (const value of [0, -1, 1_001])
-      expect((await refused({ start: { case: "last", value } })).violations).toMatchObject([
+      expect((await rejected({ start: { case: "last", value } })).violations).toMatchObject([
         { field: "last" },
       ]);
     const ahead = timestampFromMs(Date.now() + 600_000);
-    expect((await refused({ start: { case: "fromTime", value: ahead } })).violations).toMatchObject([
+    expect((await rejected({ start: { case: "fromTime", value: ahead } })).violations).toMatchObject([
       { field: "from_time" },
     ]);
   });

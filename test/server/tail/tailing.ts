@@ -130,8 +130,8 @@ export async function openTail(
   { tail }: Pick<Clients, "tail">,
   request: TailRequest = {},
 ): Promise<OpenTail> {
-  const gone = new AbortController();
-  const messages = tail.tailEvents(request, { signal: gone.signal })[Symbol.asyncIterator]();
+  const caller = new AbortController();
+  const messages = tail.tailEvents(request, { signal: caller.signal })[Symbol.asyncIterator]();
   let cursor = "";
   let rest: Event[] = [];
   const next = async (): Promise<TailEventsResponse["message"]> => {
@@ -167,14 +167,14 @@ export async function openTail(
       return message.value;
     },
     async [Symbol.asyncDispose]() {
-      gone.abort();
+      caller.abort();
       await messages.next().catch(() => undefined);
     },
   };
 }
 
 /** Reads heartbeats until the tail's cursor reaches an offset. Throws if an event arrives first. */
-export async function untilCome(
+export async function untilOffset(
   tail: OpenTail,
   topic: string,
   [partition, offset]: readonly [number, bigint],
@@ -201,11 +201,11 @@ export async function storeSeen(
 }
 
 /** Formats an event's position as "partition:offset". */
-export function placeOf({ position }: Pick<Event, "position">): string {
+export function positionOf({ position }: Pick<Event, "position">): string {
   return `${String(position?.partition)}:${String(position?.offset)}`;
 }
 
 /** Like {@link positionOf}, for a stored event. */
-export function storedPlace({ position }: Pick<StoredEvent, "position">): string {
+export function storedPosition({ position }: Pick<StoredEvent, "position">): string {
   return `${position.partition}:${position.offset}`;
 }

@@ -33,9 +33,9 @@ function readEvents(json: string): ExaminedEvent[] {
 }
 
 /** The cells of each row in the table with these headings. The first cell is a filter. */
-function rowsOf(...heads: readonly string[]): string[][] {
+function rowsOf(...headings: readonly string[]): string[][] {
   const lines = page.split("\n");
-  const start = lines.indexOf(`| ${heads.join(" | ")} |`) + 2;
+  const start = lines.indexOf(`| ${headings.join(" | ")} |`) + 2;
   const end = lines.findIndex((line, index) => index > start && !line.startsWith("|"));
   return lines.slice(start, end).map((line) => {
     const [filter = "", ...cells] = line
@@ -47,7 +47,7 @@ function rowsOf(...heads: readonly string[]): string[][] {
 }
 
 const examples = rowsOf("filter", "matches", "because");
-const refusals = rowsOf("refused", "because");
+const rejections = rowsOf("refused", "because");
 
 describe("docs/filter.md", () => {
   it("has its sample events and at least twenty examples that match some of them", () => {
@@ -60,7 +60,7 @@ describe("docs/filter.md", () => {
     ]);
     expect(examples.length).toBeGreaterThanOrEqual(20);
     expect(examples.filter(([, matches]) => matches !== "none").length).toBeGreaterThanOrEqual(20);
-    expect(refusals.length).toBeGreaterThanOrEqual(5);
+    expect(rejections.length).toBeGreaterThanOrEqual(5);
   });
 
   it.each(examples)("%s matches %s", (text, matches) => {
@@ -72,7 +72,7 @@ describe("docs/filter.md", () => {
     expect(found.join(", ") || "none").toBe(matches);
   });
 
-  it.each(refusals)("%s is rejected", (text, because) => {
+  it.each(rejections)("%s is rejected", (text, because) => {
     const parsed = parseFilter(text);
     expect(parsed.ok ? [] : parsed.violations.map(({ description }) => description)).toEqual(
       because.split("<br>"),

@@ -11,7 +11,7 @@ import { createTestDatabase } from "../../support/database.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Clients, createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
-import { createStore, groupOf, openTail, placeOf, storedPlace, type TailRequest } from "./tailing.ts";
+import { createStore, groupOf, openTail, positionOf, storedPosition, type TailRequest } from "./tailing.ts";
 
 /** Sends events in batches, with times up to an hour off, and waits until they are stored. */
 async function send({ ingest }: Clients, source: string, count: number): Promise<void> {
@@ -79,11 +79,11 @@ test("tails see each event exactly once and in order while switching servers and
   const tails = Array.from({ length: 6 }, async (_, index) => {
     const seen: Event[] = [];
     let at = cursor;
-    for (let turn = 0; seen.length < COUNT; turn += 1) {
-      const most = turn < 4 ? 150 + index * 70 : COUNT;
-      const isOne = turn % 2 === 0 && first.server.exit() === undefined;
+    for (let round = 0; seen.length < COUNT; round += 1) {
+      const limit = round < 4 ? 150 + index * 70 : COUNT;
+      const isOne = round % 2 === 0 && first.server.exit() === undefined;
       const request: TailRequest = { filter, start: { case: "cursor", value: at } };
-      at = await readSome(isOne ? one : other, request, Math.min(most, COUNT - seen.length), seen).catch(
+      at = await readSome(isOne ? one : other, request, Math.min(limit, COUNT - seen.length), seen).catch(
         () => at,
       );
     }
@@ -93,7 +93,7 @@ test("tails see each event exactly once and in order while switching servers and
   await first.server.stop();
   await send(other, "/many", COUNT / 2);
   for (const seen of await Promise.all(tails)) {
-    expect(new Set(seen.map(placeOf)).size).toBe(COUNT);
+    expect(new Set(seen.map(positionOf)).size).toBe(COUNT);
     const last = new Map<number, bigint>();
     for (const { position } of seen) {
       const { partition, offset } = position!;
@@ -113,7 +113,7 @@ test("during a PostgreSQL outage an open tail survives and resumes, but one that
   const request: TailRequest = { heartbeatInterval: { seconds: 1n } };
   await using tail = await openTail(clients, request);
   const before = await store({}, {});
-  expect((await tail.events(2)).map(placeOf)).toEqual(before.map(storedPlace));
+  expect((await tail.events(2)).map(positionOf)).toEqual(before.map(storedPosition));
   await proxy.cut();
   const during = await store({}, {}, {});
   await tail.heartbeat();
@@ -126,7 +126,7 @@ test("during a PostgreSQL outage an open tail survives and resumes, but one that
     .next();
   expect(await rejectionOf(opened)).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
   await proxy.restore();
-  expect((await tail.events(3)).map(placeOf)).toEqual(during.map(storedPlace));
+  expect((await tail.events(3)).map(positionOf)).toEqual(during.map(storedPosition));
 
   await using another = await openTail(clients, request);
   const third = await rejectionOf(clients.tail.tailEvents({})[Symbol.asyncIterator]().next());
@@ -134,7 +134,7 @@ test("during a PostgreSQL outage an open tail survives and resumes, but one that
   expect(third.metadata).toEqual({ limit: "2", setting: "WEIR_TAIL_STREAMS" });
   const after = await store({});
   for (const each of [tail, another])
-    expect((await each.events(1)).map(placeOf)).toEqual(after.map(storedPlace));
+    expect((await each.events(1)).map(positionOf)).toEqual(after.map(storedPosition));
 
   // Stopping the server ends the stream with SHUTTING_DOWN.
   const ended = rejectionOf(tail.next());

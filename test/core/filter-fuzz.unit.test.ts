@@ -45,8 +45,8 @@ function event(data: string | undefined): StoredEvent {
 }
 
 /** Describes what is wrong with a parse result, or returns undefined if it is correct. */
-function faultOf(text: string, parsed: Result<Filter | undefined>): string | undefined {
-  if (parsed.ok && parsed.value !== undefined) return faultOfFilter(parsed.value);
+function problemOf(text: string, parsed: Result<Filter | undefined>): string | undefined {
+  if (parsed.ok && parsed.value !== undefined) return problemOfFilter(parsed.value);
   // An empty filter matches every event, so only blank text may produce one.
   if (parsed.ok) return text.trim() === "" ? undefined : "it parsed as an empty filter";
   for (const { field, reason, description, metadata } of parsed.violations) {
@@ -59,7 +59,7 @@ function faultOf(text: string, parsed: Result<Filter | undefined>): string | und
   return undefined;
 }
 
-function faultOfFilter(filter: Filter): string | undefined {
+function problemOfFilter(filter: Filter): string | undefined {
   const printed = printFilter(filter);
   if (encodeUtf8(printed).length > MAX_FILTER_BYTES) return "its canonical form is too long";
   const again = parseFilter(printed);
@@ -74,23 +74,23 @@ function faultOfFilter(filter: Filter): string | undefined {
 
 test(`${CASES.toLocaleString("en")} fuzzed filters are parsed or rejected, and never appear in the SQL text`, () => {
   const random = createRandom(SEED);
-  const faults: string[] = [];
-  let sound = 0;
-  for (let index = 0; index < CASES && faults.length < 20; index += 1) {
+  const problems: string[] = [];
+  let valid = 0;
+  for (let index = 0; index < CASES && problems.length < 20; index += 1) {
     const text = createFilterText(random);
     try {
       const parsed = parseFilter(text);
-      if (parsed.ok) sound += 1;
-      const fault = faultOf(text, parsed);
-      if (fault !== undefined)
-        faults.push(`case ${index} of seed ${SEED}, ${JSON.stringify(text)}: ${fault}`);
+      if (parsed.ok) valid += 1;
+      const problem = problemOf(text, parsed);
+      if (problem !== undefined)
+        problems.push(`case ${index} of seed ${SEED}, ${JSON.stringify(text)}: ${problem}`);
     } catch (error) {
-      faults.push(`case ${index} of seed ${SEED}, ${JSON.stringify(text)}: ${String(error)}`);
+      problems.push(`case ${index} of seed ${SEED}, ${JSON.stringify(text)}: ${String(error)}`);
     }
   }
-  process.stderr.write(`  fuzzed filters: seed ${SEED}, ${sound} valid\n`);
-  expect(faults).toEqual([]);
+  process.stderr.write(`  fuzzed filters: seed ${SEED}, ${valid} valid\n`);
+  expect(problems).toEqual([]);
   // The run is only meaningful with plenty of both valid and invalid filters.
-  expect(sound).toBeGreaterThan(CASES / 5);
-  expect(CASES - sound).toBeGreaterThan(CASES / 5);
+  expect(valid).toBeGreaterThan(CASES / 5);
+  expect(CASES - valid).toBeGreaterThan(CASES / 5);
 }, 3_600_000);

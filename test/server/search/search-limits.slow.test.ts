@@ -51,13 +51,13 @@ test("a blocked read times out, the reads behind it are rejected, and the next o
     await untilMetric("weir_search_waiting", 1);
 
     const [overflow, late] = [await rejectionOf(search.searchEvents(PAGE)), await waiting];
-    for (const refusal of [overflow, late]) {
-      expect(refusal).toMatchObject({
+    for (const rejection of [overflow, late]) {
+      expect(rejection).toMatchObject({
         code: Code.Unavailable,
         reason: "SEARCH_CAPACITY",
         retryAfterMs: 1_000,
       });
-      expect(refusal.metadata).toEqual({ setting: "WEIR_SEARCH_CONCURRENCY" });
+      expect(rejection.metadata).toEqual({ setting: "WEIR_SEARCH_CONCURRENCY" });
     }
     expect(await running).toMatchObject({ code: Code.DeadlineExceeded, reason: "QUERY_TIMEOUT" });
   } finally {

@@ -8,7 +8,7 @@ import { OnLag } from "#gen/weir/v1/tail_pb.ts";
 import { subtractAge, retirePartitions } from "#postgres/schema/retention.ts";
 
 import { rejectionOf } from "../clients.ts";
-import { openTail, placeOf, storedPlace, useTails } from "./tailing.ts";
+import { openTail, positionOf, storedPosition, useTails } from "./tailing.ts";
 
 /** Uses the smallest allowed ring, which holds 256 events without data. */
 const suite = useTails({
@@ -29,16 +29,16 @@ afterEach(async () => {
 });
 
 async function storeMany(source: string, count: number, size = 0): Promise<readonly string[]> {
-  const places: string[] = [];
+  const positions: string[] = [];
   for (let done = 0; done < count; done += 2_000) {
     const part = Math.min(2_000, count - done);
     const data = size > 0 ? { data: Buffer.alloc(size, "x") } : {};
     const stored = await suite.store(
       ...Array.from({ length: part }, (_, index) => ({ source, partition: index % 3, ...data })),
     );
-    places.push(...stored.map(storedPlace));
+    positions.push(...stored.map(storedPosition));
   }
-  return places;
+  return positions;
 }
 
 const ENVELOPE = Buffer.alloc(5);
@@ -98,21 +98,21 @@ describe("a slow tail", () => {
     const filter = `source = "${source}"`;
     await using tail = await openTail(suite.clientsBy(protocol), { filter, withData: true });
     const expected = await storeMany(source, 4_000, size);
-    const seen = (await tail.events(expected.length)).map(placeOf);
+    const seen = (await tail.events(expected.length)).map(positionOf);
     for (const partition of ["0", "1", "2"]) {
-      const own = (places: readonly string[]): string[] =>
-        places.filter((place) => place.startsWith(`${partition}:`));
+      const own = (positions: readonly string[]): string[] =>
+        positions.filter((position) => position.startsWith(`${partition}:`));
       expect(own(seen)).toEqual(own(expected));
     }
     const [next] = await storeMany(source, 1);
-    expect((await tail.events(1)).map(placeOf)).toEqual([next]);
+    expect((await tail.events(1)).map(positionOf)).toEqual([next]);
   });
 
   test("reads from the database once the ring has moved on", async () => {
     const before = await suite.metric('weir_tail_events_total{source="store"}');
     await using tail = await openTail(suite.clientsBy("gRPC"), { filter: "source = /store", withData: true });
     const expected = await storeMany("/store", 4_000, 2_000);
-    expect((await tail.events(4_000)).map(placeOf).toSorted()).toEqual([...expected].toSorted());
+    expect((await tail.events(4_000)).map(positionOf).toSorted()).toEqual([...expected].toSorted());
     // The exact number depends on network buffering.
     expect(await suite.metric('weir_tail_events_total{source="store"}')).toBeGreaterThan(before);
   });
@@ -128,22 +128,22 @@ describe("a slow tail", () => {
     const missed = await storeMany("/skip", 16_000, 1_000);
     let gap = await tail.next();
     const before: string[] = [];
-    for (; gap.case === "batch"; gap = await tail.next()) before.push(...gap.value.events.map(placeOf));
+    for (; gap.case === "batch"; gap = await tail.next()) before.push(...gap.value.events.map(positionOf));
     if (gap.case !== "gap") throw new Error(`Unexpected message: ${String(gap.case)}`);
     expect(gap.value.reason).toBe("LAG");
     // The tail skipped while events were still being stored. The later ones follow the gap.
     const since = 16_000 - before.length - Number(gap.value.missed);
     expect(Number(gap.value.missed)).toBeGreaterThan(10_000);
-    const after = (await tail.events(since)).map(placeOf);
+    const after = (await tail.events(since)).map(positionOf);
     const [next] = await storeMany("/skip", 1);
-    expect((await tail.events(1)).map(placeOf)).toEqual([next]);
+    expect((await tail.events(1)).map(positionOf)).toEqual([next]);
     // The skipped events can be read from the start of the gap.
     await using reader = await openTail(suite.clients, {
       filter: "source = /skip",
       start: { case: "cursor", value: gap.value.fromCursor },
     });
     // Order is only kept within a partition, so the newest event need not come last.
-    const read = (await reader.events(16_001 - before.length)).map(placeOf);
+    const read = (await reader.events(16_001 - before.length)).map(positionOf);
     expect(read).toEqual(expect.arrayContaining([...after, next!]));
     expect([...before, ...read].toSorted()).toEqual([...missed, next!].toSorted());
     // A client that reconnects from far behind also skips.
@@ -163,7 +163,7 @@ describe("a slow tail", () => {
       start: { case: "cursor", value: cursor },
       onLag: OnLag.SKIP,
     });
-    expect((await back.events(3_000)).map(placeOf).toSorted()).toEqual([...expected].toSorted());
+    expect((await back.events(3_000)).map(positionOf).toSorted()).toEqual([...expected].toSorted());
   });
 
   test("does not grow the server's memory, even with a thousand stalled clients", async () => {
@@ -177,17 +177,17 @@ describe("a slow tail", () => {
       ...sessions.flatMap((session) => Array.from({ length: 180 }, () => openStalledH2(session, filter))),
     ]);
     expect(await suite.metric("weir_tail_streams")).toBe(1_001);
-    let [early, most] = [0, 0];
+    let [early, peak] = [0, 0];
     for (let round = 0; round < 12; round += 1) {
       // Each round is 2 MB for every tail.
-      const places = await storeMany(source, 200, 10_000);
-      expect((await witness.events(200)).map(placeOf).toSorted()).toEqual([...places].toSorted());
+      const positions = await storeMany(source, 200, 10_000);
+      expect((await witness.events(200)).map(positionOf).toSorted()).toEqual([...positions].toSorted());
       const memory = await suite.metric("process_memory_usage");
       // The first rounds fill the socket buffers.
       if (round < 6) early = Math.max(early, memory);
-      else most = Math.max(most, memory);
+      else peak = Math.max(peak, memory);
     }
-    expect(most - early).toBeLessThan(100_000_000);
+    expect(peak - early).toBeLessThan(100_000_000);
   }, 120_000);
 });
 
@@ -204,13 +204,13 @@ describe("a tail's slot is released", () => {
   test.each([
     ["by RST_STREAM", (stream: http2.ClientHttp2Stream) => stream.close(http2.constants.NGHTTP2_CANCEL)],
     ["by closing the connection", (stream: http2.ClientHttp2Stream) => stream.session?.destroy()],
-  ])("when a stalled client disconnects over HTTP/2 %s", async (_, vanish) => {
+  ])("when a stalled client disconnects over HTTP/2 %s", async (_, disconnect) => {
     const session = http2.connect(suite.weir.baseUrl);
     cleanUp.push(() => session.destroy());
     const stream = await openStalledH2(session, "source = /h2");
     await storeMany("/h2", 200, 10_000);
     expect(await suite.metric("weir_tail_streams")).toBe(1);
-    vanish(stream);
+    disconnect(stream);
     await expect.poll(() => suite.metric("weir_tail_streams"), { timeout: 10_000 }).toBe(0);
   });
 
@@ -242,7 +242,7 @@ describe("a cursor that retention has passed", () => {
       { source: "/old", partition: 6 },
       { source: "/old", partition: 7 },
     );
-    expect((await tail.events(5)).map(placeOf)).toHaveLength(5);
+    expect((await tail.events(5)).map(positionOf)).toHaveLength(5);
     // Push those events out of the ring.
     await storeMany("/other", 1_000);
     const now = new Date();
@@ -264,15 +264,15 @@ describe("a cursor that retention has passed", () => {
     await expect
       .poll(async () => (await expired({ start }).catch(() => undefined))?.reason, { timeout: 15_000 })
       .toBe("CURSOR_EXPIRED");
-    const refusal = await expired({ start });
-    expect(refusal.code).toBe(Code.OutOfRange);
-    const oldest = refusal.metadata["oldest_cursor"]!;
+    const rejection = await expired({ start });
+    expect(rejection.code).toBe(Code.OutOfRange);
+    const oldest = rejection.metadata["oldest_cursor"]!;
     await using works = await openTail(suite.clients, {
       filter: "source = /old",
       start: { case: "cursor", value: oldest },
     });
     // Retention removed events up to offset 2 of partition 6, and none from partition 7.
-    expect((await works.events(2)).map(placeOf).toSorted()).toEqual(["6:3", "7:0"]);
+    expect((await works.events(2)).map(positionOf).toSorted()).toEqual(["6:3", "7:0"]);
 
     await using skipping = await openTail(suite.clients, {
       filter: "source = /old",
@@ -282,6 +282,6 @@ describe("a cursor that retention has passed", () => {
     const gap = await skipping.next();
     if (gap.case !== "gap") throw new Error(`Unexpected message: ${String(gap.case)}`);
     expect([gap.value.reason, gap.value.missed, gap.value.cursor]).toEqual(["EXPIRED", 3n, oldest]);
-    expect((await skipping.events(2)).map(placeOf).toSorted()).toEqual(["6:3", "7:0"]);
+    expect((await skipping.events(2)).map(positionOf).toSorted()).toEqual(["6:3", "7:0"]);
   }, 60_000);
 });

@@ -11,10 +11,10 @@ const suite = usePoisoned();
 describe("the journey of an unknown event", () => {
   test("reports the lag, the start of retention and what is at the position", async () => {
     const name = "events/%2Fnobody:nothing";
-    const asked = (): ReturnType<typeof rejectionOf> =>
+    const request = (): ReturnType<typeof rejectionOf> =>
       rejectionOf(suite.clients.search.getEventJourney({ name }));
-    await expect.poll(async () => (await asked()).metadata["in_flight"], soon).toBe("0");
-    const plain = await asked();
+    await expect.poll(async () => (await request()).metadata["in_flight"], soon).toBe("0");
+    const plain = await request();
     expect(plain).toMatchObject({
       code: Code.NotFound,
       reason: "EVENT_NOT_FOUND",
@@ -58,25 +58,34 @@ describe("the journey of an unknown event", () => {
       ]);
     await expect.poll(async () => (await passed()).length, soon).toBe(1);
     await sql(suite.weir, "update consumer.checkpoint set next_offset = null, high_water = null");
-    const asked = { name: "events/%2Fnobody:nothing" };
-    const refusal = await rejectionOf(suite.clients.search.getEventJourney(asked));
-    expect(refusal.metadata["in_flight"]).toBeUndefined();
-    expect(refusal.message).toContain("is unknown: the consumer group has no checkpoint for some partitions");
+    const request = { name: "events/%2Fnobody:nothing" };
+    const rejection = await rejectionOf(suite.clients.search.getEventJourney(request));
+    expect(rejection.metadata["in_flight"]).toBeUndefined();
+    expect(rejection.message).toContain(
+      "is unknown: the consumer group has no checkpoint for some partitions",
+    );
   });
 
-  const NOT_NAMES = ["", "events/a", "events/a:b:c", "events/a%00:b", "events/a:%ff", "deadLetters/a:b:0:0"];
-  test.each(NOT_NAMES)("is rejected for the invalid name %j", async (name) => {
-    const refusal = await rejectionOf(suite.clients.search.getEventJourney({ name }));
-    expect(refusal).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_NAME" });
+  const INVALID_NAMES = [
+    "",
+    "events/a",
+    "events/a:b:c",
+    "events/a%00:b",
+    "events/a:%ff",
+    "deadLetters/a:b:0:0",
+  ];
+  test.each(INVALID_NAMES)("is rejected for the invalid name %j", async (name) => {
+    const rejection = await rejectionOf(suite.clients.search.getEventJourney({ name }));
+    expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_NAME" });
   });
 
   test("is rejected with every violation if the request is invalid", async () => {
     const position = { topic: "a\0b", partition: -1, offset: -1n };
-    const refusal = await rejectionOf(
+    const rejection = await rejectionOf(
       suite.clients.search.getEventJourney({ name: "x", time: { seconds: 1n, nanos: -1 }, position }),
     );
-    expect(refusal.code).toBe(Code.InvalidArgument);
-    expect(refusal.violations.map(({ field, reason }) => `${field} ${reason}`)).toEqual([
+    expect(rejection.code).toBe(Code.InvalidArgument);
+    expect(rejection.violations.map(({ field, reason }) => `${field} ${reason}`)).toEqual([
       "name INVALID_NAME",
       "time INVALID_REQUEST",
       "position.topic INVALID_REQUEST",
@@ -94,14 +103,14 @@ describe("the journey of an unknown event", () => {
     ["four-byte characters", "events/%F0%9F%92%A9:a"],
     ["an overlong id", `events/a:${"b".repeat(5_000)}`],
   ])("is NOT_FOUND for a name with %s", async (_, name) => {
-    const refusal = await rejectionOf(suite.clients.search.getEventJourney({ name }));
-    expect(refusal).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
-    expect(refusal.message.length).toBeLessThan(1_000);
+    const rejection = await rejectionOf(suite.clients.search.getEventJourney({ name }));
+    expect(rejection).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
+    expect(rejection.message.length).toBeLessThan(1_000);
   });
 
   test("requires the events.read scope", async () => {
     const writer = createClients(suite.weir.baseUrl, await suite.weir.token({ scope: "events.write" }));
-    const refusal = await rejectionOf(writer.search.getEventJourney({ name: "events/a:b" }));
-    expect(refusal.code).toBe(Code.PermissionDenied);
+    const rejection = await rejectionOf(writer.search.getEventJourney({ name: "events/a:b" }));
+    expect(rejection.code).toBe(Code.PermissionDenied);
   });
 });

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
-import { journeyOf, placeOf } from "./journey.ts";
+import { journeyOf, positionOf } from "./journey.ts";
 import { publish, sql, usePoisonedBroker } from "../dead-letters/poison.ts";
 import { startWeir } from "../../support/weir.ts";
 
@@ -42,23 +42,23 @@ test("while Kafka is unavailable, a journey has what PostgreSQL knows and lists 
     expect((await journeyOf(suite.clients, { name, position: stored })).unknown).toEqual([]);
     const repeated = await journeyOf(suite.clients, { name, position: next });
     expect(repeated.lines).toEqual([
-      `accepted ${placeOf(stored)} from alice`,
-      `stored ${placeOf(stored)}`,
-      `duplicate ${placeOf(next)}`,
+      `accepted ${positionOf(stored)} from alice`,
+      `stored ${positionOf(stored)}`,
+      `duplicate ${positionOf(next)}`,
     ]);
     expect(repeated.unknown).toEqual([
       expect.stringMatching(/^Could not check whether the record at .*: Kafka /) as string,
     ]);
     const poison = { topic: suite.weir.topic, partition, offset: bad! };
     expect((await journeyOf(suite.clients, { name: "events/a:b", position: poison })).lines).toEqual([
-      `accepted ${placeOf(poison)} from `,
-      `dead-lettered ${placeOf(poison)} attempt 0`,
+      `accepted ${positionOf(poison)} from `,
+      `dead-lettered ${positionOf(poison)} attempt 0`,
     ]);
     const unseen = { name: "events/%2Faway:none" };
-    const refusal = await rejectionOf(suite.clients.search.getEventJourney(unseen));
-    expect(refusal).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
-    expect(refusal.metadata["in_flight"]).toBeUndefined();
-    expect(refusal.message).toContain("The consumer lag is unknown: Kafka did not return");
+    const rejection = await rejectionOf(suite.clients.search.getEventJourney(unseen));
+    expect(rejection).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
+    expect(rejection.metadata["in_flight"]).toBeUndefined();
+    expect(rejection.message).toContain("The consumer lag is unknown: Kafka did not return");
     // Only Kafka could know about this position, so the call fails instead of guessing.
     const only = await rejectionOf(suite.clients.search.getEventJourney({ ...unseen, position: beyond }));
     expect(only).toMatchObject({ code: Code.Unavailable, reason: "KAFKA_UNAVAILABLE" });
@@ -72,6 +72,6 @@ test("while PostgreSQL is unavailable, a journey fails like any other read", asy
     until: "listening",
   });
   const { search } = createClients(weir.baseUrl, await weir.token());
-  const refusal = await rejectionOf(search.getEventJourney({ name: "events/a:b" }));
-  expect(refusal).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
+  const rejection = await rejectionOf(search.getEventJourney({ name: "events/a:b" }));
+  expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
 }, 60_000);
