@@ -3,20 +3,20 @@ import { listDefaultPartitionMonths, ensureMonthlyPartition } from "#postgres/sc
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 
-/** How long one statement may run: the rows of a month are moved by one. */
+/** Generous, because a single statement moves all rows of a month. */
 const STATEMENT_TIMEOUT_MS = 3_600_000;
 const OUTCOMES = {
   made: "made",
-  attached: "is there already",
-  detached: "was detached by retention: its rows stay in the default partition, see docs/operations.md",
+  attached: "already exists",
+  detached: "was detached by retention, so its rows stay in the default partition; see docs/operations.md",
 };
 const MONTH = /^(?!0000)[0-9]{4}-(0[1-9]|1[0-2])$/;
 
-// `npm run partition -- 2024-01 2024-02`: makes the partitions of months and moves the rows of them there that are in the
-// default partition. Without months: says which months those rows are of.
+// `npm run partition -- 2024-01 2024-02` creates the table partitions for those months and moves their rows out of the
+// default partition. Without arguments it lists the months that have rows in the default partition.
 async function partition(months: readonly string[]): Promise<void> {
   const bad = months.filter((month) => !MONTH.test(month));
-  if (bad.length > 0) throw new Error(`No month: ${bad.join(", ")}. Give each as YYYY-MM.`);
+  if (bad.length > 0) throw new Error(`Invalid month: ${bad.join(", ")}. Use the format YYYY-MM.`);
   const config = loadConfig(["process", "database"]);
   const { logLevel: level, logFormat: format } = config.process;
   await using db = createDatabase({

@@ -11,24 +11,23 @@ import { classify } from "#postgres/db/errors.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 import { type Logger } from "#runtime/log.ts";
 
-/** What preparing needs. */
+/** Options for {@link prepare}. */
 export interface PrepareOptions {
   readonly databaseUrl: string;
   readonly admin: Admin;
   readonly topics: TopicSettings;
   /** How long to wait for a service that is still starting, in milliseconds. */
   readonly waitMs: number;
-  /** Hears of everything that was done. */
   readonly log: Logger;
 }
 
 const RETRY_MS = 500;
 
 /**
- * Brings the database to the schema of this code, with the partitions of the present, and makes the topics that are
- * missing. Both at once, each waiting for its service. Safe to run again, and from several processes at once.
+ * Migrates the database, creates the current table partitions and creates missing topics. PostgreSQL and Kafka are
+ * handled concurrently, and each is waited for. Safe to run again, and from several processes at once.
  *
- * Answers why it did not succeed, a line for each of the two; none where all is done.
+ * Returns one error message for each service that failed.
  */
 export async function prepare({
   databaseUrl,
@@ -52,13 +51,14 @@ export async function prepare({
       async () => {
         const found = await ensureTopics(admin, topics);
         for (const { name, partitions, replication, created, drifted } of found) {
-          log.info(created ? "Topic made" : "Topic is there", { topic: name, partitions, replication });
+          log.info(created ? "Topic created" : "Topic exists", { topic: name, partitions, replication });
           if (drifted.length > 0)
-            log.warn("Settings of a topic were put right", { topic: name, settings: drifted });
-          if (replication === 1) log.warn("A topic has one copy: a lost disk is a lost log", { topic: name });
+            log.warn("Corrected the settings of a topic", { topic: name, settings: drifted });
+          if (replication === 1)
+            log.warn("A topic has only one replica: losing its disk loses the log", { topic: name });
         }
         const missing = describeUnderReplication(found);
-        if (missing !== undefined) log.warn("Topics lack copies", { reason: missing });
+        if (missing !== undefined) log.warn("Topics have too few replicas", { reason: missing });
       },
     ),
   ]);
@@ -68,11 +68,11 @@ export async function prepare({
 interface RetryOptions {
   readonly waitMs: number;
   readonly log: Logger;
-  /** Whether the error is of the kind that passes by itself. */
+  /** Whether retrying can help. */
   readonly isTransient: (error: unknown) => boolean;
 }
 
-/** Does the work, again and again while its service is away; answers why it was not done. */
+/** Retries the work while its service is unavailable. Returns an error message if it did not succeed. */
 async function withRetries(
   service: string,
   { waitMs, log, isTransient }: RetryOptions,
@@ -87,7 +87,7 @@ async function withRetries(
       const message = error instanceof Error ? error.message : String(error);
       if (!isTransient(error)) return message;
       if (performance.now() >= deadline)
-        return `${service} was not there within ${waitMs / 1000} s: ${message}`;
+        return `${service} did not become available within ${waitMs / 1000} s: ${message}`;
       if (!waiting) log.info(`Waiting for ${service}`, { reason: message });
       await sleep(RETRY_MS);
     }

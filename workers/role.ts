@@ -1,15 +1,15 @@
 import { type Service } from "#runtime/service.ts";
 
-/** What a role cannot work without. */
+/** An external service that a role needs. */
 export type Dependency = "kafka" | "postgresql";
 
-/** What a worker process does, by name. It works for as long as it runs, and waits for what is away. */
+/** One job of a worker process. It runs until it is stopped, and waits for dependencies that are unavailable. */
 export interface Role extends Service {
   readonly dependencies: readonly Dependency[];
-  /** Why it does not do its work at the moment; undefined while it does. */
+  /** Why the role is not doing its job right now; undefined if it is healthy. */
   readonly unhealthyReason: string | undefined;
-  /** What people should know and is no fault, such as that it was paused. */
+  /** Information for operators that is not an error, for example that the role is paused. */
   readonly note?: string | undefined;
-  /** The fault stays until a person has cured it, and nothing else of the role is still about to start. */
+  /** True if the role needs an operator to recover and no part of it is still starting. */
   readonly failed: boolean;
 }

@@ -6,24 +6,24 @@ import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 
 const RETRY_MS = 1_000;
-/** How often it is looked whether the database has been migrated by a later version. */
+/** How often to check whether a newer version has migrated the database. */
 const CHECK_INTERVAL_MS = 30_000;
 
-/** The database is behind the code. */
+/** The database lacks migrations that this version needs. */
 export class SchemaBehindError extends Error {
   override readonly name = "SchemaBehindError";
 }
 
 /** See {@link createSchemaGate}. */
 export interface SchemaGate extends Service {
-  /** That the schema is of a later version than the code, for a person; undefined where it is not. That is no fault. */
+  /** A note for operators if the schema is newer than this version. That is not an error. */
   readonly ahead: string | undefined;
 }
 
 /**
- * Holds the services after it back until the database answers and has the schema of this code. It waits for a database
- * that is away, and says so once for each reason; one that is behind ends the process, since only a person may migrate it.
- * One that is ahead is worked with, as in every upgrade, and that is said, once for each further migration.
+ * Delays the services after it until the database is available and has every migration this version needs. While the
+ * database is unavailable it waits, and logs each new reason once. Missing migrations end the process, because only an
+ * operator may apply them. A newer schema is normal during an upgrade and only causes a warning.
  */
 export function createSchemaGate(
   db: Database,
@@ -37,9 +37,9 @@ export function createSchemaGate(
     const found =
       unknown.length === 0
         ? undefined
-        : `the schema is newer than this version of Weir, which does not know ${unknown.join(", ")}: replace it soon`;
+        : `the schema is newer than this version of Weir (unknown migrations: ${unknown.join(", ")}): upgrade this worker soon`;
     if (found !== undefined && found !== ahead)
-      log.warn("The schema is newer than this version of Weir: replace it soon", { unknown });
+      log.warn("The schema is newer than this version of Weir: upgrade this worker soon", { unknown });
     ahead = found;
   }
 
@@ -54,18 +54,18 @@ export function createSchemaGate(
       while (!signal.aborted) {
         const difference = await compareSchema(db).catch((error: unknown) => {
           const reason = error instanceof Error ? error.message : String(error);
-          if (reason !== lastError) log.warn("The database cannot be asked for its schema yet", { reason });
+          if (reason !== lastError) log.warn("Cannot read the database schema yet", { reason });
           lastError = reason;
           return undefined;
         });
-        if (difference !== undefined && lastError !== undefined) log.info("The database answers");
+        if (difference !== undefined && lastError !== undefined) log.info("The database is available");
         if (difference?.pending.length === 0) {
           warnIfAhead(difference);
           break;
         }
         if (difference !== undefined) {
           throw new SchemaBehindError(
-            `The database lacks ${difference.pending.join(", ")}: run \`npm run migrate\`, then start again`,
+            `The database is missing the migrations ${difference.pending.join(", ")}: run \`npm run migrate\`, then start again`,
           );
         }
         await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);
@@ -73,7 +73,7 @@ export function createSchemaGate(
       ready.resolve();
       while (!signal.aborted) {
         await sleep(checkIntervalMs, undefined, { signal }).catch(() => undefined);
-        // Whether the database answers is the concern of others by now.
+        // From here on, the roles report an unavailable database.
         if (!signal.aborted) await compareSchema(db).then(warnIfAhead, () => undefined);
       }
     },

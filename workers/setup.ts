@@ -7,7 +7,7 @@ import { prepare } from "./prepare.ts";
 /** How long `npm run migrate` waits for services that are still starting, in milliseconds. */
 const WAIT_MS = 60_000;
 
-/** Prepares the database and the topics; answers why that did not succeed, a line for each reason. */
+/** Prepares the database and the topics. Returns one line per error. */
 async function setup(): Promise<readonly string[]> {
   try {
     const config = loadConfig(["process", "database", "kafka", "topics"]);
@@ -31,5 +31,5 @@ async function setup(): Promise<readonly string[]> {
 // `npm run migrate`
 const errors = await setup();
 for (const error of errors) process.stderr.write(`${error}\n`);
-// Explicitly, since a timer or socket that a library forgot would keep the process.
+// Exit explicitly, in case a library left a timer or socket open.
 process.exit(errors.length === 0 ? 0 : 1);

@@ -8,17 +8,17 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { type Dependency, type Role } from "./role.ts";
 
-/** What the page tells of. */
+/** Options for {@link createStatusPage}. */
 export interface StatusPageOptions {
   readonly host: string;
   /** 0 lets the system choose. */
   readonly port: number;
   readonly roles: readonly Role[];
   readonly dependencies: Readonly<Record<Dependency, Probe>>;
-  /** What people should know and is no fault. */
+  /** Information for operators that is not an error. */
   readonly notes: () => readonly string[];
   readonly telemetry: Telemetry;
-  /** Raised when the process begins to stop: nothing is ready from then on. */
+  /** Aborted when shutdown begins. From then on the process reports that it is not ready. */
   readonly stopping: AbortSignal;
   readonly log: Logger;
 }
@@ -29,11 +29,10 @@ interface Reply {
   readonly body: string;
 }
 
-/** Nobody needs more of a page of three short texts. */
 const MAX_CONNECTIONS = 64;
 const TIMEOUT_MS = 5_000;
 
-/** Serves /healthz, /readyz and /metrics of a worker process over HTTP/1.1. Ready once it listens. */
+/** Serves /healthz, /readyz and /metrics for a worker process over HTTP/1.1. Ready once it is listening. */
 export function createStatusPage(options: StatusPageOptions): Service {
   const { host, port, telemetry, log } = options;
   const ready = Promise.withResolvers<void>();
@@ -47,7 +46,7 @@ export function createStatusPage(options: StatusPageOptions): Service {
       case "/metrics":
         return { status: 200, ...(await telemetry.page()) };
       default:
-        return json(404, { code: "not_found", message: "There are /healthz, /readyz and /metrics" });
+        return json(404, { code: "not_found", message: "Not found. Use /healthz, /readyz or /metrics." });
     }
   }
 
@@ -55,7 +54,7 @@ export function createStatusPage(options: StatusPageOptions): Service {
     const allowed = request.method === "GET" || request.method === "HEAD";
     const { status, contentType, body } = allowed
       ? await route((request.url ?? "/").split("?", 1)[0]!)
-      : json(405, { code: "unimplemented", message: "Ask with GET" });
+      : json(405, { code: "unimplemented", message: "Use GET or HEAD." });
     response.writeHead(status, {
       "content-type": contentType,
       "cache-control": "no-store",
@@ -73,7 +72,7 @@ export function createStatusPage(options: StatusPageOptions): Service {
     server.maxConnections = MAX_CONNECTIONS;
     server.on("request", (request: IncomingMessage, response: ServerResponse) => {
       serve(request, response).catch((error: unknown) => {
-        log.error("The status page could not be made", { error });
+        log.error("Could not serve the status page", { error });
         response.destroy();
       });
     });
@@ -98,8 +97,8 @@ export function createStatusPage(options: StatusPageOptions): Service {
 }
 
 /**
- * In the shape of the server's: every role with its reasons, every dependency; and whether a role waits for a person. 503
- * unless all roles do their work.
+ * The server's /readyz format, plus whether each role needs an operator. The status is 503 unless every role is
+ * healthy.
  */
 async function readiness({ roles, dependencies, notes, stopping }: StatusPageOptions): Promise<Reply> {
   const errors = {

@@ -6,21 +6,21 @@ import { type Result } from "../reason.ts";
 const ENCODED = asciiSet(`${LETTERS_AND_DIGITS}-._~%`);
 const PREFIX = "consumers/";
 
-/** The resource name of a consumer group: `consumers/{group}`, the group percent-encoded as in the name of an event. */
+/** Returns the resource name `consumers/{group}`, with the group percent-encoded as in event names. */
 export function formatConsumerName(group: string): string {
   return `${PREFIX}${percentEncode(group, UNRESERVED)}`;
 }
 
-/** The group that a resource name is of. Refused with INVALID_NAME, field "name". */
+/** Returns the group in a resource name, or an INVALID_NAME violation on the field "name". */
 export function parseConsumerName(name: string): Result<string> {
   const part = name.startsWith(PREFIX) ? name.slice(PREFIX.length) : "";
   const group = consistsOf(part, ENCODED) ? percentDecode(part) : undefined;
-  // PostgreSQL has no text with a NUL, and no group has one either.
+  // PostgreSQL text cannot contain NUL, so no group has one.
   if (group === undefined || group === "" || group.includes("\0"))
     return reject(
       "name",
       "INVALID_NAME",
-      "A consumer group's name is consumers/{group}, as ListConsumers gives it.",
+      "A consumer group's name must have the form consumers/{group}, as returned by ListConsumers.",
     );
   return { ok: true, value: group };
 }

@@ -1,23 +1,23 @@
 import { type Reason } from "../reason.ts";
 
-/** What a consumer group is to do. */
+/** The desired state of a consumer group. */
 export type DesiredState = "RUNNING" | "PAUSED" | "STOPPED" | "RESTARTING";
 
-/** What can be asked of a group; the last two are the end of a restart. */
+/** A command to a group. MOVED and GIVE_UP end a restart. */
 export type GroupCommand = "PAUSE" | "RESUME" | "STOP" | "START" | "RESTART" | "MOVED" | "GIVE_UP";
 
-/** Why a group does not take a command. */
+/** Why a command is rejected. */
 export type GroupRejection = Extract<Reason, "CONSUMER_STOPPED" | "RESTART_OPEN" | "RESTART_ENDED">;
 
-/** What a command makes of what a group is to do, or why it is refused. */
+/** The new desired state after a command, or why the command is rejected. */
 export type GroupStep = { readonly to: DesiredState } | { readonly refused: GroupRejection };
 
 const to = (state: DesiredState): GroupStep => ({ to: state });
 const refused = (reason: GroupRejection): GroupStep => ({ refused: reason });
 
 /**
- * Every command in every state. A stopped group may have been stopped for a reason, a restart that failed among them; so what
- * is lighter than a start does not start it. And a restart that was given up moves no offsets and starts nothing.
+ * The transition table for groups. A group may have been stopped for a reason, such as a failed restart, so PAUSE and
+ * RESUME cannot bring it back. An abandoned restart can no longer move offsets or start the group.
  */
 const GROUP: Readonly<Record<DesiredState, Readonly<Record<GroupCommand, GroupStep>>>> = {
   RUNNING: {
@@ -58,24 +58,27 @@ const GROUP: Readonly<Record<DesiredState, Readonly<Record<GroupCommand, GroupSt
   },
 };
 
-/** What a command makes of what a group is to do. */
+/** Applies a command to a group's desired state. */
 export function commandGroup(from: DesiredState, command: GroupCommand): GroupStep {
   return GROUP[from][command];
 }
 
-/** How a worker is, as a member of a group. */
+/** The state of a worker as a group member. */
 export type MemberState = "STARTING" | "RUNNING" | "PAUSING" | "PAUSED" | "STOPPING" | "STOPPED" | "FAILED";
 
 /**
- * What happens to a member: the first three are what its group is to do (a group that is being restarted is to stop);
- * JOINED, it is in Kafka's group; LOST, it is not any more, and tries again by itself; LEFT, what was in flight is finished and it
- * is out; FAILED, it cannot go on before a person has done something.
+ * An event for a member.
+ * - RUN, PAUSE, STOP: the group's desired state. A restart counts as STOP.
+ * - JOINED: it has joined the Kafka group.
+ * - LOST: it has dropped out of the group and is rejoining.
+ * - LEFT: it has finished its work in flight and left.
+ * - FAILED: it needs an operator.
  */
 export type MemberEvent = "RUN" | "PAUSE" | "STOP" | "JOINED" | "LOST" | "LEFT" | "FAILED";
 
 /**
- * Every event in every state. Who is on the way out finishes first, whatever is wanted by then: so a member that is to run
- * again gets RUN once more when it has LEFT.
+ * The transition table for members. A member that is leaving always finishes leaving first; if it should run again, it
+ * receives RUN after LEFT.
  */
 const MEMBER: Readonly<Record<MemberState, Readonly<Record<MemberEvent, MemberState>>>> = {
   STARTING: {
@@ -143,7 +146,7 @@ const MEMBER: Readonly<Record<MemberState, Readonly<Record<MemberEvent, MemberSt
   },
 };
 
-/** How a member is after an event. */
+/** Applies an event to a member's state. */
 export function nextMemberState(from: MemberState, event: MemberEvent): MemberState {
   return MEMBER[from][event];
 }

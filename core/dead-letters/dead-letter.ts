@@ -12,10 +12,10 @@ import {
 } from "../cloudevents/structured-json.ts";
 import { decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
 
-/** The `type` of a dead letter. */
+/** The CloudEvents `type` of a dead letter. */
 export const DEAD_LETTER_TYPE = "weir.dead-letter.v1";
 
-/** Why a record can end as a dead letter (design § 9). */
+/** Why a record was dead-lettered. */
 export type DeadLetterReason = Extract<
   Reason,
   | "UNKNOWN_MODE"
@@ -38,27 +38,27 @@ export const DEAD_LETTER_REASONS: readonly DeadLetterReason[] = [
   "UNPERSISTABLE",
 ];
 
-/** A record that could not be stored: what it was, whole, and why. */
+/** A complete copy of a record that could not be stored, with the reason. */
 export interface DeadLetter {
   readonly reason: DeadLetterReason;
-  /** What was wrong, for a person. */
+  /** A human-readable description of the problem. */
   readonly detail: string;
-  /** The consumer group that failed on it. */
+  /** The consumer group that failed to store it. */
   readonly group: string;
-  /** Where the record stands. */
+  /** The position of the original record. */
   readonly position: LogPosition;
   /** The record's own timestamp, in milliseconds since 1970. */
   readonly timestamp: number;
-  /** Which replay of the record this was: 0 for the record as it first came. */
+  /** The replay attempt that failed; 0 for the original record. */
   readonly attempt: number;
   readonly key: Uint8Array | null;
   readonly headers: readonly KafkaHeader[];
   readonly value: Uint8Array | null;
-  /** When it was set aside. */
+  /** When it was dead-lettered. */
   readonly time: Timestamp;
 }
 
-/** A dead letter as a Kafka record; `id` is the event's id, which is the key's text too. */
+/** A dead letter as a Kafka record. `id` is both the event id and the record key. */
 export interface DeadLetterRecord {
   readonly id: string;
   readonly key: Uint8Array;
@@ -66,15 +66,15 @@ export interface DeadLetterRecord {
   readonly value: Uint8Array;
 }
 
-/** The id of the dead letter of a record that a group failed on: its event's id, and its key in the dead-letter topic. */
+/** The event id of a dead letter, which is also its key in the dead-letter topic. */
 export function deadLetterId(group: string, { topic, partition, offset }: LogPosition): string {
   return `${group}/${topic}/${partition}/${offset}`;
 }
 
 /**
- * Encodes a dead letter as a record in structured JSON: source `/weir/{group}`, id and key `group/topic/partition/offset`
- * of what failed, so that a second letter for the same record replaces the first under compaction. Every byte of the
- * record is in it, but that the Kafka clients read the names of headers as text: bytes of a name that are not UTF-8 are U+FFFD.
+ * Encodes a dead letter as a structured JSON CloudEvent with the source `/weir/{group}`. Its id and key are
+ * `group/topic/partition/offset`, so compaction keeps one dead letter per record. Every byte of the record is
+ * preserved, except that the Kafka clients replace invalid UTF-8 in header names with U+FFFD.
  */
 export function encodeDeadLetter(letter: DeadLetter): DeadLetterRecord {
   const { topic, partition, offset } = letter.position;
@@ -111,8 +111,8 @@ export function encodeDeadLetter(letter: DeadLetter): DeadLetterRecord {
 }
 
 /**
- * Decodes the value of a dead letter's record. Never throws; what is no dead letter (others may write to the topic) is
- * refused with every fault, each with the member of `data` as its field.
+ * Decodes a record value from the dead-letter topic. Other producers may write there, so it never throws: invalid input
+ * returns every violation, with the member of `data` as the field.
  */
 export function decodeDeadLetter(value: Uint8Array): Result<DeadLetter> {
   const decoded = decodeStructuredJson(value);
@@ -140,7 +140,7 @@ export function decodeDeadLetter(value: Uint8Array): Result<DeadLetter> {
     const member = members.get(name);
     const found = member === undefined ? undefined : reader(member, text);
     if (found === undefined) violations.add(`data.${name}`, "INVALID_DATA", `data.${name} must be ${what}.`);
-    // Where a fault was noted the letter is not made, so nobody sees the undefined.
+    // After a violation the dead letter is discarded, so the undefined never escapes.
     return found as T;
   };
   const letter: DeadLetter = {
@@ -166,7 +166,7 @@ function base64Json(bytes: Uint8Array | null): string {
   return bytes === null ? "null" : `"${encodeBase64(bytes)}"`;
 }
 
-// Each of these reads a value that stands in a text.
+// Each of these decodes a JSON value from its span in `text`.
 
 function toText({ kind, start, end }: JsonValue, text: string): string | undefined {
   return kind === "string" ? readJsonString(text, start, end) : undefined;
@@ -188,7 +188,7 @@ function toBytes(value: JsonValue, text: string): Uint8Array | null | undefined 
   return base64 === undefined ? undefined : decodeBase64(base64);
 }
 
-// There may be hundreds of thousands of them.
+// Uses JSON.parse for speed: a record can have hundreds of thousands of headers.
 function toHeaders({ start, end }: JsonValue, text: string): KafkaHeader[] | undefined {
   let rows: unknown;
   try {

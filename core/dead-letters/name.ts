@@ -8,27 +8,27 @@ const ENCODED = asciiSet(`${LETTERS_AND_DIGITS}-._~%`);
 const MAX_PARTITION = 2 ** 31 - 1;
 const MAX_OFFSET = 2n ** 63n - 1n;
 
-/** What identifies a dead letter: where the record stands that failed, and the group that failed on it. */
+/** Identifies a dead letter by the position of the failed record and the group that failed to store it. */
 export interface DeadLetterIdentity extends LogPosition {
-  /** The consumer group; "" for a record of the dead-letter topic that is no dead letter of Weir's. */
+  /** The consumer group; "" for a foreign record in the dead-letter topic. */
   readonly group: string;
 }
 
 /**
- * The resource name of a dead letter: `deadLetters/{group}:{topic}:{partition}:{offset}`, group and topic percent-encoded
- * as in the name of an event.
+ * Returns the resource name `deadLetters/{group}:{topic}:{partition}:{offset}`, with the group and topic
+ * percent-encoded as in event names.
  */
 export function formatDeadLetterName({ group, topic, partition, offset }: DeadLetterIdentity): string {
   const parts = [percentEncode(group, UNRESERVED), percentEncode(topic, UNRESERVED), partition, offset];
   return `deadLetters/${parts.join(":")}`;
 }
 
-/** What a resource name identifies. Refused with INVALID_NAME, field "name". */
+/** Parses a resource name, or returns an INVALID_NAME violation on the field "name". */
 export function parseDeadLetterName(name: string): Result<DeadLetterIdentity> {
   const parts = name.startsWith("deadLetters/") ? name.slice("deadLetters/".length).split(":", 5) : [];
   const [group, topic] = parts.slice(0, 2).map((part) => {
     const text = consistsOf(part, ENCODED) ? percentDecode(part) : undefined;
-    // PostgreSQL has no text with a NUL, and no name has one either.
+    // PostgreSQL text cannot contain NUL, so no name has one.
     return text?.includes("\0") === true ? undefined : text;
   });
   const [partition, offset] = parts
@@ -46,7 +46,7 @@ export function parseDeadLetterName(name: string): Result<DeadLetterIdentity> {
     return reject(
       "name",
       "INVALID_NAME",
-      "A dead letter's name is deadLetters/{group}:{topic}:{partition}:{offset}, as ListDeadLetters gives it.",
+      "A dead letter's name must have the form deadLetters/{group}:{topic}:{partition}:{offset}, as returned by ListDeadLetters.",
     );
   }
   return { ok: true, value: { group, topic, partition: Number(partition), offset } };

@@ -8,27 +8,27 @@ import { type Result } from "../reason.ts";
 import { timestampFrom, toMicrosWithin } from "../encoding/timestamp.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 
-/** How often a record has been replayed out of the dead-letter topic, a decimal number in a header of the record. */
+/** The header that holds, in decimal, how many times a record has been replayed. */
 export const REPLAY_ATTEMPT = "weir-replay-attempt";
-/** The header that names the dead letter which a record was replayed from. */
+/** The header that names the dead letter a record was replayed from. */
 export const REPLAY_OF = "weir-replay-of";
 
-/** How often a record is replayed at most: what has failed four times is for a person. */
+/** The maximum number of replays. A record that has failed four times needs an operator. */
 export const REPLAY_BUDGET = 3;
 
-/** What the index knows of the record of a dead letter. */
+/** What the dead-letter index stores about the failed record. */
 export interface IndexedRecord {
-  /** Its own timestamp, in microseconds since 1970, brought into the range of times. */
+  /** The record's timestamp in microseconds since 1970, clamped to the supported range. */
   readonly recordTime: bigint;
-  /** Bytes of its value; undefined where it has none. */
+  /** The size of its value in bytes; undefined if it has no value. */
   readonly valueSize: number | undefined;
   /** The first bytes of its value. */
   readonly preview: Uint8Array;
 }
 
 /**
- * Whether a letter holds the record that the index knows. Whoever may write to the dead-letter topic can write a letter of
- * any name; it agrees with the row that a worker wrote by the record's time, size and first bytes.
+ * Whether a dead letter matches its index row in timestamp, size and first bytes. Anyone with write access to the
+ * dead-letter topic can forge a dead letter under any name, but only workers write the index.
  */
 export function matchesIndexedRecord({ value, timestamp }: DeadLetter, known: IndexedRecord): boolean {
   return (
@@ -38,59 +38,59 @@ export function matchesIndexedRecord({ value, timestamp }: DeadLetter, known: In
   );
 }
 
-/** A loop, which costs a tenth of `every`. */
+/** A plain loop, because `every` is much slower here. */
 function beginsWith(bytes: Uint8Array | null, start: Uint8Array): boolean {
   for (let at = 0; at < start.length; at += 1) if (bytes?.[at] !== start[at]) return false;
   return true;
 }
 
-/** A dead letter that is to be replayed, as the index has it. */
+/** The index row of a dead letter that was selected for replay. */
 export interface ReplayCandidate extends DeadLetterIdentity, IndexedRecord {
-  /** Which replay of the record it was: 0 as it first came. */
+  /** The replay attempt that failed; 0 for the original record. */
   readonly attempt: number;
-  /** How often this letter has been replayed. */
+  /** How many times this dead letter has been replayed. */
   readonly replays: number;
 }
 
-/** What this installation owns, and may therefore write to. */
+/** The group and topic that this installation owns. Replays are published only there. */
 export interface ReplayOwner {
   readonly group: string;
-  /** The topic of the group's records. */
+  /** The topic that the group consumes. */
   readonly topic: string;
   readonly partitions: number;
-  /** The largest record batch that the topic takes, in bytes. */
+  /** The topic's size limit for a record batch, in bytes. */
   readonly maxMessageBytes: number;
 }
 
-/** What can be done with a candidate. */
+/** The planned action for a candidate. */
 export type ReplayPlan =
-  /** `attempt`: which replay of the record it is, from 1 on. */
+  /** `attempt` numbers the replays of the record, starting at 1. */
   | { readonly action: "REPLAY"; readonly attempt: number }
   | {
       readonly action: "UNDECODABLE" | "FOREIGN_TOPIC" | "BUDGET_EXHAUSTED" | "TOO_LARGE";
-      /** For a person. */
+      /** A human-readable explanation. */
       readonly why: string;
     };
 
-/** What can be said without the letter: undefined where that has to be read first. */
+/** Plans from the index row alone. Returns undefined if the dead letter has to be read first. */
 export function planByIndex(candidate: ReplayCandidate, owner: ReplayOwner): ReplayPlan | undefined {
   const { group, topic } = candidate;
   if (group === "") {
-    const why = "It is a record of the dead-letter topic that is no dead letter of Weir's.";
+    const why = "It is a record in the dead-letter topic that is not a Weir dead letter.";
     return { action: "UNDECODABLE", why };
   }
   if (group !== owner.group || topic !== owner.topic) return foreign(group, topic, owner);
   const attempt = nextAttempt(candidate);
   if (attempt > REPLAY_BUDGET) {
-    const why = `The record has been replayed ${attempt - 1} times, and ${REPLAY_BUDGET} is the most.`;
+    const why = `The record has been replayed ${attempt - 1} times; the limit is ${REPLAY_BUDGET}.`;
     return { action: "BUDGET_EXHAUSTED", why };
   }
   return undefined;
 }
 
 /**
- * What can be done with a candidate whose letter was read: undefined where the topic has it no longer. What the letter
- * says of its origin must be what the index says: nothing is ever published to where a record of the topic alone says.
+ * Plans a replay after reading the dead letter; `letter` is undefined if it is no longer in the topic. Its origin must
+ * match the index, so that a forged record cannot choose where a replay is published.
  */
 export function planReplay(
   candidate: ReplayCandidate,
@@ -100,25 +100,28 @@ export function planReplay(
   const known = planByIndex(candidate, owner);
   if (known !== undefined) return known;
   if (letter === undefined) {
-    return { action: "UNDECODABLE", why: "The dead-letter topic has the letter no longer." };
+    return { action: "UNDECODABLE", why: "The dead letter is no longer in the dead-letter topic." };
   }
   if (!letter.ok) {
-    return { action: "UNDECODABLE", why: `The letter cannot be read: ${letter.violations[0].description}` };
+    return {
+      action: "UNDECODABLE",
+      why: `The dead letter cannot be decoded: ${letter.violations[0].description}`,
+    };
   }
   const { group, position } = letter.value;
   if (group !== owner.group || position.topic !== owner.topic) return foreign(group, position.topic, owner);
   if (position.partition !== candidate.partition || position.offset !== candidate.offset) {
-    const why = `The letter is that of another record: ${formatDeadLetterName({ group, ...position })}.`;
+    const why = `The dead letter belongs to a different record: ${formatDeadLetterName({ group, ...position })}.`;
     return { action: "UNDECODABLE", why };
   }
   if (!matchesIndexedRecord(letter.value, candidate)) {
-    const why = "What the dead-letter topic has under its name is not the record that the index knows.";
+    const why = "The record under this name in the dead-letter topic does not match the index.";
     return { action: "UNDECODABLE", why };
   }
   const attempt = nextAttempt(candidate);
   const size = recordSize(toReplayRecord(letter.value, attempt, owner)) + BATCH_OVERHEAD;
   if (size > owner.maxMessageBytes) {
-    const why = `With the headers of a replay the record takes ${size} bytes, and topic ${owner.topic} takes ${owner.maxMessageBytes}.`;
+    const why = `With replay headers the record is ${size} bytes, but the limit of topic ${owner.topic} is ${owner.maxMessageBytes}.`;
     return { action: "TOO_LARGE", why };
   }
   return { action: "REPLAY", attempt };
@@ -130,14 +133,14 @@ function nextAttempt({ attempt, replays }: ReplayCandidate): number {
 
 function foreign(group: string, topic: string, owner: ReplayOwner): ReplayPlan {
   const why =
-    `The record is of topic ${topic} and group ${group}; this server replays to ${owner.topic} alone, ` +
-    `what ${owner.group} failed on.`;
+    `The record is from topic ${topic} and group ${group}. This server replays only dead letters ` +
+    `from topic ${owner.topic} and group ${owner.group}.`;
   return { action: "FOREIGN_TOPIC", why };
 }
 
 /**
- * Steps in the order of replaying their letters: as they are given, but those of one partition in the order of the log. For
- * they were set aside in another: of a batch what cannot be read before what cannot be stored.
+ * Reorders steps so that each partition's records are in offset order, keeping the interleaving of partitions. Time
+ * order is not enough: within a batch, undecodable records are dead-lettered before those that PostgreSQL rejects.
  */
 export function inReplayOrder<T extends { readonly letter: DeadLetterIdentity }>(steps: readonly T[]): T[] {
   const keyOf = ({ letter: { topic, partition } }: T): string => `${topic}/${partition}`;
@@ -155,10 +158,9 @@ export interface ReplayRecord {
 }
 
 /**
- * The record of a letter, to be published again: its key, value and headers as they came, with the headers of this
- * replay in place of those of an earlier one, and with its accept time where only its timestamp tells that: a replay may get
- * another timestamp, and an event without a time would be another event then. It goes to the partition of its key; without a
- * key to the one it was on.
+ * Builds the record to republish: the original key, value and headers, with new replay headers. If it has no
+ * accept-time header, one is added from its original timestamp; otherwise an event without a time would get a new
+ * identity from the replay's timestamp. The partition is chosen by key, or is the original one if there is no key.
  */
 export function toReplayRecord(letter: DeadLetter, attempt: number, owner: ReplayOwner): ReplayRecord {
   const { group, position, key, value, headers, timestamp } = letter;
@@ -168,7 +170,7 @@ export function toReplayRecord(letter: DeadLetter, attempt: number, owner: Repla
     key,
     value,
     headers: [
-      // The first of a name counts, so it comes before one that cannot be read.
+      // The first header with a name wins, so this must precede an invalid one.
       ...(acceptTimeOf(headers) === undefined ? [acceptTimeHeader(timestamp)] : []),
       ...own,
       [REPLAY_ATTEMPT, encodeUtf8(String(attempt))],

@@ -8,25 +8,25 @@ import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from 
 import { type Duplicate } from "./duplicates.ts";
 import { type Tx } from "../db/tx.ts";
 
-/** A record that was set aside, for the index of the dead letters. */
+/** A dead-lettered record, as written to the dead-letter index. */
 export interface DeadLetteredRecord {
-  /** Where the record stands that failed. */
+  /** The position of the record that failed. */
   readonly position: LogPosition;
   readonly reason: DeadLetterReason;
-  /** What was wrong, for a person. */
+  /** A human-readable description of the problem. */
   readonly detail: string;
-  /** When it was set aside: the letter's own time, in milliseconds since 1970. */
+  /** When the record was dead-lettered, in milliseconds since 1970. */
   readonly time: number;
   /** The record's own timestamp, in milliseconds since 1970. */
   readonly recordTime: number;
-  /** Which replay of a record this was. */
+  /** The replay attempt that failed; 0 for the original record. */
   readonly attempt: number;
   readonly value: Uint8Array | null;
-  /** The event, where the record had one. */
+  /** The record's event, if it could be decoded. */
   readonly event: StoredEvent | undefined;
-  /** The subject of the sender's token, where the record names one. */
+  /** The subject of the sender's token, if the record has one. */
   readonly principal: string | undefined;
-  /** Where the letter stands in the dead-letter topic. */
+  /** The position of the dead letter in the dead-letter topic. */
   readonly letter: LogPosition;
 }
 
@@ -54,7 +54,7 @@ function limitedText(
   });
 }
 
-/** As {@link occurredAt}, but that PostgreSQL takes it whatever a record says of its acceptance. */
+/** Like {@link occurredAt}, but clamps the accept time to a range that PostgreSQL accepts. */
 function eventTime({ event, acceptTime }: StoredEvent): bigint {
   return event.time === undefined ? toMicrosWithin(acceptTime) : toMicros(event.time);
 }
@@ -81,8 +81,8 @@ const COLUMNS: readonly Column[] = [
   column("preview", "bytea", ({ value }) => value?.subarray(0, PREVIEW_BYTES)),
 ];
 
-// Of two letters with one key compaction keeps the later: the row points to that one, and is the first's in all else, unless
-// that is of another log, whose letter is gone with this one.
+// Compaction keeps the later of two dead letters with the same key, so on conflict the row points to the new one and
+// keeps its other columns. A row recorded before $2 belongs to a previous log and is replaced entirely.
 const INSERT_LETTERS = `
 insert into consumer.dead_letter as known (group_id, ${COLUMNS.map(({ name }) => `"${name}"`).join(", ")})
 select $1, * from unnest(${COLUMNS.map(({ type }, index) => `$${index + 3}::${type}[]`).join(", ")})
@@ -99,10 +99,9 @@ where known.recorded_at < $2 or (known.letter_topic, known.letter_partition, kno
   is distinct from (excluded.letter_topic, excluded.letter_partition, excluded.letter_offset)`;
 
 /**
- * Writes the index rows of a group's dead letters. A record that has one already keeps it: its letter was written twice
- * (a kill, or a rewind), and the row points to the later from then on. One from before `logSince`, as of a claim, is of a
- * record of another log at the same offset, and is replaced. None of them is refused by PostgreSQL: what it cannot hold is
- * replaced here, and stands whole in the letter.
+ * Writes index rows for a group's dead letters. If a record was dead-lettered twice (after a crash or a rewind), its
+ * existing row is pointed at the later copy. Rows older than `logSince` (see `Claim`) are replaced. Values are
+ * sanitised and truncated so that PostgreSQL cannot reject them; the dead letter itself keeps the originals.
  */
 export async function insertDeadLetters(
   tx: Tx,
@@ -125,8 +124,8 @@ set source = excluded.source, id = excluded.id, occurred_at = excluded.occurred_
 where known.recorded_at < $8`;
 
 /**
- * Writes a row for each repeat that is a record of its own; what is only read again is none, and has its row. A row from
- * before `logSince`, as of a claim, is of a record of another log, and is replaced.
+ * Records each duplicate. Redeliveries of the same record are left out, because their offset already has an event row.
+ * Rows older than `logSince` (see `Claim`) belong to a previous log and are replaced.
  */
 export async function insertDuplicates(
   tx: Tx,

@@ -3,33 +3,33 @@ import { type Database } from "../db/pool.ts";
 import { terminateStalledSessionsDuring } from "../consumers/stalled-sessions.ts";
 import { type Tx } from "../db/tx.ts";
 
-/** The right to write for one partition of a group, until another member takes the partition over. */
+/** The right to write a group's checkpoint for one partition, until another member takes the partition over. */
 export interface Claim {
   readonly group: string;
   readonly topic: string;
   readonly partition: number;
-  /** Raised by each take-over; a write under an older one is fenced. */
+  /** Incremented by each takeover. Writes under an older epoch are fenced. */
   readonly epoch: bigint;
-  /** Raised only by a restart of the group. */
+  /** Incremented only when the group is restarted. */
   readonly generation: bigint;
-  /** The offset to read next, as of the take-over or of a later batch; undefined where nothing was ever stored. */
+  /** The next offset to read, as of the takeover or the last batch; undefined if nothing was ever stored. */
   readonly nextOffset: bigint | undefined;
-  /** The highest nextOffset there ever was on this log. */
+  /** The highest `nextOffset` ever reached on this log. */
   readonly highWater: bigint | undefined;
-  /** Where the last skip of this log ends, as of the take-over; undefined without one. Skips stay when a checkpoint is cleared. */
+  /** The end of the last skip on this log, as of the takeover. Skips remain when a checkpoint is cleared. */
   readonly skippedTo?: bigint | undefined;
-  /** Which log its offsets are of, as of the take-over. undefined: not known yet; {@link REJECTED_LOG}: none that there is. */
+  /** The topic id that the offsets belong to; undefined if not known yet. See also {@link REJECTED_LOG}. */
   readonly logId: string | undefined;
-  /** Since when that log is read, as PostgreSQL writes a time: what was recorded before is of another one. */
+  /** When reading of this log began, as PostgreSQL timestamp text. Rows recorded earlier belong to a previous log. */
   readonly logSince: string;
-  /** Who took it. */
+  /** The worker that holds the claim. */
   readonly owner: string;
 }
 
-/** Stands for the log of a partition whose log was not the one that was read: no topic has this id. */
+/** The `logId` of a partition whose log was found not to match its checkpoint. No real topic has this id. */
 export const REJECTED_LOG = "";
 
-/** Whether a log is another one than that of which a checkpoint tells; unknown ids are taken for the same. */
+/** Whether a checkpoint belongs to a different log than the topic's current one. Unknown ids count as the same log. */
 export function isDifferentLog(logId: string | undefined, topicId: string | undefined): boolean {
   return logId === REJECTED_LOG || (logId !== undefined && topicId !== undefined && logId !== topicId);
 }
@@ -62,20 +62,23 @@ interface TakeOverRow {
   readonly skipped_to: string | null;
 }
 
-/** Another consumer group stores the topic in this database. The message says which one, and how to hand the topic over. */
+/**
+ * Another consumer group stores the topic in this database. The message names it and explains how to hand the topic
+ * over.
+ */
 export class OtherGroupError extends Error {
   override readonly name = "OtherGroupError";
 
   constructor(group: string, topic: string, other: string) {
     super(
-      `The consumer group ${other} stores ${topic} in this database, and a topic is stored by one group: ${group} stores nothing ` +
-        `of it. Where it is to take the topic over: npx weir consumers stop ${other}, then npx weir consumers clear-checkpoints ${other}`,
+      `The consumer group ${other} stores ${topic} in this database. Only one group can store a topic, so ${group} stores nothing. ` +
+        `To hand the topic over, run: npx weir consumers stop ${other}, then npx weir consumers clear-checkpoints ${other}`,
     );
   }
 }
 
-// The row is kept for what it knows of the log: which one is read, and since when. To set the generation begins an era of the sums by
-// hour, which is the new group's.
+// The row is reused because it records which log is read and since when. Setting the generation starts a new log
+// segment for the new group's rollups.
 const ADOPT_CLEARED = `
 with place as (
   select * from unnest($2::text[], $3::int4[]) as place (topic, partition)
@@ -88,10 +91,9 @@ select group_id, topic from consumer.checkpoint
 where group_id <> $1 and (topic, partition) in (table place) and (topic, partition) not in (table cleared) limit 1`;
 
 /**
- * Makes room for a group's checkpoints: one of another group that was cleared, and that nobody has taken over since, becomes the
- * group's own.
+ * Transfers to `group` the checkpoints of other groups that were cleared and have not been taken over since.
  *
- * @throws OtherGroupError where another group has a checkpoint there.
+ * @throws OtherGroupError if another group still has a checkpoint for one of the partitions.
  */
 export async function adoptClearedCheckpoints(
   db: Pick<Tx, "query">,
@@ -108,10 +110,10 @@ export async function adoptClearedCheckpoints(
 }
 
 /**
- * Takes a partition over for its new owner: from here on a former owner is fenced. Waits for a batch of the former
- * owner that is being committed, within the statement timeout; one that says nothing any more is given up after seconds.
+ * Takes a partition over, which fences its previous owner. If that owner is committing a batch, this waits for it, up
+ * to the statement timeout; a stalled session is terminated after a few seconds.
  *
- * @throws OtherGroupError where another group has a checkpoint of the partition; nothing has changed then.
+ * @throws OtherGroupError if another group has a checkpoint for the partition. Nothing is changed in that case.
  */
 export async function takeOver(
   db: Database,
@@ -156,8 +158,8 @@ async function insertClaim(
 }
 
 /**
- * Notes which log a claim's offsets are of, or that it is {@link REJECTED_LOG}, and answers the claim as it is then; undefined where
- * it is fenced. With the checkpoint cleared, another log than before is taken for what it is.
+ * Saves the topic id (or {@link REJECTED_LOG}) that the claim's offsets belong to. Returns the updated claim, or undefined
+ * if it is fenced. If the checkpoint was cleared, a different id starts a new log.
  */
 export async function setLogId(db: Database, claim: Claim, logId: string): Promise<Claim | undefined> {
   const { rows } = await db.pool.query<{ log_since: string }>({

@@ -5,12 +5,12 @@ import { encodeArray } from "../db/binary-format.ts";
 import { extensionsJson, occurredAt, chunkBySize } from "./event-values.ts";
 import { type Tx } from "../db/tx.ts";
 
-/** An event that was offered and whose key (source, id, occurred_at) had a row. */
+/** An event whose key (source, id, occurred_at) was already stored. */
 export interface Duplicate {
   readonly event: StoredEvent;
-  /** The row is of this very record: it was stored before, off the same log, and is only read again. */
+  /** The stored row came from this same record on the same log, so this is a redelivery. */
   readonly isSamePosition: boolean;
-  /** The payload or an attribute is not the row's: two events have one name. Never of the same record. */
+  /** The payload or an attribute differs from the stored row. Always false for a redelivery. */
   readonly differs: boolean;
 }
 
@@ -30,10 +30,10 @@ from unnest($1::text[], $2::text[], $3::timestamptz[], $4::text[], $5::text[], $
 ${JOIN}`;
 
 /**
- * Looks up what is there for events that were not written since their key has a row. What is read again is told by its
- * position alone; only a repeat from elsewhere is compared, in the database, so that its row's payload is not fetched. A
- * row that is gone meanwhile (retention) counts as one that did not differ. A row from before `logSince` is of another log:
- * what stands at its offsets now is another record, however alike.
+ * Compares events that were not inserted with the rows that hold their keys. A redelivery is recognised by its position
+ * alone. Other duplicates are compared inside the database, to avoid fetching payloads. A row that retention has
+ * removed in the meantime counts as identical. A row stored before `logSince` came from a previous log, so it is never
+ * a redelivery, even at the same offset.
  */
 export async function classifyDuplicates(
   tx: Tx,
@@ -106,7 +106,7 @@ function keysOf(events: readonly StoredEvent[]): Buffer[] {
   ];
 }
 
-/** The key has microseconds alone; and one instant can be written in several ways, which is no difference. */
+/** The key has only microsecond precision, so compare nanoseconds too. Different spellings of one instant are equal. */
 function isSameInstant(time: StoredEvent["event"]["time"], rowText: string | null): boolean {
   const row = rowText === null ? undefined : parseTimestamp(rowText);
   return time?.seconds === row?.seconds && time?.nanos === row?.nanos;

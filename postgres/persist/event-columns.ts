@@ -9,7 +9,10 @@ import { encodeCopy, type RowWriter } from "../db/copy-format.ts";
 import { extensionsJson, millisToMicros, occurredAt } from "./event-values.ts";
 import { shapeOf } from "../search/planner/shape.ts";
 
-/** An event with what is made of its payload, which is parsed once for these, and not kept: parsed, a batch may take twenty times its size. */
+/**
+ * An event with the values derived from its payload. The parsed payload is not kept: it can take twenty times the
+ * memory.
+ */
 interface Row extends StoredEvent {
   readonly terms: readonly number[];
   readonly form: string | undefined;
@@ -25,10 +28,12 @@ function toRow(stored: StoredEvent): Row {
   return { ...stored, terms: termsOf(event, payload), form, shape: shapeOf(event, payload) };
 }
 
-/** How a column of events.event is filled, by either way of inserting. */
+/** How a column of events.event is encoded, for both COPY and INSERT. */
 interface Column {
   readonly name: string;
-  /** Of the elements of the array that `encode` makes, and the column's own type where they are the text of it. */
+  /**
+   * The element type of the array that `encode` returns. If it differs from the column's type, `cast` names the latter.
+   */
   readonly type: ElementType;
   readonly cast?: string;
   encode(rows: readonly Row[]): Buffer;
@@ -89,7 +94,7 @@ const COLUMNS: readonly Column[] = [
   text("principal", ({ principal }) => principal),
   text("trace_parent", ({ traceParent }) => traceParent),
   text("trace_state", ({ traceState }) => traceState),
-  // unnest cannot take an array of arrays of different lengths, so there they are text.
+  // unnest cannot take arrays of different lengths, so INSERT passes each array as text.
   column(
     "tags",
     "text",
@@ -134,12 +139,12 @@ const COLUMNS: readonly Column[] = [
 
 const NAMES = COLUMNS.map(({ name }) => `"${name}"`).join(", ");
 
-/** Inserts rows that are all new; any key that has a row fails it (23505). Its data are {@link encodeRows}. */
+/** Inserts rows encoded by {@link encodeRows}. Fails with a unique violation (23505) if any key exists. */
 export const COPY_EVENTS: string = `copy events.event (${NAMES}) from stdin with (format binary)`;
 
 /**
- * Inserts what is new and answers the positions of that. Its parameters are {@link encodeColumns}. unnest keeps the order of
- * the arrays, so of two events with one key the earlier is stored.
+ * Inserts the new events and returns their positions. Its parameters come from {@link encodeColumns}. unnest preserves
+ * order, so the first of two events with the same key is stored.
  */
 export const INSERT_EVENTS: string = `
 insert into events.event (${NAMES})
@@ -148,7 +153,7 @@ from unnest(${COLUMNS.map(({ type }, index) => `$${index + 1}::${type}[]`).join(
 on conflict (occurred_at, source, id) do nothing
 returning topic, partition, "offset"`;
 
-/** Events as the data of {@link COPY_EVENTS}. */
+/** Encodes events as the data of {@link COPY_EVENTS}. */
 export function encodeRows(events: readonly StoredEvent[]): Buffer {
   return encodeCopy(COLUMNS.length, events, (writer, stored) => {
     const row = toRow(stored);
@@ -156,7 +161,7 @@ export function encodeRows(events: readonly StoredEvent[]): Buffer {
   });
 }
 
-/** Events as the parameters of {@link INSERT_EVENTS}. */
+/** Encodes events as the parameters of {@link INSERT_EVENTS}. */
 export function encodeColumns(events: readonly StoredEvent[]): Buffer[] {
   const rows = events.map(toRow);
   return COLUMNS.map((each) => each.encode(rows));

@@ -1,13 +1,13 @@
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 import { toMicros } from "#core/encoding/timestamp.ts";
 
-/** What one statement carries at most, unless a single event is larger: it bounds the memory on either side. */
+/** The payload limit for one statement, unless a single event is larger. It limits memory on both sides. */
 const STATEMENT_BYTES = 4 * 1024 * 1024;
 
 /**
- * The value of the column occurred_at, in microseconds since 1970: the event's time, cut to the microsecond. An event
- * without a time (a foreign record; ingest demands one) has its accept time instead, which is the record's own: so a
- * redelivery of the record meets its own row, and another record is another event.
+ * The value of occurred_at: the event's time, truncated to microseconds since 1970. An event without a time (only other
+ * producers can write one) uses its record's accept time, so a redelivery gets the same key and a different record gets
+ * a different one.
  */
 export function occurredAt(stored: {
   readonly event: Pick<CloudEvent, "time">;
@@ -16,7 +16,7 @@ export function occurredAt(stored: {
   return stored.event.time === undefined ? millisToMicros(stored.acceptTime) : toMicros(stored.event.time);
 }
 
-/** Cuts a list into parts of what one statement carries at most. */
+/** Splits events into chunks that each fit in one statement. */
 export function* chunkBySize(events: readonly StoredEvent[]): Generator<readonly StoredEvent[]> {
   let [start, bytes] = [0, 0];
   for (const [index, { event }] of events.entries()) {
@@ -35,7 +35,7 @@ export function extensionsJson({ extensions }: Pick<CloudEvent, "extensions">): 
   return JSON.stringify(Object.fromEntries(extensions));
 }
 
-/** Milliseconds as microseconds. */
+/** Converts milliseconds to microseconds. */
 export function millisToMicros(millis: number): bigint {
   return BigInt(millis) * 1_000n;
 }

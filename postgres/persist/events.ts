@@ -8,16 +8,16 @@ import { type Tx } from "../db/tx.ts";
 
 export { occurredAt } from "./event-values.ts";
 
-/** What became of events that were offered: each is in one of the two, in the order given. */
+/** The outcome of an insert. Each event is in exactly one of the lists, in the order given. */
 export interface Inserted {
   readonly written: readonly StoredEvent[];
-  /** Those whose key has a row from before, or from an event earlier in the same list. */
+  /** Events whose key was already stored, or appeared earlier in the same list. */
   readonly repeated: readonly Duplicate[];
 }
 
-/** What is worked out of events before their transaction begins, so that it does not hold a connection and locks meanwhile. */
+/** Events encoded before their transaction starts, so that encoding does not hold a connection or locks. */
 export interface EncodedEvents {
-  /** The rows of the first part; there is seldom another, and its bytes need not be held for so long. */
+  /** The COPY data of the first chunk. Further chunks are rare, and are encoded on demand to save memory. */
   readonly first: Buffer;
 }
 
@@ -68,7 +68,7 @@ export async function insertEvents(tx: Tx, events: readonly StoredEvent[]): Prom
   return { written, repeated: await classifyDuplicates(tx, notInserted(events, written), "-infinity") };
 }
 
-/** Inserts events of which none is there; false where a key repeats, among them or with a row: then nothing was written. */
+/** Inserts all events with COPY. Returns false, with nothing written, if any key is a duplicate. */
 async function copyEvents(
   tx: Tx,
   events: readonly StoredEvent[],

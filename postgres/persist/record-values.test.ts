@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { truncateText } from "./record-values.ts";
 
-test("a text within the bound stays, and a longer one is cut at a character and is longer than the bound", () => {
+test("keeps text within the limit, and truncates longer text at a character boundary", () => {
   expect(truncateText("é".repeat(5), 10)).toBe("é".repeat(5));
   expect(truncateText("é".repeat(6), 11)).toBe(`${"é".repeat(5)}…`);
   expect(truncateText("😀".repeat(3), 11)).toBe("😀😀…");

@@ -1,13 +1,13 @@
 import { utf8Length } from "#core/encoding/utf8.ts";
 
-// Values of records that others may have written: whatever they are, no column here refuses them.
+// Records can come from any producer. These limits and helpers make their values safe for PostgreSQL columns.
 
-/** The most bytes of a key or a value that an index keeps of it. */
+/** How many bytes of a record's key or value the dead-letter index keeps. */
 export const PREVIEW_BYTES = 512;
 
 /**
- * The most bytes of UTF-8 that the index of the dead letters keeps of a text: of a name what Weir takes in unless it is
- * configured otherwise, so that nothing is cut of what came by Weir.
+ * How many UTF-8 bytes of each text the dead-letter index keeps. The attribute limits equal the default ingest limits,
+ * so attributes that came through Weir are not truncated.
  */
 export const DEAD_LETTER_TEXT_BYTES = {
   source: 1_024,
@@ -19,8 +19,8 @@ export const DEAD_LETTER_TEXT_BYTES = {
 } as const;
 
 /**
- * The text as it is, or, where it has more bytes, its first ones and "…". What was cut is thus longer than what was not,
- * and equals no text within the bound.
+ * Truncates text to `maxBytes` at a character boundary and appends "…". A truncated text is longer than the limit, so
+ * it never equals one that was not truncated.
  */
 export function truncateText(text: string, maxBytes: number): string {
   if (utf8Length(text) <= maxBytes) return text;
@@ -34,7 +34,7 @@ export function truncateText(text: string, maxBytes: number): string {
   return `${text.slice(0, end)}…`;
 }
 
-/** PostgreSQL's text has no NUL. */
+/** PostgreSQL text cannot contain NUL. */
 export function replaceNul(text: string): string {
   return text.replaceAll("\0", "\uFFFD");
 }

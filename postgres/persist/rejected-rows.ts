@@ -7,11 +7,10 @@ import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
 /**
- * Which events PostgreSQL refuses for their own sake, each with its error: those of which an insert alone fails as "data".
- * Tries them in one transaction that leaves nothing behind. Of a copy PostgreSQL says which row it refuses, so that what
- * stands before is not tried again; where it does not say, by halves. The signal ends it between two statements.
+ * Finds the events that PostgreSQL rejects with a data error, by trial inserts that are rolled back. When a COPY error
+ * names the failing row, the search jumps to it; otherwise it bisects. The signal is checked between statements.
  *
- * @throws what PostgreSQL or the connection said otherwise.
+ * @throws any other PostgreSQL or connection error.
  */
 export async function findRejected(
   db: Database,
@@ -21,7 +20,8 @@ export async function findRejected(
   const rejected = new Map<StoredEvent, Error>();
   await transaction(db, async (tx) => {
     await tx.query({ text: "savepoint nothing" });
-    // As many are tried as were good in a row before, twice: a few where all are refused, all where hardly any is.
+    // Each trial is twice as long as the current streak of accepted events: short if most are rejected, long if few
+    // are.
     let [next, size, streak] = [0, events.length, 0];
     while (next < events.length) {
       signal.throwIfAborted();
@@ -45,7 +45,7 @@ export async function findRejected(
   return rejected;
 }
 
-/** Inserts events; answers why they were refused, and then none of them is there. */
+/** Inserts events. On a data error, inserts none of them and returns the error. */
 async function tryInsert(tx: Tx, events: readonly StoredEvent[]): Promise<Error | undefined> {
   await tx.query({ text: "savepoint tried" });
   try {
@@ -54,15 +54,16 @@ async function tryInsert(tx: Tx, events: readonly StoredEvent[]): Promise<Error 
     return undefined;
   } catch (error) {
     if (classify(error) !== "data" || !(error instanceof Error)) throw error;
-    // Of the outer savepoints of this name the innermost counts.
+    // Rolling back keeps the savepoint, so release it too.
     await tx.query({ text: "rollback to savepoint tried; release savepoint tried" });
     return error;
   }
 }
 
 /**
- * The row at which a COPY failed, counted from 0; undefined where PostgreSQL names none, or in another language. It is a hint:
- * rows before it that go to another month may not have met its indexes yet. Whoever inserts the rest finds those.
+ * The zero-based row at which a COPY failed; undefined if the error names no row or is not in English. This is only a
+ * hint: earlier rows bound for another table partition may not have been indexed yet, and can still fail in a later
+ * insert.
  */
 function failedCopyRow(error: Error): number | undefined {
   const where = "where" in error ? /^COPY [^,]+, line (\d+)/m.exec(String(error.where)) : null;

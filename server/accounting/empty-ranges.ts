@@ -8,24 +8,24 @@ import {
 } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
-/** What looking at the log itself changes in the accounts of a stretch. */
+/** The accounting of an offset range after its skips were checked against Kafka. */
 export interface Checked {
   readonly unaccounted: bigint;
   readonly unaccountedRanges: OffsetRange[];
   readonly contradictedRanges: OffsetRange[];
-  /** Offsets without a record, by the books, that were not looked at on the log: there are too many. */
+  /** Offsets recorded as having no record that were not checked, because there are too many. */
   readonly unchecked: bigint;
 }
 
-/** Of one partition: how many ranges are looked at, and how many fetches that may take in all. */
+/** Limits per partition. */
 const MAX_CHECKED_RANGES = 200;
 const MAX_FETCHES = 500;
-/** A fetch brings at least one record batch whole, which is all that is asked for. */
+/** Small, because a fetch always returns at least one whole record batch, which is enough. */
 const FETCH_BYTES = 65_536;
 
 /**
- * Holds what was passed as "no record" against the log: where it has one there all the same, and nothing else accounts for
- * that, the offset is unaccounted for. Looks at all ranges, or at some from everywhere where they are too many.
+ * Checks ranges that were skipped as "no record" against Kafka. An offset that does have a record, and that nothing
+ * else accounts for, is unaccounted. If there are too many ranges, it checks a sample spread over the partition.
  */
 export async function checkEmpty(
   { database, admin }: { readonly database: Database; readonly admin: Pick<Admin, "readFrom"> },
@@ -44,7 +44,7 @@ export async function checkEmpty(
       fetches += 1;
       const fetched = await admin.readFrom(range, at, FETCH_BYTES);
       for (const { offset } of fetched?.records ?? []) if (offset < to) found.push(offset);
-      // Nothing of the log is left from there on.
+      // No progress means that the log has no more records.
       at = fetched === undefined || fetched.next <= at ? to : fetched.next;
     }
     checked += (at < to ? at : to) - from;
@@ -63,7 +63,7 @@ export async function checkEmpty(
   };
 }
 
-/** Offsets in their order as ranges. */
+/** Merges sorted offsets into ranges. */
 function asRanges(offsets: readonly bigint[]): OffsetRange[] {
   const ranges: OffsetRange[] = [];
   for (const offset of offsets) {

@@ -10,9 +10,9 @@ import { toReadError } from "../rpc/read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
 import { checkEmpty } from "./empty-ranges.ts";
 
-/** What AccountingService needs. */
+/** Options for {@link createAccountingService}. */
 export interface AccountingServiceOptions {
-  /** For reading alone, with a bound on every statement. */
+  /** A read-only pool with a statement timeout. */
   readonly database: Database;
   readonly schema: Pick<SchemaWatch, "behind">;
   readonly admin: Pick<Admin, "logRanges" | "readFrom">;
@@ -21,10 +21,10 @@ export interface AccountingServiceOptions {
   readonly topic: string;
 }
 
-/** An audit keeps a connection busy, and one says what another would. */
+/** Each audit occupies a connection, and concurrent audits return the same result. */
 const MAX_AUDITS = 2;
 
-/** weir.admin.v1.AccountingService: the log against the store. */
+/** Implements weir.admin.v1.AccountingService, which compares the Kafka log with the database. */
 export function createAccountingService(
   options: AccountingServiceOptions,
 ): ServiceImpl<typeof AccountingService> {
@@ -48,7 +48,7 @@ async function* auditLog(
   { database, admin, group, topic }: AccountingServiceOptions,
   signal: AbortSignal,
 ): AsyncGenerator<MessageInitShape<typeof AuditLogResponseSchema>> {
-  // First how far the group has come: what is below that was on the log by then.
+  // Read the group's progress first, so that it cannot be ahead of the log end offsets.
   const passed = await readConsumedPartitions(database, { group, topic });
   const log = await admin.logRanges(topic);
   for (const [partition, { start, end, topicId }] of [...log].toSorted(([a], [b]) => a - b)) {
@@ -59,7 +59,7 @@ async function* auditLog(
       continue;
     }
     const { highWater, logSince } = known;
-    // Beyond its end nothing of this log was passed.
+    // If the log was truncated, audit only up to its end.
     const to = highWater < end ? highWater : end;
     const range = { group, topic, partition, from: start, to, logSince };
     const accounts = await accountFor(database, range, signal);
@@ -72,7 +72,7 @@ function capacityReached(): ConnectError {
   return toConnectError({
     code: Code.Unavailable,
     reason: "STREAM_CAPACITY",
-    message: `${MAX_AUDITS} audits run on this server, and no more may. Try again once one has ended.`,
+    message: `This server is already running ${MAX_AUDITS} audits, which is the limit. Retry when one has finished.`,
     metadata: { limit: String(MAX_AUDITS) },
     retryAfterMs: 10_000,
   });
@@ -84,7 +84,7 @@ function toAuditError(error: unknown, behind: string | undefined): unknown {
     {
       code: Code.Unavailable,
       reason: "KAFKA_UNAVAILABLE",
-      message: "Kafka cannot be reached at the moment, so the log's ends are not known. Try again.",
+      message: "Kafka is unavailable, so the log's offsets cannot be read. Retry later.",
       retryAfterMs: 1_000,
     },
     error,

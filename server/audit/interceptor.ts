@@ -25,20 +25,22 @@ import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { methodName } from "../rpc/call.ts";
 import { type Scope } from "../auth/scopes.ts";
 
-/** What the handler of a method that writes tells the audit. */
+/** What the handler of an audited method adds to its audit entry. */
 export interface AuditNote {
   /** The resource name of the call's entry. */
   readonly entry: string;
-  /** What was done, in counts and names; never a payload. Told as soon as it is known, for the call may fail. */
+  /**
+   * What was done, as counts and names, never a payload. Set it as early as possible, because the call may still fail.
+   */
   outcome?: Readonly<Record<string, unknown>>;
-  /** Why it was not done whole, where the call is answered all the same. */
+  /** Why the work is incomplete, if the call still returns a response. */
   result?: Reason;
 }
 
-/** Where a handler notes what it did. Handlers of the scope admin.write alone have one. */
+/** The context key of the call's {@link AuditNote}. Set only for methods with the scope admin.write. */
 export const auditKey: ContextKey<AuditNote | undefined> = createContextKey<AuditNote | undefined>(undefined);
 
-/** What the audit needs. */
+/** Options for {@link auditWrites}. */
 export interface AuditOptions {
   readonly database: Database;
   readonly log: Logger;
@@ -51,15 +53,16 @@ const SHOWN_CHARACTERS = 4 * 1024;
 type Handler = (request: Message, context: HandlerContext) => unknown;
 
 /**
- * A router that writes an audit entry for every call of a method whose scope is admin.write, whatever its handler does:
- * before the handler is called, without which it is not, and again with its result. `dry_run` of the request is true unless
- * it is false, where it has one; `name`, or the one of `names`, is the resource.
+ * Wraps a router so that every call to an admin.write method gets an audit entry. The entry is written before the
+ * handler runs and is updated with the result. If it cannot be written, the handler does not run. A request's `dry_run`
+ * field defaults to true. The entry's resource is the request's `name`, or `names` if that has a single element.
  */
 export function auditWrites(router: ConnectRouter, options: AuditOptions): ConnectRouter {
   return {
     handlers: router.handlers,
     rpc(method, ...rest: readonly unknown[]) {
-      if (isAudited(method)) throw new Error("Register methods of the scope admin.write by their service.");
+      if (isAudited(method))
+        throw new Error("Register admin.write methods with router.service(), so that they are audited.");
       (router.rpc as (...args: readonly unknown[]) => unknown)(method, ...rest);
       return this;
     },
@@ -67,7 +70,7 @@ export function auditWrites(router: ConnectRouter, options: AuditOptions): Conne
       const handlers = implementation as Readonly<Record<string, Handler>>;
       const audited = service.methods.filter(isAudited).map((method) => {
         if (method.methodKind !== "unary")
-          throw new Error(`${methodName(method)} streams: no audit knows how.`);
+          throw new Error(`${methodName(method)} is a streaming method, which cannot be audited.`);
         const { localName } = method;
         const handler = handlers[localName];
         return [localName, handler && audit(method, handler.bind(implementation), options)] as const;
@@ -104,7 +107,7 @@ function audit(method: DescMethod, handler: Handler, { database, log }: AuditOpt
     context.values.set(auditKey, note);
     let result = "OK";
     try {
-      // Who waits no longer for the answer is not to be surprised later.
+      // Do not make a change after the caller has stopped waiting for it.
       if (context.signal.aborted) throw abortErrorOf(context.signal);
       return await handler(request, context);
     } catch (error) {
@@ -114,7 +117,7 @@ function audit(method: DescMethod, handler: Handler, { database, log }: AuditOpt
     } finally {
       const outcome = note.outcome && { outcome: note.outcome };
       await endEntry(database, id, note.result ?? result, outcome ?? {}).catch((error: unknown) =>
-        log.error("What became of an audited call could not be written: its entry stays STARTED", {
+        log.error("Could not save the result of an audited call; its entry remains STARTED", {
           entry: String(id),
           method: entry.method,
           result: note.result ?? result,
@@ -126,7 +129,7 @@ function audit(method: DescMethod, handler: Handler, { database, log }: AuditOpt
   };
 }
 
-/** What the fields of a request say, by the names that they have in every admin service. */
+/** Extracts the audit fields from a request, using the field names that all admin services share. */
 function describe(
   method: DescMethod,
   request: Message,
@@ -150,7 +153,8 @@ function toReadable(method: DescMethod, request: Message): JsonValue {
   try {
     return toJson(method.input, request);
   } catch {
-    // A time or a duration that is none has no JSON of protobuf's: its handler refuses it, and the entry has its numbers.
+    // An invalid timestamp or duration has no protobuf JSON form. The handler will reject it, so record its raw
+    // numbers.
     const text = JSON.stringify(request, (key, value: unknown) => {
       if (key.startsWith("$")) return undefined;
       return typeof value === "bigint" ? String(value) : value;
@@ -164,8 +168,7 @@ function entryNotWritten(cause: unknown): ConnectError {
     {
       code: Code.Unavailable,
       reason: "DATABASE_UNAVAILABLE",
-      message:
-        "The audit entry of this call cannot be written at the moment, so nothing was done. Try again.",
+      message: "The audit entry could not be written, so nothing was done. Retry later.",
       retryAfterMs: 1_000,
     },
     cause,

@@ -10,7 +10,7 @@ import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
-/** What AuditService needs. */
+/** Options for {@link createAuditService}. */
 export interface AuditServiceOptions {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
@@ -18,7 +18,7 @@ export interface AuditServiceOptions {
 
 const PAGE_QUERY: PageTokenQuery = { filter: "", order: "audit entries, id desc" };
 
-/** weir.admin.v1.AuditService over the entries that `auditWrites` makes. */
+/** Implements weir.admin.v1.AuditService, which lists the entries written by `auditWrites`. */
 export function createAuditService({
   database,
   withPermit,
@@ -30,7 +30,7 @@ export function createAuditService({
       const violations = [...size.violations, ...(after?.ok === false ? after.violations : [])];
       if (violations.length > 0 || after?.ok === false) throw toConnectError(failureOf(violations as never));
       const found = await withPermit(signal, () =>
-        // One more than asked for says whether there is a page after this one.
+        // The extra row shows whether there is a next page.
         listEntries(database, { before: after?.value.offset, limit: size.value + 1 }),
       );
       const entries = found.slice(0, size.value);

@@ -18,7 +18,7 @@ import { auditKey } from "../audit/interceptor.ts";
 import { readName } from "./request.ts";
 import { describeForeignMember } from "./restart-runner.ts";
 
-/** What ClearCheckpoints needs. */
+/** Options for {@link createClearCheckpoints}. */
 export interface ClearOptions {
   readonly database: Database;
   readonly admin: Pick<Admin, "committedOffsets" | "groupMembers" | "logRanges">;
@@ -26,7 +26,7 @@ export interface ClearOptions {
   readonly requireKnownGroup: (group: string) => Promise<void>;
 }
 
-/** ClearCheckpoints: only of a group that is stopped, and that nobody is in; a plan is refused for the same. */
+/** The ClearCheckpoints handler. The group must be stopped and have no members, even for a dry run. */
 export function createClearCheckpoints({ database, admin, withPermit, requireKnownGroup }: ClearOptions) {
   return (
     { name, dryRun }: ClearCheckpointsRequest,
@@ -75,7 +75,7 @@ export function createClearCheckpoints({ database, admin, withPermit, requireKno
   }
 
   async function readLogs(committed: Committed): Promise<Logs> {
-    // A topic that is gone has no offsets either.
+    // A deleted topic has no offsets, and asking for its ranges would fail.
     const existing = [...committed].filter(([, offsets]) => offsets.size > 0);
     return new Map(
       await Promise.all(existing.map(async ([topic]) => [topic, await admin.logRanges(topic)] as const)),
@@ -105,12 +105,12 @@ export function createClearCheckpoints({ database, admin, withPermit, requireKno
   }
 }
 
-/** Kafka's offsets of a group, by topic and partition. */
+/** A group's committed offsets in Kafka, by topic and partition. */
 type Committed = ReadonlyMap<string, ReadonlyMap<number, bigint>>;
-/** Of those topics. */
+/** Topic ids, by topic and partition. */
 type Logs = ReadonlyMap<string, ReadonlyMap<number, Pick<LogRange, "topicId">>>;
 
-/** @throws ConnectError OFFSETS_AHEAD where the group would pass over records that are not stored. */
+/** @throws ConnectError OFFSETS_AHEAD if resuming at Kafka's offsets would skip records that are not stored. */
 function requireNothingSkipped(
   group: string,
   held: readonly Checkpoint[],
@@ -118,7 +118,7 @@ function requireNothingSkipped(
   logs: Logs,
 ): void {
   const ahead = held.filter(({ topic, partition, nextOffset = 0n, logId }) => {
-    // Of another log the checkpoint says nothing about what Kafka's offset passes over.
+    // A checkpoint from a different log cannot be compared with Kafka's offset.
     const isSame = !isDifferentLog(logId, logs.get(topic)?.get(partition)?.topicId);
     return isSame && (committed.get(topic)?.get(partition) ?? 0n) > nextOffset;
   });
@@ -128,15 +128,15 @@ function requireNothingSkipped(
 function offsetsAhead(group: string, ahead: readonly Checkpoint[], committed: Committed): ConnectError {
   const details = ahead.map(({ topic, partition, nextOffset }) => {
     const offset = committed.get(topic)?.get(partition);
-    return `partition ${partition} of ${topic} is stored up to ${nextOffset}, and Kafka says ${offset}`;
+    return `partition ${partition} of ${topic} is stored up to ${nextOffset}, but Kafka's offset is ${offset}`;
   });
   const more = details.length > 3 ? `; and ${details.length - 3} more` : "";
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: "OFFSETS_AHEAD",
     message:
-      `Somebody has moved Kafka's offsets of ${formatConsumerName(group)} beyond what is stored: what lies between would be passed over. ` +
-      `Nothing was forgotten. RestartConsumer with stored puts them right. (${details.slice(0, 3).join("; ")}${more}.)`,
+      `The Kafka offsets of ${formatConsumerName(group)} are ahead of its checkpoints, so clearing them would skip records. ` +
+      `Nothing was cleared. Call RestartConsumer with the target "stored" to reset the offsets. (${details.slice(0, 3).join("; ")}${more}.)`,
   });
 }
 
@@ -144,6 +144,6 @@ function hasMembers(group: string, why: string): ConnectError {
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: "GROUP_HAS_MEMBERS",
-    message: `${formatConsumerName(group)} ${why}. Stop it with StopConsumer first; nothing was forgotten.`,
+    message: `${formatConsumerName(group)} ${why}. Stop it with StopConsumer first. Nothing was cleared.`,
   });
 }

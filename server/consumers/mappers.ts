@@ -20,7 +20,7 @@ import { type GroupSnapshot, type GroupLog } from "./snapshot.ts";
 import { distanceOf } from "./restart-plan.ts";
 import { describeForeignMember } from "./restart-runner.ts";
 
-/** What a group is to do, as the wire has it. */
+/** Maps a desired state to its protobuf enum. */
 export const DESIRED: Readonly<Record<Desired, DesiredState>> = {
   RUNNING: DesiredState.RUNNING,
   PAUSED: DesiredState.PAUSED,
@@ -45,19 +45,19 @@ const STEPS: Readonly<Record<Restart["step"], RestartStep>> = {
   COMPLETED: RestartStep.COMPLETED,
 };
 
-/** Where a member is at last when its group is to do this. */
+/** The state in which a member settles for each desired state. */
 const SETTLED: Readonly<Record<Desired, MemberState>> = {
   RUNNING: "RUNNING",
   PAUSED: "PAUSED",
   STOPPED: "STOPPED",
   RESTARTING: "STOPPED",
 };
-/** What goes before all else in how a group is. */
+/** Member states that determine the group's state, highest priority first. */
 const STATE_PRECEDENCE: readonly MemberState[] = ["PAUSING", "STOPPING", "STARTING", "FAILED"];
 
 /**
- * How a group is: as its living members where they agree, else as those that have to get there still; FAILED where one has failed and
- * none is on its way. undefined where none lives.
+ * A group's observed state: that of its live members if they agree, otherwise that of the members that have not settled
+ * yet. It is FAILED if a member has failed and none is in transition, and undefined if there is no live member.
  */
 export function observedState(
   members: readonly Pick<GroupMember, "gone" | "state">[],
@@ -72,8 +72,8 @@ export function observedState(
 }
 
 /**
- * Who is in a group by Kafka and no worker of Weir's. Kafka knows a worker that is joining before that knows its own id: until it
- * does, it is told by the client id that Weir's processes have.
+ * The members of the Kafka group that are not Weir workers. Kafka lists a joining worker before the worker knows its
+ * member id, so each starting worker accounts for one member with Weir's client id.
  */
 export function findForeignMembers<T extends Pick<JoinedMember, "id" | "clientId">>(
   joined: readonly T[],
@@ -86,7 +86,7 @@ export function findForeignMembers<T extends Pick<JoinedMember, "id" | "clientId
     .filter((each) => each.clientId !== clientId || joining-- <= 0);
 }
 
-/** The message of what is known of a group. */
+/** Converts a snapshot to its protobuf message. */
 export function toConsumerMessage(snapshot: GroupSnapshot): MessageInitShape<typeof ConsumerSchema> {
   const { group, control, members, restart, checkpoints, log, unknown } = snapshot;
   const { desired, changedBy, changedAt } = control;
@@ -122,7 +122,7 @@ function toMemberMessage(member: GroupMember): MessageInitShape<typeof ConsumerM
     state: STATES[state],
     gone,
     generation,
-    // What it said last is nobody's any more, or another's.
+    // The partitions that a dead worker last reported are no longer its own.
     partitions: gone ? [] : [...partitions],
     records,
     error,
@@ -185,7 +185,7 @@ function toRestartMessage(restart: Restart): MessageInitShape<typeof ConsumerRes
   };
 }
 
-/** The message of a partition's way to another offset. */
+/** Converts a seek to its protobuf message. */
 export function toSeekMessage(seek: Seek): MessageInitShape<typeof SeekSchema> {
   const { topic, partition, from, to, logStart, logEnd } = seek;
   return {

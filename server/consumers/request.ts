@@ -8,13 +8,13 @@ import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
 
 const MAX_WAIT_MS = 60_000;
 
-/** What the requests that change a group have in common. */
+/** The fields shared by requests that change a group. */
 export interface ControlRequest {
   readonly name: string;
   readonly wait?: { readonly seconds: bigint; readonly nanos: number } | undefined;
 }
 
-/** The group and the wait, in milliseconds, that a request names. */
+/** Validates a request and returns its group and its wait in milliseconds. */
 export function readControlRequest({ name, wait }: ControlRequest): {
   readonly group: string;
   readonly wait: number;
@@ -26,34 +26,35 @@ export function readControlRequest({ name, wait }: ControlRequest): {
   const reject = (description: string): number =>
     violations.push({ field: "wait", reason: "INVALID_REQUEST", description });
   if (millis < 0 || millis > MAX_WAIT_MS)
-    reject(`It is not possible to wait for ${millis / 1_000} s: give 0 to ${MAX_WAIT_MS / 1_000} s.`);
-  else if (nanos < 0 || nanos >= 1e9) reject(`It has ${nanos} nanos: give 0 to 999999999.`);
+    reject(`Cannot wait for ${millis / 1_000} s. Use 0 to ${MAX_WAIT_MS / 1_000} s.`);
+  else if (nanos < 0 || nanos >= 1e9) reject(`nanos is ${nanos}. Use 0 to 999999999.`);
   throwIfInvalid(violations);
   return { group: group.ok ? group.value : "", wait: millis };
 }
 
-/** The group that a resource name is of. */
+/** Validates a resource name and returns its group. */
 export function readName(name: string): string {
   return readControlRequest({ name }).group;
 }
 
-/** The error of a group that Weir does not know. */
+/** The error for an unknown group. */
 export function notFound(group: string): ConnectError {
   return toConnectError({
     code: Code.NotFound,
     reason: "CONSUMER_NOT_FOUND",
-    message: `Weir knows nothing of a consumer group ${quote(group)}: ListConsumers has those that there are.`,
+    message: `The consumer group ${quote(group)} was not found. Use ListConsumers to see the known groups.`,
   });
 }
 
 const REJECTIONS: Readonly<Record<GroupRejection, string>> = {
-  CONSUMER_STOPPED: "is stopped. StartConsumer starts it where it was, RestartConsumer elsewhere",
+  CONSUMER_STOPPED:
+    "is stopped. Use StartConsumer to continue at its current offsets, or RestartConsumer to choose others",
   RESTART_OPEN:
-    "is being restarted: GetConsumer tells how far that is. Wait for its end, or give it up with StopConsumer",
-  RESTART_ENDED: "is not being restarted any more",
+    "is being restarted. Follow the progress with GetConsumer, or abandon the restart with StopConsumer",
+  RESTART_ENDED: "is no longer being restarted",
 };
 
-/** The error of a command that a group does not take as it is. */
+/** The error for a command that is not allowed in the group's current state. */
 export function commandRejected(group: string, reason: GroupRejection): ConnectError {
   const name = formatConsumerName(group);
   return toConnectError({
@@ -64,7 +65,7 @@ export function commandRejected(group: string, reason: GroupRejection): ConnectE
   });
 }
 
-/** Why a group does not come to what it was told, by what it is to do in its place. */
+/** The reason code for a superseded command, by the new desired state. */
 const SUPERSEDED_REASONS: Readonly<Record<DesiredState, Reason>> = {
   RUNNING: "GROUP_HAS_MEMBERS",
   PAUSED: "CONSUMER_STOPPED",
@@ -72,13 +73,13 @@ const SUPERSEDED_REASONS: Readonly<Record<DesiredState, Reason>> = {
   RESTARTING: "RESTART_OPEN",
 };
 
-/** The error of a command that is waited for, once the group was told something else. */
+/** The error for a waiting command that a later command has superseded. */
 export function superseded(group: string, { desired, changedBy = "" }: GroupControl): ConnectError {
   const name = formatConsumerName(group);
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: SUPERSEDED_REASONS[desired],
-    message: `${name} was told something else meanwhile: it is to be ${desired}, as ${changedBy} said. This command does not stand any more.`,
+    message: `This command was superseded: ${changedBy} set the desired state of ${name} to ${desired}.`,
     metadata: { consumer: name, desired_state: desired, changed_by: changedBy },
   });
 }

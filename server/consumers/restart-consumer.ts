@@ -22,7 +22,7 @@ import { toSeekMessage } from "./mappers.ts";
 import { distanceOf, planRestart, type Target } from "./restart-plan.ts";
 import { type RestartRunner } from "./restart-runner.ts";
 
-/** What RestartConsumer needs. */
+/** Options for {@link createRestartConsumer}. */
 export interface RestartOptions extends Pick<SnapshotSources, "group" | "topic"> {
   readonly doAndWait: DoAndWait;
   readonly database: Database;
@@ -35,7 +35,7 @@ export interface RestartOptions extends Pick<SnapshotSources, "group" | "topic">
 
 type RestartResponse = MessageInitShape<typeof RestartConsumerResponseSchema>;
 
-/** RestartConsumer: the plan, and its beginning; the runner carries it out. */
+/** The RestartConsumer handler. It plans and begins a restart, which the runner then executes. */
 export function createRestartConsumer(
   options: RestartOptions,
 ): (request: RestartConsumerRequest, context: HandlerContext) => Promise<RestartResponse> {
@@ -75,14 +75,14 @@ export function createRestartConsumer(
       };
     });
     if (wait === 0) return respond(begun.seeks);
-    // Not the last one of the group: another may have begun since.
+    // Read this restart by id, because another may have begun since.
     const now = await withPermit(signal, () => readRestart(database, begun.id));
     if (now?.failure !== undefined) throw restartFailed(now, now.failure);
     return respond((now ?? begun).seeks);
   };
 }
 
-/** Makes the target of a request concrete. */
+/** Resolves the request's target to offsets. */
 async function resolve(
   { database, admin, ...own }: RestartOptions,
   group: string,
@@ -98,12 +98,12 @@ async function resolve(
   const planned = planRestart(await toTarget(at, admin, topic, [...log.keys()]), offsetState);
   if (!planned.ok) {
     throwIfInvalid(planned.violations);
-    throw new Error("A plan that is refused has faults.");
+    throw new Error("A rejected plan must have violations.");
   }
   return { kind: typeof at === "object" ? at.kind : at, seeks: planned.value };
 }
 
-/** A target as the request has it. */
+/** A validated target, before it is resolved to offsets. */
 type RequestedTarget =
   | "STORED"
   | "EARLIEST"
@@ -115,7 +115,7 @@ function readTarget(target: RestartConsumerRequest["target"]): RequestedTarget {
   const reject = (field: string, description: string): never => {
     const violation: Violation = { field, reason: "INVALID_TARGET", description };
     throwIfInvalid([violation]);
-    throw new Error("A fault is refused.");
+    throw new Error("Unreachable: the violation above throws.");
   };
   switch (target.case) {
     case "stored":
@@ -126,22 +126,19 @@ function readTarget(target: RestartConsumerRequest["target"]): RequestedTarget {
       return "LATEST";
     case "time": {
       const micros = toMicros(target.value);
-      if (micros === undefined) return reject("time", "It is no time of the years 1 to 9999.");
+      if (micros === undefined) return reject("time", "The time must be between the years 1 and 9999.");
       if (micros > BigInt(Date.now()) * 1_000n)
         return reject(
           "time",
-          "It has not come yet. To go on at the log's end, and pass over what was not read: latest.",
+          'The time is in the future. To skip unread records and resume at the end of the topic, use "latest".',
         );
-      // Kafka knows milliseconds: nothing that was accepted at the time or later is passed over.
+      // Kafka timestamps are in milliseconds. Rounding down skips nothing that was accepted at or after the time.
       return { kind: "TIME", since: Math.max(0, Number(micros / 1_000n)) };
     }
     case "explicit":
       return { kind: "EXPLICIT", offsets: target.value.offsets };
     case undefined:
-      return reject(
-        "target",
-        "Say where the group goes on: stored, earliest, latest, time, or explicit offsets.",
-      );
+      return reject("target", "A target is required: stored, earliest, latest, time or explicit.");
   }
 }
 
@@ -159,7 +156,7 @@ async function toTarget(
   return { kind: "TIME", offsets: new Map(await Promise.all(offsets)) };
 }
 
-/** For the audit. */
+/** The outcome for the audit entry. */
 function summarise(seeks: readonly Seek[]): Readonly<Record<string, unknown>> {
   const total = { skipped: 0n, repeated: 0n };
   for (const seek of seeks) {
@@ -178,7 +175,7 @@ function noCheckpoints(group: string): ConnectError {
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: "NO_CHECKPOINTS",
-    message: `The store has no checkpoint of ${group}: say where it goes on by another target.`,
+    message: `The group ${group} has no checkpoints. Choose another target.`,
   });
 }
 
@@ -191,8 +188,8 @@ function restartFailed(
     code: isUnavailable ? Code.Unavailable : Code.FailedPrecondition,
     reason,
     message:
-      `The restart of ${group} has failed at the step ${step}: ${error}. The group is stopped: ` +
-      "call RestartConsumer again once that is mended, or StartConsumer to go on where it was.",
+      `The restart of ${group} failed at the step ${step}: ${error}. The group is stopped. ` +
+      "Fix the cause and call RestartConsumer again, or call StartConsumer to continue at the current offsets.",
     metadata: { restart_step: step },
     ...(isUnavailable && { retryAfterMs: 1_000 }),
   });

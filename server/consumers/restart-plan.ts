@@ -4,22 +4,22 @@ import { type Checkpoint } from "#postgres/consumers/checkpoints.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
 import { type RestartKind, type Seek } from "#postgres/consumers/restarts.ts";
 
-/** Where a group is to go on, as it was asked for. */
+/** Where a group should resume. */
 export type Target =
   | { readonly kind: "STORED" | "EARLIEST" | "LATEST" }
-  /** By partition, the first record from the time on; undefined where there is none. */
+  /** By partition, the first offset at or after the time; undefined if there is none. */
   | { readonly kind: "TIME"; readonly offsets: ReadonlyMap<number, bigint | undefined> }
   | { readonly kind: "EXPLICIT"; readonly offsets: readonly ExplicitOffset[] };
 
-/** An offset that was named. */
+/** An offset given in the request. */
 export interface ExplicitOffset {
-  /** The group's own if empty. */
+  /** If empty, the group's topic. */
   readonly topic: string;
   readonly partition: number;
   readonly offset: bigint;
 }
 
-/** What a target is held against. */
+/** The current offsets that a target is resolved against. */
 export interface OffsetState {
   readonly topic: string;
   readonly log: ReadonlyMap<number, Omit<LogRange, "committed">>;
@@ -28,7 +28,7 @@ export interface OffsetState {
   readonly committed: ReadonlyMap<number, bigint>;
 }
 
-/** Makes a target concrete: an offset that is on the log for each partition that it is about. Refused with every fault. */
+/** Resolves a target to a valid offset for each partition that it covers, or returns every violation. */
 export function planRestart(target: Target, state: OffsetState): Result<readonly Seek[]> {
   const [seeks, violations] =
     target.kind === "EXPLICIT" ? seekExplicit(target.offsets, state) : seekAll(target, state);
@@ -51,10 +51,10 @@ function seekAll(target: Exclude<Target, { kind: "EXPLICIT" }>, state: OffsetSta
       const checkpoint = checkpointOf(state, partition);
       const stored = checkpoint?.nextOffset ?? range.start;
       const why = isDifferentLog(checkpoint?.logId, range.topicId)
-        ? "the topic was made anew since, or its log had lost its end"
+        ? "the topic was recreated or its log was truncated"
         : stored > range.end && `the log ends at ${range.end}`;
       if (why) {
-        const description = `The checkpoint of partition ${partition}, ${stored}, is not of this log: ${why}. Say where to go on by another target.`;
+        const description = `The checkpoint of partition ${partition} (${stored}) does not match the log: ${why}. Choose another target.`;
         violations.push({ field: "stored", reason: "INVALID_TARGET", description });
       } else seek(stored < range.start ? range.start : stored);
     }
@@ -66,27 +66,27 @@ function seekExplicit(offsets: readonly ExplicitOffset[], state: OffsetState): P
   const violations: Violation[] = [];
   const reject = (field: string, description: string): number =>
     violations.push({ field, reason: "INVALID_TARGET", description });
-  if (offsets.length === 0) reject("explicit.offsets", "Name an offset at least.");
+  if (offsets.length === 0) reject("explicit.offsets", "At least one offset is required.");
   const first = new Map<number, number>();
   const seeks = offsets.flatMap(({ topic, partition, offset }, index) => {
     const at = `explicit.offsets[${index}]`;
     if (topic !== "" && topic !== state.topic) {
-      reject(`${at}.topic`, `The group consumes ${state.topic}, and not this topic.`);
+      reject(`${at}.topic`, `The group consumes only the topic ${state.topic}.`);
       return [];
     }
     const range = state.log.get(partition);
     if (range === undefined) {
-      reject(`${at}.partition`, `${state.topic} has the partitions 0 to ${state.log.size - 1}.`);
+      reject(`${at}.partition`, `${state.topic} has partitions 0 to ${state.log.size - 1}.`);
       return [];
     }
     const before = first.get(partition);
     if (before !== undefined)
-      reject(`${at}.partition`, `Partition ${partition} is named by explicit.offsets[${before}] already.`);
+      reject(`${at}.partition`, `Partition ${partition} is already listed in explicit.offsets[${before}].`);
     else first.set(partition, index);
     if (offset < range.start || offset > range.end)
       reject(
         `${at}.offset`,
-        `The log of partition ${partition} goes from ${range.start} to ${range.end}, where the next record will be.`,
+        `The offset for partition ${partition} must be between ${range.start} and ${range.end}.`,
       );
     return [seekTo(state, partition, offset)];
   });
@@ -103,8 +103,8 @@ function seekTo({ topic, log, ...known }: OffsetState, partition: number, to: bi
 }
 
 /**
- * The seeks of a restart once its group has stopped, by the checkpoints as they are then: what was in flight has moved them. What
- * the store has come to is what they say now, and the log's end is not gone back to from beyond.
+ * Updates a restart's seeks after the group has drained, because batches in flight may have advanced the checkpoints.
+ * The targets STORED and LATEST follow the checkpoint forward instead of rewinding it.
  */
 export function refreshSeeks(
   kind: RestartKind,
@@ -120,7 +120,7 @@ export function refreshSeeks(
   });
 }
 
-/** How many records a seek passes over, and how many are read again: at most, for the log may have gaps. */
+/** How many records a seek skips and how many it rereads. Both are upper limits, because the log may have gaps. */
 export function distanceOf({ from, to, logStart }: Pick<Seek, "from" | "to" | "logStart">): {
   readonly skipped: bigint;
   readonly repeated: bigint;

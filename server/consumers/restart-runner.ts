@@ -18,18 +18,18 @@ import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 import { refreshSeeks } from "./restart-plan.ts";
 
-/** What running restarts needs. */
+/** Options for {@link createRestartRunner}. */
 export interface RestartRunnerOptions {
   readonly database: Database;
   readonly admin: Pick<Admin, "groupMembers" | "moveOffsets">;
-  /** Which server this is, for people to read. No other has it. */
+  /** The unique id of this server process. */
   readonly owner: string;
   readonly log: Logger;
-  /** How long a restart is left to a server that says nothing, in milliseconds; 5 s by default. */
+  /** The lease on a restart, in milliseconds; 5 s by default. */
   readonly leaseMs?: number;
-  /** How long the workers have to finish, and all members to be gone, in milliseconds; 30 and 60 s by default. */
+  /** Time limits in milliseconds for workers to finish and for all members to leave; 30 s and 60 s by default. */
   readonly drainMs?: readonly [workers: number, all: number];
-  /** How long Kafka and PostgreSQL each have to take the offsets, in milliseconds; 30 s by default. */
+  /** The time limit for saving the offsets in each of Kafka and PostgreSQL, in milliseconds; 30 s by default. */
   readonly moveMs?: number;
 }
 
@@ -37,23 +37,23 @@ export interface RestartRunnerOptions {
 export interface RestartRunner extends Service {
   readonly owner: string;
   readonly leaseMs: number;
-  /** Carries out a restart that was begun for this server. */
+  /** Executes a restart whose lease this server holds. */
   take(restart: Restart): void;
 }
 
 const LEASE_MS = 5_000;
 const DRAIN_MS = [30_000, 60_000] as const;
 const MOVE_MS = 30_000;
-/** How often to look for a restart that nobody works on. */
+/** How often to poll for a restart with an expired lease. */
 const CLAIM_POLL_MS = 1_000;
-/** How often to look whether members have left or come; after a minute in which none came, seldom. */
+/** How often to check whether members have left or joined. Polling slows down if none joins for a minute. */
 const POLL_MS = 200;
 const SLOW_POLL_MS = 2_000;
 const SLOW_POLL_AFTER_MS = 60_000;
 
 /**
- * Carries restarts out, step by step, those that were asked of this server and those of one that is gone. Each step is written down
- * with its effects in one transaction, or is the same again; a lease with an epoch keeps servers apart.
+ * Executes the restarts requested from this server and those left behind by a dead server. Each step either commits
+ * together with its effects or is idempotent. A lease with an epoch keeps other servers out.
  */
 export function createRestartRunner(options: RestartRunnerOptions): RestartRunner {
   const { database, admin, owner, log, leaseMs = LEASE_MS, drainMs = DRAIN_MS, moveMs = MOVE_MS } = options;
@@ -81,14 +81,17 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
         return giveUp(
           restart,
           "GROUP_HAS_MEMBERS",
-          `${left.members.join(", ")} ${left.members.length === 1 ? "is" : "are"} in the group still, ${allMs / 1_000} s after all were to leave; nothing was moved`,
+          `${left.members.join(", ")} did not leave the group within ${allMs / 1_000} s; no offsets were moved`,
         );
       }
       await sleep(POLL_MS, undefined, { signal });
     }
   }
 
-  /** The members by Kafka, undefined where it does not answer; and whether workers say that they have something in flight. */
+  /**
+   * The group's members in Kafka (undefined if Kafka is unavailable), and whether any worker still reports work in
+   * flight.
+   */
   async function remainingMembers(group: string): Promise<{
     readonly members: readonly string[] | undefined;
     readonly isWorking: boolean;
@@ -121,7 +124,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     }
   }
 
-  /** Ends a step in the database. What PostgreSQL refuses for good would keep the group from everybody: the restart is given up. */
+  /** Saves a step in the database. A persistent error would block the group forever, so it abandons the restart. */
   async function write(
     restart: Restart,
     signal: AbortSignal,
@@ -133,7 +136,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
         return await step();
       } catch (error) {
         if (error instanceof OtherGroupError) return giveUp(restart, "NO_CHECKPOINTS", error.message);
-        // Without the database nothing can be given up either.
+        // Abandoning the restart needs the database too.
         if (classify(error) === "unavailable") throw error;
         if (performance.now() > until) return giveUp(restart, "INTERNAL", String(error));
       }
@@ -141,7 +144,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     }
   }
 
-  /** Moves Kafka's offsets; answers why that could not be done. */
+  /** Moves the committed offsets in Kafka. Returns the reason and message on failure. */
   async function moveOffsets(
     group: string,
     seeks: Restart["seeks"],
@@ -150,7 +153,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
       for (const [topic, own] of Map.groupBy(seeks, (seek) => seek.topic)) {
         const offsets = new Map(own.map(({ partition, to }) => [partition, to]));
         if (!(await admin.moveOffsets(group, topic, offsets)))
-          return ["GROUP_HAS_MEMBERS", "somebody has joined the group since it was drained"];
+          return ["GROUP_HAS_MEMBERS", "a member joined the group after it was drained"];
       }
       return [];
     } catch (error) {
@@ -179,14 +182,14 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
 
   async function giveUp(restart: Restart, reason: Reason, error = ""): Promise<undefined> {
     const { group, step } = restart;
-    log.error("A restart was given up, and its consumer group is stopped", { group, step, reason, error });
+    log.error("A restart was abandoned, and its consumer group is stopped", { group, step, reason, error });
     await giveUpRestart(database, restart, { reason, error });
   }
 
   async function execute(restart: Restart): Promise<void> {
     const lost = new AbortController();
     const signal = AbortSignal.any([stopping.signal, lost.signal]);
-    // A renewal that fails is no reason to stop: each write looks whether the restart is still ours.
+    // A failed renewal is harmless, because every write checks the lease.
     const timer = setInterval(() => {
       renewRestart(database, restart, leaseMs).then(
         (isOurs) => !isOurs && lost.abort(),
@@ -202,7 +205,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
         log.info("A consumer group is being restarted", { group: now.group, step: now.step });
     } catch (error) {
       if (!signal.aborted)
-        log.warn("A restart was interrupted and is taken up again", { group: restart.group, error });
+        log.warn("A restart was interrupted and will be resumed", { group: restart.group, error });
     } finally {
       clearInterval(timer);
       if (!lost.signal.aborted) await renewRestart(database, restart, 0).catch(() => {});
@@ -227,7 +230,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
           const found = await claimRestart(database, { owner, leaseMs });
           if (found !== undefined) take(found);
         } catch (error) {
-          log.debug("Restarts cannot be looked for at the moment", { error });
+          log.debug("Could not poll for restarts", { error });
         }
         await sleep(CLAIM_POLL_MS, undefined, { signal }).catch(() => undefined);
       }
@@ -236,7 +239,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
   };
 }
 
-/** Somebody in a group who is no worker of Weir's, for people to find. */
+/** Formats a group member that is not a Weir worker, so that an operator can find it. */
 export function describeForeignMember({
   clientId,
   host,

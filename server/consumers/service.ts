@@ -24,7 +24,7 @@ import { createDoAndWait, type DoAndWaitOptions } from "./wait.ts";
 import { DESIRED, toConsumerMessage } from "./mappers.ts";
 import { createRestartConsumer, type RestartOptions } from "./restart-consumer.ts";
 
-/** What ConsumerAdminService needs. */
+/** Options for {@link createConsumerAdmin}. */
 export interface ConsumerAdminOptions extends Omit<SnapshotSources, "admin">, DoAndWaitOptions {
   readonly admin: SnapshotSources["admin"] & Pick<Admin, "offsetAt">;
   readonly runner: RestartOptions["runner"];
@@ -39,7 +39,10 @@ const WANTED: Readonly<Record<Command, Desired>> = {
   START: "RUNNING",
 };
 
-/** weir.admin.v1.ConsumerAdminService: what the groups are to do is a row in PostgreSQL, which the workers act on. */
+/**
+ * Implements weir.admin.v1.ConsumerAdminService. Commands write a group's desired state to PostgreSQL, and the workers
+ * act on it.
+ */
 export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<typeof ConsumerAdminService> {
   const { database, withPermit } = options;
 
@@ -107,12 +110,12 @@ function applyCommand(
   database: Database,
   { group, command, by }: { readonly group: string; readonly command: Command; readonly by: string },
 ): Promise<CommandResult> {
-  // Of a group that is being restarted the restart ends with it.
+  // Stopping also abandons a restart in progress.
   if (command === "STOP") return stopGroup(database, { group, by });
   return transaction(database, (tx) => commandGroup(tx, { group, command, by }));
 }
 
-/** Whether the workers do what they are to. */
+/** RUNNING needs one live worker to have caught up. Any other state needs all of them. */
 function hasReachedDesiredState({ control, members }: GroupRecord): boolean {
   const live = members.filter(({ gone }) => !gone);
   const hasCaughtUp = ({ revision, state }: (typeof live)[number]): boolean =>

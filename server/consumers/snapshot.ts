@@ -11,18 +11,18 @@ import { type Database } from "#postgres/db/pool.ts";
 import { lastRestart, type Restart } from "#postgres/consumers/restarts.ts";
 import { abortable } from "../http/deadlines.ts";
 
-/** Where the facts of consumer groups are. */
+/** Where a group's state is read from. */
 export interface SnapshotSources {
   readonly database: Database;
   readonly admin: Pick<Admin, "logRanges" | "committedOffsets" | "groupMembers" | "readFrom">;
   /** The consumer group that stores events, and the topic that it consumes. */
   readonly group: string;
   readonly topic: string;
-  /** The client id by which the brokers know Weir's processes. */
+  /** The Kafka client id of Weir's processes. */
   readonly clientId: string;
 }
 
-/** What PostgreSQL knows of a group. */
+/** A group's state in PostgreSQL. */
 export interface GroupRecord {
   readonly control: GroupControl;
   /** The workers. */
@@ -30,30 +30,30 @@ export interface GroupRecord {
   readonly restart: Restart | undefined;
 }
 
-/** What is known of a group at a moment. */
+/** A group's state in PostgreSQL and Kafka at one moment. */
 export interface GroupSnapshot extends GroupRecord, Pick<SnapshotSources, "clientId"> {
   readonly group: string;
   readonly checkpoints: readonly Checkpoint[];
-  /** Without a topic nothing is asked of Kafka. */
+  /** If undefined, Kafka is not queried. */
   readonly topic: string | undefined;
-  /** undefined where Kafka does not answer: `unknown` says why. */
+  /** Undefined if Kafka is unavailable; `unknown` then gives the reason. */
   readonly log: GroupLog | undefined;
   readonly unknown: string;
 }
 
-/** What Kafka knows of a group and its topic. */
+/** The state of a group and its topic in Kafka. */
 export interface GroupLog {
   readonly ranges: ReadonlyMap<number, Omit<LogRange, "committed">>;
   readonly committed: ReadonlyMap<number, bigint>;
   readonly joined: readonly JoinedMember[];
-  /** When the oldest record was accepted that is not processed, in milliseconds since 1970; Infinity where there is none. */
+  /** The accept time of the oldest unprocessed record, in milliseconds since 1970; Infinity if there is none. */
   readonly oldest: number | undefined;
 }
 
-/** Kafka has so long to answer; the rest is told then. */
+/** After this, the snapshot is returned without Kafka's part. */
 const KAFKA_TIMEOUT_MS = 3_000;
 
-/** What PostgreSQL knows of a group. */
+/** A group's state in PostgreSQL. */
 export async function readGroup(database: Database, group: string): Promise<GroupRecord> {
   const [control, members, restart] = await Promise.all([
     readControl(database, group),
@@ -63,7 +63,7 @@ export async function readGroup(database: Database, group: string): Promise<Grou
   return { control, members, restart };
 }
 
-/** Finds out how a group is. It waits for no transition, and for Kafka not for long. */
+/** Reads a group's current state, without waiting for transitions to finish. */
 export async function takeSnapshot(
   sources: SnapshotSources,
   group: string,
@@ -88,13 +88,17 @@ export async function takeSnapshot(
     signal.throwIfAborted();
     if (!limit.aborted && !(error instanceof KafkaError)) throw error;
     const why = limit.aborted
-      ? `Kafka did not answer within ${KAFKA_TIMEOUT_MS / 1_000} s`
+      ? `Kafka did not respond within ${KAFKA_TIMEOUT_MS / 1_000} s`
       : (error as Error).message;
-    return { ...known, log: undefined, unknown: `What Kafka knows of the group and its log: ${why}.` };
+    return {
+      ...known,
+      log: undefined,
+      unknown: `Could not read the group's offsets and members from Kafka: ${why}.`,
+    };
   }
 }
 
-/** The topic that a group consumes: that of the settings, or for a group that has only checkpoints the last of those. */
+/** The topic that a group consumes: the configured topic for our own group, otherwise that of its last checkpoint. */
 export function topicOf(
   own: Pick<SnapshotSources, "group" | "topic">,
   group: string,

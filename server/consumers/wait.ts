@@ -8,17 +8,17 @@ import { type GroupRecord, readGroup } from "./snapshot.ts";
 import { createConsumerWatch } from "./watch.ts";
 import { observedState } from "./mappers.ts";
 
-/** What was done to a group, and what it is to come to. */
+/** The result of a command, and the condition to wait for. */
 export interface Started<T> {
   readonly done: T;
   readonly isReached: (now: GroupRecord) => boolean;
 }
 
 /**
- * Does the work, and waits until the group has come to what it answers: for `wait` milliseconds, and as long as the call's deadline
- * lets.
+ * Runs `work`, then waits until the group meets the condition that it returned, for up to `wait` milliseconds and
+ * within the call's deadline.
  *
- * @throws ConnectError DEADLINE_EXCEEDED with the state that was reached; the work stands.
+ * @throws ConnectError DEADLINE_EXCEEDED with the state reached so far. The work is not undone.
  */
 export type DoAndWait = <T>(
   group: string,
@@ -27,19 +27,19 @@ export type DoAndWait = <T>(
   work: () => Promise<Started<T>>,
 ) => Promise<T>;
 
-/** What waiting needs. */
+/** Options for {@link createDoAndWait}. */
 export interface DoAndWaitOptions {
   readonly database: Database;
   readonly withPermit: AdminLimiter;
-  /** How many may wait at once; they take no turn from others. */
+  /** How many calls may wait at once. Waiting calls do not hold an admin permit. */
   readonly maxWaiting: number;
-  /** Raised, with what the callers are told, when nobody is to wait any more. */
+  /** Aborted at shutdown, with the error for waiting callers as its reason. */
   readonly stopping: AbortSignal;
 }
 
 /**
- * So much of what is left until the call's deadline is kept to say how the group is, for which Kafka may take 3 s; a quarter of it
- * where that is less.
+ * Time reserved before the call's deadline for describing the group, which can wait 3 s for Kafka. At most a quarter of
+ * the remaining time is reserved.
  */
 const DESCRIPTION_MS = 3_500;
 
@@ -48,7 +48,7 @@ export function createDoAndWait({ database, withPermit, maxWaiting, stopping }: 
   const watch = createConsumerWatch((group) => readGroup(database, group));
   const waits = createSemaphore({ concurrency: maxWaiting, queue: 0, waitMs: 0 });
   return async (group, wait, { signal, timeoutMs }, work) => {
-    // Who finds no place has not done anything yet.
+    // Acquire before the work, so that a rejected call has changed nothing.
     using permit = wait > 0 ? await waits.acquire(signal) : undefined;
     if (wait > 0 && permit === undefined) throw capacityReached();
     const { done, isReached } = await withPermit(signal, work);
@@ -69,18 +69,17 @@ function notReached(group: string, { control, members, restart }: GroupRecord): 
   const step = restart !== undefined && restart.endedAt === undefined ? restart.step : undefined;
   const live = members.filter(({ gone }) => !gone);
   const workers = live.map(({ state: own, worker }) => `${worker} is ${own}`);
-  const status =
-    step === undefined ? `to be ${control.desired} and is not yet` : `being restarted still (${step})`;
-  // The workers are not what it waits for then.
+  const status = step === undefined ? `not ${control.desired} yet` : `still being restarted (${step})`;
+  // The workers have stopped, so the restart is waiting for Kafka.
   const isHeld = step === "DRAINING" && live.every(({ state: own }) => own === "STOPPED");
   return toConnectError({
     code: Code.DeadlineExceeded,
     reason: "DEADLINE_EXCEEDED",
     message:
-      `${formatConsumerName(group)} is ${status}: the command stands, and GetConsumer tells how it gets on. ` +
-      (live.length === 0 ? "No worker of it lives." : `${workers.slice(0, 5).join(", ")}.`) +
+      `${formatConsumerName(group)} is ${status}. The command remains in effect; follow its progress with GetConsumer. ` +
+      (live.length === 0 ? "It has no live workers." : `${workers.slice(0, 5).join(", ")}.`) +
       (isHeld
-        ? " It waits until Kafka has nobody in the group: workers that are gone leave it within seconds, strangers have to be stopped."
+        ? " The restart is waiting for the Kafka group to be empty. Dead workers drop out within seconds; foreign members must be stopped."
         : ""),
     metadata: { desired_state: control.desired, observed_state: state, ...(step && { restart_step: step }) },
   });

@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type GroupRecord } from "./snapshot.ts";
 
-/** Waits for consumer groups to get where they are to be. */
+/** Waits for consumer groups to reach a state. */
 export interface ConsumerWatch {
   /**
-   * Whether the group came to that within the time, in milliseconds. Rejects with the reason of the signal where that is raised.
+   * Resolves to whether the group met the condition within the timeout. Rejects with the signal's reason if it is
+   * aborted.
    */
   until(
     group: string,
@@ -13,18 +14,17 @@ export interface ConsumerWatch {
   ): Promise<boolean>;
 }
 
-/** How often a group is looked at while somebody waits for it. */
 const POLL_MS = 200;
 
 type Waiter = (now: GroupRecord) => void;
 
-/** Looks at each group that is waited for once for all who wait. */
+/** Polls each group that has waiters, with one read shared by all of them. */
 export function createConsumerWatch(read: (group: string) => Promise<GroupRecord>): ConsumerWatch {
   const waiting = new Map<string, Set<Waiter>>();
 
   async function poll(group: string, waiters: ReadonlySet<Waiter>): Promise<void> {
     while (waiters.size > 0) {
-      // While the database is away nothing is known to be reached.
+      // Keep waiting while the database is unavailable.
       const now = await read(group).catch(() => undefined);
       if (now !== undefined) for (const waiter of waiters) waiter(now);
       if (waiters.size > 0) await sleep(POLL_MS);

@@ -13,7 +13,7 @@ import { fromMicros } from "../rpc/mappers.ts";
 /** The parts of a record that a dead letter keeps. */
 export type RecordParts = Pick<DeadLetter, "key" | "value" | "headers">;
 
-/** A dead letter as a message; its record is in it where it is given. */
+/** Converts a dead letter to its protobuf message, including the record if one is given. */
 export function toDeadLetterMessage(letter: IndexedDeadLetter, record?: RecordParts): DeadLetterMessage {
   const { topic, partition, offset, group, event } = letter;
   const position = { topic, partition, offset };
@@ -42,7 +42,7 @@ function toDeadRecord({ key, value, headers }: RecordParts): MessageInitShape<ty
   return {
     ...(key !== null && { key }),
     ...(value !== null && { value }),
-    // A name is any bytes to Kafka, and text to a message.
+    // Kafka allows any bytes in a header name, but a protobuf string must be valid Unicode.
     headers: headers.map(([name, content]) => ({
       name: name.toWellFormed(),
       ...(content !== null && { value: content }),

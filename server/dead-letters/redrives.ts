@@ -31,14 +31,14 @@ import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
-/** What the methods of redrives need. */
+/** Options for {@link createRedrives}. */
 export interface RedriveOptions {
   readonly database: Database;
-  /** The only group and topic that anything is replayed for. */
+  /** The only group and topic whose dead letters can be replayed. */
   readonly owner: ReplayOwner;
   /** The dead-letter topic. */
   readonly letters: Pick<Topic, "name">;
-  /** How long letters are counted for a dry run, in milliseconds. */
+  /** The time limit for counting dead letters in a dry run, in milliseconds. */
   readonly scanMs: number;
   readonly withPermit: AdminLimiter;
 }
@@ -53,10 +53,13 @@ type RedriveMessage = MessageInitShape<typeof RedriveSchema>;
 const DEFAULT_RATE = 1_000;
 const MAX_RATE = 100_000;
 const PAGE_QUERY: PageTokenQuery = { filter: "", order: "redrives, started_at desc" };
-/** How many letters one statement counts. */
+/** Dead letters counted per query. */
 const COUNTED_LETTERS = 5_000;
 
-/** The methods of DeadLetterAdminService that write down what the workers' redrive role is to do, and tell of it. */
+/**
+ * The redrive methods of DeadLetterAdminService. They only read and write redrive rows; the workers' redrive role does
+ * the work.
+ */
 export function createRedrives(options: RedriveOptions): Methods {
   const { database, withPermit, owner } = options;
   const control =
@@ -105,7 +108,7 @@ export function createRedrives(options: RedriveOptions): Methods {
       const position = after?.ok ? { time: after.value.time, id: after.value.topic ?? "" } : undefined;
       return withPermit(signal, async () => {
         const { group } = owner;
-        // One more than asked for says whether there is a page after this one.
+        // The extra row shows whether there is a next page.
         const found = await listRedrives(database, { group, after: position, limit: size.value + 1 });
         const redrives = found.slice(0, size.value);
         const last = found.length > size.value ? redrives.at(-1) : undefined;
@@ -129,14 +132,14 @@ function readStart({ filter, reason, maxPerSecond }: StartRedriveRequest): {
   const selection = readSelection({ filter, reason, pageToken: "", order: "oldest" });
   const violations: Violation[] = [...selection.violations];
   if (maxPerSecond < 0 || maxPerSecond > MAX_RATE) {
-    const description = `${maxPerSecond} records a second are not possible: give 1 to ${MAX_RATE}, or 0 for ${DEFAULT_RATE}.`;
+    const description = `max_per_second is ${maxPerSecond}. Use 1 to ${MAX_RATE}, or 0 for the default of ${DEFAULT_RATE}.`;
     violations.push({ field: "max_per_second", reason: "INVALID_REQUEST", description });
   }
   rejectViolations(violations);
   return { choice: selection, maxPerSecond: maxPerSecond === 0 ? DEFAULT_RATE : maxPerSecond };
 }
 
-/** What would become of the letters, by what the index knows of them. */
+/** Counts the expected outcomes for a dry run, using only the index. */
 async function countLetters(
   { database, owner, letters, scanMs }: RedriveOptions,
   { value, canonical }: Selection,
@@ -187,7 +190,8 @@ const NAME = /^redrives\/([0-9a-f-]{36})$/;
 function readName(name: string): string {
   const [, id] = NAME.exec(name) ?? [];
   if (id !== undefined) return id;
-  const description = "A redrive's name is redrives/{id}, as StartRedrive and ListRedrives give it.";
+  const description =
+    "A redrive's name must have the form redrives/{id}, as returned by StartRedrive and ListRedrives.";
   throw toConnectError(failureOf([{ field: "name", reason: "INVALID_NAME", description }]));
 }
 
@@ -231,7 +235,7 @@ function notFound(name: string): ConnectError {
   return toConnectError({
     code: Code.NotFound,
     reason: "REDRIVE_NOT_FOUND",
-    message: `There is no redrive ${quote(name)}.`,
+    message: `The redrive ${quote(name)} was not found.`,
   });
 }
 
@@ -239,7 +243,7 @@ function alreadyOpen(id: string | undefined): ConnectError {
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: "REDRIVE_OPEN",
-    message: `Another redrive has not ended${id === undefined ? "" : `: ${redriveName(id)}`}. Wait for its end, or cancel it.`,
+    message: `Another redrive is still open${id === undefined ? "" : `: ${redriveName(id)}`}. Wait for it to finish, or cancel it.`,
     ...(id !== undefined && { metadata: { redrive: redriveName(id) } }),
   });
 }
@@ -248,7 +252,7 @@ function alreadyEnded({ id, state }: Redrive): ConnectError {
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: "REDRIVE_ENDED",
-    message: `The redrive ${redriveName(id)} is ${state.toLowerCase()}: start another one for what is left.`,
+    message: `The redrive ${redriveName(id)} is ${state.toLowerCase()}. Start a new one for the remaining dead letters.`,
     metadata: { state },
   });
 }

@@ -20,22 +20,24 @@ import {
 import { type Database } from "#postgres/db/pool.ts";
 import { type Selection } from "./selection.ts";
 
-/** What planning a replay needs. */
+/** Options for planning a replay. */
 export interface PlanOptions {
   readonly database: Database;
   readonly admin: Pick<Admin, "readAt" | "findByKey" | "logRanges" | "hasTopic">;
-  /** The only group and topic that anything is replayed for. */
+  /** The only group and topic whose dead letters can be replayed. */
   readonly owner: ReplayOwner;
   /** The dead-letter topic. */
   readonly letters: Pick<Topic, "name" | "partitions">;
-  /** How long letters are looked through and read for one plan, in milliseconds; where finding them took all of it, half as long again. */
+  /**
+   * The time limit for one plan, in milliseconds. If the index scan uses all of it, reading gets half as much again.
+   */
   readonly scanMs: number;
 }
 
-/** How many letters one plan has at most, those that cannot be replayed included. */
+/** The maximum size of a plan, including dead letters that cannot be replayed. */
 const MAX_PLANNED = 1_000;
 
-/** A letter that is to be replayed, and what can be done with it; a name without a letter has none. */
+/** A dead letter and its planned action. `letter` is undefined if the name was not found. */
 export interface Step {
   readonly name: string;
   readonly letter: IndexedDeadLetter | undefined;
@@ -44,7 +46,7 @@ export interface Step {
 
 type LetterStep = Step & { readonly letter: IndexedDeadLetter };
 
-/** What is to be done, in the order of doing. */
+/** The steps of a replay, in execution order. */
 export interface Plan {
   readonly steps: readonly Step[];
   readonly scanned: number;
@@ -52,7 +54,7 @@ export interface Plan {
   readonly nextPageToken: string;
 }
 
-/** A plan for the letters of these names, the oldest first, those that there are not last. Rejects once the signal is raised. */
+/** Plans the named dead letters, oldest first, with unknown names last. Rejects if the signal is aborted. */
 export async function planNamed(
   options: PlanOptions,
   names: readonly DeadLetterIdentity[],
@@ -64,7 +66,7 @@ export async function planNamed(
   const steps = inReplayOrder(await planLetters(options, found.toSorted(byTime), limits));
   for (const { name } of steps) wanted.delete(name);
   const missing = Array.from(wanted.keys(), (name): Step => {
-    return { name, letter: undefined, plan: { action: "NOT_FOUND", why: "There is no such dead letter." } };
+    return { name, letter: undefined, plan: { action: "NOT_FOUND", why: "The dead letter was not found." } };
   });
   return { steps: [...steps, ...missing], scanned: found.length, truncated: false, nextPageToken: "" };
 }
@@ -78,8 +80,8 @@ function byTime(a: IndexedDeadLetter, b: IndexedDeadLetter): number {
 }
 
 /**
- * The oldest letters of a choice, until as many can be replayed as are wanted; those that cannot do not count. It ends short, with a token to go
- * on with, where that takes too long, and rejects once the signal is raised.
+ * Plans the oldest selected dead letters until `limit` of them are replayable. If time runs out, it returns a shorter
+ * plan with a page token. Rejects if the signal is aborted.
  */
 export async function planSelected(
   options: PlanOptions,
@@ -119,7 +121,7 @@ function cursorOf({ time, topic, partition, offset }: IndexedDeadLetter): DeadLe
   return { time, topic, partition, offset };
 }
 
-/** Plans letters, until there is no time to read another one; one is read always. */
+/** Plans dead letters until time runs out, but always at least one. */
 async function planLetters(
   options: PlanOptions,
   letters: readonly IndexedDeadLetter[],
@@ -132,15 +134,15 @@ async function planLetters(
     let plan = planByIndex(letter, options.owner);
     if (plan === undefined) {
       if (steps.length > 0 && performance.now() >= until) break;
-      plan = planReplay(letter, await readDeadLetter(options, letter, starts), options.owner);
+      plan = planReplay(letter, await fetchDeadLetter(options, letter, starts), options.owner);
     }
     steps.push({ name: formatDeadLetterName(letter), letter, plan });
   }
   return steps;
 }
 
-/** Letters are read one at a time and let go, when they are planned and again when they are published: each may be 16 MiB. */
-export function readDeadLetter(
+/** A dead letter can be 16 MiB, so it is not kept in memory: it is read once for planning and again for publishing. */
+export function fetchDeadLetter(
   { admin, letters }: PlanOptions,
   letter: IndexedDeadLetter,
   starts?: LogStarts,

@@ -19,37 +19,37 @@ import { type Logger } from "#runtime/log.ts";
 import { principalKey } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { abortable } from "../http/deadlines.ts";
-import { type PlanOptions, readDeadLetter, type Step } from "./replay-plan.ts";
+import { type PlanOptions, fetchDeadLetter, type Step } from "./replay-plan.ts";
 
-/** What running a plan needs. */
+/** Options for {@link runPlan}. */
 export interface RunOptions extends PlanOptions {
-  /** Of the topic of the events. */
+  /** Publishes to the events topic. */
   readonly producer: Producer;
-  /** How long the topic of the events keeps a record, in milliseconds. */
+  /** The retention of the events topic, in milliseconds. */
   readonly retentionMs: number;
   readonly log: Logger;
 }
 
-/** What is left of a call's time when its run stops to answer. */
+/** A run stops this long before the call's deadline, to leave time for the response. */
 const RESPONSE_RESERVE_MS = 1_000;
 const MAX_RUN_MS = 3_600_000;
 
-/** A step as a message. */
+/** A step as a protobuf message. */
 export type StepMessage = MessageInitShape<typeof ReplayStepSchema>;
 
-/** How far a run came. */
+/** The result of running a plan. */
 export interface Run {
   readonly steps: StepMessage[];
   readonly published: number;
-  /** Records that the log refused for their own sake. */
+  /** Records that Kafka rejected individually. */
   readonly refused: number;
   readonly stoppedAt?: string;
   readonly stopReason?: Reason;
 }
 
 /**
- * Publishes one letter after another, each once the one before is on the log and noted. What is refused for its own sake is
- * passed over; what would befall the next one as well ends the run.
+ * Publishes the dead letters one at a time, each after the previous one is acknowledged and marked as replayed. A
+ * record that Kafka rejects individually is skipped. Any other failure ends the run.
  */
 export async function runPlan(
   options: RunOptions,
@@ -79,7 +79,7 @@ export async function runPlan(
     if (done.message.outcome === ReplayOutcome.PUBLISHED) published += 1;
     if (done.message.outcome === ReplayOutcome.REFUSED && done.stop === undefined) refused += 1;
     if (done.stop !== undefined) stop = { at: name, reason: done.stop };
-    // However the call ends, this much was done.
+    // Update the audit entry after every step, in case the call fails later.
     if (note !== undefined) note.outcome = { published, refused };
   }
   if (note !== undefined && stop !== undefined) note.result = stop.reason;
@@ -91,21 +91,21 @@ function runDeadline(context: HandlerContext): AbortSignal {
   return AbortSignal.timeout(Math.min(Math.max(0, Math.floor(left - RESPONSE_RESERVE_MS)), MAX_RUN_MS));
 }
 
-/** What became of one letter, and why the run stops with it, where it does. */
+/** The outcome of one step, and the reason if it ends the run. */
 interface StepResult {
   readonly message: Pick<StepMessage, "action" | "attempt" | "outcome" | "why" | "position">;
   readonly stop?: Reason;
-  /** Where the record stands since, where it was published. */
+  /** The record's new position, if it was published. */
   readonly position?: LogPosition;
 }
 
-/** A run with who had it done. */
+/** Run options plus the caller, who is recorded with each replay. */
 interface CausedRun extends RunOptions {
   readonly by: ReplayCause;
 }
 
 const deadlineExceeded: StepResult = {
-  message: { outcome: ReplayOutcome.NOT_REACHED, why: "The call's time was used up." },
+  message: { outcome: ReplayOutcome.NOT_REACHED, why: "The call's deadline was reached." },
   stop: "DEADLINE_EXCEEDED",
 };
 
@@ -114,8 +114,8 @@ function unavailable(why: string): StepResult {
 }
 
 /**
- * Publishes a letter's record and notes that, with its row locked: of several replays of one letter at a time each sees
- * what the one before did, and none publishes what another has.
+ * Publishes a dead letter's record and marks it as replayed. The row lock keeps concurrent replays from publishing it
+ * twice.
  */
 async function replay(
   options: CausedRun,
@@ -143,7 +143,7 @@ async function replay(
 const superseded: StepResult = {
   message: {
     outcome: ReplayOutcome.SUPERSEDED,
-    why: "Another call, or a redrive, has replayed it since it was planned: this one published nothing.",
+    why: "Another call or a redrive replayed it after it was planned. This call did not publish it.",
   },
 };
 
@@ -155,13 +155,13 @@ async function publish(
 ): Promise<StepResult> {
   let read: Result<DeadLetter> | undefined;
   try {
-    read = await abortable(readDeadLetter(options, letter), signal);
+    read = await abortable(fetchDeadLetter(options, letter), signal);
   } catch (error) {
     if (signal.aborted) return deadlineExceeded;
-    if (error instanceof KafkaError) return unavailable(`The letter could not be read: ${error.message}`);
+    if (error instanceof KafkaError) return unavailable(`Could not read the dead letter: ${error.message}`);
     throw error;
   }
-  // The letter may have left the topic since the plan was made, and what is published is what was judged.
+  // Plan again, because the dead letter may have changed or left the topic since the first read.
   const plan = planReplay(letter, read, options.owner);
   if (plan.action !== "REPLAY" || !read?.ok) {
     const why = "why" in plan ? plan.why : "";
@@ -176,16 +176,16 @@ async function publish(
     }
     case "refused":
       return result.isRecordSpecific
-        ? { message: { outcome: ReplayOutcome.REFUSED, why: `Kafka refused the record: ${result.detail}` } }
+        ? { message: { outcome: ReplayOutcome.REFUSED, why: `Kafka rejected the record: ${result.detail}` } }
         : unavailable(`Nothing was published: ${result.detail}`);
     case "unknown": {
-      const why = `It was sent and not acknowledged, so it may be on the log: ${result.detail}`;
+      const why = `The record was sent but not acknowledged, so it may have been published: ${result.detail}`;
       return { message: { outcome: ReplayOutcome.UNKNOWN, why }, stop: "PUBLISH_OUTCOME_UNKNOWN" };
     }
   }
 }
 
-/** What is to be said where the database failed, before a letter was published or after. */
+/** The step's result if the database failed before or after publishing. */
 function databaseFailed(
   { log }: RunOptions,
   letter: IndexedDeadLetter,
@@ -194,15 +194,15 @@ function databaseFailed(
 ): StepResult {
   const detail = error instanceof Error ? error.message : String(error);
   if (done === undefined) {
-    const why = `Nothing was published, for its row could not be locked: ${detail}`;
+    const why = `Nothing was published, because the dead letter's row could not be locked: ${detail}`;
     return { message: { outcome: ReplayOutcome.NOT_REACHED, why }, stop: "DATABASE_UNAVAILABLE" };
   }
   if (done.message.outcome !== ReplayOutcome.PUBLISHED) return done;
-  log.error("A dead letter was replayed and that could not be noted: it may be replayed again", {
+  log.error("A dead letter was published but could not be marked as replayed, so it may be replayed again", {
     name: formatDeadLetterName(letter),
     error,
   });
-  const why = `It was published, and that could not be noted: ${detail}`;
+  const why = `The record was published but could not be marked as replayed: ${detail}`;
   return { message: { ...done.message, why }, stop: "DATABASE_UNAVAILABLE" };
 }
 
@@ -215,7 +215,7 @@ const ACTIONS: Readonly<Record<Step["plan"]["action"], ReplayAction>> = {
   TOO_LARGE: ReplayAction.TOO_LARGE,
 };
 
-/** A step as a message, before anything is done. */
+/** Converts a planned step to its protobuf message. */
 export function toMessage({ name, plan }: Step): StepMessage {
   return {
     name,

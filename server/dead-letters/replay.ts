@@ -13,14 +13,14 @@ import { toConnectError } from "../rpc/errors.ts";
 import { planSelected, planNamed, type Step } from "./replay-plan.ts";
 import { runPlan, type RunOptions, toMessage } from "./replay-run.ts";
 
-/** What ReplayDeadLetters needs. */
+/** Options for {@link createReplay}. */
 export interface ReplayOptions extends RunOptions {
   readonly withPermit: AdminLimiter;
 }
 
 const MAX_REPLAYS = 200;
 
-/** ReplayDeadLetters: plans, and does what was planned where the caller says so. */
+/** The ReplayDeadLetters handler. It builds a plan, and runs it if dry_run is false. */
 export function createReplay(options: ReplayOptions) {
   return (
     request: ReplayDeadLettersRequest,
@@ -40,7 +40,7 @@ export function createReplay(options: ReplayOptions) {
         : await runPlan(options, plan.steps, context);
       const skipped = plan.steps.filter((step) => step.plan.action !== "REPLAY").length;
       const { scanned, truncated } = plan;
-      // What stopped goes on by being run again as it was.
+      // A run that stopped early is resumed by repeating the same request.
       const nextPageToken = "stoppedAt" in run && run.stoppedAt !== undefined ? "" : plan.nextPageToken;
       auditOutcome(context, { ...run, skipped, scanned, truncated });
       return {
@@ -70,16 +70,16 @@ function readRequest({ names, filter, reason, limit, pageToken }: ReplayDeadLett
   const named = readNames(names.slice(0, MAX_REPLAYS));
   const violations: Violation[] = [...selection.violations, ...named.violations];
   if (names.length > 0 && (filter !== "" || reason !== "" || limit !== 0 || pageToken !== "")) {
-    const description = "Give either names, or what chooses letters: filter, reason, limit, page_token.";
+    const description = "names cannot be combined with filter, reason, limit or page_token.";
     violations.push({ field: "names", reason: "INVALID_REQUEST", description });
   }
   if (names.length > MAX_REPLAYS) {
-    const description = `There are ${names.length} names, and ${MAX_REPLAYS} are the most.`;
+    const description = `There are ${names.length} names; the limit is ${MAX_REPLAYS}.`;
     const metadata = { limit: String(MAX_REPLAYS), actual: String(names.length), unit: "names" };
     violations.push({ field: "names", reason: "TOO_LARGE", description, metadata });
   }
   if (limit < 0) {
-    const description = `${limit} letters cannot be replayed: give 1 to ${MAX_REPLAYS}, or 0 for ${MAX_REPLAYS}.`;
+    const description = `limit is ${limit}. Use 1 to ${MAX_REPLAYS}, or 0 for the default of ${MAX_REPLAYS}.`;
     violations.push({ field: "limit", reason: "INVALID_REQUEST", description });
   }
   rejectViolations(violations);
@@ -90,7 +90,7 @@ function readRequest({ names, filter, reason, limit, pageToken }: ReplayDeadLett
   };
 }
 
-/** @throws ConnectError where a letter that was named cannot be replayed. */
+/** @throws ConnectError if any named dead letter cannot be replayed. */
 function rejectUnsatisfiable(steps: readonly Step[]): void {
   const violations = steps.flatMap(({ name, plan }): Violation[] =>
     plan.action === "REPLAY"
@@ -101,7 +101,7 @@ function rejectUnsatisfiable(steps: readonly Step[]): void {
   throw toConnectError({
     code: Code.FailedPrecondition,
     reason: "REPLAY_SET_UNSATISFIABLE",
-    message: `${violations.length} of the ${steps.length} named dead letters cannot be replayed, so none was. The details name them; a dry run tells all.`,
+    message: `${violations.length} of the ${steps.length} named dead letters cannot be replayed, so none was published. See the error details, or use a dry run for the full list.`,
     violations,
     metadata: { unsatisfiable: String(violations.length) },
   });

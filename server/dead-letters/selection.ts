@@ -11,17 +11,17 @@ import {
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { readFilter } from "../rpc/filter.ts";
 
-/** Which dead letters a request chooses, with the page tokens that are bound to it. */
+/** The dead letters that a request selects, and the page tokens tied to that selection. */
 export interface Selection {
   readonly value: Pick<DeadLetterSelection, "order" | "reason" | "filter" | "now" | "after">;
   /** The filter in its canonical form. */
   readonly canonical: string;
-  /** The token to go on with after a letter; "" where there is none to go on after. */
+  /** The page token that resumes after a dead letter, or "" for undefined. */
   tokenAfter(this: void, letter: DeadLetterCursor | undefined): string;
   readonly violations: readonly Violation[];
 }
 
-/** Reads what chooses dead letters in a request; the value is only good where there are no faults. */
+/** Parses the selection fields of a request. `value` is valid only if there are no violations. */
 export function readSelection({
   filter,
   reason,
@@ -36,12 +36,12 @@ export function readSelection({
   const parsed = readFilter(filter, DEAD_LETTER_FIELDS);
   const violations: Violation[] = parsed.ok ? [] : [...parsed.violations];
   if (reason !== "" && !DEAD_LETTER_REASONS.some((each) => each === reason)) {
-    const description = `${quote(reason)} is no reason of a dead letter: give one of ${DEAD_LETTER_REASONS.join(", ")}, or none.`;
+    const description = `${quote(reason)} is not a dead-letter reason. Use one of ${DEAD_LETTER_REASONS.join(", ")}, or leave it empty.`;
     violations.push({ field: "reason", reason: "INVALID_REQUEST", description });
   }
   const canonical = parsed.ok ? parsed.value.canonical : "";
   const query = { filter: canonical, order: `dead letters, ${order} first, ${reason}` };
-  // Beside a filter that is none, a token may belong to any.
+  // With an invalid filter, only the token's format can be checked.
   if (!parsed.ok && pageToken !== "") violations.push(...pageTokenViolations(pageToken));
   const after = parsed.ok && pageToken !== "" ? decodePageToken(pageToken, query) : undefined;
   if (after?.ok === false) violations.push(...after.violations);
@@ -60,13 +60,13 @@ export function readSelection({
   return { value, canonical, tokenAfter, violations };
 }
 
-/** @throws ConnectError with every fault, where there is one. */
+/** @throws ConnectError with all the violations, if there are any. */
 export function rejectViolations(violations: readonly Violation[]): void {
   const [first, ...rest] = violations;
   if (first !== undefined) throw toConnectError(failureOf([first, ...rest]));
 }
 
-/** Names as identities, each once, and every fault of them. */
+/** Parses dead-letter names and collects every violation. */
 export function readNames(names: readonly string[]): {
   readonly value: readonly DeadLetterIdentity[];
   readonly violations: readonly Violation[];

@@ -19,13 +19,16 @@ import { readPageSize } from "../rpc/page-size.ts";
 import { createRedrives } from "./redrives.ts";
 import { createReplay, type ReplayOptions } from "./replay.ts";
 
-/** What DeadLetterAdminService needs. */
+/** Options for {@link createDeadLetterAdmin}. */
 export interface DeadLetterAdminOptions extends ReplayOptions {
   readonly admin: Pick<Admin, "logRanges" | "readAt" | "findByKey" | "hasTopic">;
   readonly withPermit: AdminLimiter;
 }
 
-/** weir.admin.v1.DeadLetterAdminService: the index in PostgreSQL, the letters in Kafka. */
+/**
+ * Implements weir.admin.v1.DeadLetterAdminService. The index is in PostgreSQL and the dead letters themselves are in
+ * Kafka.
+ */
 export function createDeadLetterAdmin(
   options: DeadLetterAdminOptions,
 ): ServiceImpl<typeof DeadLetterAdminService> {
@@ -83,7 +86,7 @@ async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions
     throw toConnectError({
       code: Code.NotFound,
       reason: "DEAD_LETTER_NOT_FOUND",
-      message: `There is no dead letter of a topic ${quote(topic)}; the topic of the events is ${owner.topic}.`,
+      message: `The topic ${quote(topic)} has no dead letters. The events topic is ${owner.topic}.`,
     });
   }
   const byPartition = new Map(counted.partitions.map((each) => [each.partition, each]));
@@ -122,27 +125,27 @@ async function countRecords(admin: Pick<Admin, "logRanges">, topic: string): Pro
   }
 }
 
-/** The record of a letter, or why it cannot be had. */
+/** Returns a dead letter's record, or the reason why it is unavailable. */
 async function recordOf(
   admin: DeadLetterAdminOptions["admin"],
   topic: ReplayOptions["letters"],
   letter: IndexedDeadLetter,
 ): Promise<RecordParts | string> {
-  const gone = `the topic ${topic.name} has it no longer`;
+  const gone = `it is no longer in the topic ${topic.name}`;
   if (letter.group === "") return (await admin.readAt(letter, letter.offset)) ?? gone;
   const read = await readDeadLetter(admin, topic, { ...letter, writtenAt: Number(letter.time / 1_000n) });
   if (read === undefined) return gone;
-  if (!read.ok) return `it cannot be read: ${read.violations[0].description}`;
+  if (!read.ok) return `it cannot be decoded: ${read.violations[0].description}`;
   return matchesIndexedRecord(read.value, letter)
     ? read.value
-    : `what ${topic.name} has under its name is another record`;
+    : `${topic.name} has a different record under its name`;
 }
 
 function notFound(name: string): ConnectError {
   return toConnectError({
     code: Code.NotFound,
     reason: "DEAD_LETTER_NOT_FOUND",
-    message: `There is no dead letter ${quote(name)}.`,
+    message: `The dead letter ${quote(name)} was not found.`,
   });
 }
 
@@ -151,7 +154,7 @@ function goneFromTopic(letter: IndexedDeadLetter, why: string): ConnectError {
   return toConnectError({
     code: Code.NotFound,
     reason: "DEAD_LETTER_NOT_FOUND",
-    message: `The index knows this dead letter, and ${why}. What the index knows is in the metadata, and in ListDeadLetters.`,
+    message: `This dead letter is in the index, but ${why}. See the error metadata or ListDeadLetters for the indexed fields.`,
     metadata: {
       ...(reason !== "" && { reason }),
       time: new Date(Number(time / 1_000n)).toISOString(),

@@ -9,13 +9,13 @@ import { type Semaphore } from "../semaphore.ts";
 const RETRY_AFTER_MS = 1_000;
 
 /**
- * Runs a call of an admin service in its turn.
+ * Runs an admin call while holding a permit.
  *
- * @throws ConnectError for every failure that a caller is told of.
+ * @throws ConnectError if no permit is available, the call is aborted, or Kafka or PostgreSQL fails.
  */
 export type AdminLimiter = <T>(signal: AbortSignal, work: () => Promise<T>) => Promise<T>;
 
-/** The turns of all admin services, on the database whose schema is watched. */
+/** Creates the concurrency limiter that all admin services share. */
 export function createAdminLimiter(semaphore: Semaphore, schema: Pick<SchemaWatch, "behind">): AdminLimiter {
   return async (signal, work) => {
     try {
@@ -29,12 +29,12 @@ export function createAdminLimiter(semaphore: Semaphore, schema: Pick<SchemaWatc
   };
 }
 
-/** The error of a call of an admin service that finds no place. */
+/** The error for an admin call that gets no permit. */
 export function capacityReached(): Error {
   return toConnectError({
     code: Code.Unavailable,
     reason: "ADMIN_CAPACITY",
-    message: "As many calls of admin services run and wait as this server allows. Try again.",
+    message: "Too many concurrent admin calls. Retry later.",
     metadata: { setting: "WEIR_ADMIN_CONCURRENCY" },
     retryAfterMs: RETRY_AFTER_MS,
   });
@@ -46,7 +46,7 @@ function toKafkaError(error: unknown): Error | undefined {
     {
       code: Code.Unavailable,
       reason: "KAFKA_UNAVAILABLE",
-      message: "Kafka does not answer at the moment, so nothing was done. Try again.",
+      message: "Kafka is unavailable, so nothing was done. Retry later.",
       retryAfterMs: RETRY_AFTER_MS,
     },
     error,

@@ -4,29 +4,29 @@ import { type Database } from "#postgres/db/pool.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
 
-/** Knows what a consumer group is to do. */
+/** Tracks the desired state of a consumer group. */
 export interface ControlWatch {
-  /** As it was last read; undefined until it was. While the database is away that stands. */
+  /** The last value read, which is kept while the database is unavailable; undefined before the first read. */
   readonly control: GroupControl | undefined;
-  /** Settles when that is another than now. */
+  /** Resolves at the next change of `control`. */
   readonly change: Promise<void>;
-  /** Reads it again and again until the signal is raised. */
+  /** Polls until the signal is aborted. */
   run(signal: AbortSignal): Promise<void>;
 }
 
-/** What {@link createControlWatch} needs. */
+/** Options for {@link createControlWatch}. */
 export interface ControlWatchOptions {
   readonly db: Database;
-  /** The same database, for a connection that listens. */
+  /** The URL of the same database, for the LISTEN connection. */
   readonly url: string;
   readonly group: string;
   readonly log: Logger;
 }
 
-/** The longest time from one look to the next, in milliseconds; a notification brings it forward. */
+/** A notification triggers the next poll early. */
 const POLL_MS = 1_000;
 
-/** One connection that listens, and one statement a second. */
+/** Uses one LISTEN connection and one query per second. */
 export function createControlWatch({ db, url, group, log }: ControlWatchOptions): ControlWatch {
   const wakeup = createWakeup();
   const listening = createChannelListener({
@@ -50,7 +50,7 @@ export function createControlWatch({ db, url, group, log }: ControlWatchOptions)
       changed = Promise.withResolvers();
     } catch (error) {
       if (!isUnavailable)
-        log.warn("What the group is to do cannot be read at the moment; what was last known stands", {
+        log.warn("Cannot read the group's desired state; keeping the last known state", {
           error,
         });
       isUnavailable = true;

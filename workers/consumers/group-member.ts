@@ -18,43 +18,43 @@ import { type Logger } from "#runtime/log.ts";
 
 import { createControlWatch } from "./control-watch.ts";
 
-/** What a member has done, for its report. */
+/** The progress that a member reports. */
 export interface MemberWork extends Pick<MemberReport, "generation" | "records"> {
-  /** Why it cannot go on before a person has done something; undefined where it can. */
+  /** A problem that needs an operator. */
   readonly failure: string | undefined;
-  /** What it has trouble with, and tries again by itself. */
+  /** A problem that the member is retrying. */
   readonly unhealthyReason: string | undefined;
 }
 
-/** What {@link createGroupMember} needs. */
+/** Options for {@link createGroupMember}. */
 export interface GroupMemberOptions {
   readonly db: Database;
-  /** The same database, for a connection that listens. */
+  /** The URL of the same database, for the LISTEN connection. */
   readonly url: string;
   readonly group: string;
-  /** A host and a process; no other has it. */
+  /** The unique id of this worker process. */
   readonly worker: string;
-  /** A fresh one for each time that the group is to run. */
+  /** Called each time the member joins the group. */
   readonly createConsumer: () => Consumer;
   readonly work: () => MemberWork;
-  /** Called each time that it has left the group. */
+  /** Called each time the member has left the group. */
   readonly onLeft: () => void;
   readonly log: Logger;
 }
 
-/** This process as a member of a consumer group that is controlled as a whole. */
+/** This process as a member of a consumer group that operators can pause, stop and restart. */
 export interface GroupMember {
-  /** Why it does not consume although it is to; undefined while it does, and while it is not to. */
+  /** Why it is not consuming although it should be. */
   readonly unhealthyReason: string | undefined;
-  /** That the group is not to run, by whom and since when, for a person. */
+  /** If the group is not meant to run: its desired state, who set it and when. */
   readonly note: string | undefined;
-  /** Consumes while the group is to run, until the signal is raised; then finishes what is in flight. */
+  /** Consumes whenever the group should run. When the signal is aborted, finishes the work in flight and returns. */
   run(signal: AbortSignal): Promise<void>;
 }
 
-/** How often it looks at itself, and so how soon a change is told, in milliseconds. */
+/** How often the member checks whether it has a change to report. */
 const REPORT_POLL_MS = 200;
-/** How often it says that it lives, in milliseconds. */
+/** How often it reports even if nothing has changed. */
 const HEARTBEAT_MS = 3_000;
 
 const EVENTS: Readonly<Record<DesiredState, MemberEvent>> = {
@@ -64,7 +64,6 @@ const EVENTS: Readonly<Record<DesiredState, MemberEvent>> = {
   RESTARTING: "STOP",
 };
 
-/** What a person calls a group that is not to run. */
 const STATE_LABELS: Readonly<Record<Exclude<DesiredState, "RUNNING">, string>> = {
   PAUSED: "paused",
   STOPPED: "stopped",
@@ -72,8 +71,9 @@ const STATE_LABELS: Readonly<Record<Exclude<DesiredState, "RUNNING">, string>> =
 };
 
 /**
- * Joins and leaves a group by what the group is to do, and reports how it is. As long as it does not know what that is, it stays
- * out; once it knows, it goes on by what it knew last while the database is away.
+ * Joins and leaves the group according to its desired state, and reports this member's state to the database. It does
+ * not join until it has read the desired state. After that, it follows the last known state while the database is
+ * unavailable.
  */
 export function createGroupMember(options: GroupMemberOptions): GroupMember {
   const { db, group, worker, createConsumer, work, onLeft, log } = options;
@@ -85,11 +85,10 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
   function move(event: MemberEvent): void {
     const before = state;
     state = nextMemberState(before, event);
-    if (state !== before)
-      log.info("The member of the group has changed its state", { group, from: before, to: state });
+    if (state !== before) log.info("The group member changed state", { group, from: before, to: state });
   }
 
-  /** Consumes until the group is told something, or the signal is raised. */
+  /** Consumes until the group receives a command or the signal is aborted. */
   async function consume(signal: AbortSignal): Promise<void> {
     const leaving = new AbortController();
     const initialControl = watch.control;
@@ -98,7 +97,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
     for (let hasLeft = false; !hasLeft;) {
       const { change, control } = watch;
       if (control !== undefined) move(EVENTS[control.desired]);
-      // Also where it is to run again by now: in between its offsets may have been moved.
+      // Leave even if the desired state is RUNNING again, because the offsets may have been moved in between.
       if (control !== initialControl) leaving.abort();
       hasLeft = await Promise.race([left, change.then(() => false)]);
     }
@@ -123,14 +122,13 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
       }
       if (control !== undefined) {
         move(EVENTS[control.desired]);
-        // It is out already, or was never in.
+        // There is no consumer to wait for.
         move("LEFT");
       }
       await Promise.race([change, stopped]);
     }
   }
 
-  /** What it says of itself but for the time. */
   function describe(): MemberReport {
     const { failure, unhealthyReason: fault, ...done } = work();
     if (consumer !== undefined && watch.control?.desired === "RUNNING")
@@ -163,7 +161,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
           await reportMember(db, now);
           [reported, reportedAt] = [text, performance.now()];
         } catch (error) {
-          log.debug("How this member is was not written down", { error });
+          log.debug("Could not report the member's state", { error });
         }
       }
       await sleep(REPORT_POLL_MS, undefined, { signal }).catch(() => undefined);
@@ -172,16 +170,16 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
 
   return {
     get unhealthyReason() {
-      if (watch.control === undefined) return `it is not known yet whether group ${group} is to run`;
+      if (watch.control === undefined) return `the desired state of group ${group} is not known yet`;
       if (watch.control.desired !== "RUNNING") return undefined;
-      return consumer === undefined ? "the group is about to be joined" : consumer.unhealthyReason;
+      return consumer === undefined ? "about to join the group" : consumer.unhealthyReason;
     },
     get note() {
       return watch.control && describeControl(group, watch.control);
     },
     async run(signal) {
       const finished = new AbortController();
-      // It is told until the end that it finishes what is in flight.
+      // Keep reporting while the work in flight is being finished.
       const reporting = Promise.all([watch.run(finished.signal), report(finished.signal)]);
       try {
         await followDesiredState(signal);
@@ -190,7 +188,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
         await reporting;
       }
       await deleteMember(db, { group, worker }).catch((error: unknown) => {
-        log.debug("The member was not taken off the list", { error });
+        log.debug("Could not remove the member from the list of workers", { error });
       });
     },
   };

@@ -24,38 +24,38 @@ import {
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-/** What putting the index of the dead letters right needs. */
+/** Options for {@link createReconcile}. */
 export interface ReconcileOptions {
   readonly db: Database;
   readonly admin: Pick<Admin, "logRanges" | "readFrom">;
   /** The dead-letter topic. */
   readonly letters: Pick<Topic, "name">;
-  /** Whose letters are in the index; all others are foreign. */
+  /** The group and topic whose dead letters are indexed. Any other record is foreign. */
   readonly owner: Pick<ReplayOwner, "group" | "topic" | "partitions">;
   readonly telemetry: Telemetry;
   readonly log: Logger;
 }
 
-/** Puts the index right by the next portion of each partition of the dead-letter topic. */
+/** Reconciles the index with the next portion of each partition of the dead-letter topic. */
 export type Reconcile = (now: Date, signal: AbortSignal) => Promise<void>;
 
-/** What one round reads of a partition: so many fetches of 1 MiB, or of one record batch. */
+/** Per partition and round. A fetch returns up to 1 MiB, or one record batch if that is larger. */
 const MAX_FETCHES = 10;
 const FETCH_BYTES = 1_048_576;
-/** A partition is read from its start anew when that was so long ago, in milliseconds. */
+/** How often each partition is rescanned from its start. */
 const FULL_SCAN_INTERVAL_MS = 24 * 3_600_000;
 
-/** A letter of Weir's, with where it stands. */
+/** A dead letter of this installation and the record that holds it. */
 interface OwnDeadLetter extends DeadLetterIdentity {
   readonly record: ReceivedRecord;
   readonly letter: DeadLetter;
 }
 
 /**
- * Reconciles the index with the dead-letter topic, which is the truth: a letter without a row gets one, a row that names an
- * earlier copy names the later, and what is no letter of Weir's is listed as foreign. It reads on from where it was, which
- * PostgreSQL keeps, and each day the whole topic again. So it makes a database that was restored right, too. Several
- * processes may do it at once.
+ * Reconciles the index with the dead-letter topic, which is the source of truth. It adds missing rows, points rows at
+ * the latest copy of their dead letter, and lists other records as foreign. It resumes from a position saved in
+ * PostgreSQL and rescans the whole topic daily, which also repairs a restored database. Several workers can run it at
+ * once.
  */
 export function createReconcile({ db, admin, letters, owner, telemetry, log }: ReconcileOptions): Reconcile {
   const topic = letters.name;
@@ -67,13 +67,14 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
       let before = await findScan(db, at);
       let scan = resumeScan(before, { start, end }, now);
       for (let fetches = 0; fetches < MAX_FETCHES && !signal.aborted; fetches += 1) {
-        // Looked at when a round has come to the end, not when it begins: letters may come between all of them.
+        // Check on reaching the end, not at the start of a round, because new dead letters may arrive before every
+        // round.
         if (scan.next >= end && isFullScanDue(scan, now)) scan = { next: start, beganAt: now };
         if (scan.next >= end) break;
         const fetched = await admin.readFrom(at, scan.next, FETCH_BYTES);
-        // There is more, and it is not to be had: somebody's transaction is open. It stays where it is until that ends.
+        // Another producer's open transaction blocks the remaining records. Retry in the next round.
         if (fetched === undefined) {
-          log.warn("The dead-letter topic cannot be read on: a transaction in it is open", {
+          log.warn("Cannot read further in the dead-letter topic because a transaction in it is open", {
             topic,
             partition,
             offset: scan.next,
@@ -98,7 +99,7 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
     const rows = new Map(
       (await findDeadLetters(db, [...names.values()])).map((row) => [formatDeadLetterName(row), row]),
     );
-    // The row that a worker wrote is what is right, not who else wrote under its name.
+    // Any producer can write under a dead letter's name, so trust the row that a worker wrote.
     const [own, forged] = [true, false].map((wanted) =>
       found.filter((each) => {
         const row = rows.get(formatDeadLetterName(each));
@@ -106,8 +107,8 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
       }),
     );
     for (const { record } of forged!)
-      foreign.push({ ...record, why: "It has the name of a dead letter whose record is another." });
-    // Of two copies in one portion the later counts.
+      foreign.push({ ...record, why: "It has the name of a dead letter but holds a different record." });
+    // If a fetch has two copies, the later one wins.
     const latest = new Map(own!.map((each) => [formatDeadLetterName(each), each]));
     const unknown = [...latest.values()].filter((each) => !rows.has(formatDeadLetterName(each)));
     const restored = await filterConsumed(db, unknown);
@@ -132,7 +133,7 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
         telemetry.count("weir.dead_letters.reconciled", { outcome: "moved" }, moved.length);
         telemetry.count("weir.dead_letters.reconciled", { outcome: "foreign" }, foreign.length);
         if (restored.length + moved.length === 0) return;
-        log.warn("The index of the dead letters was put right by their topic", {
+        log.warn("Repaired the dead-letter index from the dead-letter topic", {
           topic,
           restored: restored.length,
           moved: moved.length,
@@ -142,18 +143,17 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
   }
 }
 
-/** Where a partition is to be read from. */
 function resumeScan(
   scan: DeadLetterScan | undefined,
   { start, end }: { readonly start: bigint; readonly end: bigint },
   now: Date,
 ): DeadLetterScan {
-  // Beyond the end: it is not the log that was read before.
+  // A position beyond the end means that the log was replaced.
   if (scan === undefined || scan.next > end) return { next: start, beganAt: now };
   return scan.next < start ? { next: start, beganAt: scan.beganAt } : scan;
 }
 
-/** Whether a pass began so long ago that the next is due; also where a clock that was ahead says that it is still to begin. */
+/** Also true if the last scan appears to start in the future, because the clock was wrong. */
 function isFullScanDue({ beganAt }: DeadLetterScan, now: Date): boolean {
   return Math.abs(now.getTime() - beganAt.getTime()) >= FULL_SCAN_INTERVAL_MS;
 }
@@ -173,18 +173,21 @@ function splitOwnAndForeign(
 }
 
 const MAX_ATTEMPT = 2 ** 31 - 1;
-/** Of a group and a topic, as Kafka has it. */
+/** Kafka's limit for group and topic names. */
 const MAX_NAME = 249;
 
-/** The letter of a record, or why it is none of Weir's: what could not be in the index is none either. */
+/**
+ * Returns the record's dead letter, or the reason why it is foreign. Values that the index cannot hold make it foreign
+ * too.
+ */
 function readOwn({ key, value }: ReceivedRecord, owner: ReconcileOptions["owner"]): DeadLetter | string {
   if (value === null) return "It has no value.";
   const decoded = decodeDeadLetter(value);
   if (!decoded.ok)
-    return `It is no dead letter: ${decoded.violations.map(({ description }) => description).join(" ")}`;
+    return `It is not a dead letter: ${decoded.violations.map(({ description }) => description).join(" ")}`;
   const { group, position, attempt } = decoded.value;
   const id = Buffer.from(encodeUtf8(deadLetterId(group, position)));
-  if (key === null || !id.equals(key)) return "Its key is not that of the letter that it holds.";
+  if (key === null || !id.equals(key)) return "Its key does not match the dead letter in its value.";
   const isNamed = parseDeadLetterName(formatDeadLetterName({ group, ...position })).ok && group !== "";
   if (
     !isNamed ||
@@ -193,11 +196,11 @@ function readOwn({ key, value }: ReceivedRecord, owner: ReconcileOptions["owner"
     attempt < 0 ||
     attempt > MAX_ATTEMPT
   )
-    return "It names a record that no log can have.";
+    return "It has an invalid group, topic, partition, offset or attempt.";
   if (group !== owner.group || position.topic !== owner.topic || position.partition >= owner.partitions)
     return (
-      `It is a dead letter of group ${group} for ${position.topic} partition ${position.partition}; those of this installation ` +
-      `are of group ${owner.group} for ${owner.topic}, which has ${owner.partitions} partitions.`
+      `It is a dead letter of group ${group} for ${position.topic} partition ${position.partition}. This installation ` +
+      `uses group ${owner.group} and topic ${owner.topic}, which has ${owner.partitions} partitions.`
     );
   return decoded.value;
 }

@@ -21,50 +21,52 @@ import {
 import { type Database } from "#postgres/db/pool.ts";
 import { type Redrive } from "#postgres/dead-letters/redrives.ts";
 
-/** What cutting a redrive into chunks needs. */
+/** Options for {@link chunksOf}. */
 export interface ChunkOptions {
   readonly db: Database;
   readonly admin: Pick<Admin, "readFrom" | "readAt" | "findByKey" | "logRanges" | "hasTopic">;
   /** The dead-letter topic. */
   readonly letters: Pick<Topic, "name" | "partitions">;
-  /** The only group and topic that anything is replayed for. */
+  /** The only group and topic whose dead letters can be replayed. */
   readonly owner: ReplayOwner;
-  /** How long the topic of the events keeps a record, in milliseconds. */
+  /** The retention of the events topic, in milliseconds. */
   readonly retentionMs: number;
 }
 
-/** A letter with what can be done with it. */
+/** A dead letter and its planned action. */
 export type ChunkStep = { readonly letter: IndexedDeadLetter } & (
   | { readonly action: "REPLAY"; readonly attempt: number; readonly record: OutgoingRecord }
   | { readonly action: Exclude<ReplayPlan["action"], "REPLAY"> }
 );
 
-/** A stretch of a redrive. */
+/** A part of a redrive that is published and saved as a unit. */
 export interface Chunk {
-  /** In the order of publishing: possibly none. */
+  /** In publishing order. May be empty. */
   readonly steps: readonly ChunkStep[];
-  /** Its last letter in the order of the selection; where it has none, that of the chunk before. */
+  /** Where the redrive resumes after this chunk. */
   readonly cursor: DeadLetterCursor | undefined;
-  /** The redrive ends with it. */
   readonly isLast: boolean;
 }
 
-/** The most letters of a chunk, and about the most that they hold, in bytes: one letter more may come on top. */
+/** The limits of one chunk. It can exceed the byte limit by one dead letter. */
 const CHUNK_LETTERS = 1_000;
 const CHUNK_BYTES = 8 * 1024 * 1024;
-/** How long letters are read for a chunk, in milliseconds, so that its claim lasts: one whose place is not known is searched for up to some seconds. */
+/**
+ * Limits the time spent reading a chunk, so that the lease does not expire. Finding a dead letter without a known
+ * position can take seconds.
+ */
 const CHUNK_MS = 5_000;
-/** After so many letters the rest of the process has its turn: not least the chunk before, which is being published. */
+/** Yield to the event loop after this many dead letters, so that the previous chunk keeps publishing. */
 const YIELD_EVERY = 50;
-/** How many letters of the index are read at once. */
+/** Index rows per query. */
 const PAGE_LETTERS = 5_000;
-/** How long the index is looked through at once, in milliseconds. */
+/** The time limit for one scan of the index. */
 const SCAN_MS = 5_000;
 
 /**
- * A redrive in chunks from its cursor on: the letters that ReplayDeadLetters would choose, the oldest first, up to the
- * redrive's snapshot. Each chunk is read and planned when it is asked for. Throws what the database or Kafka throw; then
- * begin anew.
+ * Yields the chunks of a redrive, starting at its cursor: the dead letters that ReplayDeadLetters would select, oldest
+ * first, up to the redrive's snapshot time. Chunks are read and planned on demand. After a database or Kafka error,
+ * create a new generator.
  */
 export async function* chunksOf(
   { db, admin, letters, owner, retentionMs }: ChunkOptions,
@@ -89,7 +91,7 @@ export async function* chunksOf(
   }
 
   const filter = parseFilter(redrive.filter);
-  if (!filter.ok) throw new Error(`The redrive's filter cannot be read: ${filter.violations[0].description}`);
+  if (!filter.ok) throw new Error(`The redrive's filter is invalid: ${filter.violations[0].description}`);
   const select = (after: DeadLetterCursor | undefined): Promise<SelectedDeadLetters> =>
     selectDeadLetters(db, {
       group: owner.group,
@@ -99,7 +101,7 @@ export async function* chunksOf(
       filter: filter.value,
       now: Number(redrive.snapshotTime / 1_000n),
       unreplayed: true,
-      // By the clock that the snapshot is of.
+      // Both times come from the database's clock.
       recordedBefore: redrive.snapshotTime,
       after,
       limit: PAGE_LETTERS,
@@ -109,7 +111,7 @@ export async function* chunksOf(
   let prefetched: Promise<SelectedDeadLetters> | undefined;
   for (let isLast = false; !isLast;) {
     const { letters: taken, next }: SelectedDeadLetters = await (prefetched ?? select(cursor));
-    // Looked up while this one is published.
+    // Prefetch the next page while this one is published.
     prefetched = next && select(next);
     prefetched?.catch(() => undefined);
     isLast = next === undefined;
@@ -147,7 +149,7 @@ function cursorOf({ time, topic, partition, offset }: IndexedDeadLetter): DeadLe
   return { time, topic, partition, offset };
 }
 
-/** A record without its value may be as large by its headers. */
+/** Includes headers, which can be as large as a value. */
 function sizeOf({ key, value, headers }: OutgoingRecord): number {
   const own = (key?.length ?? 0) + (value?.length ?? 0);
   return headers.reduce((sum, [name, bytes]) => sum + name.length + (bytes?.length ?? 0), own);

@@ -23,33 +23,33 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Chunk, type ChunkOptions, chunksOf, type ChunkStep } from "./redrive-chunks.ts";
 import { type Role } from "../role.ts";
 
-/** What the redrive role needs. */
+/** Options for {@link createRedriveRole}. */
 export interface RedriveRoleOptions extends ChunkOptions {
-  /** Of the topic of the events. */
+  /** Publishes to the events topic. */
   readonly producer: Pick<Producer, "publish">;
-  /** Who runs redrives, for people to read: a host and a process. No other worker has it. */
+  /** The unique id of this worker process. */
   readonly name: string;
   readonly telemetry: Telemetry;
   readonly log: Logger;
-  /** How long a claim lasts that is not renewed, in milliseconds; 30 s by default. More than publishing a chunk takes. */
+  /** The lease duration, in milliseconds; 30 s by default. Must be longer than publishing a chunk takes. */
   readonly leaseMs?: number;
-  /** How often to look for a redrive, in milliseconds; a second by default. */
+  /** How often to poll for a redrive, in milliseconds; one second by default. */
   readonly pollMs?: number;
 }
 
 const LEASE_MS = 30_000;
 const POLL_MS = 1_000;
-/** A chunk that failed is tried again after this, doubling up to a claim's length: nobody waits longer for one. */
+/** The first retry delay for a failed chunk. It doubles up to the lease duration. */
 const FIRST_WAIT_MS = 1_000;
 
-/** How a worker's work on a redrive ended: by a state that is wanted of it, or for a reason of the worker's own. */
+/** Why a worker stopped running a redrive: its state changed, or the worker could not continue. */
 type End = Exclude<RedriveState, "RUNNING"> | "fenced" | "failed" | "stopping";
 
 /**
- * Runs the group's redrive, where there is one: chunk by chunk, each published whole and then noted in one transaction with
- * the cursor, so that what a crash leaves is taken up by the next worker and at most one chunk is published twice. A claim
- * with an epoch keeps workers apart. What Kafka refuses for its own sake is counted and passed over; where Kafka takes
- * nothing, or does not answer, the redrive waits.
+ * Runs the group's open redrive, if any. Each chunk is published and then saved with the cursor in one transaction, so
+ * after a crash another worker resumes it and at most one chunk is published twice. A lease with an epoch keeps other
+ * workers out. Records that Kafka rejects individually are counted and skipped. If Kafka is unavailable or accepts
+ * nothing, the redrive waits.
  */
 export function createRedriveRole(options: RedriveRoleOptions): Role {
   const { db, owner, name, producer, telemetry, log, leaseMs = LEASE_MS, pollMs = POLL_MS } = options;
@@ -57,10 +57,10 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
 
   async function work(redrive: Redrive, signal: AbortSignal): Promise<void> {
     const logFields = { redrive: redrive.id, epoch: redrive.epoch };
-    log.info("A redrive is run", { ...logFields, counts: redrive.counts });
+    log.info("Running a redrive", { ...logFields, counts: redrive.counts });
     const end = await runChunks(redrive, signal);
     if (end === "PAUSED" || end === "stopping") await releaseRedrive(db, redrive);
-    log.info("A redrive is let go", { ...logFields, end });
+    log.info("Stopped running a redrive", { ...logFields, end });
   }
 
   async function runChunks(redrive: Redrive, signal: AbortSignal): Promise<End> {
@@ -70,7 +70,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
     const failing = (error: string, replayed: readonly ReplayedDeadLetter[] = []): RedriveProgress => {
       telemetry.count("weir.redrive.chunks", { outcome: "failed" });
       const waitMs = Math.min(FIRST_WAIT_MS * 2 ** failures, leaseMs) * (0.8 + Math.random() * 0.2);
-      log.warn("A chunk of a redrive was not done and is tried again", {
+      log.warn("A redrive chunk failed and will be retried", {
         redrive: redrive.id,
         error,
         inMs: Math.round(waitMs),
@@ -78,12 +78,12 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
       const failure = { error, waitMs };
       return { replayed, counts: tally(counts, replayed.length), cursor, isLast: false, failure, leaseMs };
     };
-    /** Publishes a chunk and notes it, with the rows of its letters locked: each is published by one replay at a time. */
+    /** Publishes and saves a chunk. Row locks keep concurrent replays from publishing the same dead letters. */
     const run = (chunk: Chunk): Promise<ChunkEnd> =>
       transaction(db, async (tx) => {
         const letters = chunk.steps.flatMap(({ action, letter }) => (action === "REPLAY" ? [letter] : []));
         const unreplayed = await lockUnreplayed(tx, letters);
-        // Reading and waiting for the locks may have taken longer than a claim lasts: one that is lost publishes nothing.
+        // Reading and waiting for locks may have outlasted the lease, so renew it before publishing.
         const wanted = await renewRedrive(db, redrive, leaseMs);
         if (wanted !== "RUNNING") return { end: wanted };
         const { replayed, rejected, failure } = await publishAll(producer, chunk, unreplayed);
@@ -94,9 +94,9 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
         }
         for (const [letter, reason] of rejected) {
           const logFields = { redrive: redrive.id, name: formatDeadLetterName(letter), reason };
-          log.warn("Kafka refused the record of a dead letter, which a redrive passes over", logFields);
+          log.warn("Kafka rejected the record of a dead letter; the redrive skips it", logFields);
         }
-        // What another replay has published meanwhile is that one's to count.
+        // Do not count dead letters that another replay published in the meantime.
         const own = chunk.steps.filter(({ action, letter }) => action !== "REPLAY" || unreplayed.has(letter));
         const outcomes = own.map((step) => outcomeOf(step, rejected));
         const state = await saveProgressIn(tx, redrive, {
@@ -116,7 +116,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
       for (;;) {
         const { value: chunk, done } = await prefetched;
         if (done === true) return "COMPLETED";
-        // Read while this one is published.
+        // Prefetch the next chunk while this one is published.
         prefetched = chunks.next();
         prefetched.catch(() => undefined);
         const waitMs = Math.max(0, due - performance.now());
@@ -136,7 +136,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
       }
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
-      await saveProgress(db, redrive, failing(`A letter could not be read: ${error.message}`));
+      await saveProgress(db, redrive, failing(`Could not read a dead letter: ${error.message}`));
       return "failed";
     } finally {
       await prefetched?.catch(() => undefined);
@@ -150,7 +150,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
     get unhealthyReason() {
       return lastError;
     },
-    // What keeps it from its work is tried again.
+    // Every failure is retried.
     failed: false,
     async run(signal) {
       while (!signal.aborted) {
@@ -160,7 +160,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
           if (redrive !== undefined) await work(redrive, signal);
         } catch (error) {
           lastError = error instanceof Error ? error.message : String(error);
-          log.warn("Redrives cannot be run and are tried again", { error, inMs: pollMs });
+          log.warn("Cannot run redrives; retrying", { error, inMs: pollMs });
         }
         await sleep(pollMs, undefined, { signal }).catch(() => undefined);
       }
@@ -168,23 +168,23 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
   };
 }
 
-/** What became of a chunk: of its letters, with the state that is wanted of the redrive; or why it was not done. */
+/** The redrive's state and the outcomes of a finished chunk, or why the chunk was not finished. */
 type ChunkEnd =
   | { readonly state: RedriveState; readonly outcomes: readonly RedriveOutcome[] }
   | { readonly end: End };
 
-/** What became of a chunk's records. */
+/** The result of publishing a chunk. */
 interface Published {
   readonly replayed: readonly ReplayedDeadLetter[];
-  /** What Kafka refused for its own sake, and why. */
+  /** Records that Kafka rejected individually, with the reasons. */
   readonly rejected: ReadonlyMap<DeadLetterIdentity, string>;
-  /** Why the chunk is not done. */
+  /** Why the chunk must be retried. */
   readonly failure: string | undefined;
 }
 
 /**
- * Publishes at once, in their order, a chunk's records that nobody else has replayed. Where Kafka takes none, those are given
- * up that have not been sent, so that what follows does not come before it when the chunk is tried again.
+ * Publishes the chunk's unreplayed records concurrently and in order. After a failure that is not specific to one
+ * record, unsent records are cancelled, so that a retry preserves the order.
  */
 async function publishAll(
   producer: Pick<Producer, "publish">,
@@ -197,7 +197,7 @@ async function publishAll(
     const result = await producer.publish(record, cancel.signal);
     if (result.outcome === "acknowledged" || isRecordRejection(result) || failure !== undefined)
       return result;
-    const what = result.outcome === "refused" ? "Kafka did not take" : "It is not known whether Kafka took";
+    const what = result.outcome === "refused" ? "Kafka did not accept" : "Kafka did not acknowledge";
     failure = `${what} the record of ${formatDeadLetterName(letter)}: ${result.detail}`;
     cancel.abort();
     return result;
@@ -227,7 +227,7 @@ function outcomeOf({ action, letter }: ChunkStep, rejected: Published["rejected"
   return rejected.has(letter) ? "REFUSED" : "REPLAYED";
 }
 
-/** Adds the letters of a chunk, and answers all that there are by now. */
+/** Adds the outcomes to `counts` in place. */
 function addTo(
   counts: Partial<Record<RedriveOutcome, number>>,
   outcomes: readonly RedriveOutcome[],
@@ -236,7 +236,7 @@ function addTo(
   return counts;
 }
 
-/** The counts with the replayed ones of a chunk that is tried again without them. */
+/** Counts the records that a failed chunk did publish, because its retry leaves them out. */
 function tally(counts: RedriveCounts, replayed: number): RedriveCounts {
   return replayed === 0 ? counts : { ...counts, REPLAYED: (counts.REPLAYED ?? 0) + replayed };
 }

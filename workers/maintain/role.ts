@@ -17,35 +17,35 @@ import { type Reconcile } from "../dead-letters/reconcile.ts";
 import { type Role } from "../role.ts";
 import { createRollUp } from "../rollups/roll-up.ts";
 
-/** How long events stay. */
+/** How long events are kept. */
 export interface Retention {
   readonly age: Age;
-  /** Drop the partitions that it detaches. */
+  /** Drop table partitions after detaching them. */
   readonly drop: boolean;
-  /** How long the topic of the events keeps a record, in milliseconds: what may be on the log still stays. */
+  /** The retention of the events topic, in milliseconds. Events that may still be in Kafka are kept. */
   readonly logMs: number;
 }
 
-/** What the maintain role needs. */
+/** Options for {@link createMaintain}. */
 export interface MaintainOptions {
   readonly db: Database;
   readonly telemetry: Telemetry;
   readonly log: Logger;
-  /** Without it events stay for ever. */
+  /** If omitted, events are kept forever. */
   readonly retention?: Retention | undefined;
-  /** Puts the index of the dead letters right, each round by a portion. */
+  /** Reconciles part of the dead-letter index in each round. */
   readonly reconcile?: Reconcile;
-  /** The clock that partitions are made by; the real one by default. */
+  /** The clock; the system clock by default. */
   readonly now?: () => Date;
   /** The pause between two rounds, in milliseconds; a minute by default. */
   readonly intervalMs?: number;
   /** The extension attributes that have a facet; default none. */
   readonly facetExtensions?: readonly string[];
-  /** How old the sums by hour grow before what was stored is added to them, in milliseconds; two seconds by default. */
+  /** The interval between rollup updates, in milliseconds; two seconds by default. */
   readonly rollUpMs?: number | undefined;
 }
 
-/** A duty, done again after a while; a round later where it failed. */
+/** A periodic task. If it fails, it is retried in the next round. */
 interface Task {
   readonly name: string;
   readonly everyMs: number;
@@ -54,29 +54,32 @@ interface Task {
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 24 * 60 * MINUTE_MS;
-/** How much longer than its retention the log may have a record: a segment goes as a whole, and takes records for seven days. */
+/**
+ * Kafka can keep a record this long past its retention: it deletes whole segments, and a segment spans up to seven
+ * days.
+ */
 const SEGMENT_MS = 8 * DAY_MS;
 
 /**
- * Keeps the tables: makes the monthly partitions of the events table ahead and takes out those that retention is over for,
- * at once and then daily; and in every round puts a portion of the index of the dead letters right and counts the rows of
- * the default partition, where none should be. Beside the rounds it keeps the sums by hour. Several
- * processes may have the role: advisory locks keep them apart, and what one has done the others find.
+ * Maintains the database. At startup and then daily, it creates upcoming monthly table partitions and retires expired
+ * ones. Every round, it reconciles part of the dead-letter index and counts the rows in the default partition, which
+ * should be empty. It updates the rollups in parallel. Several workers can have this role, because the tasks are
+ * idempotent and use advisory locks.
  */
 export function createMaintain(options: MaintainOptions): Role {
   const { db, telemetry, log, now = () => new Date() } = options;
   const { intervalMs = MINUTE_MS, rollUpMs, facetExtensions = [] } = options;
   const rollUp = createRollUp({ db, telemetry, log, facetExtensions, intervalMs: rollUpMs });
-  let lastError: string | undefined = "the partitions were not looked at yet";
+  let lastError: string | undefined = "the table partitions have not been checked yet";
   let seen:
     | { readonly defaultRows: number; readonly monthsAhead: number; readonly detached: number }
     | undefined;
   const { reconcile } = options;
-  // Last what waits for Kafka, which may be away.
+  // Reconciliation comes last, because it can block on an unavailable Kafka.
   const tasks: readonly Task[] = [
     ...dailyTasks(options),
     { name: "counting rows", everyMs: 0, run: count },
-    ...(reconcile === undefined ? [] : [{ what: "reconciling dead letters", everyMs: 0, run: reconcile }]),
+    ...(reconcile === undefined ? [] : [{ name: "reconciling dead letters", everyMs: 0, run: reconcile }]),
   ];
   const doneAt = new Map<Task, number>();
 
@@ -88,25 +91,25 @@ export function createMaintain(options: MaintainOptions): Role {
         await countDetached(db),
       ];
       if (defaultRows > 0 && defaultRows !== seen?.defaultRows) {
-        log.error("Rows are in the default partition: the partition of their month was missing", {
+        log.error("The default partition has rows because the table partition for their month was missing", {
           rows: defaultRows,
         });
       }
       seen = { defaultRows, monthsAhead, detached };
     } catch (error) {
-      // What is not known is not shown.
+      // Report no metrics rather than stale ones.
       seen = undefined;
       throw error;
     }
   }
 
-  /** Does what is due, each duty whatever became of the others; answers what failed. */
+  /** Runs every task that is due, even if an earlier one fails. Returns the failures. */
   async function round(signal: AbortSignal): Promise<string | undefined> {
     const time = now();
     const failures: string[] = [];
     for (const task of tasks) {
       const last = doneAt.get(task);
-      // Also where the clock was put back by as much: what was done by a wrong one is done again.
+      // Math.abs makes a task run again after the clock is set back, since it last ran with the wrong time.
       const isDone = last !== undefined && Math.abs(time.getTime() - last) < task.everyMs;
       if (signal.aborted || isDone) continue;
       try {
@@ -114,7 +117,11 @@ export function createMaintain(options: MaintainOptions): Role {
         doneAt.set(task, time.getTime());
       } catch (error) {
         failures.push(`${task.name}: ${error instanceof Error ? error.message : String(error)}`);
-        log.warn("Maintenance failed and is tried again", { what: task.name, error, inMs: intervalMs });
+        log.warn("A maintenance task failed and will be retried", {
+          what: task.name,
+          error,
+          inMs: intervalMs,
+        });
       }
     }
     return failures.length === 0 ? undefined : failures.join("; ");
@@ -135,7 +142,7 @@ export function createMaintain(options: MaintainOptions): Role {
     get unhealthyReason() {
       return [lastError, rollUp.fault].filter((each) => each !== undefined).join("; ") || undefined;
     },
-    // What keeps it from its work is tried again.
+    // Every failure is retried.
     failed: false,
     async run(signal) {
       using _rows = telemetry.observe("weir.store.default_partition.rows", () =>
@@ -155,10 +162,11 @@ export function createMaintain(options: MaintainOptions): Role {
 function dailyTasks({ db, telemetry, log, retention }: MaintainOptions): readonly Task[] {
   const tasks: Task[] = [
     {
-      name: "making partitions",
+      name: "creating partitions",
       everyMs: DAY_MS,
       async run(time) {
-        for (const name of await ensurePartitions(db, time)) log.info("Partition made", { partition: name });
+        for (const name of await ensurePartitions(db, time))
+          log.info("Table partition created", { partition: name });
       },
     },
   ];
@@ -170,7 +178,7 @@ function dailyTasks({ db, telemetry, log, retention }: MaintainOptions): readonl
         const time = await safeRetentionTime(db, clock);
         if (clock.getTime() - time.getTime() > 30 * DAY_MS) {
           log.warn(
-            "Retention goes by an earlier time than this worker's clock: PostgreSQL's, or that of the newest event",
+            "This worker's clock is ahead of PostgreSQL's clock or of the newest event, so retention uses the earlier time",
             { clock, time },
           );
         }
@@ -180,11 +188,11 @@ function dailyTasks({ db, telemetry, log, retention }: MaintainOptions): readonl
         for (const { name: partition, outcome } of retired) {
           if (outcome === "failed") continue;
           if (outcome === "needed") {
-            log.warn("A partition is old enough to go and stays: events of it may be on the log still", {
+            log.warn("An expired table partition is kept because its events may still be in Kafka", {
               partition,
             });
           } else {
-            log.info("Retention took a partition out of the table", { partition, outcome });
+            log.info("Retention removed a table partition", { partition, outcome });
             telemetry.count("weir.store.retention.partitions", { outcome });
           }
         }

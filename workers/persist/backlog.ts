@@ -8,22 +8,22 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { type Persist } from "./persist.ts";
 
-/** What a worker tells of the log that is not stored yet. */
+/** The lag metrics of a worker. */
 export interface Backlog extends Disposable {
-  /** Asks anew, and answers what the brokers say of the log; an empty map where they do not answer. To be called again and again. */
+  /** Call periodically. Returns each partition's offset range, or an empty map if Kafka is unavailable. */
   refresh(): Promise<ReadonlyMap<number, LogEnds>>;
 }
 
 type LogEnds = Omit<LogRange, "committed">;
 
-/** What {@link createBacklog} needs. */
+/** Options for {@link createBacklog}. */
 export interface BacklogOptions {
   readonly db: Database;
   readonly persist: Pick<Persist, "progress" | "takeOvers">;
   readonly admin: Pick<Admin, "logRanges" | "committedOffsets" | "readFrom">;
   readonly group: string;
   readonly topic: string;
-  /** By what name this process takes partitions over, and is a member of the group. */
+  /** This worker's id, as used in checkpoints and member reports. */
   readonly owner: string;
   readonly telemetry: Telemetry;
   readonly log: Logger;
@@ -35,32 +35,36 @@ interface PartitionLabels {
   readonly partition: number;
 }
 
-/** What was found of a partition. What is not known is absent. */
+/** Measurements of one partition. Unknown values are undefined. */
 interface PartitionLag {
   readonly end: bigint;
-  /** The checkpoint less Kafka's committed offset. */
+  /** The checkpoint minus Kafka's committed offset. */
   readonly divergence: bigint | undefined;
-  /** Of the first record that is not stored, in seconds. */
+  /** The age of the first record that is not stored yet, in seconds. */
   readonly age: number | undefined;
 }
 
-/** Partitions that nobody reads, each with the offset that is to be stored next. */
+/** Partitions that no worker is consuming, with the next offset to store for each. */
 interface Unassigned {
   readonly offsets: ReadonlyMap<number, bigint>;
-  /** {@link Persist.takeOvers} when they were found: after another one it may be that they are read. */
+  /** {@link Persist.takeOvers} at the time of the lookup. A later takeover makes the result stale. */
   readonly asOf: number;
 }
 
 /**
- * The metrics of the partitions that this process stores. While the group is not to run nobody stores any, and a backlog that grows
- * must be seen then, too: each is told of by one worker, so that the sum over all workers is right.
+ * Reports lag metrics for the partitions that this worker stores. A growing backlog must also be visible while the
+ * group is paused or stopped, so each unassigned partition is then reported by exactly one worker, which keeps sums
+ * across workers correct.
  */
 export function createBacklog(options: BacklogOptions): Backlog {
   const { db, persist, admin, group, topic, owner, telemetry, log } = options;
   let found: ReadonlyMap<number, PartitionLag> = new Map();
   let unassigned: Unassigned | undefined;
 
-  /** By partition, the offset that is to be stored next. One that has failed has none: its checkpoint is not of the log. */
+  /**
+   * The next offset to store, by partition. Failed partitions are left out, because their checkpoint does not match the
+   * log.
+   */
   function places(): ReadonlyMap<number, bigint> {
     const { progress } = persist;
     if (progress.length === 0) return unassigned?.asOf === persist.takeOvers ? unassigned.offsets : new Map();
@@ -71,15 +75,15 @@ export function createBacklog(options: BacklogOptions): Backlog {
     );
   }
 
-  /** undefined where it fails: what is not known is not shown. */
+  /** An unknown value is left out of the metrics. */
   async function orUnknown<T>(request: Promise<T>): Promise<T | undefined> {
     return request.catch((error: unknown) => {
-      log.debug("Not all is known of what is not stored yet", { error });
+      log.debug("Could not measure part of the backlog", { error });
       return undefined;
     });
   }
 
-  /** Of what is left: that which it has taken over last, and as the first of the living workers that of those which are gone. */
+  /** A worker reports the partitions it owned last. The first live worker also reports those whose owner is gone. */
   async function findUnassigned(
     ranges: ReadonlyMap<number, LogEnds>,
     committed: ReadonlyMap<number, bigint>,
@@ -132,7 +136,7 @@ export function createBacklog(options: BacklogOptions): Backlog {
 
   return {
     async refresh() {
-      // Committed first: what is stored meanwhile is ahead of it, as it always is.
+      // Read committed offsets first, so that a batch stored in between cannot make the divergence negative.
       const committed = await orUnknown(admin.committedOffsets(group, topic));
       const ranges = await orUnknown(admin.logRanges(topic));
       if (persist.progress.length === 0 && ranges !== undefined && committed !== undefined)

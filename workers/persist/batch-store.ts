@@ -20,23 +20,23 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { FencedError } from "./fenced.ts";
 
-/** What storing batches needs. */
+/** Options for {@link createBatchStore}. */
 export interface BatchStoreOptions {
   readonly db: Database;
   readonly setAside: DeadLetterWriter;
-  /** Told of every checkpoint that has moved. */
+  /** Notified whenever a checkpoint advances. */
   readonly hints: ProgressHints;
   readonly telemetry: Telemetry;
   readonly log: Logger;
 }
 
-/** A record with the event that it holds. */
+/** A record and its decoded event. */
 interface Item {
   readonly record: ReceivedRecord;
   readonly event: StoredEvent;
 }
 
-/** A stretch of the log: its events, the records that were set aside already, and what it has no records for. */
+/** An offset range: its events, its records that are already dead-lettered, and its offsets without a record. */
 interface Part {
   readonly items: readonly Item[];
   readonly deadLetters: readonly DeadLetteredRecord[];
@@ -52,33 +52,35 @@ interface Rejected {
   readonly detail: string;
 }
 
-/** The letters of records that no checkpoint has passed yet, by offset; of what the records hold nothing is kept. */
+/**
+ * Dead letters that were published but are not covered by a checkpoint yet, by offset. Record contents are not kept.
+ */
 interface PendingDeadLetters {
-  /** Under which they were last asked for. */
+  /** The claim under which they were last used. */
   readonly claim: Claim;
   readonly letters: Map<bigint, DeadLetterReceipt & Pick<Rejected, "reason">>;
 }
 
-/** How many dead letters of a partition are on their way at once: the producer's queue is for all partitions. */
+/** Per partition, because all partitions share the producer's queue. */
 const DEAD_LETTER_CONCURRENCY = 16;
-/** Tries of one transaction, and the pause between them in milliseconds (design § 6). */
+/** Per transaction. */
 const MAX_ATTEMPTS = 3;
 const RETRY_DELAY_MS = 200;
 
-/** Stores stretches of claimed partitions. */
+/** Stores offset ranges of claimed partitions. */
 export interface BatchStore {
   /**
-   * Stores the records of a stretch, one or more, from the offset that it begins with: when it resolves, every offset of it
-   * is a row, a duplicate, a dead letter or a skip, and the checkpoint is past them, at the offset that it answers. Dead
-   * letters are durable before the checkpoint passes them.
+   * Stores one or more records, covering every offset from `from`, and returns the new checkpoint. By then each offset
+   * is an event row, a duplicate, a dead letter or a skip. Dead letters are durable before the checkpoint passes them.
    *
-   * Rejects with a FencedError where another member has taken the partition over (nothing was written), and with what
-   * failed where the database or the dead-letter topic is away: the same records may then be given again, and have no second letter.
+   * Rejects with FencedError if another member took the partition over, and with the underlying error if the database
+   * or the dead-letter topic is unavailable. The same records can then be passed again without being dead-lettered
+   * twice.
    */
   store(claim: Claim, from: bigint, records: readonly ReceivedRecord[], signal: AbortSignal): Promise<bigint>;
-  /** Passes a stretch that the log has no records for, as `store` does. */
+  /** Like `store`, for a range in which the log has no records. */
   skipEmptyRange(claim: Claim, range: OffsetRange): Promise<void>;
-  /** Forgets a partition that is given up. */
+  /** Forgets a revoked partition. */
   release(partition: TopicPartition): void;
 }
 
@@ -90,7 +92,8 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
   function pendingDeadLetters(claim: Claim): PendingDeadLetters["letters"] {
     const key = keyOf(claim);
     const last = pending.get(key);
-    // Another owner in between wrote its own, and of two letters compaction keeps the later. Another log has other records.
+    // Pending dead letters cannot be reused if another worker owned the partition in between (compaction keeps its
+    // later copies), or if the log has changed.
     const isOurs =
       last !== undefined && claim.epoch <= last.claim.epoch + 1n && claim.logSince === last.claim.logSince;
     const letters: PendingDeadLetters["letters"] = isOurs ? last.letters : new Map();
@@ -126,7 +129,7 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
     };
   }
 
-  /** The letters of records in their order, several on their way at once; all are durable when it resolves. */
+  /** Dead-letters records with limited concurrency and returns them in order, once all are durable. */
   async function deadLetterAll(
     claim: Claim,
     rejected: readonly Rejected[],
@@ -146,7 +149,7 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
       await commit(claim, part, signal);
     } catch (error) {
       if (classify(error) !== "data" || part.items.length === 0 || signal === undefined) throw error;
-      // Some of them cannot be stored; what is left mostly can, as one transaction.
+      // Dead-letter the events that PostgreSQL rejects. The rest usually fits in one transaction.
       const errors = await findRejected(
         db,
         part.items.map(({ event }) => event),
@@ -156,7 +159,7 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
     }
   }
 
-  /** As few transactions as it takes, where records can be stored alone and not all together. */
+  /** Splits the range in halves as needed, for events that can be stored separately but not together. */
   async function storeByBisection(claim: Claim, part: Part, signal: AbortSignal): Promise<void> {
     try {
       await commit(claim, part, signal);
@@ -167,14 +170,14 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
         const rest = await deadLetterRejected(claim, part, new Map([[first.event, error]]), signal);
         return commit(claim, rest, signal);
       }
-      // Each half moves the checkpoint by itself.
+      // Each half advances the checkpoint in its own transaction.
       const [left, right] = halve(part);
       await storeByBisection(claim, left, signal);
       await storeByBisection(claim, right, signal);
     }
   }
 
-  /** The part with dead letters in the place of those that are refused. */
+  /** Returns the part with the rejected events replaced by dead letters. */
   async function deadLetterRejected(
     claim: Claim,
     part: Part,
@@ -183,7 +186,7 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
   ): Promise<Part> {
     const rejected = part.items.flatMap(({ record, event }): Rejected[] => {
       const error = errors.get(event);
-      const detail = `PostgreSQL refused it: ${error?.message}`;
+      const detail = `PostgreSQL rejected it: ${error?.message}`;
       return error === undefined ? [] : [{ record, event, reason: "UNPERSISTABLE", detail }];
     });
     const letters = await deadLetterAll(claim, rejected, signal);
@@ -191,7 +194,7 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
     return { ...part, items, deadLetters: [...part.deadLetters, ...letters] };
   }
 
-  /** One transaction, tried again where that can help. */
+  /** Commits one transaction, with retries for anything but data errors and fencing. */
   async function commit(claim: Claim, part: Part, signal?: AbortSignal): Promise<void> {
     const { items, ...rest } = part;
     const records = items.length + part.deadLetters.length;
@@ -213,7 +216,7 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
         if (error instanceof FencedError) throw error;
         ended("failed");
         if (classify(error) === "data" || attempt === MAX_ATTEMPTS) throw error;
-        log.warn("A batch could not be stored and is tried again", { attempt, records, error });
+        log.warn("Could not store a batch; retrying", { attempt, records, error });
         await sleep(RETRY_DELAY_MS, undefined, signal && { signal });
       }
     }
@@ -233,7 +236,7 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
       telemetry.count("weir.persist.skipped", { kind }, Number(to - from));
     if (conflicts > 0) {
       const { topic, partition } = claim;
-      log.warn("Events have the name and time of others that differ from them, and are not stored", {
+      log.warn("Events were not stored because different events with the same source, id and time exist", {
         topic,
         partition,
         conflicts,
@@ -270,12 +273,12 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
   };
 }
 
-/** By what maps know a partition. */
+/** A map key for a partition. */
 export function keyOf({ topic, partition }: TopicPartition): string {
   return `${topic}/${partition}`;
 }
 
-/** The offsets before and between records, which the log has no record for: it gave all that it has. */
+/** The offsets before and between the records. The consumer delivers every record, so the log has none for these. */
 function gapsOf(from: bigint, records: readonly ReceivedRecord[]): Batch["skips"] {
   const gaps: Batch["skips"][number][] = [];
   let expected = from;
@@ -286,7 +289,7 @@ function gapsOf(from: bigint, records: readonly ReceivedRecord[]): Batch["skips"
   return gaps;
 }
 
-/** Two stretches in place of one, each with half of its events and with what else lies in it. */
+/** Splits a range in two, with half of the events in each. */
 function halve({ items, deadLetters, skips, nextOffset }: Part): readonly [Part, Part] {
   const middle = items.length >> 1;
   const boundary = items[middle]!.record.offset;
@@ -305,13 +308,13 @@ function halve({ items, deadLetters, skips, nextOffset }: Part): readonly [Part,
   return [left, right];
 }
 
-/** How long ago the oldest was accepted, in seconds. */
+/** Seconds since the oldest event was accepted. */
 function ageOf(events: readonly StoredEvent[]): number {
   const accepted = events.reduce((oldest, { acceptTime }) => Math.min(oldest, acceptTime), Infinity);
   return Math.max(0, Date.now() - accepted) / 1_000;
 }
 
-/** The reason of the first fault that can be one of a dead letter; a decoder that gives another is itself at fault. */
+/** The first violation reason that is valid for a dead letter. If there is none, the decoder has a bug. */
 function reasonOf(faults: readonly Violation[]): DeadLetterReason {
   const reasons = faults.map(({ reason }) => DEAD_LETTER_REASONS.find((known) => known === reason));
   return reasons.find((reason) => reason !== undefined) ?? "DECODER_FAULT";

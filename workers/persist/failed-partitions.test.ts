@@ -13,7 +13,7 @@ const failed: FailedPartition = {
   logEnd: 2n,
 };
 
-it("names each partition, and a statement for all whose logs begin alike", () => {
+it("names each partition, and gives one statement per log start offset", () => {
   const text = describeFailed([
     failed,
     { ...failed, partition: 2, by: "committed" },
@@ -25,9 +25,9 @@ it("names each partition, and a statement for all whose logs begin alike", () =>
   );
   expect(text).toContain("; Kafka's committed offset of events/2 in group weir's is 7, ");
   expect(text).toContain(
-    " of events/3 in group weir's is 7, and was beyond the log's end, which is 9 by now; ",
+    " of events/3 in group weir's is 7, and was beyond the log end offset, which is now 9; ",
   );
-  expect(text).toContain(" of events/4 in group weir's is 7, and the topic was made anew since. ");
+  expect(text).toContain(" of events/4 in group weir's is 7, and the topic has since been recreated. ");
   const where =
     "generation = generation + 1, log_id = null, log_since = clock_timestamp() where group_id = 'weir''s' and topic = 'events' and partition in";
   expect(text.match(/update [^;]*;/g)).toEqual([

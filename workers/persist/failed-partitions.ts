@@ -1,11 +1,11 @@
 import { type TopicPartition } from "#kafka/ports.ts";
 
-/** A partition whose log is not the one that was read. */
+/** A partition whose log does not match its checkpoint. */
 export interface FailedPartition extends TopicPartition {
   readonly group: string;
-  /** Where it was to be read from. */
+  /** The offset at which reading should have resumed. */
   readonly offset: bigint;
-  /** Whether a checkpoint said so, or, without one, Kafka's committed offset. */
+  /** The source of that offset: the checkpoint or, if there is none, Kafka's committed offset. */
   readonly by: "checkpoint" | "committed";
   readonly why: "BEYOND_END" | "ANOTHER_TOPIC";
   readonly logStart: bigint;
@@ -13,23 +13,23 @@ export interface FailedPartition extends TopicPartition {
 }
 
 /**
- * What happened to partitions of one topic and group, what it means, and the SQL that has them read from the start of their
- * log: one statement, unless the logs begin at different offsets.
+ * Explains why partitions of one topic and group failed, and gives the SQL that rewinds them: one statement per log
+ * start offset.
  */
 export function describeFailed(failed: readonly FailedPartition[]): string {
   const found = failed.map(({ topic, partition, group, offset, by, why, logEnd }) => {
     const what = `${by === "checkpoint" ? "the checkpoint" : "Kafka's committed offset"} of ${topic}/${partition} in group ${group} is ${offset}`;
-    if (why === "ANOTHER_TOPIC") return `${what}, and the topic was made anew since`;
+    if (why === "ANOTHER_TOPIC") return `${what}, and the topic has since been recreated`;
     return offset > logEnd
-      ? `${what}, beyond the log's end ${logEnd}`
-      : `${what}, and was beyond the log's end, which is ${logEnd} by now`;
+      ? `${what}, beyond the log end offset ${logEnd}`
+      : `${what}, and was beyond the log end offset, which is now ${logEnd}`;
   });
   const starts = Map.groupBy(failed, ({ logStart }) => logStart);
   const statements = [...starts].map(([start, partitions]) => rewindSql(start, partitions));
   return (
-    `FAILED: ${found.join("; ")}. This is not the log that was read up to there (it was made anew, or is an older copy), ` +
-    `so nothing of it is read. If it holds the same records at the same offsets (a log that was moved as it is), see ` +
-    `docs/operations.md. To have it read from its start, run: ${statements.join(" ")}`
+    `FAILED: ${found.join("; ")}. The log was recreated or replaced by an older copy, so it will not be read. ` +
+    `If it was moved and holds the same records at the same offsets, see docs/operations.md. ` +
+    `To read it from the start, run: ${statements.join(" ")}`
   );
 }
 
@@ -43,7 +43,6 @@ function rewindSql(start: bigint, partitions: readonly FailedPartition[]): strin
   );
 }
 
-/** A string of SQL. */
 function sqlLiteral(text: string): string {
   return `'${text.replaceAll("'", "''")}'`;
 }

@@ -12,56 +12,57 @@ import { FencedError } from "./fenced.ts";
 import { describeFailed, type FailedPartition } from "./failed-partitions.ts";
 import { createFindStart } from "./starting-offset.ts";
 
-/** What storing the events topic needs. */
+/** Options for {@link createPersist}. */
 export interface PersistOptions {
   readonly db: Database;
   readonly setAside: DeadLetterWriter;
   /** The consumer group. */
   readonly group: string;
-  /** Who takes partitions over, for people to read: a host and a process. */
+  /** This worker's id, recorded as the owner of the partitions it takes over. */
   readonly owner: string;
   readonly telemetry: Telemetry;
   readonly log: Logger;
 }
 
-/** How far a partition of this member has come. */
+/** The progress of a partition that is assigned to this member. */
 export type Progress = TopicPartition & {
-  /** What is below it is accounted for; undefined where that is not known. */
+  /** Every offset below this is accounted for; undefined if not known. */
   readonly nextOffset: bigint | undefined;
 } & (
     | { readonly state: "assigned" }
-    /** It is tried again by itself. */
+    /** Will be retried automatically. */
     | { readonly state: "stopped" }
-    /** Nothing is read until a person has put the checkpoint right. */
+    /** Not read until an operator fixes the checkpoint. */
     | { readonly state: "failed"; readonly failure: FailedPartition }
   );
 
-/** Work for a partition that is under way. */
+/** An operation in progress on a partition. */
 export interface InFlight extends TopicPartition {
-  /** The offset from which records wait for it; undefined: the partition is being taken over. */
+  /** The first offset that is waiting for it; undefined during a takeover. */
   readonly from: bigint | undefined;
   /** When it began, in milliseconds since 1970. */
   readonly since: number;
 }
 
-/** The effects of consuming the events topic. */
+/** The consumer handler for the events topic. */
 export interface Persist extends ConsumerHandler {
-  /** What PostgreSQL, or the dead-letter topic, is being waited for, with all tries of it. */
+  /** Operations that are waiting for PostgreSQL or the dead-letter topic, including their retries. */
   readonly inFlight: readonly InFlight[];
-  /** Every partition that is this member's now. */
+  /** One entry for each assigned partition. */
   readonly progress: readonly Progress[];
-  /** How often it was given a partition since the process began. */
+  /** The number of partition assignments since the process started. */
   readonly takeOvers: number;
-  /** That of the partition that was taken over last; 0 before the first. */
+  /** The generation of the partition that was taken over last; 0 before the first. */
   readonly generation: bigint;
-  /** How many records were stored, or set aside, since the process began. */
+  /** The number of records stored or dead-lettered since the process started. */
   readonly stored: bigint;
 }
 
 /**
- * Stores what is on the log: each batch becomes rows and a checkpoint in one transaction, and only then is its offset
- * committed (design § 2.4 to 2.7). A partition's claim is first taken over in the database, so that a former owner can
- * write no more. Whoever waits for what is stored is given a hint after each transaction.
+ * Stores the log. Each batch's rows and checkpoint are written in one transaction, and only then is its offset
+ * committed to Kafka (invariants 4 to 7 in docs/architecture.md). A newly assigned partition is first taken over in the
+ * database, which fences its previous owner. After each transaction, a progress hint wakes anyone waiting for those
+ * events.
  */
 export function createPersist(options: PersistOptions): Persist {
   const { db, group, owner, telemetry, log } = options;
@@ -71,7 +72,6 @@ export function createPersist(options: PersistOptions): Persist {
   const claims = new Map<string, Claim>();
   const progress = new Map<string, Progress>();
   const inFlight = new Map<string, InFlight>();
-  /** Whether topics have ids, as far as is known. */
   let hasIds = true;
   let takeOvers = 0;
   let generation = 0n;
@@ -92,8 +92,8 @@ export function createPersist(options: PersistOptions): Persist {
   }
 
   /**
-   * Moves the checkpoint past what is not read, and counts what of it this database knows nothing of: after a restart of the group, or
-   * with its checkpoints cleared, that need not be all of it.
+   * Advances the checkpoint over a gap and counts the offsets in it that are not accounted for yet. After a restart or
+   * with cleared checkpoints, some of them may be.
    */
   async function skipGap(claim: Claim, range: LogRange, start: bigint, gap: bigint): Promise<void> {
     const { topic, partition, nextOffset: checkpoint } = claim;
@@ -105,8 +105,8 @@ export function createPersist(options: PersistOptions): Persist {
     if (records === 0n) return;
     const what =
       kind === "ELSEWHERE"
-        ? `This database has no checkpoint, and Kafka says that the group has read on: the records before it may be in another database. To store them here too: npx weir consumers restart ${group} --to earliest`
-        : "Records left the log before they were stored: they are lost to the store";
+        ? `This database has no checkpoint, but the group has a committed offset in Kafka. Earlier records may be in another database. To store them here too, run: npx weir consumers restart ${group} --to earliest`
+        : "Records left the log before they were stored and are lost";
     log.error(what, { topic, partition, records, checkpoint, committed, logStart });
     telemetry.count("weir.persist.gaps", { topic }, Number(records));
     telemetry.count("weir.persist.skipped", { kind }, Number(records));
@@ -116,7 +116,7 @@ export function createPersist(options: PersistOptions): Persist {
     if (!hasIds) return;
     hasIds = false;
     log.warn(
-      "The brokers give topics no ids (Kafka before 2.8): where this one is made anew, that is seen only while its log is shorter than before",
+      "The brokers do not provide topic ids (Kafka before 2.8). A recreated topic is detected only while its log is shorter than the checkpoint",
       { topic },
     );
   }
@@ -127,7 +127,7 @@ export function createPersist(options: PersistOptions): Persist {
     return updated;
   }
 
-  /** Does what moves the checkpoint of a partition, and notes where it came to. */
+  /** Runs work that advances a partition's checkpoint, and records the new offset. */
   async function advance(
     { topic, partition }: TopicPartition,
     work: (claim: Claim, from: bigint) => Promise<bigint>,
@@ -141,7 +141,7 @@ export function createPersist(options: PersistOptions): Persist {
       if (claims.get(key) === claim) claims.set(key, { ...claim, nextOffset });
       progress.set(key, { topic, partition, state: "assigned", nextOffset });
     } catch (error) {
-      // It is taken over anew before anything else of it is read.
+      // The partition must be taken over again before any more of it is read.
       claims.delete(key);
       progress.set(key, { topic, partition, state: "stopped", nextOffset: progress.get(key)?.nextOffset });
       throw error;
@@ -169,7 +169,7 @@ export function createPersist(options: PersistOptions): Persist {
       const key = keyOf({ topic, partition });
       takeOvers += 1;
       claims.delete(key);
-      // One that failed is so until it is seen to be well: it is looked at again and again.
+      // A failed partition is rechecked periodically, and stays failed until a check succeeds.
       const isFailed = progress.get(key)?.state === "failed";
       const stopAt = (nextOffset: bigint | undefined): void => {
         if (!isFailed) progress.set(key, { topic, partition, state: "stopped", nextOffset });
@@ -183,7 +183,7 @@ export function createPersist(options: PersistOptions): Persist {
       const start = findStart(claim, range);
       if (start.outcome === "suspect") {
         throw new Error(
-          `${key} was to be read from ${start.offset}, beyond the log's end ${range.end}: looking once more`,
+          `${key} should start at offset ${start.offset}, beyond the log end offset ${range.end}; checking once more`,
         );
       }
       if (start.outcome === "failed") {
@@ -198,9 +198,9 @@ export function createPersist(options: PersistOptions): Persist {
           logEnd: range.end,
         };
         progress.set(key, { topic, partition, state: "failed", failure, nextOffset: claim.nextOffset });
-        // For whoever takes it over next, when the log may have grown past the checkpoint.
+        // Save the rejection, because the log may have grown past the checkpoint by the next takeover.
         if (start.why === "BEYOND_END" && claim.logId !== REJECTED_LOG) await saveLogId(claim, REJECTED_LOG);
-        log.error("A partition failed: its checkpoint is not of its log", {
+        log.error("A partition failed: its checkpoint does not match its log", {
           topic,
           partition,
           checkpoint: claim.nextOffset,

@@ -11,21 +11,20 @@ import { type Persist, type Progress } from "./persist.ts";
 import { type Role } from "../role.ts";
 import { createStallDetector } from "./stall-detector.ts";
 
-/** What the persist role is made of. */
+/** Options for {@link createPersistRole}. */
 export interface PersistRoleOptions
   extends
     Omit<BacklogOptions, "persist" | "owner">,
     Pick<GroupMemberOptions, "url" | "worker" | "createConsumer"> {
-  /** What the consumers hand the records of the topic to. */
+  /** The handler that the consumers pass records to. */
   readonly persist: Persist;
 }
 
-/** How often the log's ends are asked for; the lag is as old as that at most. */
+/** How often log end offsets are fetched for the lag metrics. */
 const LAG_INTERVAL_MS = 5_000;
-/** How often it is looked whether something waits for too long. */
 const STALL_INTERVAL_MS = 1_000;
 
-/** The persist role: the log into PostgreSQL, while its group is to run. */
+/** Stores the events topic in PostgreSQL whenever the group's desired state is RUNNING. */
 export function createPersistRole(options: PersistRoleOptions): Role {
   const { persist, group, topic, worker, telemetry, log } = options;
   const stalls = createStallDetector(persist, log);
@@ -77,7 +76,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
       return states.includes("failed") && !states.includes("stopped");
     },
     async run(signal) {
-      // To an alarm, a series that begins with its first count has not risen.
+      // Start the counters at zero, or alerts on their increase would miss the first count.
       telemetry.count("weir.persist.gaps", { topic }, 0);
       for (const reason of DEAD_LETTER_REASONS) telemetry.count("weir.dead_letters", { reason }, 0);
       using _partitions = telemetry.observe("weir.consumer.partitions", partitions);
@@ -86,7 +85,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
   };
 }
 
-/** What a person has to do for partitions that failed; undefined where none has. */
+/** Instructions for the operator if any partition has failed. */
 function describeFailures({ progress }: Pick<Persist, "progress">): string | undefined {
   const failed = progress.flatMap((each) => (each.state === "failed" ? [each.failure] : []));
   return failed.length > 0 ? describeFailed(failed) : undefined;

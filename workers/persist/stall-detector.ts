@@ -3,32 +3,32 @@ import { type Logger } from "#runtime/log.ts";
 
 import { type Persist, type InFlight } from "./persist.ts";
 
-/** Why partitions are not stored although nothing has failed. */
+/** Detects partitions that make no progress although nothing has failed. */
 export interface StallDetector {
-  /** Takes what the brokers say of the log; to be called again and again. An empty map: they do not answer. */
+  /** Call periodically with each partition's offsets, or with an empty map if Kafka is unavailable. */
   update(ranges: ReadonlyMap<number, Pick<LogRange, "end" | "stable">>): void;
-  /** Notes in the log what has begun to wait for too long, once. To be called again and again. */
+  /** Call periodically. Logs each stall once. */
   logNewStalls(): void;
-  /** What waits, since when, and the likely cause; undefined where nothing has waited for long. */
+  /** What is stalled, since when, and the likely cause. */
   readonly unhealthyReason: string | undefined;
 }
 
-/** How long it may be waited for PostgreSQL or the dead-letter topic, with all tries, before that is said. */
+/** How long a wait for PostgreSQL or the dead-letter topic, including retries, may take before it is reported. */
 const SLOW_MS = 8_000;
-/** How long an open transaction may hold a partition back before that is said. */
+/** How long another producer's open transaction may block a partition before it is reported. */
 const HELD_MS = 4_000;
 
 interface Held {
   readonly topic: string;
   readonly partition: number;
   readonly offset: bigint;
-  /** Since when it was seen, in milliseconds since 1970. */
+  /** When it was first seen, in milliseconds since 1970. */
   readonly since: number;
 }
 
-/** Watches what the persist role waits for. */
+/** See {@link StallDetector}. */
 export function createStallDetector(
-  persist: Pick<Persist, "progress" | "underway">,
+  persist: Pick<Persist, "progress" | "inFlight">,
   log: Logger,
 ): StallDetector {
   let held: readonly Held[] = [];
@@ -54,7 +54,8 @@ export function createStallDetector(
     },
     logNewStalls() {
       const now = [...slow(), ...heldBack()];
-      for (const reason of now) if (!logged.has(reason)) log.warn("Records wait to be stored", { reason });
+      for (const reason of now)
+        if (!logged.has(reason)) log.warn("Records are waiting to be stored", { reason });
       logged.clear();
       for (const reason of now) logged.add(reason);
     },
@@ -70,13 +71,13 @@ function describeSlow({ topic, partition, from, since }: InFlight): string {
     from === undefined
       ? `${topic} partition ${partition} has been waiting to be taken over`
       : `${topic} partition ${partition}: records from offset ${from} on have been waiting to be stored`;
-  return `${what} since ${timeOf(since)}: PostgreSQL does not answer (a lock, or it is slow), or the dead-letter topic does not`;
+  return `${what} since ${timeOf(since)}: PostgreSQL is slow or blocked by a lock, or the dead-letter topic is not responding`;
 }
 
 function describeHeld({ topic, partition, offset, since }: Held): string {
   return (
     `${topic} partition ${partition}: records from offset ${offset} on have been waiting since ${timeOf(since)} for the end of ` +
-    `an open transaction of another producer; nothing after its first record is handed out until then`
+    `an open transaction of another producer; Kafka delivers nothing past its first record until then`
   );
 }
 

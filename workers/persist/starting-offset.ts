@@ -1,33 +1,32 @@
 import { type LogRange } from "#kafka/ports.ts";
 import { type Claim, REJECTED_LOG } from "#postgres/persist/claims.ts";
 
-/** Where a partition is to be read from. */
+/** Where to start reading a partition. */
 export type StartingOffset =
   /**
-   * `gap`: how many records before the offset this database knows nothing of. They left the log before they were read; or,
-   * where there is no checkpoint and Kafka's committed offset decides, they lie on the log still.
+   * `gap` counts the records before `offset` that this database has not accounted for. Either they left the log unread,
+   * or there is no checkpoint and Kafka's committed offset is past them.
    */
   | { readonly outcome: "start"; readonly offset: bigint; readonly gap: bigint }
-  /** The log ends below `offset`, for the first time: to be looked at once more. */
+  /** The log ends below `offset`. This is the first sighting, so check once more. */
   | { readonly outcome: "suspect"; readonly offset: bigint }
   /**
-   * It is not the log that was read up to `offset`. Reading on would skip what it holds below. BEYOND_END: it ends, or
-   * ended, below `offset`; ANOTHER_TOPIC: its topic was made anew since.
+   * This is not the log that was read up to `offset`, and continuing would skip records. BEYOND_END: the log ends, or
+   * once ended, below `offset`. ANOTHER_TOPIC: the topic was recreated.
    */
   | { readonly outcome: "failed"; readonly offset: bigint; readonly why: "BEYOND_END" | "ANOTHER_TOPIC" };
 
-/** Decides where partitions are to be read from; it remembers those that are suspect. */
+/** Decides where to start reading a partition, and remembers suspect partitions between calls. */
 export type FindStart = (claim: Claim, log: LogRange) => StartingOffset;
 
 /**
- * Where a partition is to be read from (design § 2.5): where the checkpoint says, else where Kafka's committed offset
- * says, else at the log's start. Below the log's start it is the start, with a gap. A committed offset without a checkpoint
- * is one too: Weir commits after its checkpoint, so it is another database that knows what became of those records.
+ * Reading starts at the checkpoint, else at Kafka's committed offset, else at the log start (invariant 5 in
+ * docs/architecture.md). An offset below the log start becomes the log start, with a gap. A committed offset without a
+ * checkpoint is a gap too: Weir commits to Kafka only after the checkpoint, so those records went to another database.
  *
- * The partition fails where the topic is not the one that the claim was read from, unless nothing of it was read yet, or where the claim says that its log
- * was refused before: a log that has grown past the checkpoint in the meantime is still another log. Beyond the log's end
- * it fails, too; that takes two sightings in a row, since a leader that was just elected may for a moment not know how far
- * its log is replicated.
+ * The partition fails if the topic was recreated after something was read from it, or if its log was rejected earlier,
+ * even if it has since grown past the checkpoint. It also fails if the offset is beyond the log end twice in a row. One
+ * sighting is not enough, because a newly elected leader can briefly report too low an end.
  */
 export function createFindStart(): FindStart {
   const beyondEnd = new Map<string, string>();
@@ -36,7 +35,7 @@ export function createFindStart(): FindStart {
     const key = `${claim.topic}/${claim.partition}`;
     const mark = `${claim.generation}/${offset}`;
     if (claim.logId === REJECTED_LOG) return { outcome: "failed", offset, why: "BEYOND_END" };
-    // Of a log of which nothing was read, or of which nothing is to be known any more, nothing can be missed.
+    // If nothing was read, or the checkpoint was reset to zero, switching logs cannot skip anything.
     const isUnread = claim.highWater === undefined || (offset === 0n && claim.highWater === 0n);
     if (!isUnread && claim.logId !== undefined && log.topicId !== undefined && claim.logId !== log.topicId)
       return { outcome: "failed", offset, why: "ANOTHER_TOPIC" };
