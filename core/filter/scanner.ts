@@ -27,7 +27,7 @@ export interface Hints {
 
 /** Creates a scanner at the start of the text. */
 export function createScanner(text: string, allowedFields?: readonly string[]): Scanner {
-  const faults = createViolationCollector();
+  const violations = createViolationCollector();
   return {
     text,
     allowedFields,
@@ -35,9 +35,9 @@ export function createScanner(text: string, allowedFields?: readonly string[]): 
     report(position, description, hints) {
       const suggestion = hints?.suggestion === undefined ? "" : ` Did you mean ${hints.suggestion}?`;
       const metadata = { position: String(position), ...hints };
-      faults.add("filter", "INVALID_FILTER", `At ${position}: ${description}${suggestion}`, metadata);
+      violations.add("filter", "INVALID_FILTER", `At ${position}: ${description}${suggestion}`, metadata);
     },
-    result: (value) => faults.result(value),
+    result: (value) => violations.result(value),
   };
 }
 

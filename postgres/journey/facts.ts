@@ -12,7 +12,7 @@ import { read } from "../db/read.ts";
 import { truncateText, DEAD_LETTER_TEXT_BYTES, replaceNul } from "../persist/record-values.ts";
 
 // Queries for everything the database knows about one event. Each reads limited index ranges. Times are microseconds
-// since 1970. `key` is the event time, which distinguishes events with the same name.
+// since 1970. The event time (`key` in SQL) distinguishes events with the same name.
 
 /** The limit on returned rows of each kind. */
 export const MAX_ROWS = 100;
@@ -24,14 +24,14 @@ const MAX_SKIPS = 100_000;
 /** A row of events.event. */
 export interface StoredFact {
   readonly event: EventSummary;
-  readonly key: bigint;
+  readonly eventTime: bigint;
   readonly storedAt: bigint;
 }
 
 /** A row of events.duplicate. */
 export interface DuplicateFact extends EventIdentity {
   readonly position: LogPosition;
-  readonly key: bigint;
+  readonly eventTime: bigint;
   readonly recordedAt: bigint;
   readonly differs: boolean;
 }
@@ -52,7 +52,7 @@ export interface DeadLetterFact {
   /** Undefined if the record could not be decoded as an event. */
   readonly event: EventIdentity | undefined;
   /** Undefined if the record could not be decoded as an event. */
-  readonly key: bigint | undefined;
+  readonly eventTime: bigint | undefined;
 }
 
 /** Whether a name stored with a dead letter matches `name`. Long names are stored truncated. */
@@ -333,7 +333,7 @@ function positionOf({ topic, partition, offset }: PositionRow): LogPosition {
 }
 
 function toStored(row: StoredRow): StoredFact {
-  return { event: toSummary(row), key: BigInt(row.key), storedAt: BigInt(row.stored_micros) };
+  return { event: toSummary(row), eventTime: BigInt(row.key), storedAt: BigInt(row.stored_micros) };
 }
 
 function toDuplicate(row: DuplicateRow): DuplicateFact {
@@ -343,7 +343,7 @@ function toDuplicate(row: DuplicateRow): DuplicateFact {
     id,
     differs,
     position: positionOf(row),
-    key: BigInt(row.key),
+    eventTime: BigInt(row.key),
     recordedAt: BigInt(row.recorded_micros),
   };
 }
@@ -363,7 +363,7 @@ function toDeadLetter(row: DeadLetterRow): DeadLetterFact {
     recordTime: BigInt(row.record_micros),
     lastReplay: row.replay_micros === null ? undefined : BigInt(row.replay_micros),
     event,
-    key: event && BigInt(row.key),
+    eventTime: event && BigInt(row.key),
   };
 }
 

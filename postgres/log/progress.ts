@@ -45,12 +45,12 @@ const LINGER_MS = 60_000;
 export function createProgress(options: ProgressOptions): Progress {
   const { database, group, topic, pollMs, log } = options;
   const followers = new Set<Follower>();
-  const bell = createWakeup();
+  const wakeup = createWakeup();
   const listening = createChannelListener({
     url: options.url,
     channel: PROGRESS_CHANNEL,
     applicationName: "weir server progress",
-    onNotify: bell.notify,
+    onNotify: wakeup.notify,
     log,
   });
   let isFailing = false;
@@ -75,7 +75,7 @@ export function createProgress(options: ProgressOptions): Progress {
       // Wrapped so that the same function can follow more than once.
       const wrapper: Follower = (found) => follower(found);
       followers.add(wrapper);
-      bell.notify();
+      wakeup.notify();
       return {
         [Symbol.dispose]: () => void followers.delete(wrapper),
       };
@@ -86,9 +86,9 @@ export function createProgress(options: ProgressOptions): Progress {
           listening.open();
           await lookUp();
           await sleep(MIN_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
-          await bell.wait(pollMs, signal);
+          await wakeup.wait(pollMs, signal);
         } else {
-          await bell.wait(LINGER_MS, signal);
+          await wakeup.wait(LINGER_MS, signal);
           if (followers.size === 0) listening.close();
         }
       }

@@ -30,7 +30,7 @@ with recursive search (partition, low, high, log_since) as (
 select partition, max(low) as "offset" from search group by partition`;
 
 /** Rows per partition that each statement of the linear scan reads: initially, and at most. */
-const SCAN_ROWS = { first: 250, most: 4_000 };
+const SCAN_ROWS = { first: 250, max: 4_000 };
 
 // The limit is a subquery to hide it from the planner, which would assume a short range, read all of it and sort.
 const ACCEPTED_SINCE = `
@@ -116,7 +116,7 @@ export async function offsetsSince(
       signal,
     );
     for (const { partition, offset } of rows) offsets.set(partition, BigInt(offset));
-    scanRows = Math.min(4 * scanRows, SCAN_ROWS.most);
+    scanRows = Math.min(4 * scanRows, SCAN_ROWS.max);
     unresolved = rows.filter(({ found }) => !found).map(({ partition }) => partition);
   }
   return offsets;

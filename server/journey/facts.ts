@@ -87,7 +87,7 @@ export async function collectFacts(
     stored,
     duplicates,
     deadLetters,
-  }: Pick<typeof named, "stored" | "repeats" | "letters">): void => {
+  }: Pick<typeof named, "stored" | "duplicates" | "deadLetters">): void => {
     for (const fact of stored) {
       const { event, position } = fact.event;
       if (!isNamed(event) && !isAtTarget(position, fact.storedAt)) continue;
@@ -149,22 +149,33 @@ export function targetTime(
   const timeAtPosition =
     posKey === undefined
       ? undefined
-      : (stored.get(posKey)?.key ?? duplicates.get(posKey)?.key ?? deadLetters.get(posKey)?.key);
+      : (stored.get(posKey)?.eventTime ??
+        duplicates.get(posKey)?.eventTime ??
+        deadLetters.get(posKey)?.eventTime);
   const [first] = [...stored.values()].toSorted(
     ({ event: a }, { event: b }) =>
       a.acceptTime - b.acceptTime ||
       a.position.partition - b.position.partition ||
       Number(a.position.offset - b.position.offset),
   );
-  const others = [...deadLetters.values(), ...duplicates.values()].flatMap(({ key }) => key ?? []);
-  return time ?? timeAtPosition ?? logTime ?? first?.key ?? others.toSorted((a, b) => (a < b ? -1 : 1))[0];
+  const others = [...deadLetters.values(), ...duplicates.values()].flatMap(
+    ({ eventTime }) => eventTime ?? [],
+  );
+  return (
+    time ?? timeAtPosition ?? logTime ?? first?.eventTime ?? others.toSorted((a, b) => (a < b ? -1 : 1))[0]
+  );
 }
 
 /** Narrows the facts to the event with this time, plus its records that could not be decoded as an event. */
-export function factsOf(facts: Facts, key: bigint | undefined, position: LogPosition | undefined): Facts {
+export function factsOf(
+  facts: Facts,
+  eventTime: bigint | undefined,
+  position: LogPosition | undefined,
+): Facts {
   const own = new Set<string>(position && [positionKey(position)]);
   for (const rows of [facts.stored, facts.duplicates, facts.deadLetters])
-    for (const [posKey, row] of rows) if (row.key === key && key !== undefined) own.add(posKey);
+    for (const [posKey, row] of rows)
+      if (row.eventTime === eventTime && eventTime !== undefined) own.add(posKey);
   // If either end of a replay belongs to the event, both do.
   for (let before = -1; before !== own.size;) {
     before = own.size;
@@ -173,11 +184,13 @@ export function factsOf(facts: Facts, key: bigint | undefined, position: LogPosi
       else if (own.has(positionKey(deadLetter))) own.add(posKey);
     }
   }
-  const ofEvent = <T extends { readonly key?: bigint | undefined }>(
+  const ofEvent = <T extends { readonly eventTime?: bigint | undefined }>(
     rows: ReadonlyMap<string, T>,
   ): Map<string, T> =>
     new Map(
-      [...rows].filter(([posKey, row]) => own.has(posKey) && (row.key === undefined || row.key === key)),
+      [...rows].filter(
+        ([posKey, row]) => own.has(posKey) && (row.eventTime === undefined || row.eventTime === eventTime),
+      ),
     );
   return {
     stored: ofEvent(facts.stored),
@@ -191,10 +204,11 @@ export function factsOf(facts: Facts, key: bigint | undefined, position: LogPosi
 /** The times of other events with the same name, oldest first. */
 export function otherTimes(
   { stored, duplicates, deadLetters }: Facts,
-  key: bigint | undefined,
+  eventTime: bigint | undefined,
 ): readonly bigint[] {
   const times = new Set<bigint>();
   for (const rows of [stored, duplicates, deadLetters])
-    for (const row of rows.values()) if (row.key !== undefined && row.key !== key) times.add(row.key);
+    for (const row of rows.values())
+      if (row.eventTime !== undefined && row.eventTime !== eventTime) times.add(row.eventTime);
   return [...times].toSorted((a, b) => (a < b ? -1 : 1));
 }

@@ -33,7 +33,7 @@ import { type Acceptance, type Skipped, stationsOf } from "./stations.ts";
 import { type RunRead } from "../search/reads.ts";
 
 /** Dependencies of GetEventJourney. */
-export interface JourneyOptions extends Omit<LogOptions, "turns"> {
+export interface JourneyOptions extends Omit<LogOptions, "semaphore"> {
   readonly database: Database;
   readonly runRead: RunRead;
   /** The consumer group that stores the events of `topic`. */
@@ -59,7 +59,7 @@ const MAX_PENDING = 10;
  * Implements SearchService/GetEventJourney. Queries the database first, then Kafka for what the database cannot know.
  */
 export function createGetEventJourney(options: JourneyOptions) {
-  const log = { ...options, turns: createSemaphore(KAFKA_LIMITS) };
+  const log = { ...options, semaphore: createSemaphore(KAFKA_LIMITS) };
   return async (request: GetEventJourneyRequest, { signal }: HandlerContext): Promise<JourneyResponse> => {
     const target = readTarget(request);
     const store = await options.runRead({ method: "journey", signal }, () => lookUp(options, target, signal));
@@ -80,11 +80,11 @@ export function createGetEventJourney(options: JourneyOptions) {
 /** @throws ConnectError listing every violation in the request. */
 function readTarget({ name, time, position }: GetEventJourneyRequest): JourneyTarget {
   const identity = parseEventName(name);
-  const faults: Violation[] = identity.ok ? [] : [...identity.violations];
+  const violations: Violation[] = identity.ok ? [] : [...identity.violations];
   const invalid = (field: string, description: string): void =>
-    void faults.push({ field, reason: "INVALID_REQUEST", description });
+    void violations.push({ field, reason: "INVALID_REQUEST", description });
   if (identity.ok && (identity.value.source.includes("\0") || identity.value.id.includes("\0")))
-    faults.push({
+    violations.push({
       field: "name",
       reason: "INVALID_NAME",
       description: "An event name cannot contain a NUL character.",
@@ -99,7 +99,7 @@ function readTarget({ name, time, position }: GetEventJourneyRequest): JourneyTa
     if (partition < 0) invalid("position.partition", "The partition cannot be negative.");
     if (offset < 0n) invalid("position.offset", "The offset cannot be negative.");
   }
-  throwIfInvalid(faults);
+  throwIfInvalid(violations);
   if (!identity.ok) throw new Error("An invalid name should have been rejected.");
   return { ...identity.value, time: micros, position: position && toPosition(position) };
 }
@@ -175,16 +175,17 @@ function rejectOtherEvent(
     actual === deadLetter?.event && deadLetter?.event !== undefined
       ? matchesStoredName(deadLetter.event, { source, id })
       : actual?.source === source && actual.id === id;
-  const key = row?.key ?? duplicate?.key ?? deadLetter?.key ?? (logged && occurredAt(logged));
+  const eventTime =
+    row?.eventTime ?? duplicate?.eventTime ?? deadLetter?.eventTime ?? (logged && occurredAt(logged));
   const reject = (description: string): void =>
     throwIfInvalid([{ field: "position", reason: "INVALID_REQUEST", description }]);
   if (actual !== undefined && !isSame)
     reject(
       `The position holds a different event: ${formatEventName(actual.source, actual.id)}. If the topic has been recreated, retry without the position.`,
     );
-  if (time !== undefined && key !== undefined && key !== time)
+  if (time !== undefined && eventTime !== undefined && eventTime !== time)
     reject(
-      `The event at this position has a different time: ${new Date(Number(key / 1_000n)).toISOString()}.`,
+      `The event at this position has a different time: ${new Date(Number(eventTime / 1_000n)).toISOString()}.`,
     );
 }
 
@@ -198,8 +199,8 @@ async function buildResponse(
 ): Promise<JourneyResponse | undefined> {
   const { position } = target;
   const logged = eventOf(inKafka);
-  const key = targetTime(facts, target, logged && occurredAt(logged));
-  const own = factsOf(facts, key, position);
+  const eventTime = targetTime(facts, target, logged && occurredAt(logged));
+  const own = factsOf(facts, eventTime, position);
   const accepted: Acceptance[] = [];
   if (position !== undefined && logged !== undefined && inKafka?.record?.isReplay === false) {
     const { acceptTime, principal } = logged;
@@ -223,7 +224,7 @@ async function buildResponse(
   const ranges = waiting.length > 0 ? await lookup.ranges() : undefined;
   const isDeleted = ({ partition, offset }: LogPosition): boolean =>
     offset < (ranges?.get(partition)?.start ?? 0n);
-  const others = otherTimes(facts, key);
+  const others = otherTimes(facts, eventTime);
   const event = eventMessage(own, logged);
   return {
     stations,

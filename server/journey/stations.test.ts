@@ -21,7 +21,7 @@ function stored(offset: bigint, acceptTime: number, storedAt: bigint): StoredFac
       traceParent: undefined,
       traceState: undefined,
     },
-    key: 0n,
+    eventTime: 0n,
     storedAt,
   };
 }
@@ -44,7 +44,7 @@ function deadLetterAt(
     replays: 0,
     lastReplay: undefined,
     event: NAME,
-    key: 0n,
+    eventTime: 0n,
     ...more,
   };
 }
@@ -68,7 +68,7 @@ function factsWith(facts: {
     duplicates: new Map(
       duplicates.map((offset) => {
         const position = positionAt(offset);
-        return [positionKey(position), { ...NAME, position, key: 0n, recordedAt: 0n, differs: false }];
+        return [positionKey(position), { ...NAME, position, eventTime: 0n, recordedAt: 0n, differs: false }];
       }),
     ),
     truncated: false,

@@ -78,26 +78,26 @@ interface HourRange {
 
 /** @throws ConnectError listing every violation in the request. */
 function readRange({ startTime, endTime }: GetOverviewRequest, now: number): HourRange {
-  const faults: Violation[] = [];
+  const violations: Violation[] = [];
   const microsOf = (field: string, time: typeof startTime): bigint | undefined => {
     const micros = time && toMicros(time);
     if (time !== undefined && micros === undefined) {
       const description = "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
-      faults.push({ field, reason: "INVALID_REQUEST", description });
+      violations.push({ field, reason: "INVALID_REQUEST", description });
     }
     return micros;
   };
   const [start, end] = [microsOf("start_time", startTime), microsOf("end_time", endTime)];
   const endHour = -floorHour(-(end ?? BigInt(now) * 1_000n));
   const firstHour = start === undefined ? endHour - DEFAULT_HOURS : floorHour(start);
-  if (faults.length === 0 && (endHour <= firstHour || endHour - firstHour > MAX_HOURS)) {
+  if (violations.length === 0 && (endHour <= firstHour || endHour - firstHour > MAX_HOURS)) {
     const description =
       endHour <= firstHour
         ? "The time range is empty: start_time must be before end_time, which defaults to now."
         : `The time range is ${Math.ceil((endHour - firstHour) / 24)} days long; the limit is 400 days.`;
-    faults.push({ field: "start_time", reason: "INVALID_REQUEST", description });
+    violations.push({ field: "start_time", reason: "INVALID_REQUEST", description });
   }
-  const [first, ...others] = faults;
+  const [first, ...others] = violations;
   if (first !== undefined) throw toConnectError(failureOf([first, ...others]));
   return { firstHour, endHour };
 }

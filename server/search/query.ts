@@ -40,19 +40,19 @@ const ORDERS: readonly EventOrder[] = ["time desc", "time"];
  * possible.
  */
 export function readQuery(fields: QueryFields): Result<SearchQuery> {
-  const faults: Violation[] = [];
+  const violations: Violation[] = [];
   const parsed = readFilter(fields.filter);
-  if (!parsed.ok) faults.push(...parsed.violations);
+  if (!parsed.ok) violations.push(...parsed.violations);
   const wanted = fields.orderBy.trim().replace(/\s+/g, " ") || DEFAULT_ORDER;
   const order = ORDERS.find((each) => each === wanted);
   if (order === undefined) {
     const description = `Unsupported order ${quote(fields.orderBy)}. Use "time desc" (newest first, the default) or "time".`;
-    faults.push({ field: "order_by", reason: "INVALID_ORDER_BY", description });
+    violations.push({ field: "order_by", reason: "INVALID_ORDER_BY", description });
   }
   const { pageToken } = fields;
   if (!parsed.ok || order === undefined) {
-    if (pageToken !== "") faults.push(...pageTokenViolations(pageToken));
-    return { ok: false, violations: faults as [Violation, ...Violation[]] };
+    if (pageToken !== "") violations.push(...pageTokenViolations(pageToken));
+    return { ok: false, violations: violations as [Violation, ...Violation[]] };
   }
   const pages = { filter: parsed.value.canonical, order };
   const cursor = pageToken === "" ? undefined : decodePageToken(pageToken, pages);

@@ -50,7 +50,7 @@ const MAX_PAGE_SIZE = 500;
 export function createSearchService(options: SearchServiceOptions): ServiceImpl<typeof SearchService> {
   const { database, exportDatabase, schema, exportSemaphore } = options;
   const runRead = createReadRunner(options);
-  const summaries = { ...options, inReadTurn: runRead };
+  const summaries = { ...options, runRead };
   return {
     async searchEvents(request, context) {
       const { query, size, wanted } = readSearch(request);
@@ -128,13 +128,13 @@ interface Search {
 function readSearch(request: SearchEventsRequest): Search {
   const { pageSize, pageToken } = request;
   const query = readQuery(request);
-  const { wanted, faults } = readSummaries(request.summaries, pageToken === "");
-  const sizeFaults: Violation[] = [];
+  const { wanted, violations } = readSummaries(request.summaries, pageToken === "");
+  const sizeViolations: Violation[] = [];
   if (pageSize < 0) {
     const description = `Invalid page size ${pageSize}. Use 1 to ${MAX_PAGE_SIZE}, or 0 for the default of ${DEFAULT_PAGE_SIZE}.`;
-    sizeFaults.push({ field: "page_size", reason: "INVALID_PAGE_SIZE", description });
+    sizeViolations.push({ field: "page_size", reason: "INVALID_PAGE_SIZE", description });
   }
-  const all = [...(query.ok ? [] : query.violations), ...sizeFaults, ...faults];
+  const all = [...(query.ok ? [] : query.violations), ...sizeViolations, ...violations];
   if (!query.ok || all.length > 0) throw toInvalidArgument(all);
   const size = Math.min(pageSize === 0 ? DEFAULT_PAGE_SIZE : pageSize, MAX_PAGE_SIZE);
   return { query: query.value, size, wanted };
@@ -143,19 +143,19 @@ function readSearch(request: SearchEventsRequest): Search {
 /** @throws ConnectError listing every violation in the request. */
 function readKey({ name, time }: GetEventRequest): EventKey {
   const identity = parseEventName(name);
-  const faults: Violation[] = identity.ok ? [] : [...identity.violations];
+  const violations: Violation[] = identity.ok ? [] : [...identity.violations];
   const micros = time && toMicros(time);
   if (time !== undefined && micros === undefined) {
     const description = "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.";
-    faults.push({ field: "time", reason: "INVALID_REQUEST", description });
+    violations.push({ field: "time", reason: "INVALID_REQUEST", description });
   }
-  if (!identity.ok || faults.length > 0) throw toInvalidArgument(faults);
+  if (!identity.ok || violations.length > 0) throw toInvalidArgument(violations);
   return { ...identity.value, time: micros };
 }
 
 /** @param violations must not be empty. */
-function toInvalidArgument(faults: readonly Violation[]): ConnectError {
-  return toConnectError(failureOf(faults as [Violation, ...Violation[]]));
+function toInvalidArgument(violations: readonly Violation[]): ConnectError {
+  return toConnectError(failureOf(violations as [Violation, ...Violation[]]));
 }
 
 /** PostgreSQL text cannot contain NUL, so no stored event's name does. */

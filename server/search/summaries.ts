@@ -37,14 +37,14 @@ const TOTAL_LIMIT = 10_001;
 export function readSummaries(
   requested: readonly Summary[],
   isFirstPage: boolean,
-): { readonly wanted: readonly SummaryKind[]; readonly faults: readonly Violation[] } {
-  const faults = requested.flatMap((each, index): Violation[] => {
+): { readonly wanted: readonly SummaryKind[]; readonly violations: readonly Violation[] } {
+  const violations = requested.flatMap((each, index): Violation[] => {
     if (KNOWN.includes(each)) return [];
     const description = `Unknown summary ${each}. Use SUMMARY_FACETS, SUMMARY_HISTOGRAM, SUMMARY_TOTAL or SUMMARY_NONE.`;
     return [{ field: `summaries[${index}]`, reason: "INVALID_REQUEST", description }];
   });
-  if (requested.length === 0) return { wanted: isFirstPage ? ALL : [], faults };
-  return { wanted: ALL.filter((each) => requested.includes(each)), faults };
+  if (requested.length === 0) return { wanted: isFirstPage ? ALL : [], violations };
+  return { wanted: ALL.filter((each) => requested.includes(each)), violations };
 }
 
 /** Dependencies of {@link summarize}. */

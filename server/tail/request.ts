@@ -30,7 +30,7 @@ export interface TailQuery {
 
 const MAX_LAST = 1_000;
 const DEFAULT_HEARTBEAT_MS = 15_000;
-const HEARTBEAT_MS = { least: 1_000, most: 60_000 };
+const HEARTBEAT_MS = { min: 1_000, max: 60_000 };
 /** How far from_time may be in the future, to allow for clock skew. */
 const TIME_AHEAD_MS = 60_000;
 
@@ -39,13 +39,13 @@ export function readTailRequest(
   request: TailEventsRequest,
   { topic, now }: { readonly topic: string; readonly now: number },
 ): Result<TailQuery> {
-  const faults: Violation[] = [];
+  const violations: Violation[] = [];
   const invalid = (field: string, description: string): void => {
-    faults.push({ field, reason: "INVALID_REQUEST", description });
+    violations.push({ field, reason: "INVALID_REQUEST", description });
   };
   const parsed = readFilter(request.filter);
-  if (!parsed.ok) faults.push(...parsed.violations);
-  const start = readStart(request.start, topic, now, faults);
+  if (!parsed.ok) violations.push(...parsed.violations);
+  const start = readStart(request.start, topic, now, violations);
   const { onLag } = request;
   if (OnLagSchema.value[onLag] === undefined)
     invalid("on_lag", `Unknown value ${String(onLag)}. Use ON_LAG_CATCH_UP or ON_LAG_SKIP.`);
@@ -54,9 +54,9 @@ export function readTailRequest(
     interval === undefined
       ? DEFAULT_HEARTBEAT_MS
       : Number(interval.seconds) * 1_000 + interval.nanos / 1_000_000;
-  if (!(heartbeatMs >= HEARTBEAT_MS.least && heartbeatMs <= HEARTBEAT_MS.most))
+  if (!(heartbeatMs >= HEARTBEAT_MS.min && heartbeatMs <= HEARTBEAT_MS.max))
     invalid("heartbeat_interval", "The interval must be between 1 and 60 seconds.");
-  const [first, ...more] = faults;
+  const [first, ...more] = violations;
   if (first !== undefined || !parsed.ok) return { ok: false, violations: [first!, ...more] };
   const { filter, canonical } = parsed.value;
   return {
@@ -76,16 +76,16 @@ function readStart(
   start: TailEventsRequest["start"],
   topic: string,
   now: number,
-  faults: Violation[],
+  violations: Violation[],
 ): TailStart {
   const invalid = (field: string, description: string): void => {
-    faults.push({ field, reason: "INVALID_REQUEST", description });
+    violations.push({ field, reason: "INVALID_REQUEST", description });
   };
   switch (start.case) {
     case "cursor": {
       const position = decodeTailCursor(start.value, topic);
       if (position.ok) return { at: "cursor", position: position.value };
-      faults.push(...position.violations);
+      violations.push(...position.violations);
       break;
     }
     case "fromTime": {

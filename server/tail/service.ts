@@ -43,7 +43,7 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
   const semaphore = createSemaphore({ concurrency: reads, queue: streams, waitMs: PERMIT_WAIT_MS });
   const cursorOf = createCursorOf(topic);
   const store = createTailStore({ ...options, semaphore });
-  const parts = { ...options, store, cursorOf, turns: semaphore };
+  const parts = { ...options, store, cursorOf, semaphore };
   return {
     async *tailEvents(request, context) {
       const parsed = readTailRequest(request, { topic, now: Date.now() });
@@ -69,6 +69,6 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
   };
 }
 
-function toInvalidArgument(faults: readonly [Violation, ...Violation[]]): ConnectError {
-  return toConnectError(failureOf(faults));
+function toInvalidArgument(violations: readonly [Violation, ...Violation[]]): ConnectError {
+  return toConnectError(failureOf(violations));
 }

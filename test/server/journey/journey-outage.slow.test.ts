@@ -11,7 +11,7 @@ const soon = { timeout: 20_000, interval: 50 };
 const { suite, broker } = usePoisonedBroker();
 
 async function send(id: string): Promise<{ topic: string; partition: number; offset: bigint }> {
-  const event = toMessage(sketch({ source: "/away", id }));
+  const event = toMessage(sketch({ source: "/outage", id }));
   const { receipt } = await suite.clients.ingest.createEvent({ event });
   const { topic, partition, offset } = receipt!.position!;
   return { topic, partition, offset };
@@ -19,7 +19,7 @@ async function send(id: string): Promise<{ topic: string; partition: number; off
 
 test("while Kafka is unavailable, a journey has what PostgreSQL knows and lists what is unknown", async () => {
   const stored = await send("stored");
-  const name = "events/%2Faway:stored";
+  const name = "events/%2Foutage:stored";
   const linesOf = async (): Promise<readonly string[]> =>
     journeyOf(suite.clients, { name }).then(
       ({ lines }) => lines,
@@ -54,7 +54,7 @@ test("while Kafka is unavailable, a journey has what PostgreSQL knows and lists 
       `accepted ${positionOf(poison)} from `,
       `dead-lettered ${positionOf(poison)} attempt 0`,
     ]);
-    const unseen = { name: "events/%2Faway:none" };
+    const unseen = { name: "events/%2Foutage:none" };
     const rejection = await rejectionOf(suite.clients.search.getEventJourney(unseen));
     expect(rejection).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
     expect(rejection.metadata["in_flight"]).toBeUndefined();
