@@ -7,50 +7,50 @@ import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
 
-/** A stretch of a partition that a consumer group has passed. */
+/** An offset range of a partition that a consumer group has advanced past. */
 export interface ConsumedRange {
   readonly group: string;
   readonly topic: string;
   readonly partition: number;
   readonly from: bigint;
-  /** One past the last. */
+  /** Exclusive. */
   readonly to: bigint;
-  /** Since when its log is read, as of a claim: what was recorded before is of another log, and counts for nothing. */
+  /** When the group started reading this log. Rows recorded earlier belong to a previous log and are ignored. */
   readonly logSince: string;
 }
 
-/** A range of offsets; `to` is one past the last. */
+/** An offset range. `to` is exclusive. */
 export interface OffsetRange {
   readonly from: bigint;
   readonly to: bigint;
 }
 
-/** What became of the offsets of a stretch. */
+/** The number of offsets in a range with each outcome. */
 export interface OffsetAccounting {
   readonly stored: bigint;
   readonly duplicates: bigint;
   readonly deadLetters: bigint;
   readonly skipped: bigint;
-  /** How many are none of these. */
+  /** Offsets with none of the outcomes above. */
   readonly unaccounted: bigint;
-  /** Where they are, in their order: the first ones, at most {@link MAX_RANGES}. */
+  /** The first {@link MAX_RANGES} unaccounted ranges, in order. */
   readonly unaccountedRanges: readonly OffsetRange[];
   /**
-   * How many are a skip and one of the others as well, and both cannot be right. A dead letter may lie in what was passed unread: its
-   * record was set aside before, by a batch that was never committed.
+   * Offsets that are recorded both as skipped and with another outcome. A dead letter within a range that was skipped
+   * unread is not a contradiction: a batch that never committed may have dead-lettered the record.
    */
   readonly contradicted: bigint;
-  /** Where they are, as above. */
+  /** The first {@link MAX_RANGES} contradicted ranges, in order. */
   readonly contradictedRanges: readonly OffsetRange[];
 }
 
-/** The most ranges that are told of. */
+/** The maximum number of ranges reported. */
 export const MAX_RANGES = 100;
-/** How many offsets one statement looks at. */
+/** The number of offsets that one statement covers. */
 const CHUNK_OFFSETS = 20_000n;
 
-// Each part reads an index of its own by the range, and nothing of a row but its offset; where the log is not the first one,
-// when it was recorded, too. Of skips, one that began before the step may reach into it.
+// Each branch is one index range scan that needs only the offset, plus the recording time if the log is not the first.
+// A skip that starts before the chunk can extend into it.
 const accounted = (sinceCondition: (column: string) => string): string => `
 with accounted (kind, span) as (
   select 1, int8range("offset", "offset", '[]') from events.event
@@ -72,24 +72,23 @@ const account = (
     count(*) filter (where kind = 3) as dead_letters,
     coalesce(range_agg(span) filter (where kind >= 4), '{}') as skips,
     coalesce(range_agg(span) filter (where kind = 5), '{}') as empty,
-    coalesce(range_agg(span) filter (where kind = 3), '{}') as letters,
+    coalesce(range_agg(span) filter (where kind = 3), '{}') as dead_lettered,
     coalesce(range_agg(span) filter (where kind < 3), '{}') as read
   from accounted
 ), compared as (
-  select counted.*, int8multirange(int8range($4, $5)) - skips - read - letters as missing, skips * read + empty * letters as doubled from counted
+  select counted.*, int8multirange(int8range($4, $5)) - skips - read - dead_lettered as missing, skips * read + empty * dead_lettered as contradicted from counted
 )
 select stored, duplicates, dead_letters,
   (select coalesce(sum(upper(skip) - lower(skip)), 0) from unnest(skips) as skip) as skipped,
   array(select lower(gap)::text from unnest(missing) as gap order by lower(gap)) as gap_starts,
   array(select upper(gap)::text from unnest(missing) as gap order by lower(gap)) as gap_ends,
-  array(select lower(gap)::text from unnest(doubled) as gap order by lower(gap)) as doubled_starts,
-  array(select upper(gap)::text from unnest(doubled) as gap order by lower(gap)) as doubled_ends
+  array(select lower(gap)::text from unnest(contradicted) as gap order by lower(gap)) as contradicted_starts,
+  array(select upper(gap)::text from unnest(contradicted) as gap order by lower(gap)) as contradicted_ends
 from compared`;
 
-/** Of a log that is the first by its name, and of another: then the statement has a sixth value, its `logSince`. */
+/** One statement for a topic's first log, and one for a recreated log, which takes `logSince` as a sixth parameter. */
 const ACCOUNT = account(() => "");
 const ACCOUNT_SINCE = account((column) => ` and ${column} >= $6::timestamptz`);
-/** The `logSince` of the first. */
 const FIRST_LOG_SINCE = "-infinity";
 
 interface AccountRow {
@@ -99,16 +98,15 @@ interface AccountRow {
   readonly skipped: string;
   readonly gap_starts: readonly string[];
   readonly gap_ends: readonly string[];
-  readonly doubled_starts: readonly string[];
-  readonly doubled_ends: readonly string[];
+  readonly contradicted_starts: readonly string[];
+  readonly contradicted_ends: readonly string[];
 }
 
 /**
- * Says of every offset of a stretch what became of it, in steps whose statements are bounded each. Commits of other
- * transactions between the steps do no harm: what is below a high_water does not change.
+ * Accounts for every offset in a range, with one bounded statement per chunk. Commits between chunks are harmless,
+ * because nothing below the high-water mark changes.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout; the signal's reason where
- * that is raised.
+ * @throws QueryTimeoutError if a query exceeds the pool's statement timeout, or the signal's reason if it is aborted.
  */
 export async function accountFor(
   db: Database,
@@ -128,13 +126,13 @@ export async function accountFor(
       text: isFirst ? ACCOUNT : ACCOUNT_SINCE,
       values: [group, topic, partition, from, end, ...(isFirst ? [] : [logSince])],
     });
-    if (row === undefined) throw new Error("A count has a row.");
+    if (row === undefined) throw new Error("The accounting query returned no row.");
     stored += BigInt(row.stored);
     duplicates += BigInt(row.duplicates);
     deadLetters += BigInt(row.dead_letters);
     skipped += BigInt(row.skipped);
     missing.add(row.gap_starts, row.gap_ends);
-    contradicted.add(row.doubled_starts, row.doubled_ends);
+    contradicted.add(row.contradicted_starts, row.contradicted_ends);
   }
   return {
     stored,
@@ -164,13 +162,15 @@ const UNACCOUNTED = `${accounted((column) => ` and ${column} >= $6::timestamptz`
 select lower(gap) as start, upper(gap) as end
 from unnest(int8multirange(int8range($4, $5)) - (select coalesce(range_agg(span), '{}') from accounted)) as gap order by lower(gap)`;
 
-/** The ranges of a stretch that nothing accounts for, in their order; where nothing is there for long, it costs one probe. */
+/**
+ * Returns the parts of a range that are not accounted for, in order. A gap of any length costs only one index probe.
+ */
 export async function findUnaccounted(tx: Tx, range: ConsumedRange): Promise<readonly OffsetRange[]> {
   const { group, topic, partition, to, logSince } = range;
   const found: OffsetRange[] = [];
   const add = (from: bigint, end: bigint): void => {
     const last = found.at(-1);
-    // One that a step's border cuts is one.
+    // Merge a range that a chunk boundary has split.
     if (last?.to === from) found[found.length - 1] = { from: last.from, to: end };
     else if (from < end) found.push({ from, to: end });
   };
@@ -193,7 +193,9 @@ export async function findUnaccounted(tx: Tx, range: ConsumedRange): Promise<rea
   return found;
 }
 
-/** Gathers ranges of offsets in their order: all are counted, the first are kept. */
+/**
+ * Collects ordered offset ranges. It counts the offsets of all of them, but keeps only the first {@link MAX_RANGES}.
+ */
 function createRanges(): {
   readonly offsets: bigint;
   readonly ranges: readonly OffsetRange[];
@@ -211,7 +213,7 @@ function createRanges(): {
         const [from, to] = [BigInt(start), BigInt(ends[index]!)];
         offsets += to - from;
         const last = ranges.at(-1);
-        // One that a step's border cuts is one.
+        // Merge a range that a chunk boundary has split.
         if (last?.to === from) ranges[ranges.length - 1] = { from: last.from, to };
         else if (ranges.length < MAX_RANGES) ranges.push({ from, to });
       }
@@ -219,25 +221,25 @@ function createRanges(): {
   };
 }
 
-// Spread over all of them where there are more.
+// If there are more ranges than the limit, takes an evenly spaced sample.
 const EMPTY = `
 with empty as (
-  select greatest(from_offset, $4) as from_offset, least(to_offset, $5) as to_offset, row_number() over (order by from_offset) - 1 as place,
+  select greatest(from_offset, $4) as from_offset, least(to_offset, $5) as to_offset, row_number() over (order by from_offset) - 1 as row_index,
     count(*) over () as ranges, sum(least(to_offset, $5) - greatest(from_offset, $4)) over () as offsets
   from consumer.skip
   where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5 and to_offset > $4 and kind = 'NO_RECORD'
     and recorded_at >= $6::timestamptz
 )
-select from_offset, to_offset, offsets from empty where place % ceil(ranges / $7::numeric) = 0 order by from_offset`;
+select from_offset, to_offset, offsets from empty where row_index % ceil(ranges / $7::numeric) = 0 order by from_offset`;
 
-/** What a group passed since it says that the log has no record there. */
+/** The offsets that a group skipped because it found no record there. */
 export interface EmptyRanges {
   readonly offsets: bigint;
-  /** All of them, or as many as were asked for, from everywhere in the stretch. */
+  /** All of the ranges, or an evenly spaced sample if there are more than requested. */
   readonly ranges: readonly OffsetRange[];
 }
 
-/** The ranges of a stretch that were passed as NO_RECORD: at most `limit`. */
+/** Returns up to `limit` NO_RECORD skips within a range. */
 export async function emptyRanges(db: Database, range: ConsumedRange, limit: number): Promise<EmptyRanges> {
   const { group, topic, partition, from, to, logSince } = range;
   const rows = await read<{ from_offset: string; to_offset: string; offsets: string }>(db, {
@@ -251,18 +253,20 @@ export async function emptyRanges(db: Database, range: ConsumedRange, limit: num
   };
 }
 
-/** How far a group has come in a partition, and on which log. */
+/** How far a group has consumed a partition, and on which log. */
 export interface ConsumedPartition {
-  /** Every offset below it was passed. */
+  /** The group has advanced past every offset below this one. */
   readonly highWater: bigint;
-  /** As of a claim. */
+  /** Identifies the log that the offsets refer to. See `Claim.logId`. */
   readonly logId: string | undefined;
   readonly logSince: string;
-  /** `logSince` in microseconds since 1970; undefined where the log is the first one. */
+  /** `logSince` in microseconds since 1970, or undefined for a topic's first log. */
   readonly logSinceMicros: bigint | undefined;
 }
 
-/** How far a group has come, by partition. One of which nothing was stored, or whose checkpoint is gone, is absent. */
+/**
+ * Returns a group's progress by partition. Partitions with nothing stored, or with a cleared checkpoint, are omitted.
+ */
 export async function readConsumedPartitions(
   db: Database,
   { group, topic }: Pick<ConsumedRange, "group" | "topic">,

@@ -7,43 +7,43 @@ import { checkpoints } from "../schema/tables/consumers.ts";
 import { skipUnaccounted } from "./skips.ts";
 import { type Tx } from "../db/tx.ts";
 
-/** How far a group has come in a partition. */
+/** A consumer group's position in a partition. */
 export interface Checkpoint {
   readonly topic: string;
   readonly partition: number;
-  /** The offset to read next; undefined where there is none: nothing was stored yet, or the checkpoint was cleared. */
+  /** The next offset to read. Undefined if nothing has been stored yet or the checkpoint was cleared. */
   readonly nextOffset: bigint | undefined;
-  /** The highest there was on this log; below it all is accounted for. */
+  /** The highest `nextOffset` reached on this log. Every offset below it is accounted for. */
   readonly highWater: bigint | undefined;
-  /** How often the group was restarted, from 1 on. */
+  /** Starts at 1 and increases whenever the group's checkpoints are moved or cleared. */
   readonly generation: bigint;
-  /** As of a claim. */
+  /** Identifies the log that the offsets refer to. See `Claim.logId`. */
   readonly logId: string | undefined;
-  /** The worker that took it over last. */
+  /** The worker that last claimed the partition. */
   readonly owner: string;
 }
 
-/** The checkpoints of a group, by topic and partition. */
+/** Lists a group's checkpoints, sorted by topic and partition. */
 export async function listCheckpoints(db: Database, group: string): Promise<readonly Checkpoint[]> {
   const rows = await selectCheckpoints(ormRead(db), group);
   return rows.map(toCheckpoint);
 }
 
-/** The groups that have checkpoints, by name. */
+/** Lists the groups that have checkpoints, sorted by name. */
 export async function listGroups(db: Database): Promise<readonly string[]> {
   const { group } = checkpoints;
   const rows = await ormRead(db).selectDistinct({ group }).from(checkpoints).orderBy(group);
   return rows.map((row) => row.group);
 }
 
-/** What the brokers say of a partition's log; topicId is undefined where they give none. */
+/** A partition's offsets as the brokers report them. `topicId` is undefined if they report none. */
 interface LogOffsets {
   readonly start: bigint;
   readonly end: bigint;
   readonly topicId: string | undefined;
 }
 
-/** The offset that a group reads next in a partition; undefined where its checkpoint is not of this log. */
+/** The offset that a group will read next in a partition, or undefined if its position does not belong to this log. */
 export function resumeOffset(
   checkpoint: Pick<Checkpoint, "nextOffset" | "logId"> | undefined,
   { start, end, topicId }: LogOffsets,
@@ -56,8 +56,8 @@ export function resumeOffset(
 }
 
 /**
- * Fences whoever holds a partition of a group, and answers how far it has come: that is final until somebody takes the partition
- * over. Waits for a batch that is being committed.
+ * Fences the owners of a group's partitions and returns the checkpoints, which cannot change until a partition is
+ * claimed again. Waits for any batch that is being committed.
  */
 export async function fenceCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
   const rows = await orm(tx)
@@ -68,45 +68,46 @@ export async function fenceCheckpoints(tx: Tx, group: string): Promise<readonly 
   return rows.map(toCheckpoint);
 }
 
-/** Where a partition goes on, and the log that this was chosen on. */
+/** A partition's new offset, with the state of the log when the offset was chosen. */
 export interface CheckpointMove {
   readonly topic: string;
   readonly partition: number;
   readonly to: bigint;
-  /** The first offset on the log. */
+  /** The log start offset. */
   readonly logStart: bigint;
-  /** As the brokers give it; undefined where they give none. */
+  /** Undefined if the brokers report none. */
   readonly topicId: string | undefined;
 }
 
-// For the whole group, so that whoever held a partition is fenced, also one that stays where it is.
+// Writes all of the group's checkpoints, so that the owners of partitions that do not move are fenced too.
 const UPSERT = `
 insert into consumer.checkpoint as held
   (group_id, topic, partition, next_offset, high_water, log_id, log_since, generation, epoch, owner)
 select $1, topic, partition, next_offset, high_water, log_id, case when is_new then clock_timestamp() else '-infinity' end, $2, 1, ''
 from unnest($3::text[], $4::int4[], $5::int8[], $6::int8[], $7::text[], $8::bool[])
-  as place (topic, partition, next_offset, high_water, log_id, is_new)
+  as moved (topic, partition, next_offset, high_water, log_id, is_new)
 on conflict (group_id, topic, partition) do update
 set next_offset = excluded.next_offset, high_water = excluded.high_water, log_id = excluded.log_id, generation = excluded.generation,
   epoch = held.epoch + 1, log_since = greatest(held.log_since, excluded.log_since), updated_at = now()
 returning topic, partition, log_since::text`;
 
-/** A checkpoint as it is to be written. */
+/** The new values of one checkpoint. */
 interface CheckpointWrite extends Pick<
   Checkpoint,
   "topic" | "partition" | "nextOffset" | "highWater" | "logId"
 > {
-  /** The log is another one than before. */
+  /** The log differs from the one that the checkpoint referred to. */
   readonly isNewLog: boolean;
 }
 
 /**
- * Moves checkpoints of a group that nobody consumes, in the transaction of its restart, and answers the new generation. Whoever
- * held a partition is fenced. What is passed over becomes skips (RESTART), but for what is accounted for already; what is read
- * again keeps its accounts until it is. The log is taken as it is now: also where the group had failed on it, since it is
- * another one than was read before.
+ * Moves the checkpoints of an idle group as part of a restart, fences their owners, and returns the new generation.
  *
- * @throws OtherGroupError where another group has a checkpoint of one of the partitions.
+ * Offsets that are jumped over become RESTART skips, unless they are already accounted for. After a rewind, offsets
+ * keep their accounting until they are read again. The current log is accepted even if it was recreated and the group
+ * had failed for that reason.
+ *
+ * @throws OtherGroupError if another group has a checkpoint for one of the partitions.
  */
 export async function moveCheckpoints(
   tx: Tx,
@@ -142,14 +143,14 @@ export async function moveCheckpoints(
 }
 
 /**
- * Forgets how far a group has come, in the transaction that sees to it that nobody consumes, and answers what is forgotten.
- * The rows stay without offsets, so that whoever held a partition is fenced; the group goes on at Kafka's committed offsets, or
- * another takes the topic over.
+ * Clears a group's offsets and returns the checkpoints as they were. The transaction must ensure that the group is not
+ * consuming. The rows are kept so that their owners stay fenced. Afterwards the group resumes from Kafka's committed
+ * offsets, or another group can take over the topic.
  */
 export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
   const existing = (await lockCheckpoints(tx, group)).filter(({ nextOffset }) => nextOffset !== undefined);
   await tx.query({
-    // Generation is raised, since what is read next may lie before.
+    // The generation increases because the group may resume at an earlier offset.
     text: `update consumer.checkpoint
       set next_offset = null, high_water = null, records = 0, owner = '', generation = generation + 1, epoch = epoch + 1, updated_at = now(),
         log_since = case log_id when '${REJECTED_LOG}' then clock_timestamp() else log_since end, log_id = nullif(log_id, '${REJECTED_LOG}')
@@ -159,15 +160,15 @@ export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly 
   return existing;
 }
 
-/** Waits for a batch that is being committed, and for what is being summed up; until the transaction ends none can be. */
+/** Waits for running batch commits and rollups, and blocks new ones until the transaction ends. */
 async function lockCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
   const rows = await selectCheckpoints(orm(tx), group).for("update");
-  // In the order of eras.ts, and not in that in which a trigger comes to them: else each could have what the other waits for.
+  // Lock in the same order as postgres/log/segments.ts. The trigger's own order could deadlock with it.
   await tx.query({ text: "select from events.rollup_era where end_offset is null order by era for update" });
   return rows.map(toCheckpoint);
 }
 
-/** Answers since when the log of each is read. */
+/** Returns each partition's `log_since`. */
 async function upsertCheckpoints(
   tx: Tx,
   group: string,

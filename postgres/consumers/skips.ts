@@ -2,30 +2,31 @@ import { encodeArray } from "../db/binary-format.ts";
 import { findUnaccounted, type OffsetRange, type ConsumedRange } from "../accounting/log-audit.ts";
 import { type Tx } from "../db/tx.ts";
 
-/** A partition as a group reads it. */
+/** A partition and the group that reads it. */
 export type GroupPartition = Pick<ConsumedRange, "group" | "topic" | "partition" | "logSince">;
 
-/** Why a checkpoint passed offsets without a record (the column consumer.skip.kind). */
+/** Why a checkpoint advanced past offsets without storing a record (the column consumer.skip.kind). */
 export type SkipKind =
-  /** Control records, aborted transactions, what compaction took. */
+  /** Control records, aborted transactions and compacted records. */
   | "NO_RECORD"
-  /** They left the log before they were read. */
+  /** Kafka deleted the records before they were read. */
   | "LOST"
-  /** A group without a checkpoint here began at the offset that it had committed. */
+  /** The group had no checkpoint in this database and started at its committed Kafka offset. */
   | "ELSEWHERE"
-  /** A restart of the group passed them. */
+  /** A restart of the group jumped over them. */
   | "RESTART";
 
-/** Offsets that a checkpoint passes without a record. */
+/** An offset range that a checkpoint advances past without storing a record. */
 export interface Skip<K extends SkipKind = SkipKind> {
   readonly from: bigint;
-  /** One past the last; above `from`. */
+  /** Exclusive, and greater than `from`. */
   readonly to: bigint;
   readonly kind: K;
 }
 
-// The same range again, after a lost COMMIT or in other portions, is the same row; unless that is of another log. Where the log
-// itself begins in this transaction, the skip is not from before it.
+// Writing a range again, after an unknown commit or with different batch boundaries, extends the existing row. A row
+// from an earlier log is replaced. If the log starts in this transaction, greatest() keeps the skip from appearing
+// older than it.
 const INSERT_SKIPS = `
 insert into consumer.skip as known (group_id, topic, partition, from_offset, to_offset, kind, recorded_at)
 select $1, $2, $3, skip.*, greatest(now(), $7) from unnest($4::int8[], $5::int8[], $6::text[]) as skip
@@ -34,7 +35,7 @@ set to_offset = excluded.to_offset, kind = case when known.recorded_at < $7 then
   recorded_at = case when known.recorded_at < $7 then excluded.recorded_at else known.recorded_at end
 where known.recorded_at < $7 or known.to_offset < excluded.to_offset`;
 
-/** Writes a row for each range of a claim's partition that brought no record. */
+/** Records skips for a partition. */
 export async function insertSkips(
   tx: Tx,
   { group, topic, partition, logSince }: GroupPartition,
@@ -65,7 +66,8 @@ export async function insertSkips(
   });
 }
 
-// What is left of those that reach beyond the stretch keeps its time. Those of another log count for nothing and go.
+// The parts outside the range keep their recorded_at. Overlapping skips from an earlier log no longer count and are
+// deleted.
 const TRIM_SKIPS = `
 with cut as (
   delete from consumer.skip
@@ -77,7 +79,9 @@ select group_id, topic, partition, rest.from_offset, rest.to_offset, kind, recor
 from cut cross join lateral (values (cut.from_offset, $4::int8), ($5::int8, cut.to_offset)) as rest (from_offset, to_offset)
 where rest.from_offset < rest.to_offset and recorded_at >= $6::timestamptz`;
 
-/** Takes back what was said of a stretch that is read after all: what it has no record for is then to be written anew. */
+/**
+ * Removes a range from the recorded skips because it is being read after all. The caller records any gaps in it again.
+ */
 export async function trimSkips(
   tx: Tx,
   { group, topic, partition, logSince }: GroupPartition,
@@ -91,8 +95,8 @@ export async function trimSkips(
 }
 
 /**
- * Writes that a stretch is not read, except for what is accounted for already: that was read before, by whatever checkpoint.
- * Answers how many offsets were not.
+ * Records a skip for every part of a range that is not accounted for yet, under any checkpoint. Returns the number of
+ * offsets skipped.
  */
 export async function skipUnaccounted(tx: Tx, range: ConsumedRange, kind: SkipKind): Promise<bigint> {
   const skips = (await findUnaccounted(tx, range)).map((each): Skip => ({ ...each, kind }));

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 
 import { encodeArray } from "./binary-format.ts";
 
-// The expected bytes are those of PostgreSQL itself: select encode(array_send(…), 'hex').
+// The expected bytes come from PostgreSQL: select encode(array_send(…), 'hex').
 test.each([
   [
     "text[] with null",
@@ -30,7 +30,7 @@ test.each([
   expect(actual.toString("hex")).toBe(expected.replaceAll(" ", ""));
 });
 
-test("a time beyond 64 bits that is to be stored is never taken for infinity, which PostgreSQL would store", () => {
+test("a timestamp that overflows 64 bits is never encoded as infinity, which PostgreSQL would accept", () => {
   const [high, low] = [2n ** 70n, -(2n ** 70n)].map((micros) => encodeArray("timestamptz", [micros]));
   expect(high!.subarray(-8).toString("hex")).toBe("7ffffffffffffffe");
   expect(low!.subarray(-8).toString("hex")).toBe("8000000000000001");

@@ -8,7 +8,7 @@ const ELEMENTS = {
   bytea: { oid: 17, width: undefined },
 } as const;
 
-/** The value of an element by its type; timestamptz in microseconds since 1970. */
+/** The JavaScript type of each element type. timestamptz is in microseconds since 1970. */
 interface Values {
   readonly int2: number;
   readonly int4: number;
@@ -26,15 +26,15 @@ export type ElementValue<T extends ElementType = ElementType> = Values[T] | unde
 
 /** PostgreSQL counts from 2000-01-01, in microseconds. */
 const EPOCH_2000 = 946_684_800_000_000n;
-/** The outermost values stand for infinity; the ones beside them PostgreSQL refuses as out of range (SQLSTATE 22008). */
+/** The extreme int64 values mean ±infinity. PostgreSQL rejects their neighbours as out of range (SQLSTATE 22008). */
 const MAX_INT64 = 2n ** 63n - 1n;
-/** What PostgreSQL's range begins with and ends before (datatype/timestamp.h). */
+/** PostgreSQL's timestamp range, with an exclusive end (datatype/timestamp.h). */
 const FIRST_TIMESTAMP = -211_813_488_000_000_000n;
 const END_TIMESTAMP = 9_223_371_331_200_000_000n;
 
 /**
- * A one-dimensional array in PostgreSQL's binary format (array_recv), which pg sends as it is: payloads are neither
- * escaped nor doubled in size, and text needs no quoting. The parameter must be cast to the array type.
+ * Encodes a one-dimensional array in PostgreSQL's binary format (array_recv). pg sends it unchanged, so payloads need
+ * no escaping and do not double in size. Cast the parameter to the array type.
  */
 export function encodeArray<T extends ElementType>(type: T, values: readonly ElementValue<T>[]): Buffer {
   const { oid, width } = ELEMENTS[type];
@@ -64,8 +64,8 @@ function write(buffer: Buffer, at: number, type: ElementType, value: NonNullable
 }
 
 /**
- * A timestamptz to compare with, in PostgreSQL's binary format, exact to the microsecond; `micros` counts from 1970. One
- * beyond PostgreSQL's range (4713 BC to 294276 AD) becomes infinity, which is before or after everything stored.
+ * Encodes microseconds since 1970 as a binary timestamptz. A value outside PostgreSQL's range (4713 BC to 294276 AD)
+ * becomes ±infinity, so comparisons with it still work.
  */
 export function encodeTimestamptz(micros: bigint): Buffer {
   const shifted = micros - EPOCH_2000;
@@ -75,15 +75,15 @@ export function encodeTimestamptz(micros: bigint): Buffer {
   return buffer;
 }
 
-/** An array of what {@link encodeTimestamptz} makes. */
+/** Like {@link encodeTimestamptz}, for an array. */
 export function encodeTimestamptzs(timestamps: readonly bigint[]): Buffer {
   const array = encodeArray("bytea", timestamps.map(encodeTimestamptz));
-  // Only the header says what the bytes of the elements are.
+  // The elements are already encoded, so only the element type in the header must change.
   array.writeInt32BE(ELEMENTS.timestamptz.oid, 8);
   return array;
 }
 
-/** Not infinity: what is to be stored is refused when it is out of range. */
+/** Converts to PostgreSQL's epoch for storing. Never returns infinity, so PostgreSQL rejects an out-of-range value. */
 export function since2000(micros: bigint): bigint {
   const shifted = micros - EPOCH_2000;
   if (shifted >= MAX_INT64) return MAX_INT64 - 1n;

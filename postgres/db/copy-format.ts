@@ -2,16 +2,16 @@ import { writeUtf8 } from "#core/encoding/utf8.ts";
 
 import { since2000 } from "./binary-format.ts";
 
-/** Begins every binary COPY: the signature, no flags, no header extension. */
+/** The binary COPY header: the signature, no flags, no header extension. */
 const HEADER = Buffer.from("PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0", "latin1");
 const NULL = -1;
 const TEXT_OID = 25;
 const INT4_OID = 23;
 const JSONB_VERSION = 1;
 
-/** Writes the values of a row one after another; undefined is NULL. The methods are named by the columns' types. */
+/** Writes a row's values in column order; undefined is NULL. Each method is named after a column type. */
 export interface RowWriter {
-  /** The type "char": one character of ASCII. */
+  /** PostgreSQL's "char" type: one ASCII character. */
   char(value: string | undefined): void;
   int2(value: number | undefined): void;
   int4(value: number): void;
@@ -27,9 +27,9 @@ export interface RowWriter {
 }
 
 /**
- * Rows in PostgreSQL's binary COPY format, whole: header, rows, trailer.
+ * Encodes a complete binary COPY stream: header, rows and trailer.
  *
- * @param columns how many values `writeRow` writes of each row.
+ * @param columns the number of values that `writeRow` writes per row.
  */
 export function encodeCopy<T>(
   columns: number,
@@ -45,9 +45,9 @@ export function encodeCopy<T>(
     buffer.copy(larger, 0, 0, at);
     buffer = larger;
   }
-  /** UTF-8 with its length before it, after `prefix` bytes that count. */
+  /** Writes length-prefixed UTF-8. */
   function writeText(value: string): void {
-    // A UTF-16 unit has three bytes at most.
+    // A UTF-16 code unit takes at most three bytes.
     reserve(4 + value.length * 3);
     const end = writeUtf8(value, buffer, at + 4);
     buffer.writeInt32BE(end - at - 4, at);
@@ -57,7 +57,7 @@ export function encodeCopy<T>(
     reserve(4);
     at = buffer.writeInt32BE(NULL, at);
   }
-  /** The header of an array of one dimension (array_send), whose own length is put in by `endArray`. */
+  /** Writes the header of a one-dimensional array (array_send). `endArray` fills in its byte length. */
   function beginArray(oid: number, length: number): number {
     reserve(24);
     const start = at;

@@ -1,12 +1,12 @@
 import pg from "pg";
 
-/** What pg's connection can do with a COPY; its types leave it out. */
+/** The COPY methods of pg's connection, which its type declarations omit. */
 interface CopyConnection {
   sendCopyFromChunk(chunk: Uint8Array): void;
   endCopyFrom(): void;
 }
 
-/** A statement that sends data once PostgreSQL asks for it. pg's own answers every COPY … FROM STDIN with a failure. */
+/** A query that sends data when PostgreSQL asks for it. pg's own Query fails every COPY … FROM STDIN. */
 class CopyQuery extends pg.Query {
   readonly #chunk: Uint8Array;
 
@@ -21,7 +21,7 @@ class CopyQuery extends pg.Query {
   }
 }
 
-/** Runs a `COPY … FROM STDIN` with all of its data, in the format that the statement names. */
+/** Runs a `COPY … FROM STDIN`. `data` is the whole input, in the format that the statement names. */
 export function copyInto(client: pg.ClientBase, text: string, data: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     client.query(new CopyQuery(text, data, (error) => (error ? reject(error) : resolve())));

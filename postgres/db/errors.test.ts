@@ -53,12 +53,12 @@ test.each(["ECONNREFUSED", "ECONNRESET", "EPIPE", "ETIMEDOUT", "EHOSTUNREACH", "
   (code) => expect(classify(withCode(code))).toBe("unavailable"),
 );
 
-test("an error of Node for several addresses is judged by its code", () => {
+test("Node's AggregateError for several addresses is classified by its code", () => {
   const error = Object.assign(new AggregateError([withCode("ECONNREFUSED")]), { code: "ECONNREFUSED" });
   expect(classify(error)).toBe("unavailable");
 });
 
-test("a wrapping error is judged by its cause, a deep or endless chain at some point no more", () => {
+test("a wrapping error is classified by its cause, and a circular chain of causes terminates", () => {
   expect(classify(new Error("batch failed", { cause: withCode("22P02") }))).toBe("data");
   const endless = new Error("round");
   endless.cause = endless;
@@ -79,18 +79,18 @@ test.each([
   ["28P01", true, "invalid_password"],
   ["53300", true, "too_many_connections"],
   ["25006", true, "read_only_sql_transaction"],
-  ["40001", true, "serialization_failure, which a replica's recovery brings about"],
-  ["40P01", true, "deadlock_detected, as well"],
-  ["ECONNREFUSED", true, "away"],
+  ["40001", true, "serialization_failure, from a recovery conflict on a replica"],
+  ["40P01", true, "deadlock_detected, from a recovery conflict on a replica"],
+  ["ECONNREFUSED", true, "connection refused"],
   ["22P02", false, "invalid_text_representation"],
   ["42501", false, "insufficient_privilege"],
   ["42P01", false, "undefined_table"],
   ["57014", false, "query_canceled"],
-] as const)("that the database cannot be read is told by %s: %s (%s)", (code, expected, _name) => {
+] as const)("%s is a transient read error: %s (%s)", (code, expected, _name) => {
   expect(isTransientReadError(withCode(code))).toBe(expected);
 });
 
-test("a query timeout is told from other failures", () => {
+test("a query timeout is distinguished from other failures", () => {
   expect(isQueryTimeout(withCode("57014"))).toBe(true);
   expect(isQueryTimeout(withCode("57P01"))).toBe(false);
   expect(isQueryTimeout("57014")).toBe(false);

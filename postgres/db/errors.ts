@@ -1,31 +1,31 @@
 /**
- * What a failure of the database means for the records that met it (design § 2.7):
- * "data": the record itself cannot be stored, and a retry cannot help;
- * "unavailable": the database is away or has no room, which says nothing about the record;
- * "operations": something that people or a retry must cure (a missing partition, a deadlock, a programming error).
+ * What a database error means for the records being written (invariant 7 in docs/architecture.md):
+ * - "data": the record itself cannot be stored, and retrying will not help.
+ * - "unavailable": the database is down or out of resources. The record is not at fault.
+ * - "operations": needs a retry or an operator, such as a deadlock, a missing partition or a bug.
  */
 export type FailureClass = "data" | "unavailable" | "operations";
 
-/** By SQLSTATE, the longest prefix first; what is not listed is "operations". */
+/** Keyed by SQLSTATE prefix. The longest match wins, and the default is "operations". */
 const BY_SQLSTATE: Readonly<Record<string, FailureClass>> = {
-  // A binary COPY whose framing is wrong, a value in a form that its column has not, a null where none may be: the fault of
-  // our encoder, or of a column that changed, whatever the record.
+  // Bad COPY framing, a bad binary value or a forbidden null point to our encoder or a changed column, not to the
+  // record.
   "22P04": "operations",
   "22P03": "operations",
   "22004": "operations",
-  // Program limit exceeded: a value too large for an index, a statement or value too deep for a parser.
+  // Program limit exceeded: a value is too large for an index, or too deeply nested for a parser.
   "54000": "data",
   "54001": "data",
   "57P": "unavailable", // operator intervention: shutdown, crash, starting up
   "08": "unavailable", // connection exception
   "22": "data", // data exception
-  // Integrity constraint violation: none of Weir's constraints is about what a record brings along, so it says something of
-  // the schema, as one that is newer than this code, or of somebody's own constraint.
+  // Integrity constraint violation. None of Weir's constraints depends on a record's content, so the cause is a newer
+  // schema or a constraint that someone else added.
   "23": "operations",
   "53": "unavailable", // insufficient resources: memory, disk, connections
 };
 
-/** Error codes of Node for a peer that cannot be reached or went away. */
+/** Node's error codes for a peer that is unreachable or has disconnected. */
 const NETWORK_CODES: ReadonlySet<string> = new Set([
   "ECONNREFUSED",
   "ECONNRESET",
@@ -41,7 +41,7 @@ const NETWORK_CODES: ReadonlySet<string> = new Set([
   "ENOENT", // the Unix socket of a server that is down
 ]);
 
-/** pg and pg-pool have no codes for these. Tests bring each about for real, so that an upgrade cannot change one unseen. */
+/** pg and pg-pool give these errors no code. Tests provoke them for real, to catch rewording in an upgrade. */
 const CLIENT_MESSAGES: ReadonlySet<string> = new Set([
   "timeout exceeded when trying to connect",
   "timeout expired",
@@ -55,7 +55,7 @@ const CLIENT_MESSAGES: ReadonlySet<string> = new Set([
 
 const SQLSTATE = /^[0-9A-Z]{5}$/;
 
-/** Classifies what a function of this folder threw. An error that wraps another is judged by its cause where it says nothing itself. */
+/** Classifies a database error. If it is not recognised, its chain of causes is checked. */
 export function classify(error: unknown): FailureClass {
   for (
     let current = error, depth = 0;
@@ -73,30 +73,30 @@ export function classify(error: unknown): FailureClass {
   return "operations";
 }
 
-/** The SQLSTATE of an error, or Node.js' own code; "" where it has none. */
+/** An error's SQLSTATE or Node.js code, or "" if it has none. */
 function codeOf(error: unknown): string {
   return error instanceof Error && "code" in error ? String(error.code) : "";
 }
 
 /**
- * SQLSTATEs, or their beginnings, of a database that cannot be read at the moment, whatever is asked: it lets nobody in (28), has become a
- * standby (25006), or has rolled back what stood in the way of others, as a replica does with reads that hold up its recovery (40).
+ * SQLSTATE prefixes that do not depend on the query: failed authentication (28), a primary that has become a standby
+ * (25006), and a rollback such as a recovery conflict on a replica (40).
  */
 const TRANSIENT_READ_CODES = /^(28|25006|40)/;
 
 /**
- * Whether a read failed for the state of the database and not for what was asked, so that the same may work soon. What a failure means for
- * a record is {@link classify}'s alone.
+ * Whether a read failed because of the database's state rather than the query, so that a retry may succeed. For writes
+ * of records, use {@link classify}.
  */
 export function isTransientReadError(error: unknown): boolean {
   if (classify(error) === "unavailable") return true;
   return TRANSIENT_READ_CODES.test(codeOf(error));
 }
 
-/** A statement ran into its bound. The server has cancelled it, or has not answered a second after it should have. */
+/** A statement timed out: the server cancelled it, or had still not responded one second after the timeout. */
 export class QueryTimeoutError extends Error {
   override readonly name = "QueryTimeoutError";
-  /** Whether it waited for a table that another session has locked. */
+  /** Whether it was waiting for another session's table lock. */
   readonly isLocked: boolean;
   constructor(cause: unknown) {
     super("PostgreSQL did not finish the query within its time limit.", { cause });
@@ -104,35 +104,35 @@ export class QueryTimeoutError extends Error {
   }
 }
 
-/** Whether a statement waited for a locked table as long as it may (55P03, lock_not_available). */
+/** Whether a statement timed out waiting for a lock (55P03, lock_not_available). */
 export function isLockTimeout(error: unknown): boolean {
   return codeOf(error) === "55P03";
 }
 
-/** Whether a statement ended because it ran into its bound (57014, query_canceled, or the client's own). */
+/** Whether a statement timed out on the server (57014, query_canceled) or in the client. */
 export function isQueryTimeout(error: unknown): boolean {
   return codeOf(error) === "57014" || (error instanceof Error && error.message === "Query read timeout");
 }
 
-/** SQLSTATEs of a statement that names what the database does not have: a schema, a table, a column, a function. */
+/** The SQLSTATEs for an undefined schema, table, column or function. */
 const UNDEFINED_CODES: ReadonlySet<string> = new Set(["3F000", "42P01", "42703", "42883"]);
 
-/** Whether a statement named something that the database does not have. */
+/** Whether a statement referred to an object that does not exist. */
 export function isUndefinedObject(error: unknown): boolean {
   return UNDEFINED_CODES.has(codeOf(error));
 }
 
-/** Whether the role of the connection may not do what a statement asked for (42501, insufficient_privilege). */
+/** Whether the connection's role lacks a required privilege (42501, insufficient_privilege). */
 export function isPermissionDenied(error: unknown): boolean {
   return codeOf(error) === "42501";
 }
 
-/** Whether a write met a database that only reads, as a standby does (25006, read_only_sql_transaction). */
+/** Whether a write was sent to a read-only database, such as a standby (25006, read_only_sql_transaction). */
 export function isReadOnly(error: unknown): boolean {
   return codeOf(error) === "25006";
 }
 
-/** Whether a key has a row already (23505, unique_violation). */
+/** Whether a row with the same key already exists (23505, unique_violation). */
 export function isUniqueViolation(error: unknown): boolean {
   return codeOf(error) === "23505";
 }

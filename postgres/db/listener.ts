@@ -2,22 +2,22 @@ import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 
-/** What {@link createChannelListener} needs. */
+/** Options for {@link createChannelListener}. */
 export interface ChannelListenerOptions {
-  /** The database, a primary: a replica takes no LISTEN. */
+  /** The URL of the primary. Replicas do not support LISTEN. */
   readonly url: string;
-  /** A name of ours, which needs no quotes. */
+  /** A constant that is a valid unquoted SQL identifier. */
   readonly channel: string;
-  /** What the server shows in pg_stat_activity. */
+  /** Shown in pg_stat_activity. */
   readonly applicationName: string;
-  /** Called for every notification, and when the connection stands (anew): what came before it was missed. */
+  /** Called for every notification, and after every connect because notifications may have been missed. */
   readonly onNotify: () => void;
   readonly log: Logger;
 }
 
-/** One connection that listens on a channel. */
+/** A dedicated connection that listens on one channel. */
 export interface ChannelListener {
-  /** Sees to it that there is the connection, again and again where it is lost, until {@link close}. */
+  /** Connects, and reconnects whenever the connection is lost, until {@link close} is called. */
   open(): void;
   close(): void;
 }
@@ -25,7 +25,7 @@ export interface ChannelListener {
 const CONNECT_TIMEOUT_MS = 5_000;
 const RETRY_MS = 1_000;
 
-/** Makes no connection until it is opened. What keeps it from one is logged once, until there is one again. */
+/** Does not connect until it is opened. Logs one warning per outage. */
 export function createChannelListener({
   url,
   channel,
@@ -52,7 +52,7 @@ export function createChannelListener({
       if (client !== connection) return;
       client = undefined;
       end(connection);
-      if (!hasWarned) log.warn("Notifications are not heard at the moment; there are polls", { error });
+      if (!hasWarned) log.warn("Cannot receive PostgreSQL notifications; relying on polling", { error });
       hasWarned = true;
       retry = setTimeout(() => void connect(), RETRY_MS).unref();
     };
@@ -65,7 +65,7 @@ export function createChannelListener({
       return;
     }
     if (client !== connection) return;
-    if (hasWarned) log.info("Notifications are heard again");
+    if (hasWarned) log.info("Receiving PostgreSQL notifications again");
     hasWarned = false;
     onNotify();
   }
@@ -86,7 +86,7 @@ export function createChannelListener({
   };
 }
 
-/** Rejects where the connection broke or never stood, which changes nothing. */
+/** Ignores the error from ending a connection that is broken or was never established. */
 function end(client: pg.Client): void {
   client.end().catch(() => undefined);
 }

@@ -2,19 +2,19 @@ import { hash } from "node:crypto";
 
 import type pg from "pg";
 
-/** The values of one statement, in the order of their places in it. */
+/** The bound parameters of one statement, in placeholder order. */
 export interface Parameters {
   readonly values: readonly unknown[];
-  /** Adds a value and gives its place, cast to its type: `$3::text`. */
+  /** Adds a value and returns its placeholder with a cast, such as `$3::text`. */
   readonly bind: (value: unknown, type: string) => string;
   /**
-   * The statement with the values. It is named after its text, so that a connection parses and plans it once for all that differ in their
-   * values alone (`postgres/db/read.ts` bounds how many it keeps).
+   * Returns the statement with its values. It is named by a hash of its text, so each connection prepares it only once.
+   * `postgres/db/read.ts` limits how many prepared statements a connection keeps.
    */
   readonly statement: (text: string) => pg.QueryConfig;
 }
 
-/** No value yet. */
+/** Creates an empty parameter list. */
 export function createParameters(): Parameters {
   const values: unknown[] = [];
   return {

@@ -4,33 +4,36 @@ import pg from "pg";
 import { type Logger } from "#runtime/log.ts";
 import { type Span, type Tracer } from "#runtime/tracing.ts";
 
-/** A database, as the modules of this folder use it. Others create it, hand it on and dispose of it. */
+/** The connection pools for one database. Code outside postgres/ only creates it, passes it on and disposes of it. */
 export interface Database extends AsyncDisposable {
-  /** The connections that the work runs on. */
+  /** The main pool. */
   readonly pool: pg.Pool;
-  /** One connection apart for {@link probe} and what else is short and must not wait for those at work, so that busy is not taken for away. */
+  /**
+   * One separate connection for {@link probe} and other short statements, so that a busy pool does not look like an
+   * outage.
+   */
   readonly probes: pg.Pool;
-  /** Begins the span of a transaction, where it is recorded; absent where tracing is off. */
+  /** Starts a transaction's span if it is sampled. Absent if tracing is off. */
   readonly startSpan?: () => Span<"transaction"> | undefined;
 }
 
-/** What {@link createDatabase} needs. */
+/** Options for {@link createDatabase}. */
 export interface DatabaseOptions {
-  /** `postgres://user:password@host:port/database`; TLS by `?sslmode=verify-full&sslrootcert=…`. */
+  /** `postgres://user:password@host:port/database`. For TLS, add `?sslmode=verify-full&sslrootcert=…`. */
   readonly url: string;
-  /** Connections at most. A caller that finds none free waits for up to `connectTimeoutMs`. */
+  /** The maximum number of connections. If none is free, a caller waits up to `connectTimeoutMs`. */
   readonly poolSize: number;
-  /** What the server shows in pg_stat_activity. */
+  /** Shown in pg_stat_activity. */
   readonly applicationName: string;
-  /** The bound of every statement, in milliseconds, held by the server; a second later the client gives up by itself. */
+  /** Enforced by the server. The client gives up one second later. */
   readonly statementTimeoutMs: number;
-  /** The bound of the wait for a connection, in milliseconds. */
+  /** How long to wait for a connection. */
   readonly connectTimeoutMs: number;
-  /** Refuses every write, by the server. Default false. */
+  /** Makes the server reject every write. Default false. */
   readonly readOnly?: boolean;
-  /** Settings of PostgreSQL for every connection of the pool, by name; default none. */
+  /** PostgreSQL settings for every connection. */
   readonly settings?: Readonly<Record<string, string>>;
-  /** Hears of connections that were lost while idle. */
+  /** Receives warnings about connections that are lost while idle. */
   readonly logger: Logger;
   /** Traces the transactions. */
   readonly tracer?: Tracer | undefined;
@@ -39,14 +42,14 @@ export interface DatabaseOptions {
 const PROBE_TIMEOUT_MS = 1_000;
 const CLOSE_TIMEOUT_MS = 5_000;
 /**
- * One that is always in use would else never notice that the password has changed or the name leads to another host. A new one costs
- * some milliseconds and its plans, which is nothing once in so long.
+ * Without a maximum lifetime, a busy connection would never notice a changed password or DNS record. Reconnecting and
+ * preparing statements again is cheap at this interval.
  */
 const MAX_LIFETIME_S = 300;
 
 /**
- * Connects when the first statement comes, and again when the database was away: nothing needs to be made anew. Every
- * wait has a bound: for a connection, for a statement, and for a client that holds a transaction and says nothing.
+ * Connects on first use and reconnects after an outage, so it never needs to be recreated. Waiting for a connection,
+ * running a statement and idling in a transaction all have timeouts.
  */
 export function createDatabase(options: DatabaseOptions): Database {
   const { logger, settings = {} } = options;
@@ -69,8 +72,8 @@ export function createDatabase(options: DatabaseOptions): Database {
       ...(startupOptions.length > 0 && { options: startupOptions.join(" ") }),
       verify: (client, done) => client.query(sessionSetup, (error) => done(error)),
     });
-    // A client in use has no listener of the pool's: without one of ours, the loss of its connection between two
-    // statements would end the process. Whoever uses the client hears of it from its next statement.
+    // The pool does not listen for errors on a checked-out client, so losing the connection between two statements
+    // would crash the process. The client's user gets the error from its next statement.
     pool.on("connect", (client) => client.on("error", () => {}));
     pool.on("error", (error) => logger.warn("An idle connection to PostgreSQL was lost", { error }));
     return pool;
@@ -105,25 +108,28 @@ function spansOf(tracer: Tracer, url: string): () => Span<"transaction"> | undef
   return () => tracer.start("transaction", start);
 }
 
-/** Why the database does not answer, or not to those at work, in one line, or undefined where it does; within a second either way. */
+/** Returns a one-line reason if the database is unavailable, otherwise undefined. Takes at most one second. */
 export async function probe(db: Database): Promise<string | undefined> {
   const result = Promise.all([db.probes.query("select 1"), connectIfNoneIdle(db.pool)]).then(
     () => undefined,
     (error: unknown) =>
-      `PostgreSQL does not answer: ${error instanceof Error ? error.message : String(error)}`,
+      `PostgreSQL is unavailable: ${error instanceof Error ? error.message : String(error)}`,
   );
-  const timeoutMessage = `PostgreSQL does not answer within ${PROBE_TIMEOUT_MS} ms`;
+  const timeoutMessage = `PostgreSQL is unavailable: no response within ${PROBE_TIMEOUT_MS} ms`;
   return Promise.race([result, delay(PROBE_TIMEOUT_MS, timeoutMessage, { ref: false })]);
 }
 
-/** Whoever comes next needs a new connection then, which may be refused while that of the probes goes on answering. */
+/**
+ * The next caller would need a new connection, which the server may reject even though the probe connection still
+ * works.
+ */
 async function connectIfNoneIdle(pool: pg.Pool): Promise<void> {
   if (pool.idleCount > 0 || pool.totalCount >= pool.options.max) return;
   const client = await pool.connect();
   client.release();
 }
 
-/** What the connections of a database do at the moment, and how many callers wait for one. */
+/** Counts the main pool's connections, and the callers waiting for one. */
 export function countConnections(db: Database): { idle: number; used: number; waiting: number } {
   const { idleCount, totalCount, waitingCount } = db.pool;
   return { idle: idleCount, used: totalCount - idleCount, waiting: waitingCount };

@@ -4,21 +4,22 @@ import { isLockTimeout, isQueryTimeout, QueryTimeoutError } from "./errors.ts";
 import { type Database } from "./pool.ts";
 
 /**
- * Characters of the statements with a name whose plans a connection keeps, at most; with more it is closed, and another is opened for the next.
- * In a store of eight months a character takes 100 to 400 bytes of PostgreSQL's memory.
+ * A connection is replaced once the text of its prepared statements exceeds this length. With eight monthly partitions,
+ * each character costs PostgreSQL 100 to 400 bytes of memory.
  */
 const MAX_PREPARED_CHARS = 150_000;
-/** A longer statement loses its name: it has been put together of dozens of conditions, and is seldom asked again. */
+/** Longer statements are not prepared: they combine dozens of conditions and are rarely repeated. */
 const MAX_STATEMENT_CHARS = 15_000;
 
 /**
- * For what met a locked table, such as a month under VACUUM FULL: a plan that is kept locks all months, one for these values alone only those that
- * it reads. It waits for them nearly as long as a statement may, so that the error says what it waited for.
+ * Settings for the retry after a lock timeout, such as one caused by VACUUM FULL on a partition. A generic plan locks
+ * every partition, but a custom plan locks only those that it reads. The lock timeout is just below the statement
+ * timeout, so that the error shows that a lock was the cause.
  */
 const USE_CUSTOM_PLANS = `select set_config('plan_cache_mode', 'force_custom_plan', false),
   set_config('lock_timeout', (setting::int8 * 9 / 10)::text, false) from pg_settings where name = 'statement_timeout'`;
 
-/** The names that a connection knows, and the characters of their statements. */
+/** The names of a connection's prepared statements, and the total length of their text. */
 interface PreparedStatements {
   readonly names: Set<string>;
   length: number;
@@ -27,10 +28,10 @@ interface PreparedStatements {
 const prepared = new WeakMap<pg.PoolClient, PreparedStatements>();
 
 /**
- * The rows of one statement that only reads.
+ * Runs one read-only statement and returns its rows.
  *
- * @param signal when it is raised PostgreSQL is told to stop, and the read rejects with the signal's reason.
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @param signal aborting it cancels the statement and rejects with the signal's reason.
+ * @throws QueryTimeoutError if the statement exceeds the pool's statement timeout.
  */
 export async function read<R extends pg.QueryResultRow>(
   db: Database,
@@ -48,13 +49,13 @@ export async function read<R extends pg.QueryResultRow>(
     signal?.throwIfAborted();
     signal?.addEventListener("abort", cancel);
     try {
-      // Taken out of pg's result, to which its callbacks lead from V8's old generation: there all rows outlived the next scavenges, which took 7 ms
-      // for that, and take 2.
+      // Move the rows out of pg's result. Callbacks in V8's old generation still refer to it, so the rows would survive
+      // scavenges and make them much slower.
       return (await client.query<R>(trackPrepared(client, statement))).rows.splice(0);
     } catch (error) {
       if (!isLockTimeout(error)) throw error;
     }
-    // Of no use for others then.
+    // The changed session settings make the connection unfit for reuse.
     shouldClose = true;
     await client.query(USE_CUSTOM_PLANS);
     signal?.throwIfAborted();
@@ -65,13 +66,13 @@ export async function read<R extends pg.QueryResultRow>(
     throw isQueryTimeout(error) || isLockTimeout(error) ? new QueryTimeoutError(error) : error;
   } finally {
     signal?.removeEventListener("abort", cancel);
-    // Or the one who has the connection next would be told to stop.
+    // A late cancel request would hit the connection's next user.
     await cancelled;
     client.release(shouldClose || (prepared.get(client)?.length ?? 0) > MAX_PREPARED_CHARS);
   }
 }
 
-/** The statement as it is to be sent. */
+/** Counts the statement towards the connection's limit, or removes its name if it is too long to prepare. */
 function trackPrepared(client: pg.PoolClient, statement: pg.QueryConfig): pg.QueryConfig {
   const { name, text } = statement;
   if (name === undefined) return statement;

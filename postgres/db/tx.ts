@@ -8,38 +8,43 @@ import { type Database } from "./pool.ts";
 
 declare const open: unique symbol;
 
-/** A transaction that is open. What must commit together with other writes demands one and so cannot run alone. */
+/**
+ * An open transaction. Functions that must commit together with other writes take one, so they cannot run on their own.
+ */
 export interface Tx {
   readonly [open]: true;
   /** Runs one statement within the transaction. */
   query<R extends pg.QueryResultRow>(statement: pg.QueryConfig): Promise<pg.QueryResult<R>>;
-  /** Runs a `COPY … FROM STDIN` with all of its data, and what may stand before it in the text. */
+  /** Runs a `COPY … FROM STDIN` with its whole input. Other statements may precede the COPY in `text`. */
   copy(text: string, data: Uint8Array): Promise<void>;
 }
 
 /**
- * The connection was lost while the transaction committed: its writes may be durable or not. The writes of this folder
- * are made so that the same call again is right in both cases.
+ * The connection was lost during COMMIT, so the transaction may or may not have committed. The writes in postgres/ are
+ * designed so that repeating the call is correct either way.
  */
 export class CommitUnknownError extends Error {
   override readonly name = "CommitUnknownError";
   constructor(cause: unknown) {
-    super("The connection to PostgreSQL was lost during COMMIT: the writes may be durable or not.", {
-      cause,
-    });
+    super(
+      "The connection to PostgreSQL was lost during COMMIT. The transaction may or may not have committed.",
+      {
+        cause,
+      },
+    );
   }
 }
 
-/** What a transaction needs of a database. */
+/** The parts of a {@link Database} that a transaction needs. */
 export interface TransactionSource extends Pick<Database, "pool"> {
   readonly startSpan?: () => Pick<Span<"transaction">, "set" | "end"> | undefined;
 }
 
 /**
- * Runs `work` in one transaction and commits it. Where `work` throws, nothing is written and the error goes on to the
- * caller. A connection that failed in any way is closed, never used again.
+ * Runs `work` in a transaction and commits it. If `work` throws, the transaction is rolled back and the error is
+ * rethrown. A connection that has failed is closed instead of reused.
  *
- * @throws CommitUnknownError where the answer to COMMIT did not come.
+ * @throws CommitUnknownError if the response to COMMIT never arrived.
  */
 export async function transaction<T>(db: TransactionSource, work: (tx: Tx) => Promise<T>): Promise<T> {
   const span = db.startSpan?.();
@@ -63,7 +68,7 @@ async function run<T>({ pool }: TransactionSource, work: (tx: Tx) => Promise<T>)
   const client = await pool.connect();
   let ended = false;
   const assertOpen = (): void => {
-    if (ended) throw new Error("The transaction has ended: nothing more can be written in it.");
+    if (ended) throw new Error("The transaction has ended and cannot run further statements.");
   };
   const tx = {
     query: (statement: pg.QueryConfig) => {
@@ -96,14 +101,14 @@ async function commit(client: pg.PoolClient): Promise<void> {
   } catch (error) {
     throw classify(error) === "unavailable" ? new CommitUnknownError(error) : error;
   }
-  // PostgreSQL answers the COMMIT of a failed transaction with success and the tag ROLLBACK.
+  // COMMIT of a failed transaction succeeds, but with the command tag ROLLBACK.
   if (command !== "COMMIT")
-    throw new Error("PostgreSQL rolled the transaction back: a statement in it had failed.");
+    throw new Error("PostgreSQL rolled the transaction back because one of its statements had failed.");
 }
 
 /**
- * Answers whether the connection must be closed: only one that PostgreSQL answers on may be used again, and that leads to a primary: after a
- * failover a new one finds it.
+ * Returns whether the connection must be closed. It is reused only if PostgreSQL still responds on it and is still the
+ * primary. After a failover, a new connection finds the new primary.
  */
 async function rollBack(client: pg.PoolClient, error: unknown): Promise<boolean> {
   if (!(error instanceof pg.DatabaseError) || isReadOnly(error)) return true;

@@ -13,41 +13,44 @@ import { ormRead } from "../db/orm.ts";
 import { read } from "../db/read.ts";
 import { deadLetters, foreignRecords } from "../schema/tables/dead-letters.ts";
 
-/** A dead letter as the index has it; with an empty group a record of the dead-letter topic that is none of Weir's. */
+/**
+ * A row of the dead-letter index. An empty group marks a foreign record: one that Weir did not write to the dead-letter
+ * topic.
+ */
 export interface IndexedDeadLetter extends DeadLetterIdentity {
   /** "" for a foreign record. */
   readonly reason: string;
   readonly detail: string;
-  /** When it was set aside; with `recordTime` and `replayTime` in microseconds since 1970. */
+  /** When it was dead-lettered. All three times are in microseconds since 1970. */
   readonly time: bigint;
   readonly recordTime: bigint;
   readonly replayTime: bigint | undefined;
-  /** Which replay of a record it was. */
+  /** How many replays led to the record that failed; 0 for an original record. */
   readonly attempt: number;
-  /** How often it was replayed. */
+  /** How many times this dead letter has been replayed. */
   readonly replays: number;
-  /** The topic that the letter is in, and where it stands there, where that is known. */
+  /** The dead-letter topic, and the dead letter's position in it if that is known. */
   readonly letterTopic: string;
   readonly letterPosition: LogPosition | undefined;
-  /** The event's name, where the record had one. */
+  /** The event's identity, if the record had one. */
   readonly event: { readonly source: string; readonly id: string } | undefined;
   readonly principal: string;
   readonly valueSize: number | undefined;
   readonly preview: Uint8Array;
-  /** Of a foreign record's key. */
+  /** The start of a foreign record's key. */
   readonly keyPreview: Uint8Array;
 }
 
-/** A place among dead letters: set aside at a time, those of one time by topic, partition and offset. */
+/** A position in a listing of dead letters, which is ordered by time, then by topic, partition and offset. */
 export interface DeadLetterCursor extends LogPosition {
   /** Microseconds since 1970. */
   readonly time: bigint;
 }
 
 /**
- * The fields of a filter that the index of the dead letters has: of the event, where the record had one; when the record was
- * set aside (time) and its own timestamp (receive_time); and where it stands. A foreign record stands in the dead-letter
- * topic, and both of its times are its own timestamp.
+ * The filter fields that the dead-letter index supports. The attributes are the event's, if the record had one. `time`
+ * is when the record was dead-lettered, `receive_time` is its own timestamp, and `partition` and `offset` are its
+ * original position. For a foreign record, both times are its timestamp and the position is in the dead-letter topic.
  */
 export const DEAD_LETTER_FIELDS: readonly string[] = [
   "id",
@@ -60,43 +63,46 @@ export const DEAD_LETTER_FIELDS: readonly string[] = [
   "offset",
 ];
 
-/** Which dead letters, and how many. */
+/** Which dead letters to select, and how many. */
 export interface DeadLetterSelection {
-  /** The consumer group whose letters they are, and the topic that it writes them to, whose foreign records are among them. */
+  /** The consumer group and its dead-letter topic. That topic's foreign records are included. */
   readonly group: string;
   readonly letterTopic: string;
-  /** Those set aside last first (listing), or first (replay). */
+  /** Listings use "newest" first, and replays "oldest" first. */
   readonly order: "newest" | "oldest";
-  /** Only those of this reason. */
+  /** Only dead letters with this reason. */
   readonly reason: string | undefined;
-  /** Only those that match, by {@link DEAD_LETTER_FIELDS} alone. */
+  /** Only dead letters that match. The filter may use only {@link DEAD_LETTER_FIELDS}. */
   readonly filter: Filter | undefined;
-  /** What `now` is in the filter, in milliseconds since 1970. */
+  /** The value of `now` in the filter, in milliseconds since 1970. */
   readonly now: number;
-  /** Only those that were never replayed. */
+  /** Only dead letters that have never been replayed. */
   readonly unreplayed: boolean;
-  /** Only those whose rows were written before, in microseconds since 1970 by PostgreSQL's clock: `time` is by that of a worker. */
+  /**
+   * Only rows written before this time, in microseconds since 1970. It uses PostgreSQL's clock, whereas `time` uses a
+   * worker's.
+   */
   readonly recordedBefore?: bigint;
-  /** The last that was looked at before. */
+  /** The last dead letter that the previous page scanned. */
   readonly after: DeadLetterCursor | undefined;
-  /** Letters at most. */
+  /** The maximum number to return. */
   readonly limit: number;
-  /** When to stop looking, by performance.now(); a statement that is under way goes on to its own bound. */
+  /** The deadline for scanning, as a performance.now() value. It does not interrupt a running statement. */
   readonly until: number;
 }
 
-/** What a selection found. */
+/** One page of a selection. */
 export interface SelectedDeadLetters {
   readonly letters: readonly IndexedDeadLetter[];
-  /** How many were looked at. */
+  /** The number of rows scanned, whether or not they matched. */
   readonly scanned: number;
-  /** Time ran out before it was full and all were looked at. */
+  /** The deadline passed before the page was full or the scan was complete. */
   readonly truncated: boolean;
-  /** Where to go on; undefined where all were looked at. */
+  /** Where to continue, or undefined if the scan is complete. */
   readonly next: DeadLetterCursor | undefined;
 }
 
-/** How many index rows one statement looks at where not each of them is wanted. */
+/** The number of index rows that one statement scans if a filter may discard some. */
 const CHUNK_ROWS = 5_000;
 
 const SELECT_DEAD_LETTERS = `select group_id, topic, partition, "offset", time, record_time, replayed_at, attempt, replays, reason, detail,
@@ -105,7 +111,7 @@ const SELECT_DEAD_LETTERS = `select group_id, topic, partition, "offset", time, 
 const SELECT_FOREIGN = `select '' collate "C", topic, partition, "offset", time, time, null, 0, 0, '' collate "C", why,
   topic, partition, "offset", null, null, null, null, null, value_size, preview, key_preview, '-infinity'::timestamptz
   from consumer.foreign_letter`;
-// The fields of a filter are compiled to columns of events.event: those of these names, and these.
+// Filters compile to the column names of events.event. These aliases supply the names that differ.
 const EVENT_ALIASES = "time as occurred_at, record_time as receive_time, '' as time_text";
 
 const MICROS = (column: string): string => `(extract(epoch from ${column}) * 1000000)::bigint`;
@@ -114,10 +120,11 @@ const COLUMNS = `group_id, topic, partition, "offset", reason, detail, attempt, 
   ${MICROS("record_time")} as record_time, ${MICROS("replayed_at")} as replay_time`;
 
 /**
- * The dead letters of a selection, in its order: for listing, for a plan and for a run alike. What is filtered out does
- * not count towards the limit. It costs by how many are looked at, however many there are, and wherever it begins.
+ * Returns a page of dead letters. Listings, replay plans and redrives all use it. Rows that are filtered out do not
+ * count towards the limit. The cost depends only on the number of rows scanned, not on the table's size or the starting
+ * point.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if a query exceeds the pool's statement timeout.
  */
 export async function selectDeadLetters(
   db: Database,
@@ -135,9 +142,9 @@ export async function selectDeadLetters(
     for (const row of rows) {
       if (row.hit) letters.push(toDeadLetter(row));
       if (letters.length === selection.limit) {
-        const position = Number(row.place);
-        const next = isLast && position === total ? undefined : cursorOf(row);
-        return { letters, scanned: scanned + position, truncated: false, next };
+        const rowIndex = Number(row.row_index);
+        const next = isLast && rowIndex === total ? undefined : cursorOf(row);
+        return { letters, scanned: scanned + rowIndex, truncated: false, next };
       }
     }
     scanned += total;
@@ -149,8 +156,9 @@ export async function selectDeadLetters(
 }
 
 /**
- * The statement that looks at the next `chunk` letters: its rows are those that match, and the last one whatever it is, each
- * with its place among those looked at. Equal times are a branch of their own, so that each is one range of an index.
+ * Builds the statement that scans the next `chunk` dead letters. It returns the matching rows and always the last row
+ * scanned, each with its row number. Rows with the cursor's own time get a separate branch, so that every branch is one
+ * index range.
  */
 export function scanStatement(selection: DeadLetterSelection, chunk: number): pg.QueryConfig {
   const { order, reason, unreplayed, recordedBefore, filter, now, after } = selection;
@@ -184,19 +192,19 @@ export function scanStatement(selection: DeadLetterSelection, chunk: number): pg
       : [`recorded_at < ${bind(encodeTimestamptz(recordedBefore), "timestamptz")}`]),
     ...(filter === undefined ? [] : [`(${compileFilter(filter, { parameters, now })}) is true`]),
   ];
-  const text = `with looked_at as (
+  const text = `with scanned as (
       select *, ${EVENT_ALIASES} from (${branches.join(" union all ")}) as ranges order by ${orderBy} limit ${limit}
     ),
-    judged as (
-      select *, row_number() over (order by ${orderBy}) as place, count(*) over () as total,
+    numbered as (
+      select *, row_number() over (order by ${orderBy}) as row_index, count(*) over () as total,
         ${conditions.join(" and ") || "true"} as hit
-      from looked_at
+      from scanned
     )
-    select ${COLUMNS}, place, total, hit from judged where hit or place = total order by place`;
+    select ${COLUMNS}, row_index, total, hit from numbered where hit or row_index = total order by row_index`;
   return { text, values: [...parameters.values] };
 }
 
-/** The dead letters of these names; one that there is not is absent. Of any group. */
+/** Looks up dead letters of any group by identity. Those that do not exist are omitted. */
 export async function findDeadLetters(
   db: Database,
   names: readonly DeadLetterIdentity[],
@@ -211,22 +219,22 @@ export async function findDeadLetters(
   return rows.map(toDeadLetter);
 }
 
-/** How many dead letters there are. */
+/** The number of dead letters. */
 export interface DeadLetterCounts {
-  /** By the partition that the records came from; one without any is absent. */
+  /** Per original partition. Partitions without dead letters are omitted. */
   readonly partitions: readonly {
     readonly partition: number;
     readonly letters: bigint;
     readonly replayed: bigint;
   }[];
-  /** Foreign records of the dead-letter topic. */
+  /** The number of foreign records in the dead-letter topic. */
   readonly foreign: bigint;
 }
 
 /**
- * Counts a group's dead letters of a topic.
+ * Counts a group's dead letters from one topic.
  *
- * @throws QueryTimeoutError as {@link selectDeadLetters}.
+ * @throws QueryTimeoutError if a query exceeds the pool's statement timeout.
  */
 export async function countDeadLetters(
   db: Database,
@@ -246,7 +254,7 @@ export async function countDeadLetters(
   return { partitions, foreign: foreign!.count };
 }
 
-/** Letters by their names, which the parameters are: `namesAsArrays`. */
+/** A table of dead-letter identities, whose parameters come from `namesAsArrays`. */
 const NAMED = `unnest($1::text[], $2::text[], $3::int[], $4::bigint[]) as named (g, t, p, o)`;
 
 function namesAsArrays(names: readonly DeadLetterIdentity[]): Buffer[] {
@@ -262,16 +270,16 @@ function namesAsArrays(names: readonly DeadLetterIdentity[]): Buffer[] {
   ];
 }
 
-/** A letter whose record is on the log again. */
+/** A dead letter whose record has been published again. */
 export interface ReplayedDeadLetter {
   readonly letter: DeadLetterIdentity;
-  /** Which replay of the record it is, from 1 on. */
+  /** The number of this replay of the record, starting at 1. */
   readonly attempt: number;
-  /** Where the record stands since. */
+  /** The position of the republished record. */
   readonly position: LogPosition;
 }
 
-/** Who had letters replayed, and by what. */
+/** Who requested a replay, and through which operation. */
 export interface ReplayCause {
   /** The subject of the caller's token. */
   readonly principal: string;
@@ -279,7 +287,7 @@ export interface ReplayCause {
   readonly cause: string;
 }
 
-// The same place again, as on a log that was made anew, is another record.
+// A position can only repeat if the topic was recreated. It is then a different record, so the row is overwritten.
 const MARK_REPLAYED = `
 with marked as (
   update consumer.dead_letter set replays = replays + 1, replayed_at = now() from ${NAMED}
@@ -292,7 +300,7 @@ on conflict (to_topic, to_partition, to_offset) do update
 set replayed_at = now(), group_id = excluded.group_id, topic = excluded.topic, partition = excluded.partition,
   "offset" = excluded."offset", attempt = excluded.attempt, principal = excluded.principal, cause = excluded.cause`;
 
-/** The statement that notes that the records of letters were published again, now: on each letter, and where they are. */
+/** Builds the statement that marks dead letters as replayed and records their new positions. */
 export function markReplayedStatement(
   replayed: readonly ReplayedDeadLetter[],
   { principal, cause }: ReplayCause,
@@ -340,7 +348,7 @@ interface DeadLetterRow {
 }
 
 interface ScannedRow extends DeadLetterRow {
-  readonly place: string;
+  readonly row_index: string;
   readonly total: string;
   readonly hit: boolean;
 }

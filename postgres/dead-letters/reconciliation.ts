@@ -12,31 +12,31 @@ import { type Database } from "../db/pool.ts";
 import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from "../persist/record-values.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
-/** How far a partition of the dead-letter topic has been read. */
+/** The progress of a scan through one partition of the dead-letter topic. */
 export interface DeadLetterScan {
   readonly next: bigint;
-  /** When it was at the log's start. */
+  /** When the scan began at the start of the log. */
   readonly beganAt: Date;
 }
 
-/** A record of the dead-letter topic that is no dead letter of Weir's. */
+/** A record in the dead-letter topic that is not one of Weir's dead letters. */
 export interface ForeignRecord extends LogPosition {
   /** Milliseconds since 1970. */
   readonly timestamp: number;
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
-  /** Why it is none, for a person. */
+  /** Why it is not a dead letter, in words for an operator. */
   readonly why: string;
 }
 
-/** What the records of a stretch of the dead-letter topic say that the index has not. */
+/** What a range of the dead-letter topic contains that the index lacks. */
 export interface Corrections {
-  /** Letters without a row, or whose row names an earlier place; with the groups that failed on their records. */
+  /** Dead letters that have no row, or whose row points to an earlier position, each with its consumer group. */
   readonly deadLetters: readonly { readonly group: string; readonly record: DeadLetteredRecord }[];
   readonly foreign: readonly ForeignRecord[];
 }
 
-/** Where the scan of a partition is; undefined where there was none. */
+/** Returns the progress of a partition's scan, or undefined if it has never been scanned. */
 export async function findScan(
   db: Database,
   { topic, partition }: Pick<LogPosition, "topic" | "partition">,
@@ -57,8 +57,8 @@ set next_offset = excluded.next_offset, began_at = excluded.began_at, updated_at
 where scan.next_offset = $5`;
 
 /**
- * Puts the index right and moves the scan, in one transaction. Answers false where another process has moved it meanwhile:
- * then nothing was written.
+ * Corrects the index and advances the scan, in one transaction. Returns false and writes nothing if another process has
+ * advanced the scan in the meantime.
  */
 export async function saveCorrections(
   db: Database,
@@ -112,7 +112,7 @@ async function insertForeign(tx: Tx, records: readonly ForeignRecord[]): Promise
   });
 }
 
-/** Removes the rows of foreign records that have left the log, below `logStart`. */
+/** Deletes the rows of foreign records below `logStart`, which Kafka has deleted. */
 export async function deleteExpiredForeign(
   db: Database,
   { topic, partition }: Pick<LogPosition, "topic" | "partition">,
@@ -126,8 +126,8 @@ export async function deleteExpiredForeign(
 }
 
 /**
- * Which of these records their group has passed: those at or beyond its high_water are a worker's to account for, in the
- * transaction that passes them. A record of a partition without a checkpoint counts as passed.
+ * Returns the records that are below their group's high-water mark, or whose partition has no checkpoint. A worker
+ * accounts for the others, in the transaction that advances past them.
  */
 export async function filterConsumed<T extends DeadLetterIdentity>(
   db: Database,

@@ -9,21 +9,21 @@ import { type Logger } from "#runtime/log.ts";
 import { ensurePartitions } from "./partitions.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 
-/** What {@link migrate} needs. */
+/** Options for {@link migrate}. */
 export interface MigrateOptions {
   /** `postgres://user:password@host:port/database`, as a user who may create schemas. */
   readonly url: string;
-  /** Hears of every file that was applied and every partition that was made. */
+  /** Logs every migration applied and every partition created. */
   readonly logger: Logger;
-  /** The clock that the partitions follow. Default: now. */
+  /** The time that determines which monthly partitions are created. Default: now. */
   readonly now?: Date;
-  /** Where the SQL files are. Default: the project's own migrations/. */
+  /** The folder with the SQL files. Default: Weir's migrations/. */
   readonly folder?: string;
-  /** How long to wait for another process that migrates, in milliseconds. Default 60,000. */
+  /** How long to wait for another process that is migrating. Default 60,000. */
   readonly lockWaitMs?: number;
 }
 
-/** The database and the code do not fit together. The message is one line that says what to do. */
+/** The database cannot be migrated. The message is one line that says what to do. */
 export class MigrationError extends Error {
   override readonly name = "MigrationError";
 }
@@ -34,7 +34,6 @@ interface Migration {
   readonly sha256: string;
 }
 
-/** The project's own. */
 const MIGRATIONS = fileURLToPath(new URL("../../migrations/", import.meta.url));
 const APPLICATION_NAME = "weir migrate";
 const CONNECT_TIMEOUT_MS = 10_000;
@@ -46,14 +45,15 @@ create table if not exists migration.applied (
 )`;
 
 /**
- * Brings a database to the schema of this code, makes the partitions of the present, and answers the names of the files
- * that it applied: each .sql file of the folder once, in the order of their names, each in a transaction of its own, one
- * process at a time. A file whose first line is `-- no transaction` runs outside of one; it must be a single statement
- * that may be repeated, since it may have run and not have been noted. A statement runs as long as it takes, but waits
- * no longer than 10 s for a lock, behind which every reader and writer would wait too.
+ * Applies the pending migrations, creates the current monthly partitions, and returns the names of the files applied.
+ * Only one process migrates at a time.
  *
- * @throws MigrationError where a file changed after it ran, where the database is ahead of the code or not in UTF-8, and
- * where a file failed (then with the cause).
+ * Files run in name order, each in its own transaction. A file whose first line is `-- no transaction` runs outside
+ * one. It must be a single idempotent statement, because it can run without being recorded. Statements have no timeout,
+ * but wait at most 10 s for a lock, because every reader and writer would queue behind them.
+ *
+ * @throws MigrationError if an applied file has changed, the database is ahead of the code or is not UTF-8, or a file
+ * fails.
  */
 export async function migrate(options: MigrateOptions): Promise<readonly string[]> {
   const { url, logger } = options;
@@ -65,7 +65,7 @@ export async function migrate(options: MigrateOptions): Promise<readonly string[
     lock_timeout: 10_000,
     keepAlive: true,
   });
-  client.on("error", () => {}); // the statement under way reports it
+  client.on("error", () => {}); // the running statement reports the error
   try {
     await client.connect();
     await checkEncoding(client);
@@ -79,33 +79,33 @@ export async function migrate(options: MigrateOptions): Promise<readonly string[
     await createPartitions(url, options.now ?? new Date(), logger);
     return pending.map(({ name }) => name);
   } finally {
-    await client.end(); // and the lock with it
+    await client.end(); // also releases the advisory lock
   }
 }
 
 /**
- * The names of the files that the database has not had yet; empty where its schema is that of this code or of a later
- * one. Asks on the connection of the probes, and rejects with what it said where the database does not answer.
+ * Returns the names of the migrations that have not been applied. It uses the probe connection, and rejects if the
+ * database is unavailable.
  */
 export async function pendingMigrations(db: Pick<Database, "probes">): Promise<readonly string[]> {
   return (await compareSchema(db)).pending;
 }
 
-/** How the schema of a database differs from that of this code, by the names of the files. */
+/** The difference between a database's migrations and this code's, as file names. */
 export interface SchemaDifference {
-  /** The database has not had these yet. */
+  /** Not applied yet. */
   readonly pending: readonly string[];
-  /** It has had these, of a later version. */
+  /** Applied by a later version of Weir. */
   readonly unknown: readonly string[];
 }
 
-/** As {@link pendingMigrations}, in both directions. */
+/** Like {@link pendingMigrations}, but also reports migrations that this code does not know. */
 export async function compareSchema(db: Pick<Database, "probes">): Promise<SchemaDifference> {
   const names = await migrationNames(MIGRATIONS);
-  const history = await db.probes.query<{ there: boolean }>(
-    "select to_regclass('migration.applied') is not null as there",
+  const history = await db.probes.query<{ present: boolean }>(
+    "select to_regclass('migration.applied') is not null as present",
   );
-  if (!history.rows[0]!.there) return { pending: names, unknown: [] };
+  if (!history.rows[0]!.present) return { pending: names, unknown: [] };
   const { rows } = await db.probes.query<{ name: string }>("select name from migration.applied");
   const applied = new Set(rows.map(({ name }) => name));
   const known = new Set(names);
@@ -124,7 +124,7 @@ async function createPartitions(url: string, now: Date, logger: Logger): Promise
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
     logger,
   });
-  for (const name of await ensurePartitions(db, now)) logger.info("Partition made", { name });
+  for (const name of await ensurePartitions(db, now)) logger.info("Partition created", { name });
 }
 
 async function checkEncoding(client: pg.Client): Promise<void> {
@@ -133,7 +133,7 @@ async function checkEncoding(client: pg.Client): Promise<void> {
   );
   if (rows[0]!.encoding !== "UTF8")
     throw new MigrationError(
-      `The database's encoding is ${rows[0]!.encoding}, which cannot hold every event: create it with encoding 'UTF8'.`,
+      `The database's encoding is ${rows[0]!.encoding}, which cannot store every event. Create it with encoding 'UTF8'.`,
     );
 }
 
@@ -149,8 +149,8 @@ async function readMigrations(folder: string): Promise<readonly Migration[]> {
   return Promise.all((await migrationNames(folder)).map(read));
 }
 
-// Asks again and again: a statement that waits would hold a snapshot, for which the other process's CREATE INDEX
-// CONCURRENTLY waits in turn.
+// Polls instead of blocking: a blocked statement holds a snapshot, and the other process's CREATE INDEX CONCURRENTLY
+// would wait for that snapshot.
 async function lock(client: pg.Client, waitMs: number): Promise<void> {
   const deadline = Date.now() + waitMs;
   for (;;) {
@@ -160,7 +160,7 @@ async function lock(client: pg.Client, waitMs: number): Promise<void> {
     if (rows[0]!.held) return;
     if (Date.now() >= deadline)
       throw new MigrationError(
-        `Another process has been migrating this database for ${waitMs} ms: wait for it to end, then start again.`,
+        `Another process has been migrating this database for ${waitMs} ms. Wait for it to finish, then try again.`,
       );
     await sleep(Math.min(200, waitMs));
   }
@@ -183,7 +183,7 @@ async function findPending(
   const changed = migrations.filter(({ name, sha256 }) => applied.has(name) && applied.get(name) !== sha256);
   if (changed.length > 0)
     throw new MigrationError(
-      `Changed after it ran: ${changed.map(({ name }) => name).join(", ")}. Restore the file and write a new migration instead.`,
+      `Migrations were edited after being applied: ${changed.map(({ name }) => name).join(", ")}. Restore them and write a new migration instead.`,
     );
   return migrations.filter(({ name }) => !applied.has(name));
 }
@@ -197,7 +197,7 @@ async function apply(client: pg.Client, { name, text, sha256 }: Migration): Prom
       await recordApplied();
       return;
     }
-    // One that fails leaves its transaction open, and the end of the connection rolls it back.
+    // On failure the transaction stays open, and closing the connection rolls it back.
     await client.query("begin");
     await client.query(text);
     await recordApplied();

@@ -1,28 +1,29 @@
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
-/** Whole months before and after the current one that have a partition (design § 6). */
+/** How many months before and after the current one get a partition. */
 const MONTHS_BACK = 4;
 const MONTHS_AHEAD = 3;
 
-/** SQL: whether `relname` is the name of a monthly partition. */
+/** A SQL condition: whether `relname` is the name of a monthly partition. */
 export const IS_MONTHLY_PARTITION: string = "relname ~ '^event_[0-9]{4}_[0-9]{2}$'";
-/** SQL for behind `from`: the monthly partitions of events.event, as rows of pg_class, with the condition that makes them so. */
+/**
+ * SQL to follow `from`: the pg_class rows of the monthly partitions of events.event. It ends in a `where` condition.
+ */
 export const MONTHLY_PARTITIONS: string = `pg_inherits join pg_class on pg_class.oid = inhrelid where inhparent = 'events.event'::regclass and ${IS_MONTHLY_PARTITION}`;
 
 interface Month {
-  /** Of the partition, without its schema. */
+  /** The partition's table name, without the schema. */
   readonly name: string;
-  /** The first instant of the month and that of the next, UTC, as PostgreSQL writes a time. */
+  /** The first instants of this month and the next, in UTC, as timestamp literals. */
   readonly start: string;
   readonly end: string;
 }
 
 /**
- * Makes the monthly partitions of events.event that are missing, from four months before `now` to three after it, each
- * in a transaction of its own, and answers their names. Rows of such a month that had fallen into the default partition
- * move to where they belong. Several processes may call it at once. Waits at most 5 s for a lock that readers or
- * writers hold, and then throws: call it again later.
+ * Creates the missing monthly partitions of events.event, from four months before `now` to three months after, and
+ * returns their names. Each is created in its own transaction, which also moves that month's rows out of the default
+ * partition. Safe to call from several processes at once. Throws after waiting 5 s for a lock; call it again later.
  */
 export async function ensurePartitions(db: Database, now: Date): Promise<readonly string[]> {
   const created: string[] = [];
@@ -34,9 +35,8 @@ export async function ensurePartitions(db: Database, now: Date): Promise<readonl
 }
 
 /**
- * Makes the partition of one month, `YYYY-MM`, as {@link ensurePartitions} does, with the rows of it that fell into the
- * default partition, and says so; "detached" where its table is there and no partition any more (retention), so that rows
- * of the month stay in the default partition.
+ * Like {@link ensurePartitions}, for one month given as `YYYY-MM`. Returns "attached" if the partition already exists,
+ * and "detached" if retention has detached its table, in which case the month's rows stay in the default partition.
  */
 export async function ensureMonthlyPartition(
   db: Database,
@@ -54,8 +54,8 @@ export async function ensureMonthlyPartition(
 }
 
 /**
- * The months, `YYYY-MM`, of the rows in the default partition, with how many there are of each: the first 1,000. One before
- * the year 1 ends in " BC"; there is no partition for those, nor for years of more than four digits.
+ * Counts the rows in the default partition by month (`YYYY-MM`), for the first 1,000 months. Months before year 1 end
+ * in " BC". Neither those nor years above 9999 can have a partition.
  */
 export async function listDefaultPartitionMonths(
   db: Database,
@@ -69,7 +69,7 @@ export async function listDefaultPartitionMonths(
   return rows.map((row) => ({ month: row.month, rows: BigInt(row.rows) }));
 }
 
-/** How many rows are in the default partition, where none should be; counted up to 10,001. */
+/** Counts the rows in the default partition, up to 10,001. It should be empty. */
 export async function countDefaultRows(db: Database): Promise<number> {
   const { rows } = await db.pool.query<{ count: number }>(
     "select count(*)::int as count from (select from events.event_default limit 10001) as counted",
@@ -77,7 +77,7 @@ export async function countDefaultRows(db: Database): Promise<number> {
   return rows[0]!.count;
 }
 
-/** How many months after the one of `now` have a partition. */
+/** Counts the partitions for months after that of `now`. */
 export async function countMonthsAhead(db: Database, now: Date): Promise<number> {
   const { rows } = await db.pool.query<{ count: number }>({
     text: `select count(*)::int as count from ${MONTHLY_PARTITIONS} and relname > $1`,
@@ -86,12 +86,13 @@ export async function countMonthsAhead(db: Database, now: Date): Promise<number>
   return rows[0]!.count;
 }
 
-/** A month of fewer bytes is read sooner than it is thought about. */
+/** A smaller partition is fast to read with any plan. */
 const MIN_ANALYZE_BYTES = 1024 * 1024;
 
 /**
- * Has PostgreSQL look at when the events of a month happened where it never did, and answers the names of such months. Plans that were made
- * while a month was empty read all of some hours of it, and are made anew then. Autovacuum comes a minute later or more, and looks at all of it.
+ * Analyzes `occurred_at` in partitions that have never been analyzed, and returns their names. This invalidates plans
+ * that were cached while a partition was empty, which scan hours of rows. Autovacuum would take a minute or more to
+ * start, and analyzes every column.
  */
 export async function analyzeNewPartitions(db: Database): Promise<readonly string[]> {
   const { rows } = await db.pool.query<{ name: string }>({
@@ -102,7 +103,7 @@ export async function analyzeNewPartitions(db: Database): Promise<readonly strin
   return rows.map(({ name }) => name);
 }
 
-// Names and bounds are made of whole numbers alone, so they may stand in the text; DDL takes no parameters.
+// DDL takes no parameters. The name and bounds are built from integers only, so they are safe to interpolate.
 async function ensurePartition(tx: Tx, { name, start, end }: Month): Promise<boolean> {
   await tx.query({ text: "set local lock_timeout = '5s'" });
   await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.partitions'))" });
@@ -111,9 +112,9 @@ async function ensurePartition(tx: Tx, { name, start, end }: Month): Promise<boo
     values: [`events.${name}`],
   });
   if (existing.rowCount === 1) return false;
-  // ATTACH lets writers to the other partitions go on, which CREATE TABLE … PARTITION OF does not.
+  // Unlike CREATE TABLE … PARTITION OF, ATTACH does not block writers to the other partitions.
   await tx.query({ text: `create table events.${name} (like events.event including all)` });
-  // How closely columns are analyzed is what LIKE does not copy.
+  // LIKE does not copy the columns' statistics targets.
   const { rows: targets } = await tx.query<{ target: string }>({
     text: `select format('alter column %I set statistics %s', attname, attstattarget) as target
       from pg_attribute where attrelid = 'events.event'::regclass and attstattarget >= 0`,
@@ -127,7 +128,7 @@ async function ensurePartition(tx: Tx, { name, start, end }: Month): Promise<boo
   if (misplaced.rowCount === 1) {
     await tx.query({ text: "lock table events.event_default in access exclusive mode" });
     await tx.query({
-      text: `with fallen as (delete from events.event_default where ${range} returning *) insert into events.${name} select * from fallen`,
+      text: `with moved as (delete from events.event_default where ${range} returning *) insert into events.${name} select * from moved`,
     });
   }
   await tx.query({
@@ -139,7 +140,7 @@ async function ensurePartition(tx: Tx, { name, start, end }: Month): Promise<boo
 function monthOf(now: Date, offset: number): Month {
   const first = (index: number): Date => {
     const day = new Date(0);
-    // Date.UTC takes the years 0 to 99 for those of the twentieth century.
+    // Date.UTC would map the years 0 to 99 to the 1900s.
     day.setUTCFullYear(now.getUTCFullYear(), now.getUTCMonth() + index, 1);
     return day;
   };
@@ -149,7 +150,7 @@ function monthOf(now: Date, offset: number): Month {
   return { name, start: toInstant(start), end: toInstant(first(offset + 1)) };
 }
 
-/** Without the sign that ISO 8601 puts before years of more than four digits. */
+/** Formats as ISO 8601, but without the plus sign before years of more than four digits. */
 function toInstant(day: Date): string {
   return day.toISOString().replace(/^\+0*/, "");
 }

@@ -4,34 +4,37 @@ import { IS_MONTHLY_PARTITION, MONTHLY_PARTITIONS } from "./partitions.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
 
-/** A time by the calendar. */
+/** A calendar duration. */
 export interface Age {
   readonly months: number;
   readonly days: number;
 }
 
-/** What retention is to do. */
+/** The parameters of a retention run. */
 export interface RetentionPlan {
-  /** What occurred before it goes. */
+  /** Events that occurred before this time are removed. */
   readonly cutoff: Date;
-  /** What was accepted or stored since then may be on the log still: it must stay, or reading the log again would store it anew. */
+  /**
+   * Events accepted or stored since this time may still be in Kafka. They must stay, or a rewind would store them
+   * again.
+   */
   readonly loggedSince: Date;
-  /** Drop what is detached, too. */
+  /** Also drops the partitions that it detaches. */
   readonly drop: boolean;
 }
 
-/** What became of a monthly partition that is old enough. */
+/** The outcome for a monthly partition that is older than the cutoff. */
 export type RetiredPartition = {
   readonly name: string;
 } & (
   | {
-      /** "needed": it has events that are on the log still. */
+      /** "needed": kept, because some of its events may still be in Kafka. */
       readonly outcome: "detached" | "dropped" | "needed";
     }
   | { readonly outcome: "failed"; readonly error: unknown }
 );
 
-/** The moment that is so long before another, by UTC; of a shorter month the last day stands for those that it has not. */
+/** Subtracts a calendar duration in UTC. A day that the target month lacks becomes that month's last day. */
 export function subtractAge(time: Date, { months, days }: Age): Date {
   const [year, month, day] = [time.getUTCFullYear(), time.getUTCMonth() - months, time.getUTCDate()];
   const lastDay = new Date(Date.UTC(year, month + 1, 0)).getUTCDate();
@@ -42,8 +45,8 @@ export function subtractAge(time: Date, { months, days }: Age): Date {
 }
 
 /**
- * The time that retention may go by: the earliest of a worker's clock, PostgreSQL's and the newest event. Each may be wrong, and by one
- * that runs ahead live months would go for good.
+ * Returns the time from which retention counts back: the earliest of the worker's clock, PostgreSQL's clock and the
+ * newest event. Any of them can be wrong, and trusting one that is ahead would permanently remove live data.
  */
 export async function safeRetentionTime(db: Database, clock: Date): Promise<Date> {
   const { rows } = await db.pool.query<{ time: Date }>({
@@ -55,9 +58,12 @@ export async function safeRetentionTime(db: Database, clock: Date): Promise<Date
 }
 
 /**
- * Takes the months out of events.event that lie before the cutoff as a whole, each in a transaction of its own with its sums
- * and with how far it reached into the log, and answers what became of each. Their tables stay, detached, unless they are to be dropped. Several processes may call it at once.
- * One that fails keeps no other; but where readers or writers hold a lock for 5 s, that ends it, as others wait behind it: call it again later.
+ * Detaches, and optionally drops, the monthly partitions that end at or before the cutoff, and returns the outcome for
+ * each. Each has its own transaction, which also deletes its rollups and row groups and raises the log floor. Safe to
+ * call from several processes at once.
+ *
+ * A failure does not stop the other partitions, except for a lock timeout (5 s), because other sessions queue behind
+ * the lock request. Call it again later.
  */
 export async function retirePartitions(
   db: Database,
@@ -80,18 +86,18 @@ export async function retirePartitions(
   return retired;
 }
 
-/** The first instant of the month of a partition. */
+/** The first instant of a partition's month. */
 function startOf(name: string): Date {
   return new Date(Date.UTC(Number(name.slice(6, 10)), Number(name.slice(11, 13)) - 1));
 }
 
-/** The first instant after the month of a partition. */
+/** The first instant after a partition's month. */
 function endOf(name: string): number {
   return Date.UTC(Number(name.slice(6, 10)), Number(name.slice(11, 13)));
 }
 
-// Names are those of months, so they may stand in the text; DDL takes no parameters. CONCURRENTLY is refused where a
-// default partition exists.
+// DDL takes no parameters. The name matches IS_MONTHLY_PARTITION, so it is safe to interpolate. DETACH CONCURRENTLY is
+// not allowed on a table with a default partition.
 async function retire(
   tx: Tx,
   name: string,
@@ -104,12 +110,12 @@ async function retire(
     values: [`events.${name}`],
   });
   if (attached.rowCount !== 1) return undefined;
-  // Nothing may come into it between the question and the answer; hardly anybody writes to a month that is so old.
+  // Blocks inserts between the check and the detach. Writes to such an old partition are rare.
   await tx.query({ text: `lock table events.${name} in share mode` });
-  // Few of its pages have any, if at all, and an index says which.
+  // Few pages match, if any, and the BRIN index finds them.
   await tx.query({ text: "set local enable_seqscan = off" });
   const needed = await tx.query({
-    // A replay keeps the time of its acceptance, and is on the log since shortly before it was stored.
+    // A replayed event keeps its original receive_time, but was written to Kafka shortly before its stored_at.
     text: `select from events.${name} where (receive_time at time zone 'UTC') >= ($1::timestamptz at time zone 'UTC')
       or (stored_at at time zone 'UTC') >= ($1::timestamptz at time zone 'UTC') limit 1`,
     values: [loggedSince],
@@ -117,7 +123,8 @@ async function retire(
   if (needed.rowCount === 1) return "needed";
   await raiseFloor(tx, name);
   await tx.query({ text: `alter table events.event detach partition events.${name}` });
-  // Sums and groups are of what is in the table. Whoever was adding to those of this month has let go of the partition.
+  // Rollups and row groups must match the table. Any transaction that was adding to this month's has released the
+  // partition by now.
   const month = [startOf(name), new Date(endOf(name))];
   await tx.query({ text: "delete from events.rollup where hour >= $1 and hour < $2", values: month });
   await tx.query({ text: "delete from events.row_group where day >= $1 and day < $2", values: month });
@@ -126,7 +133,7 @@ async function retire(
   return "dropped";
 }
 
-/** How many monthly tables are detached and not dropped. */
+/** Counts the monthly partitions that have been detached but not dropped. */
 export async function countDetached(db: Database): Promise<number> {
   const { rows } = await db.pool.query<{ count: number }>(
     `select count(*)::int as count from pg_class
@@ -135,10 +142,11 @@ export async function countDetached(db: Database): Promise<number> {
   return rows[0]!.count;
 }
 
-/** Rows that one statement removes. */
 const DELETE_BATCH_SIZE = 10_000;
 
-/** Removes the rows of repeats that were recorded before the cutoff and left the log, and answers how many there were. */
+/**
+ * Deletes the duplicates that were recorded before the cutoff and are no longer in Kafka. Returns how many it deleted.
+ */
 export async function deleteDuplicates(
   db: Database,
   { cutoff, loggedSince }: Pick<RetentionPlan, "cutoff" | "loggedSince">,

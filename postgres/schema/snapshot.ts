@@ -23,21 +23,21 @@ select format('%I.%I', nspname, relname) as name,
     where indrelid = c.oid order by i.relname
   ) as indexes
 from pg_class c join pg_namespace n on n.oid = relnamespace left join pg_inherits on inhrelid = c.oid
-where OURS and relkind in ('r', 'p') and (not relispartition or pg_get_expr(relpartbound, c.oid) = 'DEFAULT')
+where IS_WEIR_SCHEMA and relkind in ('r', 'p') and (not relispartition or pg_get_expr(relpartbound, c.oid) = 'DEFAULT')
 order by nspname, relname`;
 
-// Nothing of the schema may stay unseen: what is no table is at least named.
+// Everything that is not a table is at least named, so that no schema change goes unnoticed.
 const OTHERS = `
 select format('relation %I.%I of kind %s', nspname, relname, relkind) as line
-from pg_class join pg_namespace n on n.oid = relnamespace where OURS and relkind not in ('r', 'p', 'i', 'I', 't')
+from pg_class join pg_namespace n on n.oid = relnamespace where IS_WEIR_SCHEMA and relkind not in ('r', 'p', 'i', 'I', 't')
 union all
-select pg_get_functiondef(p.oid) from pg_proc p join pg_namespace n on n.oid = pronamespace where OURS
+select pg_get_functiondef(p.oid) from pg_proc p join pg_namespace n on n.oid = pronamespace where IS_WEIR_SCHEMA
 union all
 select pg_get_triggerdef(t.oid) from pg_trigger t join pg_class c on c.oid = tgrelid
-join pg_namespace n on n.oid = relnamespace where OURS and not tgisinternal
+join pg_namespace n on n.oid = relnamespace where IS_WEIR_SCHEMA and not tgisinternal
 union all
 select format('type %I.%I', nspname, typname) from pg_type join pg_namespace n on n.oid = typnamespace
-where OURS and typtype in ('e', 'd', 'r')
+where IS_WEIR_SCHEMA and typtype in ('e', 'd', 'r')
 order by 1`;
 
 const IS_WEIR_SCHEMA = "nspname not in ('information_schema', 'public') and nspname !~ '^pg_'";
@@ -51,12 +51,16 @@ interface Relation {
 }
 
 /**
- * The schema as text, from the catalog: every table with its columns, constraints and indexes, then whatever else there
- * is. The same for every database of one schema: the monthly partitions, which depend on the date, are left out.
+ * Renders the schema as text from the catalog: every table with its columns, constraints and indexes, then all other
+ * objects. Monthly partitions are omitted because they depend on the date.
  */
 export async function renderSchema(db: Database): Promise<string> {
-  const { rows: relations } = await db.pool.query<Relation>(RELATIONS.replaceAll("OURS", IS_WEIR_SCHEMA));
-  const { rows: others } = await db.pool.query<{ line: string }>(OTHERS.replaceAll("OURS", IS_WEIR_SCHEMA));
+  const { rows: relations } = await db.pool.query<Relation>(
+    RELATIONS.replaceAll("IS_WEIR_SCHEMA", IS_WEIR_SCHEMA),
+  );
+  const { rows: others } = await db.pool.query<{ line: string }>(
+    OTHERS.replaceAll("IS_WEIR_SCHEMA", IS_WEIR_SCHEMA),
+  );
   const blocks = relations.map(({ name, traits, columns, constraints, indexes }) =>
     [`table ${name}${traits}`, ...[...columns, ...constraints, ...indexes].map((line) => `  ${line}`)].join(
       "\n",

@@ -10,7 +10,7 @@ import { createDatabase, type Database, type DatabaseOptions } from "#postgres/d
 import { createTestDatabase, type TestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
 
-/** Connects to a database of the tests, with short bounds. */
+/** Connects to a test database, with short timeouts. */
 export function openDatabase(url: string, options: Partial<DatabaseOptions> = {}): Database {
   return createDatabase({
     url,
@@ -23,7 +23,7 @@ export function openDatabase(url: string, options: Partial<DatabaseOptions> = {}
   });
 }
 
-/** A migrated database of the suite's own, with a pool. */
+/** Gives the suite its own migrated database and a pool. */
 export function useDatabase(): { readonly url: string; readonly db: Database } {
   let database: TestDatabase;
   let db: Database;
@@ -45,7 +45,7 @@ export function useDatabase(): { readonly url: string; readonly db: Database } {
   };
 }
 
-/** What a test says of an event; the rest is filled in. */
+/** The parts of an event that a test cares about. The rest get defaults. */
 export interface EventSketch extends Partial<Omit<StoredEvent["event"], "time" | "data">> {
   readonly offset: bigint;
   readonly partition?: number;
@@ -55,7 +55,7 @@ export interface EventSketch extends Partial<Omit<StoredEvent["event"], "time" |
   readonly acceptTime?: number;
 }
 
-/** An event of the present, with an id of its own unless the sketch has one. */
+/** Builds a stored event, by default with the current time and a random id. */
 export function sketchEvent(sketch: EventSketch): StoredEvent {
   const { offset, partition, topic, time, data, acceptTime, ...attributes } = sketch;
   const text = "time" in sketch ? time : new Date().toISOString();
@@ -80,24 +80,24 @@ export function sketchEvent(sketch: EventSketch): StoredEvent {
   };
 }
 
-/** A network in between, to do to a connection what networks do. */
+/** A TCP proxy that injects network failures. */
 export interface Proxy extends AsyncDisposable {
-  /** The database's address by way of the proxy. */
+  /** The database's URL through the proxy. */
   readonly url: string;
-  /** Breaks every connection and refuses new ones. */
+  /** Closes every connection and stops listening. */
   cut(): Promise<void>;
-  /** Takes connections again. */
+  /** Accepts connections again. */
   restore(): Promise<void>;
-  /** Takes connections and answers, but passes nothing on. */
+  /** Keeps accepting connections, but forwards nothing in either direction. */
   silence(): void;
   /**
-   * The next time a client sends `text`: "before" breaks the connection and passes nothing on; "after" passes it on,
-   * waits for the server's answer, keeps that to itself and breaks the connection.
+   * Closes the connection the next time a client sends `text`. "before" does not forward it. "after" forwards it and
+   * drops the server's response.
    */
   breakAt(text: string, when: "before" | "after"): void;
 }
 
-/** A proxy before the server of `url`. */
+/** Starts a proxy in front of the server at `url`. */
 export async function createProxy(url: string): Promise<Proxy> {
   const target = new URL(url);
   const sockets = new Set<Socket>();

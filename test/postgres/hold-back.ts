@@ -2,15 +2,15 @@ import { randomInt } from "node:crypto";
 
 import { type Database } from "#postgres/db/pool.ts";
 
-/** Whoever would write to a table, held back. */
+/** The sessions that {@link holdBack} is blocking. */
 export interface BlockedWriters extends AsyncDisposable {
-  /** How many wait at the moment. */
+  /** Counts the sessions that are currently blocked. */
   count(): Promise<number>;
 }
 
 /**
- * Has the database hold back whoever writes so to a table, in the middle of the transaction, until it is disposed of. `event` and
- * `when` are a trigger's, such as "update of generation".
+ * Blocks matching writes to a table in the middle of their transactions, until it is disposed of. `event` and `when`
+ * use trigger syntax, such as "update of generation".
  */
 export async function holdBack(
   db: Database,

@@ -38,7 +38,12 @@ test("prepares a new database and new topics, and finds nothing to do the next t
   expect(await prepare({ ...options, log })).toEqual([]);
   const said = log.lines.map(([, message]) => message);
   expect(said).toEqual(
-    expect.arrayContaining(["Migration applied", "Partition made", "Topic made", "Database is up to date"]),
+    expect.arrayContaining([
+      "Migration applied",
+      "Partition created",
+      "Topic made",
+      "Database is up to date",
+    ]),
   );
   expect(said).toContain("A topic has one copy: a lost disk is a lost log");
   await using db = openDatabase(database.url);

@@ -6,7 +6,7 @@ import { useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 
-test("an entry is there from the start, has its result at the end, and entries are paged, newest first", async () => {
+test("an entry exists from the start of a call, gets its result at the end, and is listed newest first", async () => {
   const entry = {
     principal: "alice",
     method: "weir.admin.v1.Some/Method",

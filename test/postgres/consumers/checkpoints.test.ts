@@ -47,7 +47,7 @@ const restart = ({ group, topic }: Claim, to: bigint, log: Partial<CheckpointMov
   );
 const clear = ({ group }: Claim) => transaction(suite.db, (tx) => clearCheckpoints(tx, group));
 
-/** What became of all that the checkpoint has passed. Nothing may ever be unaccounted or contradicted. */
+/** Accounts for everything below the high-water mark, and asserts that nothing is unaccounted or contradicted. */
 async function audit({ group, topic }: Claim, from = 0n): Promise<Partial<OffsetAccounting>> {
   const passed = (await readConsumedPartitions(suite.db, { group, topic })).get(0)!;
   const range = { group, topic, partition: 0, from, to: passed.highWater, logSince: passed.logSince };
@@ -64,7 +64,7 @@ const skips = async ({ topic }: Claim): Promise<unknown[]> =>
     )
   ).rows;
 
-test("a forward jump is a skip, which gives way piece by piece where it is read after all", async () => {
+test("a forward jump is recorded as a skip, which shrinks as its offsets are read after a rewind", async () => {
   const before = await join();
   await store(before, 0, 10);
   expect(await restart(before, 100n)).toBe(2n);
@@ -74,7 +74,7 @@ test("a forward jump is a skip, which gives way piece by piece where it is read 
   expect(await audit(before)).toEqual({ stored: 10n, skipped: 90n });
   const claim = await join(before);
   expect(claim).toMatchObject({ generation: 3n, nextOffset: 5n, highWater: 100n });
-  // From within what is stored to within the skip; then with a hole of the log; then beyond it.
+  // Read from the stored range into the skip, then across a gap in the log, then past the skip's end.
   expect(await store(claim, 5, 20)).toMatchObject({ written: 10, redelivered: 5 });
   expect(await audit(claim)).toEqual({ stored: 20n, skipped: 80n });
   expect(await skips(claim)).toEqual([{ kind: "RESTART", from: 20, to: 100 }]);
@@ -92,13 +92,13 @@ test("a forward jump is a skip, which gives way piece by piece where it is read 
   expect(await audit(claim)).toEqual({ stored: 105n, skipped: 5n });
 });
 
-test("a skip gives way in its middle, and keeps both of its ends", async () => {
+test("reading the middle of a skip keeps both of its ends", async () => {
   const previous = await join();
   await restart(previous, 100n);
   await restart(previous, 40n);
   const claim = await join(previous);
   await store(claim, 40, 60);
-  // The same again, as after a COMMIT whose answer was lost.
+  // A retry, as after an unknown commit.
   await store(claim, 40, 60);
   expect(await audit(claim)).toEqual({ stored: 20n, skipped: 80n });
   expect(await skips(claim)).toEqual([
@@ -107,7 +107,7 @@ test("a skip gives way in its middle, and keeps both of its ends", async () => {
   ]);
 });
 
-test("a restart fences who held a partition, also one that stays where it is", async () => {
+test("a restart fences the owner of every partition, even one that does not move", async () => {
   const claim = await join();
   const other = await takeOver(suite.db, { ...claim, partition: 1, owner: "a" });
   await store(claim, 0, 3);
@@ -120,7 +120,7 @@ test("a restart fences who held a partition, also one that stays where it is", a
   ]);
 });
 
-test("a partition that was never read can be sent anywhere", async () => {
+test("a partition that was never read can be moved to any offset", async () => {
   const { group, topic } = await join();
   const moves = [4, 5].map((partition) => ({ topic, partition, to: 50n, logStart: 20n, topicId: "log" }));
   await transaction(suite.db, (tx) => moveCheckpoints(tx, { group, moves }));
@@ -131,7 +131,7 @@ test("a partition that was never read can be sent anywhere", async () => {
   ]);
 });
 
-test("what left the log before a restart passed it is lost, not skipped", async () => {
+test("offsets that Kafka deleted before a restart jumped over them are recorded as LOST", async () => {
   const claim = await join();
   await store(claim, 0, 10);
   await restart(claim, 50n, { logStart: 30n });
@@ -142,10 +142,10 @@ test("what left the log before a restart passed it is lost, not skipped", async 
 });
 
 test.each([
-  ["made anew", "log", "another"],
-  ["refused", REJECTED_LOG, "log"],
+  ["recreated", "log", "another"],
+  ["rejected", REJECTED_LOG, "log"],
 ])(
-  "a restart takes a log that was %s as it is, and counts nothing of the former one for it",
+  "a restart accepts a log that was %s, and counts nothing from the previous log",
   async (_, known, topicId) => {
     const claim = await join();
     await store(claim, 0, 100);
@@ -157,7 +157,7 @@ test.each([
   },
 );
 
-test("cleared checkpoints hold the topic for nobody: another group takes it over", async () => {
+test("another group can take over a topic once its checkpoints are cleared", async () => {
   const claim = await join();
   await store(claim, 0, 30);
   const other = { ...claim, group: `${claim.group}-other` };
@@ -167,7 +167,7 @@ test("cleared checkpoints hold the topic for nobody: another group takes it over
   await expect(takeOver(suite.db, claim)).rejects.toThrow(OtherGroupError);
 });
 
-test("a restart, too, finds the place free that cleared checkpoints held, also of a partition that had nothing", async () => {
+test("another group's restart can take over cleared checkpoints, including that of an empty partition", async () => {
   const claim = await join();
   const empty = await takeOver(suite.db, { ...claim, partition: 1, owner: "a" });
   await store(claim, 0, 30);
@@ -185,7 +185,7 @@ test("a restart, too, finds the place free that cleared checkpoints held, also o
 });
 
 test.each(["worker", "restart"])(
-  "another group's %s, too, counts nothing of the log before the topic was made anew",
+  "another group's %s counts nothing from before the topic was recreated",
   async (first) => {
     const previous = await join();
     await store(previous, 0, 30);
@@ -193,13 +193,13 @@ test.each(["worker", "restart"])(
     await clear(previous);
     const other = { ...previous, group: `${previous.group}-other` };
     if (first === "restart") await restart(other, 0n, { topicId: undefined });
-    // The first try finds out that the place is free.
+    // The first attempt discovers that the checkpoint was cleared.
     else await takeOver(suite.db, other).catch(() => {});
     const claim = await takeOver(suite.db, other);
     expect(claim.logId).toBe("another");
     expect(await skipRange(suite.db, claim, { from: 0n, to: 10n, kind: "ELSEWHERE" })).toBe(10n);
     expect(await audit(claim)).toEqual({ stored: 0n, skipped: 10n });
-    // The sums by hour follow the group as well.
+    // The rollups' log segment moves to the new group too.
     const segments = await suite.db.pool.query(
       "select group_id from events.rollup_era where topic = $1 and end_offset is null",
       [claim.topic],
@@ -208,7 +208,7 @@ test.each(["worker", "restart"])(
   },
 );
 
-test("cleared checkpoints forget the offsets, and still fence who held a partition", async () => {
+test("clearing checkpoints removes their offsets and fences their owners", async () => {
   const claim = await join();
   await store(claim, 0, 30);
   expect(await clear(claim)).toMatchObject([{ partition: 0, nextOffset: 30n }]);
@@ -222,8 +222,8 @@ test("cleared checkpoints forget the offsets, and still fence who held a partiti
 
 test.each([
   ["a restart", 0n, 0],
-  ["the offset that Kafka has", undefined, 40],
-])("a skip gives way to what is read once the checkpoints were cleared, from %s on", async (_, to, from) => {
+  ["Kafka's committed offset", undefined, 40],
+])("after checkpoints are cleared, reading from %s shrinks an earlier skip", async (_, to, from) => {
   const previous = await join();
   await store(previous, 0, 40);
   await restart(previous, 100n);
@@ -231,20 +231,20 @@ test.each([
   if (to !== undefined) await restart(previous, to);
   const claim = await join(previous);
   const batch = { events: eventsOf(claim, from, 60), deadLetters: [], skips: [], nextOffset: 60n };
-  // As the workers do it: a small batch of what is new may share its transaction.
+  // Use the batch writer, as workers do: a small batch of new records may share a transaction.
   await createBatchWriter(suite.db).persist(claim, batch);
   expect(await audit(claim)).toEqual({ stored: 60n, skipped: 0n });
   expect(await skips(claim)).toEqual([{ kind: "RESTART", from: 60, to: 100 }]);
 });
 
-test("what is passed without a checkpoint is a skip only where the database has nothing of it", async () => {
+test("skipping without a checkpoint records only the offsets that are not accounted for", async () => {
   const previous = await join();
   await store(previous, 0, 10);
   await restart(previous, 20n);
   await store(await join(previous), 20, 30);
   await clear(previous);
   const claim = await join(previous);
-  // Kafka says 25,040: 30 and the rest were read on behalf of another database.
+  // Kafka's committed offset is 25,040: everything from 30 on was stored in another database.
   expect(await skipRange(suite.db, claim, { from: 0n, to: 25_040n, kind: "ELSEWHERE" })).toBe(25_010n);
   expect(await skips(claim)).toEqual([
     { kind: "RESTART", from: 10, to: 20 },

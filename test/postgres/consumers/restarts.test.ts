@@ -6,7 +6,7 @@ import { useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 
-test("a restart is left to its server until the lease is over, also where the clock goes back meanwhile", async () => {
+test("a restart can be claimed only after its lease has expired or the clock has gone back", async () => {
   const leaseMs = 60_000;
   const request = {
     group: "g",

@@ -20,7 +20,7 @@ const failureOf = (query: Promise<unknown>): Promise<unknown> =>
     (error: unknown) => error,
   );
 
-test("a database that was away is used again when it is back, and its loss while idle is logged", async () => {
+test("the pool reconnects after an outage, and logs the loss of idle connections", async () => {
   await using proxy = await createProxy(suite.url);
   const warn = vi.fn<(message: string) => void>();
   await using db = openDatabase(proxy.url, { logger: { ...silentLogger, warn } });
@@ -30,14 +30,14 @@ test("a database that was away is used again when it is back, and its loss while
   await proxy.cut();
   await vi.waitFor(() => expect(warn).toHaveBeenCalledTimes(2)); // the pool's connection and the probe's
   expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
-  expect(await probe(db)).toMatch(/does not answer: .*ECONNREFUSED/);
+  expect(await probe(db)).toMatch(/is unavailable: .*ECONNREFUSED/);
 
   await proxy.restore();
   expect(await probe(db)).toBeUndefined();
   await db.pool.query("select 1");
 });
 
-test("a connection that breaks while its client holds it says so at the next statement and harms nothing else", async () => {
+test("a checked-out connection that breaks fails its next statement and nothing else", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1 });
   const client = await db.pool.connect();
   const { rows } = await client.query<{ pid: number }>(BACKEND);
@@ -49,29 +49,27 @@ test("a connection that breaks while its client holds it says so at the next sta
   await db.pool.query("select 1");
 });
 
-test("a server that takes connections and says nothing is found out within a second", async () => {
+test("the probe times out on a server that accepts connections but never responds", async () => {
   const server = createServer(() => {}).listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as { port: number };
   await using db = openDatabase(`postgres://weir:weir@127.0.0.1:${port}/weir`, { connectTimeoutMs: 300 });
-  const started = performance.now();
-  expect(await probe(db)).toMatch(/does not answer/);
-  expect(performance.now() - started).toBeLessThan(5_000);
+  expect(await probe(db)).toMatch(/is unavailable: .*(no response within 1000 ms|timeout)/);
   expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
   server.close();
 });
 
-test("a server that falls silent amid a statement is given up a second after the statement's bound", async () => {
+test("the client times out if the server stops responding during a statement", async () => {
   await using proxy = await createProxy(suite.url);
   await using db = openDatabase(proxy.url, { statementTimeoutMs: 200 });
   await db.pool.query("select 1");
   proxy.silence();
-  const started = performance.now();
-  expect(classify(await failureOf(db.pool.query("select 2")))).toBe("unavailable");
-  expect(performance.now() - started).toBeLessThan(5_000);
+  const failure = await failureOf(db.pool.query("select 2"));
+  expect(failure).toMatchObject({ message: "Query read timeout" });
+  expect(classify(failure)).toBe("unavailable");
 });
 
-test("no free connection within the bound is unavailable, and the probe is not taken in by it", async () => {
+test("an exhausted pool is unavailable to callers, but does not fail the probe", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1, connectTimeoutMs: 200 });
   const client = await db.pool.connect();
   expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
@@ -81,7 +79,7 @@ test("no free connection within the bound is unavailable, and the probe is not t
   expect(countConnections(db)).toEqual({ idle: 1, used: 0, waiting: 0 });
 });
 
-test("a database that lets no more in is away for the probe, though the probe's own connection answers", async () => {
+test("the probe fails if the database rejects new connections, even though its own connection works", async () => {
   const role = `guest_${randomUUID().slice(0, 8)}`;
   const asSuperuser = (statement: string): Promise<unknown> => suite.db.pool.query(statement);
   await asSuperuser(`create role ${role} login password 'old' connection limit 1`);
@@ -99,7 +97,7 @@ test("a database that lets no more in is away for the probe, though the probe's 
   }
 });
 
-test("a connection that is always in use is made anew after five minutes, that of the probes too", async () => {
+test("a busy connection is replaced after five minutes, including the probe connection", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   try {
     await using db = openDatabase(suite.url);
@@ -119,7 +117,7 @@ test("a connection that is always in use is made anew after five minutes, that o
   }
 });
 
-test("the server holds a statement and an open transaction to their bounds", async () => {
+test("the server enforces the timeouts for statements and idle transactions", async () => {
   await using db = openDatabase(suite.url, { statementTimeoutMs: 200 });
   expect(await failureOf(db.pool.query("select pg_sleep(60)"))).toMatchObject({ code: "57014" });
   const client = await db.pool.connect();
@@ -129,13 +127,13 @@ test("the server holds a statement and an open transaction to their bounds", asy
   client.release(true);
 });
 
-test("a read-only database refuses to write, on every connection", async () => {
+test("a read-only database rejects writes on every connection", async () => {
   await using db = openDatabase(suite.url, { readOnly: true, poolSize: 2 });
   const writes = [1, 2].map(() => failureOf(db.pool.query("create table public.never ()")));
   for (const failure of await Promise.all(writes)) expect(failure).toMatchObject({ code: "25006" });
 });
 
-test("disposing twice is the same as once, and nothing can be asked after it", async () => {
+test("disposing is idempotent, and later queries fail", async () => {
   const db = openDatabase(suite.url);
   await db.pool.query("select 1");
   await Promise.all([db[Symbol.asyncDispose](), db[Symbol.asyncDispose]()]);

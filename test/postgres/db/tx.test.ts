@@ -20,12 +20,12 @@ beforeAll(async () => {
   await suite.db.pool.query("create table public.note (n int primary key deferrable initially deferred)");
 });
 
-test("what a transaction writes is there once it resolves, with what it answered", async () => {
+test("a transaction commits its writes and returns its work's result", async () => {
   expect(await transaction(suite.db, async (tx) => (await write(tx, 1), "done"))).toBe("done");
   expect(await written()).toContain(1);
 });
 
-test("a throw writes nothing, and the connection is used again", async () => {
+test("a database error rolls back, and the connection is reused", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1 });
   const pidOf = async (): Promise<unknown> => (await db.pool.query("select pg_backend_pid()")).rows;
   const pid = await pidOf();
@@ -40,7 +40,7 @@ test("a throw writes nothing, and the connection is used again", async () => {
   expect(await pidOf()).toEqual(pid);
 });
 
-test("a connection to what has become a standby is not used again", async () => {
+test("a connection to a server that has become a standby is not reused", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1 });
   const name = new URL(suite.url).pathname.slice(1);
   await suite.db.pool.query(`alter database ${name} set default_transaction_read_only = on`);
@@ -51,19 +51,19 @@ test("a connection to what has become a standby is not used again", async () => 
   expect(await written()).toContain(12);
 });
 
-test("a throw that is not the database's leaves nothing open on the connection", async () => {
+test("an application error leaves no open transaction on the connection", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1 });
   const failure = transaction(db, async (tx) => {
     await write(tx, 10);
-    throw new Error("not the database's");
+    throw new Error("application error");
   });
-  await expect(failure).rejects.toThrow("not the database's");
+  await expect(failure).rejects.toThrow("application error");
   await transaction(db, (tx) => write(tx, 11));
   expect(await written()).toEqual(expect.arrayContaining([11]));
   expect(await written()).not.toContain(10);
 });
 
-test("an error that a transaction hides is found at its COMMIT", async () => {
+test("an error that the work swallows is detected at COMMIT", async () => {
   const hidden = transaction(suite.db, async (tx) => {
     await write(tx, 3);
     await failureOf(tx.query({ text: "select 1 / 0" }));
@@ -72,7 +72,7 @@ test("an error that a transaction hides is found at its COMMIT", async () => {
   expect(await written()).not.toContain(3);
 });
 
-test("an error that COMMIT itself brings is no unknown outcome", async () => {
+test("an error raised by COMMIT itself is not an unknown outcome", async () => {
   const failure = await failureOf(
     transaction(suite.db, async (tx) => {
       await write(tx, 4);
@@ -83,7 +83,7 @@ test("an error that COMMIT itself brings is no unknown outcome", async () => {
   expect(await written()).not.toContain(4);
 });
 
-test("a backend that dies between a write and COMMIT takes the write with it", async () => {
+test("a write is lost if the backend dies before COMMIT", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1 });
   const failure = await failureOf(
     transaction(db, async (tx) => {
@@ -114,7 +114,7 @@ test.each([
   expect((await written()).includes(n)).toBe(durable);
 });
 
-test("a transaction that has ended takes no more writes", async () => {
+test("a transaction that has ended rejects further writes", async () => {
   let kept: Tx | undefined;
   await transaction(suite.db, async (tx) => void (kept = tx));
   expect(() => write(kept!, 9)).toThrow(/has ended/);

@@ -18,7 +18,7 @@ import { useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 
-/** A hundred thousand letters of one group over three days, ten to an instant, and a few of others. */
+/** The dead letters of the group "big": spread over three days, ten per timestamp. */
 const MANY = 100_000;
 
 beforeAll(async () => {
@@ -61,7 +61,7 @@ function selection(of: Partial<DeadLetterSelection> = {}): DeadLetterSelection {
   };
 }
 
-/** Three letters, two of them of events. */
+/** Three dead letters, two of which have events. */
 const NAMED = { group: "named", letterTopic: "none" };
 
 function filterOf(text: string): Filter | undefined {
@@ -80,7 +80,6 @@ async function everyPage(db: Database, of: DeadLetterSelection): Promise<readonl
   }
 }
 
-/** After the first ones. */
 const AFTER_FIRST_ROWS = { time: 1_793_491_300_000_000n, topic: "", partition: 0, offset: 0n };
 
 const positionOf = ({ topic, partition, offset }: IndexedDeadLetter): string =>
@@ -96,7 +95,7 @@ async function explain(of: DeadLetterSelection, chunk: number): Promise<string> 
 }
 
 describe("a selection", () => {
-  test.each(["newest", "oldest"] as const)("gives every letter once, the %s first", async (order) => {
+  test.each(["newest", "oldest"] as const)("returns every dead letter once, %s first", async (order) => {
     const letters = await everyPage(suite.db, selection({ order, limit: 1_777 }));
     expect(letters).toHaveLength(MANY + 2);
     expect(new Set(letters.map(positionOf)).size).toBe(MANY + 2);
@@ -110,7 +109,7 @@ describe("a selection", () => {
     expect(letters.findIndex((letter, at) => at > 0 && !isOrdered(letters[at - 1]!, letter))).toBe(-1);
   });
 
-  test("ends with its last page, without an empty one after it", async () => {
+  test("has no empty page after the last one", async () => {
     const first = await selectDeadLetters(
       suite.db,
       selection({ group: "small", letterTopic: "none", limit: 5 }),
@@ -121,7 +120,7 @@ describe("a selection", () => {
     expect(none).toEqual({ letters: [], scanned: 0, truncated: false, next: undefined });
   });
 
-  test("of a reason looks at no others", async () => {
+  test("by reason scans only dead letters with that reason", async () => {
     const of = selection({ reason: "UNPERSISTABLE", limit: 3 });
     const page = await selectDeadLetters(suite.db, of);
     expect(page.letters.map(({ detail }) => detail)).toEqual(["no. 80007", "no. 60007", "no. 40007"]);
@@ -141,12 +140,12 @@ describe("a selection", () => {
     ["receive_time < 2026-11-02T00:00:00Z receive_time:*", ["b", "c"]],
     ["partition = 7 offset > 1", ["b"]],
     ['id = "1\\u0001" OR offset > 99999999999999999999', []],
-  ])("of the filter %s takes those alone", async (text, details) => {
+  ])("with the filter %s returns only the matches", async (text, details) => {
     const { letters } = await selectDeadLetters(suite.db, selection({ ...NAMED, filter: filterOf(text) }));
     expect(letters.map(({ detail }) => detail)).toEqual(details);
   });
 
-  test("of a filter has foreign letters too, and goes on page by page", async () => {
+  test("with a filter includes foreign records and can be paged", async () => {
     const filter = filterOf("partition < 2 time >= 2026-11-01T00:00:10Z offset < 30");
     const of = selection({ filter, order: "oldest", limit: 7 });
     const all = await everyPage(suite.db, of);
@@ -158,7 +157,7 @@ describe("a selection", () => {
     expect(all.length).toBeGreaterThan(14);
   });
 
-  test("filters before the limit, and says how many it looked at", async () => {
+  test("filters before applying the limit, and reports how many rows it scanned", async () => {
     const of = selection({ unreplayed: true, order: "oldest", limit: 4 });
     const page = await selectDeadLetters(suite.db, of);
     expect(page.letters.map(({ detail }) => detail)).toEqual(["no. 7", "no JSON", "no. 20007", "no. 40007"]);
@@ -170,7 +169,7 @@ describe("a selection", () => {
     expect(page.scanned + rest.scanned).toBe(MANY + 2);
   });
 
-  test("stops where time runs out, says so, and goes on from there", async () => {
+  test("stops at the deadline, reports it, and can be continued", async () => {
     const of = selection({ unreplayed: true, order: "oldest", until: 0, after: AFTER_FIRST_ROWS });
     const page = await selectDeadLetters(suite.db, of);
     expect(page).toMatchObject({ letters: [], scanned: 5_000, truncated: true });
@@ -182,7 +181,7 @@ describe("a selection", () => {
     ]);
   });
 
-  test("has the foreign records of the topic among the letters, by their time", async () => {
+  test("merges the topic's foreign records with the dead letters by time", async () => {
     const [newest] = (await selectDeadLetters(suite.db, selection({ limit: 1 }))).letters;
     expect(newest).toMatchObject({ group: "", reason: "", detail: "no value", valueSize: undefined });
     expect(newest!.letterPosition).toEqual({ topic: "dlq", partition: 1, offset: 6n });
@@ -191,28 +190,25 @@ describe("a selection", () => {
     expect(String(oldest.at(-1)!.keyPreview)).toBe("k");
   });
 
-  test.each(["newest", "oldest"] as const)(
-    "reads a range of an index and nothing else, %s first",
-    async (order) => {
-      const after = { time: 1_793_600_000_000_000n, topic: "events", partition: 3, offset: 2_000n };
-      const plans = [
-        await explain(selection({ order }), 51),
-        await explain(selection({ order, after }), 51),
-        await explain(selection({ order, after, unreplayed: true }), 5_000),
-        await explain(selection({ order, after, unreplayed: true, recordedBefore: after.time }), 5_000),
-      ];
-      for (const plan of plans) {
-        expect(plan).toContain("dead_letter_page_idx");
-        expect(plan).not.toMatch(/Seq Scan on dead_letter/);
-      }
-      const ofReason = await explain(selection({ order, after, reason: "UNPERSISTABLE" }), 51);
-      expect(ofReason).toContain("dead_letter_reason_page_idx");
-      expect(ofReason).not.toMatch(/Seq Scan/);
-    },
-  );
+  test.each(["newest", "oldest"] as const)("uses only index range scans, %s first", async (order) => {
+    const after = { time: 1_793_600_000_000_000n, topic: "events", partition: 3, offset: 2_000n };
+    const plans = [
+      await explain(selection({ order }), 51),
+      await explain(selection({ order, after }), 51),
+      await explain(selection({ order, after, unreplayed: true }), 5_000),
+      await explain(selection({ order, after, unreplayed: true, recordedBefore: after.time }), 5_000),
+    ];
+    for (const plan of plans) {
+      expect(plan).toContain("dead_letter_page_idx");
+      expect(plan).not.toMatch(/Seq Scan on dead_letter/);
+    }
+    const ofReason = await explain(selection({ order, after, reason: "UNPERSISTABLE" }), 51);
+    expect(ofReason).toContain("dead_letter_reason_page_idx");
+    expect(ofReason).not.toMatch(/Seq Scan/);
+  });
 });
 
-describe("letters by name", () => {
+describe("dead letters looked up by identity", () => {
   const names = [
     { group: "big", topic: "events", partition: 7, offset: 0n },
     { group: "small", topic: "events", partition: 0, offset: 4n },
@@ -221,7 +217,7 @@ describe("letters by name", () => {
     { group: "none", topic: "events", partition: 0, offset: 0n },
   ];
 
-  test("are found, whatever their group, and others are absent", async () => {
+  test("are found in any group, and unknown ones are omitted", async () => {
     const found = await findDeadLetters(suite.db, names);
     expect(found.map(({ group, offset }) => `${group}:${offset}`).toSorted()).toEqual([
       ":5",
@@ -239,7 +235,7 @@ describe("letters by name", () => {
     expect(await findDeadLetters(suite.db, [])).toEqual([]);
   });
 
-  test("are marked when they were replayed, counted, and left out where those never replayed are wanted", async () => {
+  test("are marked and counted when replayed, and then excluded from unreplayed selections", async () => {
     const by = { principal: "alice", cause: "auditEntries/1" };
     for (const offset of [90n, 91n]) {
       const position = { topic: "events", partition: 0, offset };

@@ -29,7 +29,7 @@ async function start(group: string = randomUUID()): Promise<Redrive> {
     startedBy: "alice",
   };
   const { begun } = await startRedrive(suite.db, request);
-  if (begun === undefined) throw new Error("another has not ended");
+  if (begun === undefined) throw new Error("The group already has an open redrive.");
   return begun;
 }
 
@@ -41,7 +41,7 @@ async function reload({ group, id }: Redrive): Promise<Redrive | undefined> {
   return getRedrive(suite.db, group, id);
 }
 
-/** One letter of a group, and what a worker says when it has replayed it. */
+/** Inserts one dead letter and returns the progress that a worker would save after replaying it. */
 async function replayed({ group }: Redrive): Promise<RedriveProgress> {
   await suite.db.pool.query(
     `insert into consumer.dead_letter (time, record_time, "offset", partition, attempt, group_id, topic, letter_topic, reason, detail)
@@ -69,7 +69,7 @@ async function replaysOf({ group }: Redrive): Promise<number | undefined> {
   return rows[0]?.replays;
 }
 
-test("is claimed by one until its lease is over, and by that one again at any time", async () => {
+test("a leased redrive can be claimed again by its owner, but by others only after expiry or release", async () => {
   const redrive = await start();
   expect(await claim(redrive, "one")).toMatchObject({ id: redrive.id, epoch: 1n, owner: "one" });
   expect(await claim(redrive, "other")).toBeUndefined();
@@ -82,7 +82,7 @@ test("is claimed by one until its lease is over, and by that one again at any ti
   expect(await claim(redrive, "one")).toMatchObject({ epoch: 4n });
 });
 
-test("is claimed though its lease ends later than any can, for the clock has gone back since", async () => {
+test("a redrive can be claimed if its lease is too far ahead because the clock went back", async () => {
   const redrive = await start();
   await claim(redrive, "one");
   await suite.db.pool.query(
@@ -93,7 +93,7 @@ test("is claimed though its lease ends later than any can, for the clock has gon
   expect(await claim(redrive, "one")).toBeUndefined();
 });
 
-test("who was overtaken marks what it has published, and writes nothing else: no progress, no lease", async () => {
+test("a fenced worker marks the dead letters that it published, but cannot change the progress or the lease", async () => {
   const redrive = await start();
   const stale = (await claim(redrive, "one"))!;
   const progress = await replayed(redrive);
@@ -110,7 +110,7 @@ test("who was overtaken marks what it has published, and writes nothing else: no
   expect(await replaysOf(redrive)).toBe(2);
 });
 
-test("what was published counts though it was cancelled meanwhile, and does not end it anew", async () => {
+test("a published chunk counts after a cancellation, and does not change the end time", async () => {
   const redrive = await start();
   const claimed = (await claim(redrive, "one"))!;
   const cancelled = await controlRedrive(suite.db, redrive.group, redrive.id, "CANCELLED");
@@ -120,13 +120,17 @@ test("what was published counts though it was cancelled meanwhile, and does not 
   expect(await claim(redrive, "one")).toBeUndefined();
 });
 
-test("a failure leaves it alone for a while, whoever asks, and resuming ends that", async () => {
+test("after a failure no worker can claim a redrive until it is resumed or the backoff ends", async () => {
   const redrive = await start();
   const claimed = (await claim(redrive, "one"))!;
-  const progress = { ...(await replayed(redrive)), replayed: [], failure: { error: "away", waitMs: 60_000 } };
+  const progress = {
+    ...(await replayed(redrive)),
+    replayed: [],
+    failure: { error: "unavailable", waitMs: 60_000 },
+  };
   await saveProgress(suite.db, claimed, progress);
   expect(await reload(redrive)).toMatchObject({
-    error: "away",
+    error: "unavailable",
     failures: 1,
     owner: undefined,
     state: "RUNNING",
@@ -140,13 +144,13 @@ test("a failure leaves it alone for a while, whoever asks, and resuming ends tha
   expect(await reload(redrive)).toMatchObject({ state: "COMPLETED", error: undefined });
 });
 
-test("a paused one is claimed by nobody", async () => {
+test("a paused redrive cannot be claimed", async () => {
   const redrive = await start();
   await controlRedrive(suite.db, redrive.group, redrive.id, "PAUSED");
   expect(await claim(redrive, "one")).toBeUndefined();
 });
 
-test("those of a group are listed, begun last first, also where they began at one time", async () => {
+test("a group's redrives are paged newest first, even if their start times are equal", async () => {
   const group = randomUUID();
   for (let index = 0; index < 4; index += 1)
     await controlRedrive(suite.db, group, (await start(group)).id, "CANCELLED");
@@ -169,16 +173,16 @@ test("those of a group are listed, begun last first, also where they began at on
   expect(all[0]!.startedAt).toBeGreaterThan(all[1]!.startedAt);
 });
 
-test("one that waits after a failure is tried again at once where it is resumed", async () => {
+test("resuming a redrive during its backoff lets it be retried at once", async () => {
   const redrive = (await claim(await start(), "one"))!;
   const progress = await replayed(redrive);
-  const failure = { error: "Kafka is away", waitMs: 60_000 };
+  const failure = { error: "Kafka is unavailable", waitMs: 60_000 };
   await saveProgress(suite.db, redrive, { ...progress, failure });
   expect(await claim(redrive, "one")).toBeUndefined();
   expect(await controlRedrive(suite.db, redrive.group, redrive.id, "RUNNING")).toMatchObject({ failures: 0 });
   const claimed = await claim(redrive, "other");
   expect(claimed).toMatchObject({ owner: "other" });
-  // Who runs it keeps its claim.
+  // Resuming again does not take the lease from its owner.
   await controlRedrive(suite.db, redrive.group, redrive.id, "RUNNING");
   expect(await claim(redrive, "one")).toBeUndefined();
 });

@@ -120,7 +120,7 @@ describe("progress", () => {
     await moveTo("lost", 0, 3);
     await proxy.restore();
     await expect.poll(() => updates.at(-1)?.get(0), { timeout: 5_000 }).toBe(3n);
-    expect(log.info).toHaveBeenCalledWith("Notifications are heard again");
+    expect(log.info).toHaveBeenCalledWith("Receiving PostgreSQL notifications again");
   });
 
   test("runs no queries while there are no followers", async () => {

@@ -6,7 +6,7 @@ import { createDatabaseBefore } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase } from "../fixture.ts";
 
-test("dead letters from before the bounds are cut as new ones are, and others stay", async () => {
+test("the migration truncates oversized fields of existing dead letters and leaves the others unchanged", async () => {
   await using database = await createDatabaseBefore("0014");
   await using db = openDatabase(database.url);
   const insert = `insert into consumer.dead_letter (time, record_time, "offset", partition, attempt, group_id, topic, letter_topic,

@@ -19,7 +19,7 @@ beforeEach(async () => {
   client = new pg.Client({ connectionString: database.url });
   await client.connect();
   folder = mkdtempSync(join(tmpdir(), "weir-migrations-"));
-  // What every migrated database has, as the partitions hang on it.
+  // The minimum schema that creating the monthly partitions needs.
   writeFile(
     "0001_events.sql",
     "create schema events; create table events.event (occurred_at timestamptz not null, at int, source text, terms int[]) partition by range (occurred_at); create table events.event_default partition of events.event default;",
@@ -43,7 +43,7 @@ const failureOf = (work: Promise<unknown>): Promise<unknown> =>
     (error: unknown) => error,
   );
 
-test("files run once each, in order, with the partitions of the present after them", async () => {
+test("files run once each, in order, and then the current partitions are created", async () => {
   writeFile("0003_c.sql", "insert into b values (1)");
   writeFile("0002_b.sql", "create table b (n int)");
   writeFile("notes.txt", "not SQL");
@@ -57,7 +57,7 @@ test("files run once each, in order, with the partitions of the present after th
   expect(await run({ now })).toEqual(["0004_d.sql"]);
 });
 
-test("several processes at once apply each file once", async () => {
+test("concurrent processes apply each file once", async () => {
   writeFile("0002_b.sql", "create table b (n int)");
   writeFile("0003_c.sql", "insert into b select 1 from pg_sleep(0.2)");
   const applied = await Promise.all([run(), run(), run()]);
@@ -65,7 +65,7 @@ test("several processes at once apply each file once", async () => {
   expect((await client.query("select from b")).rowCount).toBe(1);
 });
 
-test("a file that changed after it ran is refused, and nothing more is applied", async () => {
+test("a file that was edited after being applied is rejected, and nothing more is applied", async () => {
   writeFile("0002_b.sql", "create table b (n int)");
   await run();
   writeFile("0002_b.sql", "create table b (n bigint)");
@@ -73,21 +73,22 @@ test("a file that changed after it ran is refused, and nothing more is applied",
   const failure = await failureOf(run());
   expect(failure).toBeInstanceOf(MigrationError);
   expect(failure).toMatchObject({
-    message: "Changed after it ran: 0002_b.sql. Restore the file and write a new migration instead.",
+    message:
+      "Migrations were edited after being applied: 0002_b.sql. Restore them and write a new migration instead.",
   });
   expect(await tableExists("c")).toBe(false);
   writeFile("0002_b.sql", "create table b (n int)\r\n".trimEnd());
   expect(await run()).toEqual(["0003_c.sql"]);
 });
 
-test("line ends that a checkout changed are no change", async () => {
+test("different line endings do not count as an edit", async () => {
   writeFile("0002_b.sql", "create table b (\n  n int\n)");
   await run();
   writeFile("0002_b.sql", "create table b (\r\n  n int\r\n)");
   expect(await run()).toEqual([]);
 });
 
-test("a database that is ahead of the code is refused", async () => {
+test("a database that is ahead of the code is rejected", async () => {
   writeFile("0002_b.sql", "create table b (n int)");
   await run();
   rmSync(join(folder, "0002_b.sql"));
@@ -96,7 +97,7 @@ test("a database that is ahead of the code is refused", async () => {
   );
 });
 
-test("a file that fails leaves nothing of itself, and says which and why", async () => {
+test("a failed file is rolled back, and the error names the file and the cause", async () => {
   writeFile("0002_b.sql", "create table b (n int); insert into b values (1 / 0);");
   writeFile("0003_c.sql", "create table c ()");
   const failure = await failureOf(run());
@@ -110,7 +111,7 @@ test("a file that fails leaves nothing of itself, and says which and why", async
   expect(await run()).toEqual(["0002_b.sql", "0003_c.sql"]);
 });
 
-test("a file and the note of it are one transaction", async () => {
+test("a file is applied and recorded in one transaction", async () => {
   writeFile(
     "0002_b.sql",
     "create table b (); insert into migration.applied (name, sha256) values ('0002_b.sql', 'in the way')",
@@ -119,7 +120,7 @@ test("a file and the note of it are one transaction", async () => {
   expect(await tableExists("b")).toBe(false);
 });
 
-test("a file marked so runs outside a transaction, while another process waits for its turn", async () => {
+test("a file marked 'no transaction' runs outside one while another process waits", async () => {
   writeFile("0002_b.sql", "create table b (n int)");
   writeFile("0003_c.sql", "-- no transaction\ncreate index concurrently b_n_idx on b (n)");
   const applied = await Promise.all([run(), run()]);
@@ -130,14 +131,14 @@ test("a file marked so runs outside a transaction, while another process waits f
   expect(rows).toEqual([{ indisvalid: true }]);
 });
 
-test("the wait for another process has a bound", async () => {
+test("waiting for another process times out", async () => {
   await client.query("select pg_advisory_lock(hashtext('weir.migrate'))");
   await expect(run({ lockWaitMs: 300 })).rejects.toThrow(/^Another process has been migrating .* for 300 ms/);
   await client.query("select pg_advisory_unlock(hashtext('weir.migrate'))");
   expect(await run({ lockWaitMs: 300 })).toEqual(["0001_events.sql"]);
 });
 
-test("a migrator that is killed leaves no lock and no half of a file", async () => {
+test("a terminated migration leaves no lock and no partial changes", async () => {
   writeFile("0002_b.sql", "create table b (n int); select pg_sleep(60);");
   const running = failureOf(run());
   const terminate = async (): Promise<void> => {
@@ -152,7 +153,7 @@ test("a migrator that is killed leaves no lock and no half of a file", async () 
   expect(await run()).toEqual(["0002_b.sql"]);
 });
 
-test("a database that cannot hold every event is refused", async () => {
+test("a database that is not UTF-8 is rejected", async () => {
   const name = `weir_test_ascii_${process.pid}`;
   const admin = new pg.Client({ connectionString: inject("databaseUrl") });
   await admin.connect();
@@ -166,7 +167,7 @@ test("a database that cannot hold every event is refused", async () => {
   await admin.end();
 });
 
-test("what a database lacks is told, before it was ever migrated and after", async () => {
+test("pending migrations are reported for an empty database, and none for a migrated one", async () => {
   await using db = openDatabase(database.url);
   const all = readdirSync(new URL("../../../migrations/", import.meta.url));
   expect(await pendingMigrations(db)).toEqual(all.filter((name) => name.endsWith(".sql")).toSorted());
@@ -175,7 +176,7 @@ test("what a database lacks is told, before it was ever migrated and after", asy
   expect(await pendingMigrations(other)).toEqual([]);
 });
 
-test("the project's own files have a number each", () => {
+test("Weir's migration files have unique numbers", () => {
   const names = readdirSync(join(import.meta.dirname, "../../../migrations"));
   const numbers = names.map((name) => /^(\d{4})_\w+\.sql$/.exec(name)?.[1]);
   expect(new Set(numbers).size).toBe(names.length);

@@ -27,7 +27,7 @@ const partitionOf = async ({ event }: StoredEvent): Promise<string | undefined> 
   return rows[0]?.name;
 };
 
-test("eight months are made, from four back to three ahead, and only once", async () => {
+test("eight partitions are created, from four months back to three ahead, and only once", async () => {
   const now = new Date("2031-01-31T23:59:59Z");
   const names = ["2030_09", "2030_10", "2030_11", "2030_12", "2031_01", "2031_02", "2031_03", "2031_04"];
   expect(await ensurePartitions(suite.db, now)).toEqual(names.map((name) => `event_${name}`));
@@ -37,7 +37,7 @@ test("eight months are made, from four back to three ahead, and only once", asyn
   expect(await ensurePartitions(suite.db, new Date("2031-02-01T00:00:00Z"))).toEqual(["event_2031_05"]);
 });
 
-test("a month begins and ends with UTC, whatever the time zone of the database", async () => {
+test("partition bounds are in UTC, whatever the database's time zone", async () => {
   await using db = openDatabase(`${suite.url}?options=-c%20TimeZone=Asia/Kolkata`);
   await ensurePartitions(db, new Date("2041-06-15T00:00:00Z"));
   const at = (time: string, offset: bigint): StoredEvent => sketchEvent({ time, offset });
@@ -58,7 +58,7 @@ test("a month begins and ends with UTC, whatever the time zone of the database",
   ]);
 });
 
-test("a month is analyzed as closely as the whole table is to be", async () => {
+test("a partition has the same statistics targets as the parent table", async () => {
   await ensurePartitions(suite.db, new Date("2046-06-15T00:00:00Z"));
   const targetsOf = async (table: string): Promise<readonly unknown[]> => {
     const { rows } = await suite.db.pool.query({
@@ -72,7 +72,7 @@ test("a month is analyzed as closely as the whole table is to be", async () => {
   expect(await targetsOf("events.event_2046_06")).toEqual(targets);
 });
 
-test("a new month is analyzed once, when it has some events", async () => {
+test("a new partition is analyzed once, when it has enough events", async () => {
   await ensurePartitions(suite.db, new Date("2086-06-15T00:00:00Z"));
   const data = randomBytes(1_000);
   const events = Array.from({ length: 1_500 }, (_, index) =>
@@ -89,13 +89,13 @@ test("a new month is analyzed once, when it has some events", async () => {
   expect(await analyzeNewPartitions(suite.db)).toEqual([]);
 });
 
-test("processes that make them at once make each once", async () => {
+test("concurrent processes create each partition once", async () => {
   const now = new Date("2051-06-15T00:00:00Z");
   const made = await Promise.all([1, 2, 3, 4].map(() => ensurePartitions(suite.db, now)));
   expect(made.flat().toSorted()).toEqual([2, 3, 4, 5, 6, 7, 8, 9].map((month) => `event_2051_0${month}`));
 });
 
-test("rows that fell into the default partition are counted, and move once their month is made", async () => {
+test("rows in the default partition are counted, and move when their monthly partition is created", async () => {
   const events = [
     "2061-05-31T23:59:59Z",
     "2061-06-01T00:00:00Z",
@@ -121,12 +121,12 @@ test("rows that fell into the default partition are counted, and move once their
   expect(again.written).toEqual([]);
 });
 
-test("the months of the first and the last years are theirs, and no others", async () => {
+test("months in the earliest and latest years get the right partitions", async () => {
   const months = ["0001-01", "0050-06", "0099-12", "9999-12"];
   const events = months.map((month, index) =>
     sketchEvent({ time: `${month}-15T00:00:00Z`, offset: BigInt(index) }),
   );
-  // Of a record without a time, whose own timestamp is years before our era.
+  // An event without a time, in a record whose timestamp is before year 1.
   const ancient = sketchEvent({
     time: undefined,
     offset: 9n,
@@ -141,14 +141,14 @@ test("the months of the first and the last years are theirs, and no others", asy
   );
 });
 
-test("a month whose table was detached is told from one that is there", async () => {
+test("a detached partition is distinguished from an attached one", async () => {
   expect(await ensureMonthlyPartition(suite.db, "2101-01")).toBe("made");
   expect(await ensureMonthlyPartition(suite.db, "2101-01")).toBe("attached");
   await suite.db.pool.query("alter table events.event detach partition events.event_2101_01");
   expect(await ensureMonthlyPartition(suite.db, "2101-01")).toBe("detached");
 });
 
-test("a partition that cannot be made for a lock is given up after 5 s, and what was made stays", async () => {
+test("creating a partition fails after a lock timeout, and succeeds once the lock is released", async () => {
   const now = new Date("2081-06-15T00:00:00Z");
   const holder = await suite.db.pool.connect();
   try {
@@ -162,7 +162,7 @@ test("a partition that cannot be made for a lock is given up after 5 s, and what
   expect(await ensurePartitions(suite.db, now)).toHaveLength(8);
 });
 
-test("a writer with an open transaction does not hold up a new partition, nor it the writer", async () => {
+test("an open write transaction and the creation of a partition do not block each other", async () => {
   const now = new Date("2091-06-15T00:00:00Z");
   await transaction(suite.db, async (tx) => {
     await insertEvents(tx, [sketchEvent({ offset: 0n })]);

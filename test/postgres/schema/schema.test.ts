@@ -7,14 +7,14 @@ import { useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 
-test("the schema is the one that was reviewed", async () => {
+test("the schema matches the reviewed snapshot", async () => {
   await expect(
     await renderSchema(suite.db),
-    "where the change is meant, refresh it: npx vitest run test/postgres/schema/schema.test.ts --update",
+    "If the change is intended, run: npx vitest run test/postgres/schema/schema.test.ts --update",
   ).toMatchFileSnapshot(fileURLToPath(new URL("../../../postgres/schema/snapshot.txt", import.meta.url)));
 });
 
-test("nothing of the schema is left out: an object of any kind shows", async () => {
+test("the snapshot shows objects of every kind", async () => {
   let before = await renderSchema(suite.db);
   const changes = [
     "create view events.seen as select 1 as one",

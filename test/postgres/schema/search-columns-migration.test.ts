@@ -55,7 +55,7 @@ const PAYLOADS: readonly (readonly [
   [new Uint8Array([0xff]), "text/plain"],
 ];
 
-test("rows from before search are found as others are: with the form of their payload, and by any search that asks", async () => {
+test("the search migration backfills the payload form and terms of existing events", async () => {
   const events = PAYLOADS.map(([data, datacontenttype, protoType], index) => {
     const bytes = typeof data === "string" ? encodeUtf8(data) : data;
     const stored = sketchEvent({ offset: BigInt(index), id: `row ${index}`, datacontenttype, data: bytes });
