@@ -93,7 +93,7 @@ export interface DeadLetterSelection {
 
 /** One page of a selection. */
 export interface SelectedDeadLetters {
-  readonly letters: readonly IndexedDeadLetter[];
+  readonly deadLetters: readonly IndexedDeadLetter[];
   /** The number of rows scanned, whether or not they matched. */
   readonly scanned: number;
   /** The deadline passed before the page was full or the scan was complete. */
@@ -130,28 +130,28 @@ export async function selectDeadLetters(
   db: Database,
   selection: DeadLetterSelection,
 ): Promise<SelectedDeadLetters> {
-  const letters: IndexedDeadLetter[] = [];
+  const deadLetters: IndexedDeadLetter[] = [];
   let { after } = selection;
   let scanned = 0;
   for (;;) {
     const isFiltered = selection.unreplayed || selection.filter !== undefined;
-    const chunk = isFiltered ? CHUNK_ROWS : selection.limit - letters.length + 1;
+    const chunk = isFiltered ? CHUNK_ROWS : selection.limit - deadLetters.length + 1;
     const rows = await read<ScannedRow>(db, scanStatement({ ...selection, after }, chunk));
     const total = Number(rows.at(-1)?.total ?? 0);
     const isLast = total < chunk;
     for (const row of rows) {
-      if (row.hit) letters.push(toDeadLetter(row));
-      if (letters.length === selection.limit) {
+      if (row.hit) deadLetters.push(toDeadLetter(row));
+      if (deadLetters.length === selection.limit) {
         const rowIndex = Number(row.row_index);
         const next = isLast && rowIndex === total ? undefined : cursorOf(row);
-        return { letters, scanned: scanned + rowIndex, truncated: false, next };
+        return { deadLetters, scanned: scanned + rowIndex, truncated: false, next };
       }
     }
     scanned += total;
     const last = rows.at(-1);
-    if (isLast || last === undefined) return { letters, scanned, truncated: false, next: undefined };
+    if (isLast || last === undefined) return { deadLetters, scanned, truncated: false, next: undefined };
     after = cursorOf(last);
-    if (performance.now() >= selection.until) return { letters, scanned, truncated: true, next: after };
+    if (performance.now() >= selection.until) return { deadLetters, scanned, truncated: true, next: after };
   }
 }
 
@@ -165,12 +165,12 @@ export function scanStatement(selection: DeadLetterSelection, chunk: number): pg
   const parameters = createParameters();
   const { bind } = parameters;
   const limit = bind(chunk, "int");
-  const letters = `${SELECT_DEAD_LETTERS} where group_id = ${bind(selection.group, "text")}`;
+  const deadLetters = `${SELECT_DEAD_LETTERS} where group_id = ${bind(selection.group, "text")}`;
   // A foreign record has no reason.
   const sources =
     reason === undefined
-      ? [letters, `${SELECT_FOREIGN} where topic = ${bind(selection.letterTopic, "text")}`]
-      : [`${letters} and reason = ${bind(reason, "text")}`];
+      ? [deadLetters, `${SELECT_FOREIGN} where topic = ${bind(selection.letterTopic, "text")}`]
+      : [`${deadLetters} and reason = ${bind(reason, "text")}`];
   const [comparison, orderBy] =
     order === "newest"
       ? ["<", `time desc, topic, partition, "offset"`]
@@ -210,10 +210,10 @@ export async function findDeadLetters(
   names: readonly DeadLetterIdentity[],
 ): Promise<readonly IndexedDeadLetter[]> {
   const select = `select ${COLUMNS} from`;
-  const letter = `${SELECT_DEAD_LETTERS} join ${NAMED} on group_id = g and topic = t and partition = p and "offset" = o`;
+  const deadLetter = `${SELECT_DEAD_LETTERS} join ${NAMED} on group_id = g and topic = t and partition = p and "offset" = o`;
   const foreign = `${SELECT_FOREIGN} join ${NAMED} on g = '' and topic = t and partition = p and "offset" = o`;
   const rows = await read<DeadLetterRow>(db, {
-    text: `${select} (${letter} union all ${foreign}) as found`,
+    text: `${select} (${deadLetter} union all ${foreign}) as found`,
     values: namesAsArrays(names),
   });
   return rows.map(toDeadLetter);
@@ -224,7 +224,7 @@ export interface DeadLetterCounts {
   /** Per original partition. Partitions without dead letters are omitted. */
   readonly partitions: readonly {
     readonly partition: number;
-    readonly letters: bigint;
+    readonly deadLetters: bigint;
     readonly replayed: bigint;
   }[];
   /** The number of foreign records in the dead-letter topic. */
@@ -272,7 +272,7 @@ function namesAsArrays(names: readonly DeadLetterIdentity[]): Buffer[] {
 
 /** A dead letter whose record has been published again. */
 export interface ReplayedDeadLetter {
-  readonly letter: DeadLetterIdentity;
+  readonly deadLetter: DeadLetterIdentity;
   /** The number of this replay of the record, starting at 1. */
   readonly attempt: number;
   /** The position of the republished record. */
@@ -313,7 +313,7 @@ export function markReplayedStatement(
     name: "dead-letters.mark-replayed",
     text: MARK_REPLAYED,
     values: [
-      ...namesAsArrays(replayed.map(({ letter }) => letter)),
+      ...namesAsArrays(replayed.map(({ deadLetter }) => deadLetter)),
       list("int4", ({ attempt }) => attempt),
       list("text", ({ position }) => position.topic),
       list("int4", ({ position }) => position.partition),

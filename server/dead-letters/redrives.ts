@@ -160,7 +160,7 @@ async function countLetters(
       limit: COUNTED_LETTERS,
       until,
     });
-    for (const letter of page.letters) {
+    for (const letter of page.deadLetters) {
       const action = planByIndex(letter, owner)?.action ?? "REPLAY";
       const outcome = action === "REPLAY" ? "REPLAYED" : action;
       counts[outcome] = (counts[outcome] ?? 0) + 1;

@@ -103,11 +103,11 @@ export async function planSelected(
       until,
     });
     const limits = { until: Math.max(until, performance.now() + options.scanMs / 2), signal };
-    const planned = await planLetters(options, page.letters, limits);
+    const planned = await planLetters(options, page.deadLetters, limits);
     steps.push(...planned);
     scanned += page.scanned;
     wanted -= planned.filter(({ plan }) => plan.action === "REPLAY").length;
-    const isShort = planned.length < page.letters.length;
+    const isShort = planned.length < page.deadLetters.length;
     after = isShort ? cursorOf(planned.at(-1)!.letter) : page.next;
     const isFull = wanted === 0 || steps.length >= MAX_PLANNED || performance.now() >= until;
     if (after === undefined || page.truncated || isShort || isFull) {

@@ -131,7 +131,8 @@ async function replay(
       isLocked = true;
       done = await publish(options, letter, attempt, signal);
       const { position } = done;
-      if (position) await tx.query(markReplayedStatement([{ letter, attempt, position }], options.by));
+      if (position)
+        await tx.query(markReplayedStatement([{ deadLetter: letter, attempt, position }], options.by));
       return done;
     });
   } catch (error) {

@@ -52,7 +52,7 @@ export function createDeadLetterAdmin(
           until,
         });
         return {
-          deadLetters: page.letters.map((letter) => toDeadLetterMessage(letter)),
+          deadLetters: page.deadLetters.map((letter) => toDeadLetterMessage(letter)),
           scanned: BigInt(page.scanned),
           truncated: page.truncated,
           nextPageToken: selection.tokenAfter(page.next),
@@ -100,7 +100,7 @@ async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions
         ]
       : [...byPartition.keys()];
   const partitions = listed.map((partition) => {
-    const { letters: count = 0n, replayed = 0n } = byPartition.get(partition) ?? {};
+    const { deadLetters: count = 0n, replayed = 0n } = byPartition.get(partition) ?? {};
     return { partition, deadLetters: count, replayed };
   });
   const held = await countRecords(admin, letters.name);

@@ -110,7 +110,7 @@ export async function* chunksOf(
   let cursor = redrive.cursor;
   let prefetched: Promise<SelectedDeadLetters> | undefined;
   for (let isLast = false; !isLast;) {
-    const { letters: taken, next }: SelectedDeadLetters = await (prefetched ?? select(cursor));
+    const { deadLetters: taken, next }: SelectedDeadLetters = await (prefetched ?? select(cursor));
     // Prefetch the next page while this one is published.
     prefetched = next && select(next);
     prefetched?.catch(() => undefined);

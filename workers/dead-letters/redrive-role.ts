@@ -210,7 +210,8 @@ async function publishAll(
   for (const { step, published } of sent) {
     const result = await published;
     const { letter, attempt } = step;
-    if (result.outcome === "acknowledged") replayed.push({ letter, attempt, position: result.position });
+    if (result.outcome === "acknowledged")
+      replayed.push({ deadLetter: letter, attempt, position: result.position });
     else if (isRecordRejection(result)) rejected.set(letter, result.detail);
   }
   return { replayed, rejected, failure };

@@ -71,11 +71,11 @@ function filterOf(text: string): Filter | undefined {
 }
 
 async function everyPage(db: Database, of: DeadLetterSelection): Promise<readonly IndexedDeadLetter[]> {
-  const letters: IndexedDeadLetter[] = [];
+  const deadLetters: IndexedDeadLetter[] = [];
   for (let { after } = of; ;) {
     const page = await selectDeadLetters(db, { ...of, after });
-    letters.push(...page.letters);
-    if (page.next === undefined) return letters;
+    deadLetters.push(...page.deadLetters);
+    if (page.next === undefined) return deadLetters;
     after = page.next;
   }
 }
@@ -96,9 +96,9 @@ async function explain(of: DeadLetterSelection, chunk: number): Promise<string> 
 
 describe("a selection", () => {
   test.each(["newest", "oldest"] as const)("returns every dead letter once, %s first", async (order) => {
-    const letters = await everyPage(suite.db, selection({ order, limit: 1_777 }));
-    expect(letters).toHaveLength(MANY + 2);
-    expect(new Set(letters.map(positionOf)).size).toBe(MANY + 2);
+    const deadLetters = await everyPage(suite.db, selection({ order, limit: 1_777 }));
+    expect(deadLetters).toHaveLength(MANY + 2);
+    expect(new Set(deadLetters.map(positionOf)).size).toBe(MANY + 2);
     const sign = order === "oldest" ? 1 : -1;
     const isOrdered = (a: IndexedDeadLetter, b: IndexedDeadLetter): boolean =>
       a.time === b.time
@@ -106,7 +106,9 @@ describe("a selection", () => {
           a.partition < b.partition ||
           (a.partition === b.partition && a.offset < b.offset)
         : (a.time < b.time ? -1 : 1) === -sign;
-    expect(letters.findIndex((letter, at) => at > 0 && !isOrdered(letters[at - 1]!, letter))).toBe(-1);
+    expect(
+      deadLetters.findIndex((deadLetter, at) => at > 0 && !isOrdered(deadLetters[at - 1]!, deadLetter)),
+    ).toBe(-1);
   });
 
   test("has no empty page after the last one", async () => {
@@ -115,7 +117,7 @@ describe("a selection", () => {
       selection({ group: "small", letterTopic: "none", limit: 5 }),
     );
     expect(first).toMatchObject({ scanned: 5, truncated: false, next: undefined });
-    expect(first.letters).toHaveLength(5);
+    expect(first.deadLetters).toHaveLength(5);
     const none = await selectDeadLetters(suite.db, selection({ group: "none", letterTopic: "none" }));
     expect(none).toEqual({ letters: [], scanned: 0, truncated: false, next: undefined });
   });
@@ -123,10 +125,10 @@ describe("a selection", () => {
   test("by reason scans only dead letters with that reason", async () => {
     const of = selection({ reason: "UNPERSISTABLE", limit: 3 });
     const page = await selectDeadLetters(suite.db, of);
-    expect(page.letters.map(({ detail }) => detail)).toEqual(["no. 80007", "no. 60007", "no. 40007"]);
+    expect(page.deadLetters.map(({ detail }) => detail)).toEqual(["no. 80007", "no. 60007", "no. 40007"]);
     expect(page).toMatchObject({ scanned: 3, truncated: false });
     const rest = await selectDeadLetters(suite.db, { ...of, after: page.next });
-    expect(rest.letters.map(({ detail }) => detail)).toEqual(["no. 20007", "no. 7"]);
+    expect(rest.deadLetters.map(({ detail }) => detail)).toEqual(["no. 20007", "no. 7"]);
     expect(rest).toMatchObject({ scanned: 2, next: undefined });
   });
 
@@ -141,8 +143,11 @@ describe("a selection", () => {
     ["partition = 7 offset > 1", ["b"]],
     ['id = "1\\u0001" OR offset > 99999999999999999999', []],
   ])("with the filter %s returns only the matches", async (text, details) => {
-    const { letters } = await selectDeadLetters(suite.db, selection({ ...NAMED, filter: filterOf(text) }));
-    expect(letters.map(({ detail }) => detail)).toEqual(details);
+    const { deadLetters } = await selectDeadLetters(
+      suite.db,
+      selection({ ...NAMED, filter: filterOf(text) }),
+    );
+    expect(deadLetters.map(({ detail }) => detail)).toEqual(details);
   });
 
   test("with a filter includes foreign records and can be paged", async () => {
@@ -160,11 +165,16 @@ describe("a selection", () => {
   test("filters before applying the limit, and reports how many rows it scanned", async () => {
     const of = selection({ unreplayed: true, order: "oldest", limit: 4 });
     const page = await selectDeadLetters(suite.db, of);
-    expect(page.letters.map(({ detail }) => detail)).toEqual(["no. 7", "no JSON", "no. 20007", "no. 40007"]);
+    expect(page.deadLetters.map(({ detail }) => detail)).toEqual([
+      "no. 7",
+      "no JSON",
+      "no. 20007",
+      "no. 40007",
+    ]);
     expect(page.scanned).toBeGreaterThan(40_000);
     expect(page.scanned).toBeLessThan(40_020);
     const rest = await selectDeadLetters(suite.db, { ...of, after: page.next });
-    expect(rest.letters.map(({ detail }) => detail)).toEqual(["no. 60007", "no. 80007", "no value"]);
+    expect(rest.deadLetters.map(({ detail }) => detail)).toEqual(["no. 60007", "no. 80007", "no value"]);
     expect(rest.next).toBeUndefined();
     expect(page.scanned + rest.scanned).toBe(MANY + 2);
   });
@@ -182,10 +192,10 @@ describe("a selection", () => {
   });
 
   test("merges the topic's foreign records with the dead letters by time", async () => {
-    const [newest] = (await selectDeadLetters(suite.db, selection({ limit: 1 }))).letters;
+    const [newest] = (await selectDeadLetters(suite.db, selection({ limit: 1 }))).deadLetters;
     expect(newest).toMatchObject({ group: "", reason: "", detail: "no value", valueSize: undefined });
     expect(newest!.letterPosition).toEqual({ topic: "dlq", partition: 1, offset: 6n });
-    const oldest = (await selectDeadLetters(suite.db, selection({ order: "oldest", limit: 11 }))).letters;
+    const oldest = (await selectDeadLetters(suite.db, selection({ order: "oldest", limit: 11 }))).deadLetters;
     expect(oldest.at(-1)).toMatchObject({ group: "", topic: "dlq", partition: 0, offset: 5n, valueSize: 3 });
     expect(String(oldest.at(-1)!.keyPreview)).toBe("k");
   });
@@ -239,11 +249,11 @@ describe("dead letters looked up by identity", () => {
     const by = { principal: "alice", cause: "auditEntries/1" };
     for (const offset of [90n, 91n]) {
       const position = { topic: "events", partition: 0, offset };
-      await suite.db.pool.query(markReplayedStatement([{ letter: names[1]!, attempt: 1, position }], by));
+      await suite.db.pool.query(markReplayedStatement([{ deadLetter: names[1]!, attempt: 1, position }], by));
     }
-    const [letter] = await findDeadLetters(suite.db, [names[1]!]);
-    expect(letter!.replays).toBe(2);
-    expect(Number(letter!.replayTime! / 1_000n)).toBeCloseTo(Date.now(), -5);
+    const [deadLetter] = await findDeadLetters(suite.db, [names[1]!]);
+    expect(deadLetter!.replays).toBe(2);
+    expect(Number(deadLetter!.replayTime! / 1_000n)).toBeCloseTo(Date.now(), -5);
     const of = { group: "small", topic: "events", letterTopic: "dlq" };
     expect(await countDeadLetters(suite.db, of)).toEqual({
       partitions: [{ partition: 0, letters: 5n, replayed: 1n }],
@@ -253,7 +263,7 @@ describe("dead letters looked up by identity", () => {
       suite.db,
       selection({ ...of, letterTopic: "none", unreplayed: true }),
     );
-    expect(left.letters.map(({ offset }) => offset)).toEqual([0n, 1n, 2n, 3n]);
+    expect(left.deadLetters.map(({ offset }) => offset)).toEqual([0n, 1n, 2n, 3n]);
     expect(left.scanned).toBe(5);
   });
 });

@@ -48,13 +48,17 @@ async function replayed({ group }: Redrive): Promise<RedriveProgress> {
      values (now(), now(), 7, 3, 0, $1, 'events', 'dlq', 'MALFORMED', '')`,
     [group],
   );
-  const letter = { topic: "events", partition: 3, offset: 7n };
+  const deadLetter = { topic: "events", partition: 3, offset: 7n };
   return {
     replayed: [
-      { letter: { group, ...letter }, attempt: 1, position: { topic: "events", partition: 0, offset: 70n } },
+      {
+        deadLetter: { group, ...deadLetter },
+        attempt: 1,
+        position: { topic: "events", partition: 0, offset: 70n },
+      },
     ],
     counts: { REPLAYED: 1 },
-    cursor: { time: 1_700_000_000_123_456n, ...letter },
+    cursor: { time: 1_700_000_000_123_456n, ...deadLetter },
     isLast: false,
     failure: undefined,
     leaseMs: 60_000,
