@@ -1,27 +1,27 @@
 import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
-/** A stored event without its payload, as lists have it. */
+/** A stored event without its payload, as it appears in lists. */
 export interface EventSummary extends Omit<StoredEvent, "event"> {
   readonly event: Omit<CloudEvent, "data">;
-  /** Bytes of the payload; 0 for an empty one and for none. */
+  /** The payload size in bytes; 0 if it is empty or absent. */
   readonly dataSize: number;
   /** OpenTelemetry severity number, 1 to 24. */
   readonly severity: number | undefined;
   readonly tags: readonly string[];
 }
 
-/** SQL: the number that the range of an event's severity begins with; null of one without. A range has four numbers. */
+/** SQL: the first of the four numbers in an event's severity range; null if it has no severity. */
 export const SEVERITY_RANGE = "(severity - 1) / 4 * 4 + 1";
 
-/** What a query that lists events selects; the payload, by far the widest column, is not read. */
+/** The columns for listing events. They exclude the payload, by far the widest column. */
 export const SUMMARY_COLUMNS: string = `source, id, type, subject, time_text, datacontenttype, dataschema, extensions, severity, tags, data_size,
   (date_part('epoch', receive_time) * 1000)::bigint as accept_time, principal, trace_parent, trace_state, topic, partition, "offset"`;
 
-/** As {@link SUMMARY_COLUMNS}, with the payload. */
+/** {@link SUMMARY_COLUMNS} plus the payload. */
 export const EVENT_COLUMNS: string = `${SUMMARY_COLUMNS}, data, data_type_url`;
 
-/** A row of {@link SUMMARY_COLUMNS}, as pg gives it. */
+/** A row of {@link SUMMARY_COLUMNS}, as pg returns it. */
 export interface SummaryRow {
   readonly source: string;
   readonly id: string;
@@ -49,7 +49,7 @@ export interface EventRow extends SummaryRow {
   readonly data_type_url: string | null;
 }
 
-/** The event of a row, in canonical form, exactly as it was stored. */
+/** Converts a row to an event in canonical form, exactly as it was stored. */
 export function toSummary(row: SummaryRow): EventSummary {
   return {
     event: {
@@ -73,7 +73,7 @@ export function toSummary(row: SummaryRow): EventSummary {
   };
 }
 
-/** As {@link toSummary}, with the payload's exact bytes. */
+/** Like {@link toSummary}, with the payload's exact bytes. */
 export function toStoredEvent(row: EventRow): StoredEvent {
   const { event, acceptTime, principal, traceParent, traceState, position } = toSummary(row);
   const data =

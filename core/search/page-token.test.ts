@@ -25,7 +25,7 @@ const QUERY = { filter: "", order: "time desc" };
 const REJECTED = { ok: false, violations: [{ field: "page_token", reason: "INVALID_PAGE_TOKEN" }] };
 
 describe("a page token", () => {
-  test("gives its cursor back, and is safe in a URL", () => {
+  test("round-trips its cursor and is URL-safe", () => {
     fc.assert(
       fc.property(cursors, questions, (cursor, query) => {
         const token = encodePageToken(cursor, query);
@@ -35,7 +35,7 @@ describe("a page token", () => {
     );
   });
 
-  test("is refused with another filter or order, and filter and order are not mixed up", () => {
+  test("is rejected with a different filter or order, even if their concatenation is the same", () => {
     const token = encodePageToken(CURSOR, QUERY);
     expect(decodePageToken(token, { filter: "", order: "time" })).toMatchObject(REJECTED);
     expect(decodePageToken(token, { filter: "a", order: "time desc" })).toMatchObject(REJECTED);
@@ -43,7 +43,7 @@ describe("a page token", () => {
     expect(decodePageToken(shifted, { filter: "ab", order: "c" })).toMatchObject(REJECTED);
   });
 
-  test("is refused where any character of it was changed, left out or added", () => {
+  test("is rejected if any character is changed, removed or added", () => {
     const token = encodePageToken(CURSOR, QUERY);
     for (let at = 0; at < token.length; at += 1) {
       const other = token[at] === "A" ? "B" : "A";
@@ -55,7 +55,7 @@ describe("a page token", () => {
     }
   });
 
-  test("is refused where it is of another version, though its check is right", () => {
+  test("is rejected if it has another version, even with a correct checksum", () => {
     const bytes = decodeBase64(encodePageToken(CURSOR, QUERY), "url") ?? new Uint8Array();
     bytes[0] = 1;
     const query = encodeUtf8(JSON.stringify([QUERY.filter, QUERY.order]));
@@ -64,25 +64,28 @@ describe("a page token", () => {
   });
 
   test.each([1.5, 1e300, Infinity])(
-    "is refused where it was asked for at %d, as forged ones may be",
+    "is rejected if its request time is %d, as in a forged token",
     (askedAt) => {
       expect(decodePageToken(encodePageToken({ ...CURSOR, askedAt }, QUERY), QUERY)).toMatchObject(REJECTED);
     },
   );
 
-  test.each([2n ** 63n - 2n, -(2n ** 63n)])("is refused where its time is %d, which is no date", (time) => {
-    expect(decodePageToken(encodePageToken({ ...CURSOR, time }, QUERY), QUERY)).toMatchObject(REJECTED);
-  });
+  test.each([2n ** 63n - 2n, -(2n ** 63n)])(
+    "is rejected if its time is %d, which is not a valid date",
+    (time) => {
+      expect(decodePageToken(encodePageToken({ ...CURSOR, time }, QUERY), QUERY)).toMatchObject(REJECTED);
+    },
+  );
 
   test.each(["", "AQ", "====", "ä", "A".repeat(44), "A".repeat(1_000_000)])(
-    "is refused where it is none",
+    "is rejected if it is malformed",
     (token) => {
       expect(decodePageToken(token, QUERY)).toMatchObject(REJECTED);
       expect(pageTokenViolations(token)).toMatchObject(REJECTED.violations);
     },
   );
 
-  test("may be of any question where its own cannot be read", () => {
+  test("is checked only for its format if the query cannot be parsed", () => {
     expect(pageTokenViolations(encodePageToken(CURSOR, QUERY))).toEqual([]);
   });
 });

@@ -4,24 +4,24 @@ import { murmur2 } from "../partition-key.ts";
 import { type Violation, type Result } from "../reason.ts";
 import { concatBytes, decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
 
-/** A place in an order by time; equal times are ordered by topic, where there are several, partition and offset. */
+/** A position in time order. Ties are ordered by topic, partition and offset. */
 export interface Cursor {
   /** The time in microseconds since 1970. */
   readonly time: bigint;
-  /** Absent where all is of one topic. */
+  /** Absent if all results come from one topic. */
   readonly topic?: string;
   readonly partition: number;
   readonly offset: bigint;
   /**
-   * When the first page was asked for, in milliseconds since 1970: what `now` of the filter is for those after it. Absent
-   * where nothing depends on it.
+   * When the first page was requested, in milliseconds since 1970. Later pages use it as the filter's `now`. Absent if
+   * nothing depends on it.
    */
   readonly askedAt?: number;
 }
 
-/** What a page token belongs to: used with another question, it is refused. */
+/** The query that a page token belongs to. The token is rejected with any other. */
 export interface PageTokenQuery {
-  /** The filter in its canonical form; "" is the empty one. */
+  /** The filter in canonical form; "" for no filter. */
   readonly filter: string;
   /** The order, such as "time desc". */
   readonly order: string;
@@ -30,11 +30,11 @@ export interface PageTokenQuery {
 const VERSION = 2;
 const CURSOR_BYTES = 29;
 const CHECKSUM_BYTES = 4;
-/** Of a topic: Kafka takes 249 characters. */
+/** Kafka limits topic names to 249 characters. */
 const MAX_TOPIC_BYTES = 249;
 const MAX_TOKEN_CHARACTERS = Math.ceil(((CURSOR_BYTES + MAX_TOPIC_BYTES + CHECKSUM_BYTES) * 4) / 3);
 
-/** The token after which a page begins: opaque, safe in a URL, bound to the question. */
+/** Encodes a cursor as an opaque, URL-safe token that is tied to its query. */
 export function encodePageToken(cursor: Cursor, query: PageTokenQuery): string {
   const bytes = new Uint8Array(CURSOR_BYTES);
   const view = new DataView(bytes.buffer);
@@ -50,18 +50,17 @@ export function encodePageToken(cursor: Cursor, query: PageTokenQuery): string {
 }
 
 /**
- * The cursor of a token. Refused with INVALID_PAGE_TOKEN, field "page_token",
- * where it is none of ours, belongs to another question, or was altered (a check of 32 bits: against mistakes, not
- * against forgery, for a token grants nothing).
+ * Decodes a token. Rejects it with INVALID_PAGE_TOKEN on the field "page_token" if it is malformed, belongs to another
+ * query, or was altered. The 32-bit checksum detects mistakes, not forgery: a token grants no access.
  */
 export function decodePageToken(token: string, query: PageTokenQuery): Result<Cursor> {
   const bytes = bytesOf(token);
-  if (bytes === undefined) return invalidToken("The page token is none that this service gives.");
+  if (bytes === undefined) return invalidToken("The page token is not valid.");
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const end = bytes.length - CHECKSUM_BYTES;
   const topic = decodeUtf8(bytes.subarray(CURSOR_BYTES, end));
   if (topic === undefined || view.getInt32(end) !== checksumOf(bytes.subarray(0, end), query)) {
-    return invalidToken("The page token belongs to another filter or order, or was altered.");
+    return invalidToken("The page token belongs to a different filter or order, or was altered.");
   }
   const askedAt = askedAtOf(bytes);
   return {
@@ -77,12 +76,12 @@ export function decodePageToken(token: string, query: PageTokenQuery): Result<Cu
 }
 
 /**
- * Every fault of a token that can be told where its question cannot be read: refused as by {@link decodePageToken} where it
- * would be with any question.
+ * Validates a token when its query could not be parsed. Returns the violations that {@link decodePageToken} would
+ * report for any query.
  */
 export function pageTokenViolations(token: string): readonly Violation[] {
   if (bytesOf(token) !== undefined) return [];
-  const rejected = invalidToken("The page token is none that this service gives.");
+  const rejected = invalidToken("The page token is not valid.");
   return rejected.ok ? [] : rejected.violations;
 }
 
@@ -90,19 +89,19 @@ function bytesOf(token: string): Uint8Array | undefined {
   const bytes = token.length > MAX_TOKEN_CHARACTERS ? undefined : decodeBase64(token, "url");
   if (bytes === undefined || bytes.length < CURSOR_BYTES + CHECKSUM_BYTES || bytes[0] !== VERSION)
     return undefined;
-  // Whoever forges a token can write any number there, and what counts on a time would fail at it.
+  // A forged token can hold any number here, which would break later date arithmetic.
   const askedAt = askedAtOf(bytes);
   const time = Number(new DataView(bytes.buffer, bytes.byteOffset).getBigInt64(1) / 1_000n);
   const areTimes = isTime(time) && (Number.isNaN(askedAt) || (Number.isInteger(askedAt) && isTime(askedAt)));
   return areTimes ? bytes : undefined;
 }
 
-/** Whether there is a date for so many milliseconds since 1970. */
+/** Whether the milliseconds since 1970 are a valid Date. */
 function isTime(millis: number): boolean {
   return !Number.isNaN(new Date(millis).getTime());
 }
 
-/** NaN where the token has none. */
+/** NaN if the token has none. */
 function askedAtOf({ buffer, byteOffset, length }: Uint8Array): number {
   return new DataView(buffer, byteOffset, length).getFloat64(21);
 }
@@ -111,7 +110,7 @@ function invalidToken(what: string): Result<never> {
   return reject(
     "page_token",
     "INVALID_PAGE_TOKEN",
-    `${what} Give next_page_token of the page before with the same arguments, or none to begin again.`,
+    `${what} Pass the previous page's next_page_token with the same arguments, or omit the token to start again.`,
   );
 }
 

@@ -2,31 +2,31 @@ import { type CloudEvent } from "../event.ts";
 import { isJsonMediaType } from "../cloudevents/media-type.ts";
 import { decodeUtf8 } from "../encoding/utf8.ts";
 
-/** How deep arrays and objects of a searchable payload nest at most. */
+/** The maximum nesting depth of a searchable payload. */
 export const MAX_JSON_DEPTH = 256;
-/** The most characters of a number in a searchable payload. */
+/** The maximum length of a number in a searchable payload, in characters. */
 export const MAX_NUMBER_LENGTH = 1_000;
-/** The largest exponent of a number in a searchable payload, whatever its sign. */
+/** The maximum absolute exponent of a number in a searchable payload. */
 export const MAX_EXPONENT = 400;
 
-/** How a payload can be asked about: as JSON by its paths and its strings, or as one text. */
+/** How a payload can be searched: as JSON, by paths and strings, or as plain text. */
 export type SearchableForm = "json" | "text";
 
-/** A payload that can be asked about. */
+/** A payload that can be searched. */
 export type SearchablePayload =
   | {
       readonly form: "json";
       readonly text: string;
-      /** What JSON.parse makes of the text; of a repeated name the last member. */ readonly root: unknown;
+      /** The result of JSON.parse. With duplicate names, the last one wins. */ readonly root: unknown;
     }
   | { readonly form: "text"; readonly text: string };
 
-/** What says whether a payload is searchable. */
+/** The fields that determine whether a payload is searchable. */
 type PayloadOf = Pick<CloudEvent, "data" | "datacontenttype">;
 
 /**
- * What a payload says it is: JSON by its media type or without one, text by text/*. undefined: another type, a protobuf
- * message, or no payload.
+ * The form that the media type declares: JSON for a JSON type or none, and text for text/*. Returns undefined for other
+ * types, protobuf messages and events without a payload.
  */
 export function declaredForm({ data, datacontenttype }: PayloadOf): SearchableForm | undefined {
   if (data === undefined || data.protoType !== undefined) return undefined;
@@ -35,11 +35,14 @@ export function declaredForm({ data, datacontenttype }: PayloadOf): SearchableFo
 }
 
 /**
- * Whether and how a payload can be asked about, with what was decoded to find out. It is decided here alone, for the row's column, for SQL and for filters in the
- * process. "json": declared as JSON ({@link declaredForm}), UTF-8 without a byte order mark, JSON by RFC 8259, without
- * `\u0000` and without half of a surrogate pair, within {@link MAX_JSON_DEPTH}, {@link MAX_NUMBER_LENGTH} and
- * {@link MAX_EXPONENT}. So PostgreSQL's jsonb takes it, always. "text": declared as text, UTF-8 without NUL. What is stored
- * has these answers: changing anything here makes them wrong for every row that is there. Never throws, linear time.
+ * Decides whether and how a payload can be searched, and returns it decoded. The stored column, SQL filters and
+ * in-process filters all rely on this one decision. Never throws, and takes linear time.
+ * - "json": declared as JSON ({@link declaredForm}), UTF-8 without a byte order mark, valid by RFC 8259, without
+ *   `\u0000` or lone surrogates, and within {@link MAX_JSON_DEPTH}, {@link MAX_NUMBER_LENGTH} and {@link MAX_EXPONENT}.
+ *   PostgreSQL's jsonb always accepts it.
+ * - "text": declared as text, and UTF-8 without NUL.
+ *
+ * The result is stored with each row, so changing these rules invalidates existing rows.
  */
 export function searchablePayload(event: PayloadOf): SearchablePayload | undefined {
   const form = declaredForm(event);
@@ -60,7 +63,7 @@ const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const MINUS = 0x2d;
 
-/** Of bytes that are JSON: whether jsonb takes them. Of others it may say anything. */
+/** Whether jsonb accepts the bytes, assuming that they are valid JSON. Otherwise the result is arbitrary. */
 function isWithinLimits(bytes: Uint8Array): boolean {
   let depth = 0;
   for (let at = 0; at < bytes.length; at += 1) {
@@ -83,7 +86,9 @@ function isWithinLimits(bytes: Uint8Array): boolean {
   return true;
 }
 
-/** The last byte of the escape whose backslash is at `start`, of a pair of surrogates that of the second; -1: not taken. */
+/**
+ * The index of the last byte of the escape, or surrogate pair, whose backslash is at `start`; -1 if it is not allowed.
+ */
 function escapeEnd(bytes: Uint8Array, start: number): number {
   const unit = unitAt(bytes, start);
   if (unit === undefined) return start + 1;
@@ -93,7 +98,7 @@ function escapeEnd(bytes: Uint8Array, start: number): number {
   return ((unitAt(bytes, end + 1) ?? 0) & 0xfc00) === 0xdc00 ? end + 6 : -1;
 }
 
-/** The UTF-16 unit that `\uXXXX` stands for; undefined where there is no such escape. */
+/** The UTF-16 code unit of the `\uXXXX` escape at `start`; undefined if there is none. */
 function unitAt(bytes: Uint8Array, start: number): number | undefined {
   if (bytes[start] !== BACKSLASH || bytes[start + 1] !== 0x75) return undefined;
   let unit = 0;
@@ -104,7 +109,7 @@ function unitAt(bytes: Uint8Array, start: number): number | undefined {
   return unit;
 }
 
-/** The last byte of the number that begins at `start`; -1: not taken. */
+/** The index of the last byte of the number at `start`; -1 if it is not allowed. */
 function numberEnd(bytes: Uint8Array, start: number): number {
   let exponent = -1;
   let at = start + 1;

@@ -18,14 +18,14 @@ test("severitynumber is 1 to 24", () => {
 });
 
 test.each(["0", "25", "-1", "09", "1.0", " 9", "9 ", "INFO", "", "1e1"])(
-  "severitynumber %j is not recognised, and the text counts",
+  "severitynumber %j is not recognised, so severitytext applies",
   (severitynumber) => {
     expect(severityOf(event({ severitynumber }))).toBeUndefined();
     expect(severityOf(event({ severitynumber, severitytext: "WARN" }))).toBe(13);
   },
 );
 
-test("severitytext is OpenTelemetry's short names in any case", () => {
+test("severitytext accepts OpenTelemetry's short names, ignoring case", () => {
   const names = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
   names.forEach((name, range) => {
     expect(severityOf(event({ severitytext: name }))).toBe(range * 4 + 1);
@@ -46,7 +46,7 @@ test("an event without either has no severity", () => {
   expect(severityOf(event({}))).toBeUndefined();
 });
 
-test("tags are separated by commas, trimmed, without empty ones, in their order", () => {
+test("tags are split at commas and trimmed, keeping their order and dropping empty ones", () => {
   expect(tagsOf(event({}))).toEqual([]);
   expect(tagsOf(event({ tags: "" }))).toEqual([]);
   expect(tagsOf(event({ tags: " b, a b ,,c,b, " }))).toEqual(["b", "a b", "c", "b"]);

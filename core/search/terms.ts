@@ -5,37 +5,36 @@ import { tagsOf } from "./tags.ts";
 import { decodeUtf8 } from "../encoding/utf8.ts";
 import { wordsOf } from "./words.ts";
 
-// Terms are what an event can be found by without being read: the index has them, and a search asks it for the events that
-// have all the terms of a condition. A term is a hash, so what the index answers is a superset: each condition is checked on
-// the row itself. What is stored has these hashes, so changing anything here makes the index wrong for every row that is
-// there.
+// Terms are the hashes by which the term index finds an event. A search looks up the events that have all the terms of
+// a condition. Hashes collide, so the index returns a superset, and each condition is rechecked on the row. The hashes
+// are stored, so changing anything here invalidates the index for existing rows.
 
 /**
- * The most terms of an event, beside {@link INCOMPLETE_TERM}: more than 256 KiB of JSON have as a rule. With 512, 2,000 events of 20 KB had
- * each search for a word read all of their payloads: 1.2 s, and 0.5 ms now.
+ * The maximum number of terms per event, not counting {@link INCOMPLETE_TERM}. It is more than 256 KiB of JSON usually
+ * has, because every word search must read the payloads of events that exceed it.
  */
 export const MAX_TERMS = 16_384;
-/** A larger payload has no terms. */
+/** Larger payloads are not indexed. */
 export const MAX_TERMS_BYTES: number = 256 * 1024;
-/** The most segments of a path that has terms. */
+/** The maximum number of segments in an indexed path. */
 export const MAX_PATH = 8;
-/** A longer string of a payload has no term of its own, only its words. */
+/** Longer payload strings are indexed only by their words. */
 export const MAX_VALUE_LENGTH = 32;
 
-/** Attributes whose equality has terms. */
+/** The attributes that are indexed for equality. */
 export type TermAttribute = "type" | "source" | "subject" | "dataschema" | "datacontenttype";
 
-/** A step from a JSON value into it: a member by its name, or any element of an array. */
+/** One step of a JSON path: a member name, or any array element. */
 export type TermSegment = string | typeof ANY_ELEMENT;
 
-/** A value of JSON that is neither object nor array; a number as JavaScript reads it, however many digits it has. */
+/** A JSON value other than an object or array. Numbers are rounded to doubles. */
 export type JsonScalar = string | number | boolean | null;
 
-/** The step into an array, whichever element it leads to. */
+/** The path step to any element of an array. */
 export const ANY_ELEMENT: unique symbol = Symbol("any element");
 
-// The hash: FNV-1a over UTF-16 units (32 bits, each unit one step), begun with the kind's name and U+0000, then mixed by the
-// last steps of MurmurHash3, so that all bits matter; as a signed 32-bit integer.
+// The hash is 32-bit FNV-1a over UTF-16 code units, prefixed with the kind's name and U+0000, then mixed with
+// MurmurHash3's finalizer so that all bits matter. The result is a signed 32-bit integer.
 const FNV_BASIS = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
 
@@ -53,9 +52,9 @@ function finish(state: number): number {
   return hash ^ (hash >>> 16);
 }
 
-// What has a digit (an id, an amount, a time) has a new value in nearly every event. Its terms are cut to 2^20 different ones:
-// so the index has at most that many entries for them, whose lists grow, and the pages that an insert touches stay the same
-// however many rows there are. Other words keep all bits, so that a rare one shares its term with no frequent one.
+// Values with digits (ids, amounts, times) differ in nearly every event, so their terms are truncated to 20 bits. That
+// caps their index entries at 2^20: the posting lists grow, but inserts touch the same pages however many rows there
+// are. Other words keep all 32 bits, so a rare word does not collide with a frequent one.
 const NUMBERED_BITS = 20;
 const NUMBERED_LENGTH = 3;
 
@@ -88,28 +87,28 @@ const ATTRIBUTES: Readonly<Record<TermAttribute, number>> = {
   datacontenttype: start("datacontenttype"),
 };
 
-/** The media type of nearly every event, which has no term. */
+/** Nearly every event has this media type, so it has no term. */
 const USUAL_MEDIA_TYPE = "application/json";
-/** Extensions whose values have only words: what they mean has {@link tagTerm} and {@link severityTerm}. */
+/** Extensions that are indexed only by their words. {@link tagTerm} and {@link severityTerm} cover their meaning. */
 const WORDS_ONLY: ReadonlySet<string> = new Set(["tags", "severitynumber", "severitytext"]);
 
-/** Of an event that has more terms than are kept, or a payload too large to look into: any search must look at it. */
+/** Marks an event with too many terms or a payload too large to index. Every search must check such events. */
 export const INCOMPLETE_TERM: number = finish(start("incomplete"));
 
-// What a condition needs are the terms that an event must have to fulfil it, all of them (or the INCOMPLETE_TERM). It may need
-// none; then the index cannot narrow it.
+// The functions below return the terms that a condition requires. An event that satisfies it has all of them, or
+// INCOMPLETE_TERM. An empty list means that the index cannot narrow the search.
 
-/** What an event needs that has all words of a text; words of one unit have no terms. */
+/** The terms required to contain all words of a text. Words of one code unit have no term. */
 export function wordTerms(text: string): readonly number[] {
   return termsOfWords(wordsOf(text));
 }
 
-/** The term of an event with this id: the whole of it, in lower case, is a word, whatever it consists of. */
+/** The term of an id. The whole id in lower case counts as one word, whatever its characters. */
 export function idTerm(id: string): number {
   return wordTerm(id.toLowerCase());
 }
 
-/** The term of an event whose tags contain this one. */
+/** The term of a tag. */
 export function tagTerm(tag: string): number {
   return finishValue(extend(TAG, tag), tag);
 }
@@ -119,13 +118,13 @@ export function severityTerm(severity: number): number {
   return finish(extend(SEVERITY, String(severity)));
 }
 
-/** What an event needs that has exactly this value of an attribute. */
+/** The terms required for an attribute to equal a value. */
 export function attributeTerms(name: TermAttribute, value: string): readonly number[] {
   if (name === "subject") return termsOfValue(value, finishValue(extend(ATTRIBUTES.subject, value), value));
   return name === "datacontenttype" && value === USUAL_MEDIA_TYPE ? [] : [nameTerm(name, value)];
 }
 
-/** What an event needs that has an extension of this value; two ways to write one number are one value. */
+/** The terms required for an extension to equal a value. Different notations of one number are equal. */
 export function extensionTerms(name: string, value: string): readonly number[] {
   if (WORDS_ONLY.has(name)) return wordTerms(value);
   const number = numberOf(value);
@@ -133,14 +132,14 @@ export function extensionTerms(name: string, value: string): readonly number[] {
   return number === undefined ? termsOfValue(value, term) : [term];
 }
 
-/** What an event needs that has an extension of this number, in whatever way it is written; none where its value has only words. */
+/** The terms required for an extension to equal a number in any notation; none if it is indexed only by its words. */
 export function extensionNumberTerms(name: string, decimal: string): readonly number[] {
   return WORDS_ONLY.has(name) ? [] : extensionTerms(name, decimal);
 }
 
 /**
- * The terms of which an event needs one whose payload has a number at this path that is neither below `from` nor above `to`
- * (which may be infinite); none where the path is too long to have any.
+ * The terms for a payload number at `path` between `from` and `to`, which are inclusive and may be infinite. A match
+ * has at least one of them. Empty if the path is too long to be indexed.
  */
 export function numberTerms(path: readonly TermSegment[], from: number, to: number): readonly number[] {
   if (path.length > MAX_PATH) return [];
@@ -148,7 +147,7 @@ export function numberTerms(path: readonly TermSegment[], from: number, to: numb
   return Array.from({ length: magnitudeOf(to) - first + 1 }, (_, more) => magnitudeTerm(state, first + more));
 }
 
-/** What an event needs whose payload has this value at this path. */
+/** The terms required for the payload to have a value at a path. */
 export function dataTerms(path: readonly TermSegment[], value: JsonScalar): readonly number[] {
   if (typeof value === "string" && (value.length > MAX_VALUE_LENGTH || path.length > MAX_PATH))
     return wordTerms(value);
@@ -162,7 +161,7 @@ function termsOfValue(text: string, own: number): readonly number[] {
   return isSingleWord(words) ? termsOfWords(words) : [own];
 }
 
-/** A text that is one word has that word's term alone; any other has one of its own too, which says more than its words. */
+/** A single-word text has only that word's term. Any other text also has its own, more selective term. */
 function isSingleWord(words: readonly string[]): boolean {
   return words.length === 1 && words[0]!.length > 1;
 }
@@ -177,14 +176,16 @@ function wordTerm(word: string): number {
   return finishValue(extend(WORD, word), word);
 }
 
-/** Of what names a kind, not one thing, whatever digits it has. */
+/**
+ * The term of a value that names a category rather than an instance. It keeps all bits even if the value has digits.
+ */
 function nameTerm(name: TermAttribute, value: string): number {
   return finish(extend(ATTRIBUTES[name], value));
 }
 
 const NUMBER = /^-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?$/;
 
-/** The one way to write a number's value, as far as a double goes; equal numbers are equal doubles. */
+/** A number's canonical notation, at double precision. Equal numbers round to equal doubles. */
 function numberOf(value: string): string | undefined {
   return NUMBER.test(value) ? String(Number(value)) : undefined;
 }
@@ -200,8 +201,8 @@ function valueTerm(path: number, value: JsonScalar): number {
 }
 
 /**
- * How large a number is: one more with each power of two from 0 on, which is below 1; -1 of what is negative. What is at least 2^32
- * is alike. Never less of a greater number, also where a double does not hold it exactly.
+ * A number's binary order of magnitude: -1 if negative, 0 below 1, one more for each power of two, and 33 from 2^32 up.
+ * It never decreases as the number grows, even with rounding.
  */
 function magnitudeOf(value: number): number {
   if (value < 0) return -1;
@@ -213,12 +214,14 @@ function magnitudeTerm(path: number, magnitude: number): number {
 }
 
 /**
- * The terms of an event, each once, at most {@link MAX_TERMS} and {@link INCOMPLETE_TERM}: of its id, type, source, subject,
- * schema, media type, severity, tags and extensions; of the words of id, type, source, subject and extensions; and of its payload
- * the values at their paths, how large its numbers are, and the words of its strings (but not of its names). The payload counts where it is JSON by its
- * media type or without one, and as words alone where it is text/*. Never throws; takes time linear in the event's size.
+ * Returns an event's distinct terms: at most {@link MAX_TERMS}, plus {@link INCOMPLETE_TERM} if some are missing. Never
+ * throws, and takes linear time. The terms cover:
+ * - its id, type, source, subject, schema, media type, severity, tags and extensions;
+ * - the words of its id, type, source, subject and extensions;
+ * - for a JSON payload, the value at each path, the magnitude of each number, and the words of strings (not of names);
+ * - for a text/* payload, its words.
  *
- * @param payload `searchablePayload` of the event, where that is at hand: it spares parsing, and changes no term.
+ * @param payload The event's `searchablePayload`, if available. It saves parsing and does not change the result.
  */
 export function termsOf(event: CloudEvent, payload?: SearchablePayload): readonly number[] {
   const { type, source, subject, dataschema, datacontenttype, extensions } = event;
@@ -245,7 +248,7 @@ export function termsOf(event: CloudEvent, payload?: SearchablePayload): readonl
   return isComplete && all.length <= MAX_TERMS ? all : [...all.slice(0, MAX_TERMS), INCOMPLETE_TERM];
 }
 
-/** Whether the payload has all of its terms among them, or none to add. */
+/** Adds the payload's terms. Returns false if the payload is too large to index. */
 function addData(terms: Set<number>, event: CloudEvent, payload: SearchablePayload | undefined): boolean {
   const form = declaredForm(event);
   if (form === undefined || event.data === undefined) return true;
@@ -257,7 +260,7 @@ function addData(terms: Set<number>, event: CloudEvent, payload: SearchablePaylo
   return true;
 }
 
-/** An object or an array that is still to be looked into, with the hash and the length of its path. */
+/** An object or array still to be visited, with the hash and length of its path. */
 interface PendingContainer {
   readonly container: object;
   readonly path: number;
@@ -268,7 +271,7 @@ function parseJson(text: string): unknown {
   try {
     return JSON.parse(text.startsWith("\ufeff") ? text.slice(1) : text);
   } catch {
-    return {}; // What is no JSON has no paths.
+    return {}; // Invalid JSON has no paths.
   }
 }
 

@@ -1,6 +1,6 @@
 import { asciiSet, isHexDigit, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
 
-/** How many UTF-16 units of a word count; two words that begin with the same 64 are one. */
+/** Words are truncated to this many UTF-16 code units. */
 export const WORD_LENGTH = 64;
 
 const WORD = asciiSet(LETTERS_AND_DIGITS);
@@ -10,10 +10,12 @@ const UUID_HYPHENS = [8, 13, 18, 23];
 const UUID_OR_WORD = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?![\p{L}\p{M}\p{N}])|[\p{L}\p{M}\p{N}]+/gu;
 
 /**
- * The words of a text, in their order, repeated ones included: what full text compares. A word is a longest run of letters,
- * marks and digits (Unicode L, M and N) in lower case (Unicode's default mapping, whatever the locale; ς as σ, since it depends on what
- * follows), cut to {@link WORD_LENGTH}; a UUID in its usual form is one word with its hyphens. Nothing is stemmed, left out or normalized, and
- * a run of a script that writes no spaces is one word. Linear time.
+ * Splits a text into the words that full-text search compares, in order and with duplicates, in linear time.
+ *
+ * A word is a maximal run of letters, marks and digits (Unicode L, M and N), truncated to {@link WORD_LENGTH}. A UUID
+ * in its usual form is one word, hyphens included. Words are lower-cased by Unicode's default mapping, regardless of
+ * locale, and ς becomes σ because the choice depends on the next character. There is no stemming, stop list or
+ * normalization, and a run in a script without spaces is one word.
  */
 export function wordsOf(text: string): string[] {
   const lower = text.toLowerCase();
@@ -31,7 +33,7 @@ export function wordsOf(text: string): string[] {
   return words;
 }
 
-/** As {@link wordsOf} does it for any text in lower case; for ASCII it is five times as slow. */
+/** The general case of {@link wordsOf}, for lower-case text. It is five times slower on ASCII. */
 function unicodeWordsOf(lower: string): string[] {
   return (lower.replaceAll("ς", "σ").match(UUID_OR_WORD) ?? []).map((word) => word.slice(0, WORD_LENGTH));
 }

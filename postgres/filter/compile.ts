@@ -21,18 +21,18 @@ import { matchText } from "./text.ts";
 import { compareInteger, compareText, isStorable, likePattern, NO_ROWS } from "./values.ts";
 import { type Parameters } from "../db/parameters.ts";
 
-/** What a filter is compiled with. */
+/** The options of {@link compileFilter}. */
 export interface CompileOptions {
-  /** Takes every value and every path. */
+  /** Receives every value and path, so none is interpolated into the SQL. */
   readonly parameters: Parameters;
-  /** The moment of asking, in milliseconds since 1970. */
+  /** The value of `now` in the filter, in milliseconds since 1970. */
   readonly now: number;
 }
 
 /**
- * A filter as a condition on a row of events.event. It is true of a row exactly where `matchesFilter` of core is true of the
- * event; else it is false or null, so it can stand in WHERE and in FILTER, and its negation is `(…) is not true`. Whatever a
- * row has, it does not fail.
+ * Compiles a filter to a condition on a row of events.event. The condition is true exactly if core's `matchesFilter` is
+ * true for the event, and false or null otherwise. It can be used in WHERE and FILTER; negate it with `(…) is not
+ * true`. It never raises an error, whatever the row contains.
  */
 export function compileFilter(filter: Filter, options: CompileOptions): string {
   switch (filter.kind) {
@@ -55,7 +55,7 @@ export function compileFilter(filter: Filter, options: CompileOptions): string {
   }
 }
 
-// Null counts as false: `and` and `or` of SQL keep to that, and `is not true` takes it in.
+// Null counts as false. SQL's `and` and `or` preserve that, and `is not true` handles it.
 
 function compileCondition(condition: Condition, options: CompileOptions): string {
   switch (condition.kind) {
@@ -82,7 +82,7 @@ function compileComparison(condition: Comparison, { parameters, now }: CompileOp
     case "extension": {
       const { field, op, value } = condition as On<ExtensionField>;
       if (value.kind === "string") {
-        // Not bound where it is not needed: PostgreSQL refuses a value that has no place.
+        // Return before binding the name: PostgreSQL rejects unused parameters.
         if (op === "=" && !isStorable(value.text)) return NO_ROWS;
         return compareText(extensionText(field, parameters), op, value.text, parameters);
       }
@@ -110,7 +110,7 @@ function compileComparison(condition: Comparison, { parameters, now }: CompileOp
   }
 }
 
-/** The columns of the moments. */
+/** The column of each time field. */
 const TIMES = { time: "occurred_at", receive_time: "receive_time" } as const;
 
 const extensionText = ({ name }: ExtensionField, { bind }: Parameters): string =>

@@ -15,9 +15,9 @@ const HAS_ESCAPE = `position('\\x5c'::bytea in data) > 0`;
 
 type DataComparison = Extract<Comparison, { readonly field: DataField }>;
 
-// Paths are strict: a name enters objects alone, an index arrays alone, and what is not there is an error. Within the
-// predicate of a filter that error is "unknown", which selects nothing; outside of one it would end the whole search of the
-// path, also where another element has what is asked for. So each step after `[*]` stands in a filter of its own.
+// Paths use strict mode: a name applies only to objects, an index only to arrays, and a missing step is an error.
+// Inside a jsonpath filter, that error is "unknown" and selects nothing. Outside one, it would abort the whole path,
+// even if another element matches. So each step after `[*]` gets its own filter.
 
 /** `data.PATH op value`. */
 export function compareData({ field, op, value }: DataComparison, parameters: Parameters): string {
@@ -34,7 +34,8 @@ export function compareData({ field, op, value }: DataComparison, parameters: Pa
     return guarded(mayHaveName(path, parameters), found);
   }
   const found = exists(steps, `${op === "=" ? "==" : op} $value`, jsonOf(value), parameters);
-  // Of the events with the term of an equal number nearly all match; of those with a number of its size maybe none.
+  // For equality, nearly all events with the term match. For a range, the term gives only the magnitude, and perhaps
+  // none do.
   if (value.kind === "number" && op !== "=")
     return guarded(mayHaveNumber(path, op, value.decimal, parameters), found);
   return guarded(mayHaveName(path, parameters), found);
@@ -56,10 +57,10 @@ export function matchData({ path }: DataField, glob: Glob, parameters: Parameter
   return guarded(mayHaveName(path, parameters), like);
 }
 
-// To parse a payload of 400 bytes as jsonb costs 4 µs. These look at its text first, for 0.6 µs, and let through whatever has an
-// escape: then its strings may be written in another way than they are meant.
+// Parsing a 400-byte payload as jsonb costs 4 µs. The guards below search its text first, for 0.6 µs. They pass any
+// payload that contains an escape, because its strings may be spelled differently.
 
-/** Conditions one after another: AND would go on to the next where one is null, and fail at a payload that is no JSON. */
+/** Uses CASE to force the evaluation order. AND would continue after a null and fail on a payload that is not JSON. */
 function guarded(guard: string | undefined, condition: string): string {
   const inner = guard === undefined ? condition : `case when ${guard} then ${condition} else false end`;
   return `case when data_form = 'j' then ${inner} else false end`;
@@ -71,16 +72,21 @@ function mayHaveString(text: string, { bind }: Parameters): string {
   return `(strpos(${TEXT}, ${bind(token, "text")}) > 0 or ${HAS_ESCAPE})`;
 }
 
-/** By the last name of the path. */
+/** Searches for the last name in the path. */
 function mayHaveName(path: readonly Segment[], parameters: Parameters): string | undefined {
   const name = path.findLast((segment) => typeof segment === "string");
   return name === undefined ? undefined : mayHaveString(name, parameters);
 }
 
-/** How what stands between a string and the next name ends. Such a name would be found there, and its own opening quote be used up. */
+/**
+ * Matches names that could also be the text between a string and the next name. Splitting there would consume the real
+ * name's opening quote.
+ */
 const BETWEEN_STRINGS = /[\s,{]$/;
 
-/** By the numbers behind the name that ends the path, wherever it stands: in less than half the time that it takes to parse the payload. */
+/**
+ * Compares the number after every occurrence of the path's last name, in under half the time of parsing the payload.
+ */
 function mayHaveNumber(
   path: readonly Segment[],
   op: Operator,
@@ -96,7 +102,7 @@ function mayHaveNumber(
   return `case when ${HAS_ESCAPE} then true else exists (select from (${values}) as member where ${compares}) end`;
 }
 
-/** The path as one piece of jsonpath up to each `[*]`, that included, and one more; undefined where no payload can have it. */
+/** Splits a path into jsonpath pieces after each `[*]`; undefined if no payload can have the path. */
 function stepsOf(path: readonly Segment[]): readonly string[] | undefined {
   const steps = [""];
   for (const segment of path) {
@@ -108,7 +114,7 @@ function stepsOf(path: readonly Segment[]): readonly string[] | undefined {
   return steps;
 }
 
-/** More elements than any payload has; jsonpath takes 32 bits. */
+/** jsonpath indexes are 32-bit. No payload has this many elements. */
 const MAX_INDEX = 2_147_483_647;
 
 function stepOf(segment: Segment): string {
@@ -116,7 +122,7 @@ function stepOf(segment: Segment): string {
   return typeof segment === "number" ? `[${segment}]` : `.${JSON.stringify(segment)}`;
 }
 
-/** Whether the path leads to something that compares so; without a comparison, whether it leads somewhere. */
+/** SQL: whether a value at the path satisfies the comparison or, without a comparison, exists. */
 function exists(
   steps: readonly string[],
   comparison: string | undefined,
@@ -130,7 +136,7 @@ function exists(
   return `jsonb_path_exists(${TEXT}::jsonb, ${path}, ${bind(`{"value":${value}}`, "jsonb")}, true)`;
 }
 
-/** Whether the path leads to a string of which the condition is true. */
+/** SQL: whether a string at the path satisfies the condition. */
 function anyText(
   steps: readonly string[],
   condition: (text: string) => string,

@@ -5,10 +5,10 @@ import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { isStorable, NO_ROWS } from "./values.ts";
 import { type Parameters } from "../db/parameters.ts";
 
-/** The rows whose terms are not all there. */
+/** SQL: whether a row's terms are incomplete. */
 export const INCOMPLETE: string = `terms @> '{${INCOMPLETE_TERM}}'::int4[]`;
 
-/** A word or a phrase; see {@link fullTextOf}. */
+/** SQL: matches a word or phrase. See {@link fullTextOf}. */
 export function matchText(text: string, parameters: Parameters): string {
   const { terms, isPlainWord } = fullTextOf(text);
   const needle = foldCase(text);
@@ -24,14 +24,14 @@ export function matchText(text: string, parameters: Parameters): string {
 
 const folded = (text: string): string => `replace(lower(${text} collate "pg_unicode_fast"), 'ς', 'σ')`;
 
-/** Whether the text at a place of the parameters is part of one of the event's texts, in any case. */
+/** SQL: whether the bound text occurs in any of the event's strings, ignoring case. */
 function occursAnywhere(parameter: string, isEscapedInJson: boolean): string {
   const occursIn = (text: string): string => `strpos(${folded(text)}, ${parameter}) > 0`;
   const attributes = ["id", "source", "type", "subject"].map(occursIn);
   const extensions = `exists (select from jsonb_each_text(extensions) as extension where ${occursIn("extension.value")})`;
   const strings = `jsonb_path_query(convert_from(data, 'UTF8')::jsonb, 'strict $.** ? (@.type() == "string")')`;
   const inStrings = `exists (select from ${strings} as string where ${occursIn("(string #>> '{}')")})`;
-  // JSON is parsed only where the text may be in it: as it is, or by way of an escape.
+  // Parse the JSON only if it may contain the text, either literally or escaped.
   const payload = "convert_from(data, 'UTF8')";
   const may = isEscapedInJson
     ? `position('\\x5c'::bytea in data) > 0`

@@ -2,19 +2,19 @@ import { type Glob, type Operator } from "#core/filter/tree.ts";
 
 import { type Parameters } from "../db/parameters.ts";
 
-/** SQL that is true of no row. */
+/** SQL that is false for every row. */
 export const NO_ROWS = "false";
 
-/** Whether PostgreSQL can hold a text. What it cannot hold is in no row. */
+/** Whether PostgreSQL can store a text. If not, no row contains it. */
 export function isStorable(text: string): boolean {
   return !text.includes("\0") && text.isWellFormed();
 }
 
-/** `expression op text`, by code points; the expression is of collation "C". */
+/** SQL: `expression op text`, compared by code point. The expression must have collation "C". */
 export function compareText(expression: string, op: Operator, text: string, { bind }: Parameters): string {
   if (isStorable(text)) return `${expression} ${op} ${bind(text, "text")}`;
   if (op === "=") return NO_ROWS;
-  // No stored text has what is strange in this one: each is below or above it, as it is to what is left without that.
+  // No stored text contains NUL or a lone surrogate, so compare with the nearest storable text instead.
   const at = text.search(/\0|\p{Surrogate}/u);
   const before = text.slice(0, at);
   const isBelow = op === "<" || op === "<=";
@@ -22,14 +22,14 @@ export function compareText(expression: string, op: Operator, text: string, { bi
   return `${expression} ${isBelow ? "<" : ">="} ${bind(`${before}\ue000`, "text")}`;
 }
 
-/** The pattern of LIKE; undefined where no text that is stored can match. */
+/** The glob as a LIKE pattern; undefined if no stored text can match. */
 export function likePattern({ runs }: Glob): string | undefined {
   return runs.every(isStorable) ? runs.map((run) => run.replaceAll(/[\\%_]/g, "\\$&")).join("%") : undefined;
 }
 
 const MAX_INT8 = 2n ** 63n - 1n;
 
-/** `expression op decimal` of a column of integers, written so that an index of the column serves it. */
+/** SQL: `expression op decimal` for an integer column, in a form that the column's index serves. */
 export function compareInteger(
   expression: string,
   op: Operator,
@@ -38,7 +38,7 @@ export function compareInteger(
 ): string {
   const { floor, isWhole } = floorOf(decimal);
   if (op === "=") return isWhole && isInt8(floor) ? `${expression} = ${bind(floor, "int8")}` : NO_ROWS;
-  // Greater than 1.5 and greater than 1 are from 2 on; from 1.5 on is, too.
+  // "> 1.5", "> 1" and ">= 1.5" all become ">= 2".
   const bound = isWhole && (op === "<" || op === ">=") ? floor : floor + 1n;
   const isBelow = op === "<" || op === "<=";
   if (!isInt8(bound)) return bound > 0n === isBelow ? "true" : NO_ROWS;
@@ -49,7 +49,7 @@ function isInt8(value: bigint): boolean {
   return -MAX_INT8 <= value && value <= MAX_INT8;
 }
 
-/** The greatest integer that is not above a number in plain decimal notation, and whether it is the number itself. */
+/** The floor of a number in plain decimal notation, and whether the number is an integer. */
 function floorOf(decimal: string): { readonly floor: bigint; readonly isWhole: boolean } {
   const [integer, fraction] = decimal.split(".");
   if (fraction === undefined) return { floor: BigInt(decimal), isWhole: true };

@@ -1,70 +1,81 @@
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 
-// Of one partition of the log no offset has two rows, as long as its group neither goes back nor meets another log: each such stretch of time is
-// an era (events.rollup_era). What is derived from the rows keeps a position in each era, and so has every row once.
+// A log segment is a period in which each offset of a Kafka partition is stored at most once. A new segment starts when
+// the consumer group is rewound or the topic is recreated. Derived data (rollups, row groups) keeps a position in each
+// segment, and so sees every row exactly once. Segments are the rows of events.rollup_era, identified by its `era`
+// column. They are unrelated to Kafka's segment files.
 
-/** A position that is kept in each era: of the sums by hour, and of the row groups. */
+/** The columns that hold a position in each segment: one for rollups and one for row groups. */
 export type PositionColumn = "next_offset" | "grouped_offset";
 
-/** Rows of an era that are still to come to. */
+/** A range of offsets in a segment that has not been processed yet. */
 export interface SegmentRange {
   readonly segment: string;
   readonly topic: string;
   readonly partition: number;
-  /** The first offset, and the one after the last that is looked at now. */
+  /** The half-open range to process now. */
   readonly from: bigint;
   readonly to: bigint;
-  /** One past the last that is stored. */
+  /** One past the segment's last stored offset. */
   readonly end: bigint;
-  /** When the transactions began that stored the rows, as PostgreSQL writes a time. */
+  /** The bounds on the rows' `stored_at`, in PostgreSQL's text format. */
   readonly since: string;
   readonly until: string;
 }
 
-interface SegmentRow extends Omit<SegmentRange, "from" | "to" | "bound"> {
+interface SegmentRow extends Omit<SegmentRange, "from" | "to" | "end"> {
   readonly position: string;
-  /** Null where nothing was ever stored, or nobody stores any more. */
+  /** Null if nothing was ever stored or the checkpoint is gone. */
   readonly bound: string | null;
 }
 
-// Locked, so that no era ends while its rows are read: whoever ends one waits for that, and what it lets come afterwards is
-// not seen here.
+// The lock keeps a segment from ending while its rows are read. Whoever ends one must wait, so rows of the next segment
+// are never seen here.
 const lockSegments = (position: PositionColumn): string => `
-select era, era.topic, era.partition, era.${position} as position, since::text, until::text, coalesce(end_offset, checkpoint.next_offset) as bound
+select era as segment, era.topic, era.partition, era.${position} as position, since::text, until::text, coalesce(end_offset, checkpoint.next_offset) as bound
 from events.rollup_era as era left join consumer.checkpoint using (group_id, topic, partition)
 where end_offset is null or era.${position} < end_offset
-order by era for update of era`;
+order by segment for update of era`;
 
-/** What each era has beyond a position; `offsets` at most of all of them together, evenly. Until the transaction ends no era does. */
+/**
+ * Returns each segment's range past a position, sharing a total of `offsets` evenly between them. No segment can end
+ * until the transaction does.
+ */
 export async function lockPendingRanges(
   tx: Tx,
   position: PositionColumn,
   offsets: number,
 ): Promise<readonly SegmentRange[]> {
-  const { rows } = await tx.query<SegmentRow>({ name: `eras.${position}`, text: lockSegments(position) });
+  const { rows } = await tx.query<SegmentRow>({ name: `segments.${position}`, text: lockSegments(position) });
   const segments = rows.flatMap(({ position: from, bound, ...segment }) =>
-    // An era that began at its checkpoint's offset is at its end until that moves.
+    // A segment that starts at its checkpoint's offset has no rows until the checkpoint advances.
     bound === null || BigInt(bound) < BigInt(from)
       ? []
-      : [{ ...era, from: BigInt(from), bound: BigInt(bound) }],
+      : [{ ...segment, from: BigInt(from), end: BigInt(bound) }],
   );
-  const each = BigInt(Math.max(Math.floor(offsets / countPending(segments)), 1));
-  return segments.map((era) => ({ ...era, to: era.bound - era.from > each ? era.from + each : era.bound }));
+  const share = BigInt(Math.max(Math.floor(offsets / countPending(segments)), 1));
+  return segments.map((range) => ({
+    ...range,
+    to: range.end - range.from > share ? range.from + share : range.end,
+  }));
 }
 
-/** How many offsets all eras have beyond a position. */
+/** The total number of offsets past a position in all segments. */
 export async function countPendingOffsets(db: Database, position: PositionColumn): Promise<number> {
   const { rows } = await db.pool.query<{ offsets: string }>({
-    name: `eras.behind.${position}`,
-    text: `with ${pendingSegments(position)} select coalesce(sum(bound - from_offset), 0) as offsets from era`,
+    name: `segments.pending.${position}`,
+    text: `with ${pendingSegments(position)} select coalesce(sum(bound - from_offset), 0) as offsets from segment`,
   });
   return Number(rows[0]!.offsets);
 }
 
-/** SQL: the eras that have rows beyond a position, as `era (topic, partition, from_offset, bound, since, until, summed_at)`. Locks nothing. */
+/**
+ * SQL: a CTE `segment (topic, partition, from_offset, bound, since, until, summed_at)` of the segments with rows past a
+ * position. Takes no locks.
+ */
 export function pendingSegments(position: PositionColumn): string {
-  return `era as materialized (
+  return `segment as materialized (
   select topic, partition, era.${position} as from_offset, coalesce(end_offset, checkpoint.next_offset) as bound, since, until, summed_at
   from events.rollup_era as era left join consumer.checkpoint using (group_id, topic, partition)
   where era.${position} < coalesce(end_offset, checkpoint.next_offset)
@@ -72,50 +83,50 @@ export function pendingSegments(position: PositionColumn): string {
 }
 
 /**
- * SQL: columns of the rows of a stretch of time that some of these eras have beyond the position. `offset 0` keeps the planner from reading all
- * events to join them with the eras: of each era the rows are looked up. `all` keeps it from looking them up by their time, which may be that of
- * nearly all events.
+ * SQL: a FROM item with the rows in a time range that the given segments have past their position. `offset 0` makes
+ * PostgreSQL look up each segment's rows instead of joining against all events. `all` keeps it from looking them up by
+ * time, which may select nearly every event.
  */
 export function pendingRows(
   columns: string,
   segments: string,
   { first, end }: { readonly first: string; readonly end: string },
 ): string {
-  return `(${segments}) as behind cross join lateral (
+  return `(${segments}) as pending cross join lateral (
     select ${columns} from events.event
-    where event.partition = behind.partition and "offset" >= from_offset and "offset" < bound and event.topic = behind.topic
+    where event.partition = pending.partition and "offset" >= from_offset and "offset" < bound and event.topic = pending.topic
       and stored_at >= since and stored_at < until and occurred_at >= all (array[${first}]) and occurred_at < all (array[${end}])
     offset 0
   ) as stored`;
 }
 
-/** How many eras have rows to come to; 1 where none has. */
-export function countPending(ranges: readonly Pick<SegmentRange, "from" | "bound">[]): number {
-  return Math.max(ranges.filter(({ from, end: bound }) => from < bound).length, 1);
+/** The number of segments with pending rows, but at least 1. */
+export function countPending(ranges: readonly Pick<SegmentRange, "from" | "end">[]): number {
+  return Math.max(ranges.filter(({ from, end }) => from < end).length, 1);
 }
 
-/** SQL: the stretches as `stretch (era, topic, partition, from_offset, to_offset, bound, since, until)`, by the parameters $1 to $8. */
-export const RANGES = `stretch as (
+/** SQL: a CTE `offset_range` with one row per {@link SegmentRange}, from parameters $1 to $8. */
+export const RANGES = `offset_range as (
   select * from unnest($1::int8[], $2::text[], $3::int4[], $4::int8[], $5::int8[], $6::int8[], $7::timestamptz[], $8::timestamptz[])
-    as stretch (era, topic, partition, from_offset, to_offset, bound, since, until)
+    as offset_range (era, topic, partition, from_offset, to_offset, bound, since, until)
 )`;
 
-/** The values of {@link RANGES}. */
+/** The parameter values for {@link RANGES}. */
 export function rangeValues(ranges: readonly SegmentRange[]): unknown[][] {
   const list = <T>(valueOf: (each: SegmentRange) => T): T[] => ranges.map(valueOf);
   return [
-    list(({ segment: era }) => era),
+    list(({ segment }) => segment),
     list(({ topic }) => topic),
     list(({ partition }) => partition),
     list(({ from }) => from),
     list(({ to }) => to),
-    list(({ end: bound }) => bound),
+    list(({ end }) => end),
     list(({ since }) => since),
     list(({ until }) => until),
   ];
 }
 
-/** SQL, behind `from stretch cross join lateral (select …`: the rows of each stretch. */
+/** SQL: the rows of each range, to follow `from offset_range cross join lateral (select …`. */
 export const ROWS_OF_RANGE = `from events.event
-    where event.partition = stretch.partition and "offset" >= from_offset and "offset" < to_offset
-      and event.topic = stretch.topic and stored_at >= since and stored_at < until`;
+    where event.partition = offset_range.partition and "offset" >= from_offset and "offset" < to_offset
+      and event.topic = offset_range.topic and stored_at >= since and stored_at < until`;

@@ -1,26 +1,29 @@
 import { pendingSegments, pendingRows } from "../log/segments.ts";
 
-/** How many stored offsets that are not in the sums yet a read adds by itself: a tenth of a second's work. */
+/** The maximum number of offsets not yet rolled up that a read counts directly: about 100 ms of work. */
 export const MAX_TAIL = 100_000;
 
-/** What the sums are of, as events.rollup.kind has it: of all events, of each type, of each source. */
+/** The values of events.rollup.kind: counts of all events, per type, and per source. */
 export const KINDS = { all: 0, type: 1, source: 2 } as const;
 
-/** What is counted: SQL expressions of the type timestamptz, such as `$1::timestamptz`. */
+/** What to count. The times are SQL expressions of type timestamptz, such as `$1::timestamptz`. */
 export interface CountedRange {
   readonly kinds: readonly (keyof typeof KINDS)[];
-  /** The first whole hour, from which on the sums are read. */
+  /** The start of the first whole hour. */
   readonly firstHour: string;
   /** The end of the last whole hour. */
   readonly endHour: string;
 }
 
-/** A query for the sums by hour of a range. */
+/** SQL: the hourly rollups of a range. */
 export function hourlyRollups({ kinds, firstHour, endHour }: CountedRange): string {
   return selectRollups("rollup", "hour", kinds, [firstHour, endHour]);
 }
 
-/** The same, where it is enough to know of what day an event is: of the whole days from `first` until `end`, of which there must be one, by day. */
+/**
+ * SQL: like {@link hourlyRollups}, but uses daily rollups for the whole days from `first` to `end`. There must be at
+ * least one.
+ */
 export function dailyRollups(
   { kinds, firstHour, endHour }: CountedRange,
   { first, end }: { readonly first: string; readonly end: string },
@@ -43,18 +46,19 @@ function selectRollups(
 }
 
 /**
- * The beginning of a statement that counts the events of whole hours: `with … counted (kind, hour, value, severity, n)`, where
- * each event counts once for each of the kinds, and the severity of what comes from the sums is the least of its range. What is
- * stored and not in the sums yet is in it as far as `lag (offsets, staleness)` allows: where `offsets` is above {@link MAX_TAIL},
- * it is not, and the rest is `staleness` milliseconds old, null where not everything was ever in the sums. One statement sees one
- * moment, so that nothing is counted twice or missed.
+ * SQL: the start of a statement that counts events in whole hours. It defines two CTEs, which share one snapshot, so
+ * nothing is counted twice or missed.
+ * - `counted (kind, hour, value, severity, n)` counts each event once per kind. Rows from rollups have the lowest
+ *   severity of their range.
+ * - `lag (offsets, staleness)` describes the events not yet rolled up. `counted` includes them unless `offsets` exceeds
+ *   {@link MAX_TAIL}. In that case the counts are `staleness` milliseconds old, or null if the rollups never caught up.
  *
- * @param rollups a query for the sums of that range.
+ * @param rollups A query for the rollups of the range.
  */
 export function countedRows(range: CountedRange, rollups: string = hourlyRollups(range)): string {
   const { kinds, firstHour, endHour } = range;
   const values = kinds.map((kind) => `(${KINDS[kind]}, ${VALUES[kind]})`).join(", ");
-  const recent = `select era.* from era, lag where offsets <= ${MAX_TAIL}`;
+  const recent = `select segment.* from segment, lag where offsets <= ${MAX_TAIL}`;
   const stored = pendingRows("occurred_at, type, source, severity", recent, {
     first: firstHour,
     end: endHour,
@@ -63,7 +67,7 @@ export function countedRows(range: CountedRange, rollups: string = hourlyRollups
 with ${pendingSegments("next_offset")}, lag as materialized (
   select coalesce(sum(bound - from_offset), 0) as offsets,
     case when bool_and(summed_at is not null) then extract(epoch from clock_timestamp() - min(summed_at)) * 1000 end as staleness
-  from era
+  from segment
 ), counted (kind, hour, value, severity, n) as (
   ${rollups}
   union all

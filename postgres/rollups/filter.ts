@@ -3,16 +3,18 @@ import { timeBounds, type TimeBounds } from "#core/filter/time-bounds.ts";
 import { type Condition, type Filter, type SeverityValue } from "#core/filter/tree.ts";
 import { type KINDS } from "./counts.ts";
 
-/** What a filter asks of sums: those of a stretch of time, of some types or some sources, and ranges of severity. */
+/** A filter that rollups can evaluate: a time range, severity ranges, and conditions on either type or source. */
 export interface RollupFilter {
   readonly bounds: TimeBounds;
-  /** The filter without its bounds of time; undefined: all. */
+  /** The filter without its time bounds; undefined matches everything. */
   readonly rest: Filter | undefined;
-  /** Which sums tell. Of those of a type or source, what is not kept apart cannot. */
+  /** The rollups to read. Type and source rollups cannot evaluate the filter for untracked values. */
   readonly kind: keyof typeof KINDS;
 }
 
-/** A filter as sums can be asked; undefined where only the events themselves can tell. `now` as of `timeBounds`. */
+/**
+ * Converts a filter for use on rollups; undefined if it needs the events themselves. `now` is passed to `timeBounds`.
+ */
 export function rollupFilter(filter: Filter | undefined, now: number): RollupFilter | undefined {
   if (filter === undefined) return { bounds: {}, rest: undefined, kind: "all" };
   const conditions = conjunctsOf(filter);
@@ -31,7 +33,7 @@ function isTimeBound(filter: Filter): boolean {
   return filter.kind === "compare" && filter.field.kind === "time" && filter.field.name === "time";
 }
 
-/** Whether each event of a sum gives the same answer; adds the columns that are asked about. */
+/** Whether the filter has the same result for all events in a rollup row. Adds the columns it reads to `columns`. */
 function isDecidedByRollups(filter: Filter, columns: Set<"type" | "source">): boolean {
   switch (filter.kind) {
     case "and":
@@ -58,7 +60,7 @@ function isConditionDecided(
   if (field.kind !== "severity") return false;
   if (condition.kind !== "compare") return true;
   const { low, high } = condition.value as SeverityValue;
-  // A border between two ranges lies below the first number of one and above the last number of another.
+  // Rollups hold ranges of four severities, so the comparison must fall on a range boundary.
   const [isFirst, isLast] = [low % 4 === 1, high % 4 === 0];
   if (condition.op === "=") return isFirst && isLast;
   return condition.op === "<" || condition.op === ">=" ? isFirst : isLast;

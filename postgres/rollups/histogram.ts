@@ -10,32 +10,31 @@ import { type SearchQuery } from "../search/planner/plan.ts";
 import { storeStatistics } from "../search/planner/statistics.ts";
 import { timeRangeOf } from "../search/planner/time-range.ts";
 
-/** The lengths that intervals may have. */
+/** The intervals that a histogram may use. */
 export interface IntervalScale {
   /** In seconds, shortest first. */
   readonly intervals: readonly number[];
-  /** How many intervals there may be. */
+  /** The maximum number of buckets. */
   readonly maxBuckets: number;
 }
 
-/** Events of a range of severity in an interval. */
+/** The event count for one bucket and severity range. */
 export interface HistogramRow {
   /** The length of the interval in seconds. */
   readonly interval: string;
-  /** How many such intervals after 1970 it begins. */
+  /** The bucket's start, in intervals since 1970. */
   readonly bucket: string;
-  /** The number that the range begins with; null: of events without severity. */
+  /** The first number of the range; null for events without a severity. */
   readonly severity: number | null;
   readonly count: string;
 }
 
 /**
- * What the sums by hour answer of the events that match, counted by intervals of the shortest length of the ladder that makes
- * few enough, in order; empty where none matches. It is as exact as counting the events. undefined where the sums cannot tell:
- * of conditions on other than time, ranges of severity, and either type or source; of intervals that are shorter than an hour; and
- * for the reasons of {@link matchedRollups}.
+ * Counts the matches exactly from rollups, in bucket order, using the shortest interval that needs at most `maxBuckets`
+ * buckets. The result is empty if nothing matches. It is undefined if the filter is not a {@link RollupFilter}, if the
+ * interval would be shorter than an hour, or if {@link matchedRollups} is not exact.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function histogramFromRollups(
   db: Database,
@@ -46,26 +45,26 @@ export async function histogramFromRollups(
   const rollupConditions = rollupFilter(filter, now);
   if (rollupConditions === undefined) return undefined;
   const { firstHour, endHour } = wholeHours(rollupConditions.bounds);
-  // Intervals of half an hour are few enough for certain.
+  // The range is so short that the interval is certainly half an hour or less.
   if (firstHour !== undefined && hoursBetween(firstHour, endHour ?? newestHour(now)) + 2 <= maxBuckets / 2)
     return undefined;
-  // Days are fewer to go through than hours, where the events are of so many that it will be days.
+  // Daily rollups have fewer rows, so try them first if the interval is likely to be a day or more.
   const { from, before } = timeRangeOf(filter, now);
   const months = (await storeStatistics(db)).months.filter(
     (month) => month.before > from && month.from < before,
   );
   for (const unit of months.length >= MIN_MONTHS_FOR_DAYS ? [24, 1] : [1]) {
     const statement = countBy(unit, rollupConditions, now, { intervals, maxBuckets });
-    const rows = await read<HistogramRow & { readonly answers: boolean }>(db, statement, signal);
-    if (rows[0]!.answers) return rows.filter(({ interval }) => interval !== null);
+    const rows = await read<HistogramRow & { readonly is_usable: boolean }>(db, statement, signal);
+    if (rows[0]!.is_usable) return rows.filter(({ interval }) => interval !== null);
   }
   return undefined;
 }
 
-/** Months with events, from which on these are of more than sixty days, nearly always. */
+/** Events in this many months nearly always span more than sixty days. */
 const MIN_MONTHS_FOR_DAYS = 3;
 
-/** Counts by intervals of whole units, each some hours long; it answers only where half a unit would make too many intervals. */
+/** Counts by multiples of `unit` hours. The result is usable only if half a unit would need too many buckets. */
 function countBy(
   unit: number,
   rollupConditions: RollupFilter,
@@ -88,12 +87,12 @@ function countBy(
 ), span as (select min(unit) as first, max(unit) as last from line), width as (
   select interval from span, unnest(${bind(whole, "int8[]")}) as interval
   where floor(last / interval::float8) - floor(first / interval::float8) < ${bind(maxBuckets, "int8")} order by interval limit 1
-), answer as (
+), verdict as (
   select is_exact, first is null as is_none, exists (select from width) and (last - first) * 2 > ${bind(maxBuckets, "int8")} as is_wide
-  from told, span
+  from accuracy, span
 )
-select is_exact and (is_none or is_wide) as answers, interval * ${seconds} as interval, bucket, severity, count
-from answer left join (
+select is_exact and (is_none or is_wide) as is_usable, interval * ${seconds} as interval, bucket, severity, count
+from verdict left join (
   select interval, floor(unit / interval::float8)::int8 as bucket, severity, sum(n)::int8 as count
   from line, width group by 1, 2, 3
 ) as bar on is_exact and is_wide order by bucket`;

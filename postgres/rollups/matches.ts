@@ -14,18 +14,21 @@ import { requiredValue } from "../search/planner/time-blocks.ts";
 
 const HOUR = 3_600_000_000n;
 const DAY = 24n * HOUR;
-/** How many events of an hour that is asked about in part are read. */
+/** The maximum number of events read from hours that the range covers only in part. */
 const MAX_PARTIAL_HOUR_EVENTS = 20_000;
 
-/** Days and hours, each of which has a sum of every type or source, that are read at most where counting the newest events would do, too. */
+/**
+ * The maximum number of days and hours to read if each has a row per type or source, and counting the newest events
+ * would also do.
+ */
 const MAX_UNITS = 40;
-/** So few events are counted as soon. */
+/** Up to this many events are just as fast to count directly. */
 const MIN_EVENTS = 10_000;
 
 /**
- * What to ask the sums for, where it is worth it: of an hour or more with many events.
+ * The filter to run on rollups, if they are worth using: the range must cover a whole hour and have many events.
  *
- * @param by whether the events are to be told apart by it.
+ * @param by The column to group the counts by, if any.
  */
 export function rollupFilterIfFaster(
   { filter, now }: SearchQuery,
@@ -38,7 +41,7 @@ export function rollupFilterIfFaster(
   const { firstHour, endHour = newestHour(now) } = wholeHours(conditions.bounds);
   if (firstHour !== undefined && firstHour >= endHour) return undefined;
   if (estimateRows(timeRangeOf(filter, now), statistics) <= MIN_EVENTS) return undefined;
-  // All events, and those of one type or source, have some sums a day.
+  // All events, or a single type or source, have only a few rollup rows per day.
   if (
     by === undefined &&
     (conditions.kind === "all" || requiredValue(conditions.rest, conditions.kind) !== undefined)
@@ -47,7 +50,7 @@ export function rollupFilterIfFaster(
   return firstHour !== undefined && unitsBetween(firstHour, endHour) <= MAX_UNITS ? conditions : undefined;
 }
 
-/** The whole days between two hours, and the hours beside them. */
+/** The number of whole days in a range, plus the hours left over. */
 function unitsBetween(firstHour: bigint, endHour: bigint): number {
   const [hours, days] = [
     hoursBetween(firstHour, endHour),
@@ -56,24 +59,25 @@ function unitsBetween(firstHour: bigint, endHour: bigint): number {
   return days > 0 ? hours - 23 * days : hours;
 }
 
-/** What {@link matchedRollups} is asked for. */
+/** The input of {@link matchedRollups}. */
 export interface RollupQuery {
   readonly filter: RollupFilter;
-  /** Which sums are read: those of `asked`, or where it asks about neither, those of a type or source all the same. */
+  /** The rollups to read: the filter's kind, or any kind if the filter names neither type nor source. */
   readonly kind: keyof typeof KINDS;
-  /** What tells the sums apart in the answer: names with SQL of `hour`, `severity`, and `type` or `source`. */
+  /** The columns to group by: names with SQL expressions over `hour`, `severity`, and `type` or `source`. */
   readonly by: Readonly<Record<string, string>>;
-  /** Whether days are enough to tell them apart. */
+  /** Whether daily rollups are fine enough for `by`. */
   readonly isByDay?: boolean;
   readonly now: number;
 }
 
 /**
- * The beginning of a statement that has the events that match from the sums by hour: `with … matched (…by, n), told (is_exact)`;
- * and `at_least (n)`, as many as the sums alone know of, for which no event is read.
- * It is as exact as counting the events, or says that it cannot tell: behind a backlog of what is stored and not summed up; where
- * hours of the range have too many types or sources to keep them apart, and these are asked about; where an hour that is asked
- * about in part has too many events; and in a store to which no worker ever came.
+ * SQL: the start of a statement that counts matches from rollups. It defines `matched (…by, n)`, `accuracy (is_exact)`,
+ * and `at_least (n)`, a lower bound that reads no events. The counts are exact unless:
+ * - too many stored events are not rolled up yet;
+ * - the query needs types or sources, and an hour in the range has untracked ones;
+ * - a partly covered hour has too many events; or
+ * - no worker has ever run on this database.
  */
 export function matchedRollups(
   { filter: conditions, kind, by, isByDay = false, now }: RollupQuery,
@@ -103,7 +107,7 @@ export function matchedRollups(
         ],
   );
   const matches = rest === undefined ? "true" : compileFilter(rest, { now, parameters });
-  // By which the index finds them.
+  // Lets the index find the rows.
   const value = requiredValue(rest, kind);
   const within = value === undefined ? "" : ` and ${kind} in (${parameters.bind(value, "text")}, '')`;
   const parts = Object.entries(by);
@@ -111,7 +115,7 @@ export function matchedRollups(
 edge (hour, value, severity) as materialized (${edges.length === 0 ? `select ${columns} from events.event where false` : edges.join(" union all ")}),
 summed as materialized (
   select ${parts.map(([name, part]) => `${part} as ${name}, `).join("")}sum(n) filter (where ${matches}) as n,
-    bool_or(${kind === "all" ? "false" : `${kind} = ''`}) as hidden
+    bool_or(${kind === "all" ? "false" : `${kind} = ''`}) as has_untracked
   from (select hour, value, severity, n from counted union all select hour, value, severity, 1 from edge) as one (hour, ${column}, severity, n)
   where ${kind === "all" ? matches : `(${matches} or ${kind} = '')${within}`}
   group by ${parts.length === 0 ? "()" : parts.map((_, index) => index + 1).join(", ")}
@@ -119,13 +123,13 @@ summed as materialized (
   select * from summed where n > 0
 ), at_least as (
   select sum(n) as n from (${rollups}) as one (kind, hour, ${column}, severity, n) where ${matches}${kind === "all" ? "" : ` and ${kind} <> ''${within}`}
-), told as (
-  select offsets <= ${MAX_TAIL} and exists (select from events.rollup_era) and not exists (select from summed where hidden)
+), accuracy as (
+  select offsets <= ${MAX_TAIL} and exists (select from events.rollup_era) and not exists (select from summed where has_untracked)
     and not exists (select from edge offset ${MAX_PARTIAL_HOUR_EVENTS}) as is_exact from lag
 )`;
 }
 
-/** The whole hours of a stretch of time; the first begins after its end where it has none. */
+/** The whole hours in a range. If there are none, `firstHour` is not before `endHour`. */
 export function wholeHours({ from, before }: TimeBounds): {
   readonly firstHour: bigint | undefined;
   readonly endHour: bigint | undefined;
@@ -133,7 +137,7 @@ export function wholeHours({ from, before }: TimeBounds): {
   return { firstHour: from && ceil(from, HOUR), endHour: before && floorMicros(before, HOUR) };
 }
 
-/** The same of days; undefined where there is none. */
+/** The whole days in a range; undefined if there are none. */
 function wholeDays({
   from,
   before,
@@ -143,12 +147,12 @@ function wholeDays({
   return isNone ? undefined : { firstDay, endDay };
 }
 
-/** The end of the hours that events are of, as far as their times are right: ingest takes none that lies further ahead. */
+/** An upper bound on the hours that have events. Ingest rejects times further in the future. */
 export function newestHour(now: number): bigint {
   return floorMicros(BigInt(now) * 1_000n, HOUR) + DAY;
 }
 
-/** How many hours lie between two; negative where the second is earlier. */
+/** The number of hours between two times; negative if the second is earlier. */
 export function hoursBetween(firstHour: bigint, endHour: bigint): number {
   return Number((endHour - firstHour) / HOUR);
 }

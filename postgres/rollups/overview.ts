@@ -5,32 +5,35 @@ import { read } from "../db/read.ts";
 import { countedRows, KINDS, MAX_TAIL, dailyRollups, hourlyRollups } from "./counts.ts";
 import { type Bucket, type Histogram } from "../search/summaries.ts";
 
-/** What {@link readOverview} is asked for. */
+/** The input of {@link readOverview}. */
 export interface OverviewQuery {
-  /** The first hour and the end of the last, in whole hours since 1970. */
+  /** The start of the first hour and the end of the last, in hours since 1970. */
   readonly firstHour: number;
   readonly endHour: number;
-  /** The length of an interval, in hours; intervals start at whole multiples since 1970. */
+  /** The interval length in hours. Intervals start at multiples of it since 1970. */
   readonly intervalHours: number;
-  /** Values at most of a type, and of a source. */
+  /** The maximum number of types, and of sources, to return. */
   readonly values: number;
 }
 
-/** The values that came most often. */
+/** The most frequent values. */
 export interface TopValues {
   /** Most frequent first. */
   readonly values: readonly { readonly value: string; readonly count: number }[];
-  /** Events in none of the counts, also not of values that are not here: their hour had too many to keep them apart. */
+  /** Events counted under no value, listed or not, because their hour had too many distinct values. */
   readonly untracked: number;
 }
 
-/** The sums of a range. */
+/** The event counts of a range. */
 export interface Overview {
-  /** Of all the range. The first and the last interval may reach beyond it. */
+  /** Covers the whole range. The first and last buckets may extend beyond it. */
   readonly histogram: Histogram;
   readonly types: TopValues;
   readonly sources: TopValues;
-  /** In milliseconds: what was stored earlier is counted. 0: everything is. undefined: not everything was ever. */
+  /**
+   * Events stored more than this many milliseconds ago are counted. 0 means all are; undefined means the rollups never
+   * caught up.
+   */
   readonly stalenessMs: number | undefined;
 }
 
@@ -39,25 +42,25 @@ const RANGE = {
   firstHour: "$1::timestamptz",
   endHour: "$2::timestamptz",
 } as const;
-/** Types and sources are not told apart by time. */
+/** Types and sources are not broken down by time, so they can use daily rollups. */
 const DAILY_ROLLUPS = `${hourlyRollups({ ...RANGE, kinds: ["all"] })} union all
 ${dailyRollups({ ...RANGE, kinds: ["type", "source"] }, { first: "$5::timestamptz", end: "$6::timestamptz" })}`;
 
-// What has no value of its own is a line beside the most frequent.
+// Untracked values get one row in addition to the most frequent values.
 const compileOverview = (rollups?: string): string => `${countedRows(RANGE, rollups)},
 line as (
   select kind, value, sum(n) as n,
     case kind when ${KINDS.all} then floor(extract(epoch from hour)::int8 / 3600 / $3::float8)::int8 end as bucket,
     case kind when ${KINDS.all} then ${SEVERITY_RANGE} end as severity
   from counted group by 1, 2, 4, 5
-), placed as (
-  select *, row_number() over (partition by kind, value = '' order by n desc, value) as place from line
+), ranked as (
+  select *, row_number() over (partition by kind, value = '' order by n desc, value) as rank from line
 )
 select kind, bucket::float8, severity, value, n::float8, case when offsets > ${MAX_TAIL} then staleness::float8 else 0 end as staleness
-from lag left join placed on kind = ${KINDS.all} or place <= $4 order by kind, n desc, value`;
+from lag left join ranked on kind = ${KINDS.all} or rank <= $4 order by kind, n desc, value`;
 
 interface Row {
-  /** Null where nothing is in the range. */
+  /** Null if the range is empty. */
   readonly kind: number | null;
   readonly bucket: number | null;
   readonly severity: number | null;
@@ -67,10 +70,10 @@ interface Row {
 }
 
 /**
- * The sums of whole hours, by time and severity, and the types and sources that came most often. What is stored is counted at
- * once, but behind a backlog, which `stalenessMs` tells.
+ * Returns the counts of whole hours by time and severity, and the most frequent types and sources. Stored events are
+ * included immediately unless there is a backlog, which `stalenessMs` reports.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function readOverview(
   db: Database,

@@ -5,8 +5,8 @@ import { selectSome } from "./sql.ts";
 import { type StoreStatistics } from "./planner/statistics.ts";
 
 /**
- * A query for how many events match, counted up to `limit`: one row, one column. The events are counted only where the sums by hour
- * cannot tell.
+ * SQL: the number of matches up to `limit`, as one row and column. Events are counted only if the rollups cannot give
+ * the result.
  */
 export function compileCount(
   { filter, now, limit }: SearchQuery & { readonly limit: number },
@@ -18,11 +18,12 @@ export function compileCount(
   const limitParameter = parameters.bind(limit, "int8");
   const rollup = rollupFilterIfFaster({ filter, now }, statistics);
   if (rollup === undefined) return `select least(${counted}, ${limitParameter})`;
-  // Of all events there are at least as many as the sums know of, behind a backlog too. Types that are not kept apart may be others.
+  // For all events, the rollups are a lower bound even with a backlog. For a type or source they may not be, as
+  // untracked values may differ.
   const suffices = rollup.kind === "all" ? `is_exact or n >= ${limitParameter}` : "is_exact";
-  // The sums alone come first: under load that spares the thousands of events that are in no sum yet.
+  // Try the rollups alone first. Under load, that avoids reading thousands of events that are not rolled up yet.
   return `${matchedRollups({ filter: rollup, kind: rollup.kind, by: {}, isByDay: true, now }, parameters)}
 select case when (select n from at_least) >= ${limitParameter} then ${limitParameter} else (
-  select case when ${suffices} then least(coalesce(n, 0), ${limitParameter}) else ${counted} end from told left join matched on true
+  select case when ${suffices} then least(coalesce(n, 0), ${limitParameter}) else ${counted} end from accuracy left join matched on true
 ) end`;
 }

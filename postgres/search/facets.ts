@@ -12,35 +12,35 @@ import { estimateEvents, type SearchQuery } from "./planner/plan.ts";
 import { selectAll, selectNewest } from "./sql.ts";
 import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
 
-/** A field that can have a facet, by its name in a filter. */
+/** A field that can have a facet, named as in a filter. */
 export type FacetField = "type" | "source" | "subject" | "severity" | "tags" | `ext.${string}`;
 
-/** What {@link facetEvents} is asked for. */
+/** The input of {@link facetEvents}. */
 export interface FacetQuery extends SearchQuery {
   readonly fields: readonly FacetField[];
-  /** Up to how many events all are counted. */
+  /** Up to this many matches are all counted. */
   readonly candidates: number;
-  /** How many are counted where there are more: the newest. At most `candidates`. */
+  /** With more matches, only this many of the newest are counted. At most `candidates`. */
   readonly sample: number;
-  /** How many values of each field are given. */
+  /** The maximum number of values per field. */
   readonly values: number;
 }
 
-/** The values that events have most often. */
+/** A field's most frequent values. */
 export interface Facet {
   readonly field: FacetField;
-  /** Most frequent first, equally frequent ones by value; of severity the OpenTelemetry number that its range begins with. */
+  /** Most frequent first, with ties ordered by value. A severity is the first OpenTelemetry number of its range. */
   readonly values: readonly { readonly value: string; readonly count: number }[];
-  /** Whether only the newest of the events were counted, as there are too many. */
+  /** Whether only the newest matches were counted because there are too many. */
   readonly capped: boolean;
 }
 
 /**
- * The values that the events have most often, for each field: of the events that match, whatever the filter says of that field
- * by itself (`withoutField`). One statement, and another where it was wrongly expected that all events are counted, or that they are too
- * many. Where the sums by hour can tell, all events count, however many there are.
+ * Returns each field's most frequent values among the matches, ignoring the filter's conditions on that field alone
+ * (`withoutField`). Row groups and rollups count every match, however many. Counting in SQL takes one statement, or two
+ * if the estimate was on the wrong side of `candidates`.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function facetEvents(
   db: Database,
@@ -52,7 +52,7 @@ export async function facetEvents(
   return inGroups ?? countBySql(db, sets, query, signal);
 }
 
-/** By the row groups: of all events, however many there are; undefined where these cannot tell. */
+/** Counts every match; undefined if the row groups cannot serve the query. */
 async function countInGroups(
   db: Database,
   sets: readonly FieldSet[],
@@ -73,7 +73,7 @@ async function countInGroups(
   });
 }
 
-/** What the values of a column say of those of its facet. */
+/** Converts counts of column values to counts of facet values. */
 const TO_FACET_VALUES: Readonly<Record<string, (counts: Counts) => Counts>> = {
   tags: (counts) => sumBy(counts, (tags) => new Set(tags.split(","))),
   severity: (counts) =>
@@ -126,19 +126,19 @@ async function countBySql(
 
 interface FacetRow {
   readonly field: FacetField;
-  /** Null where `count` is how many events there are, as far as that was counted; where sums tell, there is no such row. */
+  /** Null if `count` is the number of events counted. Facets from rollups have no such row. */
   readonly value: string | null;
   readonly count: string;
 }
 
-/** Fields that the filter says nothing of by itself, so that they are of the same events. */
+/** Fields that are counted over the same events, because `withoutField` leaves the same filter for each. */
 interface FieldSet {
   readonly filter: SearchQuery["filter"];
   readonly fields: FacetField[];
 }
 
 interface SizedSet extends FieldSet {
-  /** Whether there are more events than are all counted, as far as is known. */
+  /** Whether the set is believed to have more than `candidates` events. */
   readonly areMany: boolean;
 }
 
@@ -153,7 +153,7 @@ function setsOf({ filter, fields }: FacetQuery): readonly FieldSet[] {
   return sets;
 }
 
-/** The events of a set, and what each of its fields makes of them; where sums tell, the events are not looked for. */
+/** SQL for a set's events and each field's counts. The events are not read if the rollups suffice. */
 function compileSet(
   { filter, fields, areMany }: SizedSet,
   index: number,
@@ -165,7 +165,7 @@ function compileSet(
   const limit = bind(values, "int8");
   const [size, found] = [`size${index}`, `found${index}`];
   const rollups = fields.map((field) => rollupQueryOf(field, { filter, now }, statistics));
-  // Where few events are looked at for one of the fields, they tell of the others sooner than sums do.
+  // If a few events must be read for one field anyway, they give the other fields faster than rollups would.
   const useRollups = areMany || rollups.every((each) => each !== undefined);
   const [ctes, parts, columns]: [string[], string[], string[]] = [[], [], []];
   for (const [at, field] of fields.entries()) {
@@ -175,7 +175,7 @@ function compileSet(
     let needsEvents = "true";
     if (rollup === undefined) columns.push(`${column} as v${at}`);
     else {
-      const fromRollups = `told${index}_${at}`;
+      const fromRollups = `rollup${index}_${at}`;
       ctes.push(
         `${fromRollups} (v, n, is_exact) as materialized (${compileRollupFacet(rollup, limit, parameters)})`,
       );
@@ -210,18 +210,18 @@ function compileSet(
   return { ctes, parts };
 }
 
-/** A query for how often each value of each column v0, v1, … is there: in one go over the rows. `g` is the {@link maskOf} its column. */
+/** SQL: counts the values of columns v0, v1, … in one pass. `g` is the {@link maskOf} the counted column. */
 function countValues(found: string, columns: number): string {
   const names = Array.from({ length: columns }, (_, at) => `v${at}`);
   return `select grouping(${names.join(", ")}) as g, ${names.join(", ")}, count(*) as n from (${found}) as found group by grouping sets (${names.map((name) => `(${name})`).join(", ")})`;
 }
 
-/** What GROUPING says of the groups of one of some columns: a bit for each other one, of the last one the lowest. */
+/** The GROUPING value for one column's groups: a bit is set for every other column, with the last column lowest. */
 function maskOf(at: number, columns: number): number {
   return 2 ** columns - 1 - 2 ** (columns - 1 - at);
 }
 
-/** What to ask the sums for a field; undefined where they need not be asked. */
+/** The rollup query for a field; undefined if rollups cannot serve it or would not be faster. */
 function rollupQueryOf(
   field: FacetField,
   query: SearchQuery,
@@ -240,10 +240,10 @@ function rollupQueryOf(
   };
 }
 
-/** The most frequent values by the sums, and whether these can tell. */
+/** SQL: the most frequent values according to the rollups, and whether the counts are exact. */
 function compileRollupFacet(rollups: RollupQuery, limit: string, parameters: Parameters): string {
   return `${matchedRollups(rollups, parameters)}
-select v, n, is_exact from told left join (select v, n from matched where v is not null order by n desc, v limit ${limit}) as top on true
+select v, n, is_exact from accuracy left join (select v, n from matched where v is not null order by n desc, v limit ${limit}) as top on true
 order by n desc, v`;
 }
 

@@ -27,28 +27,27 @@ export {
   type PageQuery as Selection,
 } from "./planner/plan.ts";
 
-/** What {@link getEvent} is asked for. */
+/** The input of {@link getEvent}. */
 export interface EventKey {
   readonly source: string;
   readonly id: string;
-  /** Microseconds since 1970; tells events of one name apart. */
+  /** Microseconds since 1970. Distinguishes events with the same source and id. */
   readonly time?: bigint | undefined;
 }
 
-/** What {@link getEvent} finds. */
+/** The result of {@link getEvent}. */
 export interface FoundEvent {
   readonly event: StoredEvent;
-  /** Bytes of the payload; 0 for an empty one and for none. */
+  /** The payload size in bytes; 0 if it is empty or absent. */
   readonly dataSize: number;
-  /** The times of the other events of the same name, in microseconds since 1970, oldest first, at most 100. */
+  /** The times of up to 100 other events with the same source and id, in microseconds since 1970, oldest first. */
   readonly otherTimes: readonly bigint[];
 }
 
 /**
- * The `settings` of a database that is searched (`createDatabase`). How events are looked for is chosen here, so what is left to
- * PostgreSQL is to follow: it takes the index, and its order where it has the one that is asked for; it plans a statement once, whatever its
- * values; it spends neither time on compiling nor other processors on one search, and keeps the events of a facet in memory. For a locked
- * table it waits a moment, and then looks whether the read can do without (`read`).
+ * The `settings` to pass to `createDatabase` for searching. Weir's planner chooses the scans, and these make PostgreSQL
+ * follow: use indexes and their order, plan each statement once, use no JIT or parallel workers, and keep a facet's
+ * rows in memory. After a short wait for a locked table, `read` checks whether the query can run without it.
  */
 export const SEARCH_SETTINGS: Readonly<Record<string, string>> = {
   enable_seqscan: "off",
@@ -61,11 +60,11 @@ export const SEARCH_SETTINGS: Readonly<Record<string, string>> = {
 };
 
 /**
- * One page of the stored events that match, without their payloads, in the order asked for: one statement. A page costs the same
- * however far it is from the first: it is read from the cursor on.
+ * Returns one page of matching events without payloads, in one statement. Reading starts at the cursor, so later pages
+ * cost no more than the first.
  *
- * @param signal raised when nobody waits for the page any more: PostgreSQL is told to stop.
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @param signal Cancels the statement in PostgreSQL when aborted.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function searchEvents(
   db: Database,
@@ -77,16 +76,16 @@ export async function searchEvents(
   return rows.map(toSummary);
 }
 
-/** Events of an export at most that are in memory at once, and about how many bytes of payload. */
+/** The limits of one export batch: events, and approximate payload bytes. */
 const EXPORT_ROWS = 256;
 const EXPORT_BYTES = 4 * 1024 * 1024;
 
 /**
- * All stored events that match, in the order asked for, with their payloads, some at a time: each time one statement, when the
- * ones before were taken. However many there are, memory is bounded.
+ * Yields all matching events in order, with payloads, in batches of limited size. Each batch is one statement, run
+ * after the previous batch has been consumed.
  *
- * @param signal ends it, by its reason.
- * @throws QueryTimeoutError as {@link searchEvents}.
+ * @param signal Ends the export by throwing the abort reason.
+ * @throws QueryTimeoutError as {@link searchEvents} does.
  */
 export async function* exportEvents(
   db: Database,
@@ -114,14 +113,14 @@ export async function* exportEvents(
 }
 
 const BY_KEY = `from events.event where source = $1 and id = $2 and occurred_at = $3::timestamptz`;
-// The term leads to the rows with the id, but to those that have not all of their terms.
+// The id's term finds its rows, except those with incomplete terms.
 const BY_NAME = `from events.event where source = $1 and id = $2 and (terms @> $3::int4[] or ${INCOMPLETE})`;
 
 /**
- * One event with its payload: where several events share the name, the one with the time asked for, else the one that was
- * accepted first (by accept time, then by position). undefined where there is none.
+ * Returns one event with its payload, or undefined if there is none. If several events share the source and id, returns
+ * the one with the given time, or without a time the first accepted (by accept time, then position).
  *
- * @throws QueryTimeoutError as {@link searchEvents}.
+ * @throws QueryTimeoutError as {@link searchEvents} does.
  */
 export async function getEvent(
   db: Database,

@@ -36,19 +36,19 @@ const ORDERS: Readonly<Record<EventOrder, { readonly compare: "<" | ">"; readonl
 };
 
 /**
- * Up to so many events of a walk are checked where they are read, in half the time. But then each month looks for its first match before any is
- * given, and may have none.
+ * An ordered scan of up to this many rows applies the filter in the scan itself, which is twice as fast. The drawback
+ * is that every month must look for its first match, which may not exist, before any row is returned.
  */
 const SHORT_SCAN_ROWS = 40_000;
 
-/** The order as SQL. */
+/** SQL: the ORDER BY list for an order. */
 export function orderBy(order: EventOrder): string {
   return ORDERS[order].by;
 }
 
 /**
- * A query for the columns of the selected events, in order, whose parameters are among those given. The events of each window come after those of
- * the one before; PostgreSQL begins with one where those before it had too few.
+ * SQL: selects the columns of a page's events, in order, binding values to `parameters`. The windows are concatenated,
+ * and PostgreSQL starts a window only if the earlier ones did not fill the page.
  */
 export function selectEvents(
   columns: string,
@@ -64,7 +64,7 @@ export function selectEvents(
   const afterCursor =
     after &&
     `(occurred_at, partition, "offset") ${compare} (${bind(encodeTimestamptz(after.occurredAt), "timestamptz")}, ${bind(after.partition, "int4")}, ${bind(after.offset, "int8")})`;
-  // The condition on a text is so long that to plan it for each part took 30 ms: the parts give whole rows to one that they share.
+  // A payload condition is expensive to plan, so it appears once, in an outer query over whole rows from all parts.
   const innerColumns = needsPayload(filter) ? "*" : columns;
   const sorted = (candidates: string, mayBeMany = false): string => {
     const select = `select ${innerColumns} from ${candidates}`;
@@ -73,8 +73,8 @@ export function selectEvents(
     if (!mayBeMany) return `${select}${where(afterCursor)} order by ${by} offset 0`;
     return `${select}${where(afterCursor, `(not are_many or ${matches})`)} order by ${by} limit case when are_many then ${limitParameter} end`;
   };
-  const each = (run: Run, own: string): string =>
-    forEachWindow(run, { scan: own, fromCandidates: sorted }, prefilters, parameters);
+  const each = (run: Run, scan: string): string =>
+    forEachWindow(run, { scan, fromCandidates: sorted }, prefilters, parameters);
   const bitmapScan = (run: Run): string => {
     const mayBeMany = run.some(({ candidates }) => candidates > MAX_SORTED);
     return each(run, sorted(candidatesOf(run, lookup!, parameters), mayBeMany));
@@ -87,7 +87,7 @@ export function selectEvents(
         : [PAGE_INDEX_PREDICATE, compilePageIndexConditions(filter, parameters)];
     const indexed = [index, ...indexConditions, compileRunRange(run, parameters), afterCursor];
     const isShort = run.reduce((sum, { candidates }) => sum + candidates, 0) <= SHORT_SCAN_ROWS;
-    // What the index checks cannot be put off, so the windows are begun one by one.
+    // Index conditions cannot move to an outer query, so the windows are started one at a time.
     if (isPrefiltered(run) || (!isShort && indexConditions.length > 0))
       return each(
         run,
@@ -97,7 +97,9 @@ export function selectEvents(
     return `select ${innerColumns} from (${ordered}) as event${where(!isShort && check)}`;
   };
   const all = runsOf(windows)
-    .map((run) => (run[0].scan === "walk" || run[0].scan === "skewed" ? orderedScan(run) : bitmapScan(run)))
+    .map((run) =>
+      run[0].scan === "ordered" || run[0].scan === "skewed" ? orderedScan(run) : bitmapScan(run),
+    )
     .join(" union all ");
   const found = needsPayload(filter)
     ? `select ${columns} from (${all} offset 0) as event${where(matches)}`
@@ -105,17 +107,17 @@ export function selectEvents(
   return withPrefilters(`${found} limit ${limitParameter}`, plan, parameters);
 }
 
-/** The bounds of receive_time, as a condition that event_skewed_idx checks by itself. */
+/** The receive_time bounds, as a condition that event_skewed_idx checks without fetching the row. */
 function compileReceived({ filter, now }: SearchQuery, parameters: Parameters): string {
   return isWithin("receive_time", bindRange(timeRangeOf(filter, now, "receive_time"), parameters));
 }
 
-/** The time of some windows as a condition that event_page_idx serves. */
+/** A run's time range, as a condition that event_page_idx serves. */
 function compileRunRange(run: Run, parameters: Parameters): string {
   return isWithin("occurred_at", bindRange(spanOf(run), parameters));
 }
 
-/** A query for the columns of some of the newest events that match, in their order. */
+/** SQL: selects the columns of the newest `limit` matches, in order. */
 export function selectNewest(
   columns: string,
   { filter, now, limit }: SearchQuery & { readonly limit: number },
@@ -126,7 +128,7 @@ export function selectNewest(
   return selectEvents(columns, pageQuery, planSearch(pageQuery, statistics), parameters);
 }
 
-/** A query for the columns of all events that match, in no order. */
+/** SQL: selects the columns of all matches, unordered. */
 export function selectAll(
   columns: string,
   { filter, now }: SearchQuery,
@@ -136,22 +138,22 @@ export function selectAll(
   const all: PageQuery = { filter, now, order: "time desc", after: undefined, limit: Infinity };
   const plan = planSearch(all, statistics);
   const matches = filter && `(${compileFilter(filter, { parameters, now })}) is true`;
-  const select = (...own: readonly string[]): string =>
-    `select ${columns} from events.event${where(...own, matches)}`;
+  const select = (...conditions: readonly string[]): string =>
+    `select ${columns} from events.event${where(...conditions, matches)}`;
   const among = (candidates: string): string => `select ${columns} from ${candidates}${where(matches)}`;
-  const each = (run: Run, own: string): string =>
-    forEachWindow(run, { scan: own, fromCandidates: among }, plan.prefilters, parameters);
+  const each = (run: Run, scan: string): string =>
+    forEachWindow(run, { scan, fromCandidates: among }, plan.prefilters, parameters);
   const parts = runsOf(plan.windows).map((run) => {
     if (run[0].scan === "skewed")
       return select(compileRunRange(run, parameters), IS_SKEWED, compileReceived(all, parameters));
-    if (run[0].scan !== "walk") return each(run, among(candidatesOf(run, plan.lookup!, parameters)));
+    if (run[0].scan !== "ordered") return each(run, among(candidatesOf(run, plan.lookup!, parameters)));
     const indexed = [PAGE_INDEX_PREDICATE, compileRunRange(run, parameters)];
     return isPrefiltered(run) ? each(run, select(IN_WINDOW, ...indexed)) : select(...indexed);
   });
   return withPrefilters(parts.join(" union all "), plan, parameters);
 }
 
-/** The event's terms, where it is worth while to look at them before the filter is asked; in a form that no index serves. */
+/** A cheap check of the event's terms to run before the filter, if worthwhile. No index serves this form. */
 function compileTermPrecheck(filter: Filter, parameters: Parameters): string | undefined {
   const lookup = requiredTerms(filter);
   const check = lookup && compileCheck(lookup, parameters);
@@ -159,8 +161,7 @@ function compileTermPrecheck(filter: Filter, parameters: Parameters): string | u
 }
 
 /**
- * A query for the columns of some of the events that match, in no order: of all where there are fewer than `limit`. Where there are many
- * times as many, the newest are looked for, one after another.
+ * SQL: selects the columns of up to `limit` matches, unordered. If far more are expected, it scans for the newest ones.
  */
 export function selectSome(
   columns: string,
@@ -173,7 +174,7 @@ export function selectSome(
     : `${selectAll(columns, query, statistics, parameters)} limit ${parameters.bind(limit, "int8")}`;
 }
 
-/** To list an event by the index takes a quarter of the time that it takes to read it. */
+/** Listing an event from the index takes a quarter of the time of fetching it. */
 const ORDERED_SCAN_RATIO = 4;
 
 /** {@link selectEvents} as a statement. */

@@ -11,9 +11,9 @@ import { selectAll } from "./sql.ts";
 import { storeStatistics } from "./planner/statistics.ts";
 
 /**
- * How many events match, counted up to `limit`: one statement. Where the sums by hour can tell, it is by these.
+ * Counts the matches up to `limit`, using rollups or row groups if possible.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout; so do the others here.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded, like every function in this file.
  */
 export async function countEvents(
   db: Database,
@@ -35,27 +35,27 @@ export async function countEvents(
   return row!.count;
 }
 
-/** How many events there are over time. */
+/** Event counts over time. */
 export interface Histogram {
   /** The length of an interval in seconds. */
   readonly interval: number;
-  /** Without holes, oldest first, {@link MAX_BUCKETS} at most. */
+  /** Contiguous and oldest first; at most {@link MAX_BUCKETS}. */
   readonly buckets: readonly Bucket[];
 }
 
 /** One interval of a histogram. */
 export interface Bucket {
-  /** Microseconds since 1970; a whole multiple of the interval. */
+  /** Microseconds since 1970; a multiple of the interval. */
   readonly start: bigint;
   readonly count: number;
-  /** By the OpenTelemetry severity number that the range begins with; undefined: of events without severity. */
+  /** Keyed by the first OpenTelemetry severity number of each range; undefined for events without a severity. */
   readonly bySeverity: ReadonlyMap<number | undefined, number>;
 }
 
-/** The most intervals of a histogram. */
+/** The maximum number of buckets in a histogram. */
 export const MAX_BUCKETS = 120;
 const DAY = 86_400;
-/** The lengths of an interval, in seconds; beyond the last, twice as much and so on. */
+/** The interval lengths in seconds. After 30 days they double. */
 const INTERVALS: readonly number[] = [
   1,
   5,
@@ -88,9 +88,8 @@ from width, lateral (
 ) as line order by start`;
 
 /**
- * All events that match, counted by intervals of the shortest length that makes few enough; undefined where none matches. Of a
- * wide range the sums by hour are asked first (`histogramFromRollups`); else, and where these cannot tell, one statement counts
- * the events.
+ * Counts all matches by the shortest interval that needs at most {@link MAX_BUCKETS} buckets; undefined if nothing
+ * matches. Tries rollups first, then row groups, then the events themselves.
  */
 export async function histogramEvents(
   db: Database,
@@ -119,7 +118,7 @@ export async function histogramEvents(
   };
 }
 
-/** By the row groups; undefined where these cannot tell. */
+/** Returns undefined if the row groups cannot serve the query. */
 async function countInGroups(
   db: Database,
   { filter, now }: SearchQuery,
@@ -128,7 +127,7 @@ async function countInGroups(
   const query = { sets: [{ filter, fields: ["severity"] }], isTimed: true, now } as const;
   const [found] = (await findInGroupsIfFaster(db, query, signal)) ?? [];
   if (found === undefined) return undefined;
-  // In loops, as this goes through all events of a day.
+  // Plain loops, because this visits every event of a day.
   let first = Infinity;
   let last = -Infinity;
   for (const { group, rows } of found) {
@@ -142,7 +141,7 @@ async function countInGroups(
   const interval = INTERVALS.find((each) => Math.floor(last / each) - Math.floor(first / each) < MAX_BUCKETS);
   if (first > last || interval === undefined) return first > last ? [] : undefined;
   const start = Math.floor(first / interval);
-  // Of each bucket events without severity, and of each of the six ranges.
+  // Seven counters per bucket: no severity, and the six severity ranges.
   const counts = new Uint32Array(MAX_BUCKETS * 7);
   for (const { group, rows } of found) {
     const day = Number(group.day / 1_000_000n);

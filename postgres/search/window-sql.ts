@@ -12,10 +12,10 @@ import { bindBounds, bindRange, isWithin, occursWithin, spanOf } from "./planner
 import { compileTermLookup } from "./planner/required-terms.ts";
 import { bindBlocks, IN_BLOCKS, JOIN_KEYS, withoutShardTerm, wholeDays } from "./planner/time-blocks.ts";
 
-/** Windows that follow each other and are gone through in the same way. */
+/** Consecutive windows that use the same scan. */
 export type Run = [Window, ...Window[]];
 
-/** The runs of some windows, in their order. */
+/** Groups windows into runs, keeping their order. */
 export function runsOf(windows: readonly Window[]): readonly Run[] {
   const runs: Run[] = [];
   for (const window of windows) {
@@ -26,39 +26,42 @@ export function runsOf(windows: readonly Window[]): readonly Run[] {
   return runs;
 }
 
-/** Whether the windows of a run may be gone through by a sieve. */
-export function isPrefiltered([{ prefilterLimit: sifted }]: Run): boolean {
-  return sifted !== undefined;
+/** Whether a run's windows may use a prefilter. */
+export function isPrefiltered([{ prefilterLimit }]: Run): boolean {
+  return prefilterLimit !== undefined;
 }
 
-/** A query with the sieves before it that its windows need. */
+/** Prepends the prefilter CTEs that the plan's windows need. */
 export function withPrefilters(
   query: string,
   { windows, prefilters }: SearchPlan,
   parameters: Parameters,
 ): string {
-  const sifted = windows.filter((window) => isPrefiltered([window]));
-  if (sifted.length === 0) return query;
-  return `with ${prefilters.map((prefilter) => compilePrefilter(prefilter, spanOf(sifted), parameters)).join(", ")} ${query}`;
+  const prefiltered = windows.filter((window) => isPrefiltered([window]));
+  if (prefiltered.length === 0) return query;
+  return `with ${prefilters.map((prefilter) => compilePrefilter(prefilter, spanOf(prefiltered), parameters)).join(", ")} ${query}`;
 }
 
 const WINDOW = ["first_time", "end_time"] as const;
 const DAYS = ["first_day", "end_day"] as const;
 
-/** SQL for a query of {@link forEachWindow}: whether an event is of the window, as a condition that event_page_idx serves. */
+/**
+ * SQL for use in {@link forEachWindow}: whether an event is in the current window, in a form that event_page_idx
+ * serves.
+ */
 export const IN_WINDOW: string = isWithin("occurred_at", WINDOW);
 
-/** The queries for what is found in one window. */
+/** The queries that find one window's matches. */
 export interface WindowQueries {
-  /** By its own way. It may say {@link IN_WINDOW}, and `are_many`: whether the window has more candidates than are sorted. */
+  /** The window's own scan. It may use {@link IN_WINDOW} and `are_many`, which is true above MAX_SORTED candidates. */
   readonly scan: string;
-  /** Among the few events that a sieve has let through, which are given as an item of FROM. */
+  /** Selects from the few events that passed a prefilter, given as a FROM item. */
   readonly fromCandidates: (candidates: string) => string;
 }
 
 /**
- * A query for what is found in each of some windows, one after another. They are values, so that one plan serves any number of them, and those that it
- * never comes to cost nothing.
+ * SQL: the matches of each window of a run, in turn. The windows are array parameters, so one plan serves any number of
+ * them, and windows that are never reached cost nothing.
  */
 export function forEachWindow(
   run: Run,
@@ -79,8 +82,8 @@ export function forEachWindow(
     ...(isPrefiltered(run) && {
       first_day: bindBounds(run.map(wholeDays), "from", parameters),
       end_day: bindBounds(run.map(wholeDays), "before", parameters),
-      most_sifted: bind(
-        run.map(({ prefilterLimit: sifted }) => sifted),
+      prefilter_limit: bind(
+        run.map(({ prefilterLimit }) => prefilterLimit),
         "int8[]",
       ),
     }),
@@ -88,39 +91,48 @@ export function forEachWindow(
   const each = `unnest(${Object.values(arrays).join(", ")}) as each (${Object.keys(arrays).join(", ")})`;
   const found = isPrefiltered(run)
     ? joinPrefiltered(run, queries, prefilters, parameters)
-    : `cross join lateral (select * from (${queries.scan}) as own offset 0) as found`;
+    : `cross join lateral (select * from (${queries.scan}) as scanned offset 0) as found`;
   return `select found.* from ${each}${inBlocks.length > 0 ? ` ${JOIN_KEYS}` : ""} ${found}`;
 }
 
-/** Joins what is found in a window: by the first sieve that lets few events of its days through, and where there is none by its own way. */
+/**
+ * Joins a window's matches, using the first prefilter that passes few enough events from its days, or else its own
+ * scan.
+ */
 function joinPrefiltered(
   run: Run,
   { scan, fromCandidates }: WindowQueries,
   prefilters: readonly Prefilter[],
   parameters: Parameters,
 ): string {
-  // Of the window, and of the run before it begins: the months that PostgreSQL is to leave out.
+  // The run's bounds prune table partitions at executor start; the window's bounds prune further.
   const inRun = occursWithin(bindRange(wholeDays(spanOf(run)), parameters));
   const [choices, branches] = [["else 0"], [scan]];
   for (const prefilter of prefilters) {
     const passes = `${inRun} and ${passesPrefilter(prefilter, DAYS)}`;
-    const isSelective = isPrefilterSelective(prefilter, `${occursWithin(DAYS)} and ${passes}`, "most_sifted");
+    const isSelective = isPrefilterSelective(
+      prefilter,
+      `${occursWithin(DAYS)} and ${passes}`,
+      "prefilter_limit",
+    );
     choices.splice(-1, 0, `when ${isSelective} then ${branches.length}`);
     branches.push(fromCandidates(eventsWhere(`${occursWithin(WINDOW)} and ${passes}`)));
   }
-  const chosen = branches.map((branch, index) => `select * from (${branch}) as way where choice = ${index}`);
-  // `offset 0` has the choice made once, and a way not begun that was not chosen.
+  const chosen = branches.map(
+    (branch, index) => `select * from (${branch}) as branch where choice = ${index}`,
+  );
+  // `offset 0` makes PostgreSQL choose once and skip the other branches.
   return `cross join lateral (select case ${choices.join(" ")} end as choice offset 0) as chosen cross join lateral (${chosen.join(" union all ")} offset 0) as found`;
 }
 
-/** An item of FROM for a query of {@link forEachWindow}: the events of the window that an index gives. */
+/** A FROM item for use in {@link forEachWindow}: the current window's candidates from an index. */
 export function candidatesOf(run: Run, lookup: IndexLookup, parameters: Parameters): string {
   const indexed = compileIndexed(run, lookup, parameters);
   const inRun = occursWithin(bindRange(spanOf(run), parameters));
   return eventsWhere(`${occursWithin(WINDOW)} and ${inRun} and ${indexed}`);
 }
 
-/** `offset 0` keeps the order and the filter from the planner, which might walk for them. */
+/** `offset 0` hides the outer order and filter from PostgreSQL, which might otherwise choose an ordered scan. */
 function eventsWhere(condition: string): string {
   return `(select * from events.event where ${condition} offset 0) as event`;
 }

@@ -1,13 +1,13 @@
 import { type Database } from "#postgres/db/pool.ts";
 import type pg from "pg";
 
-/** A step of a plan, as PostgreSQL tells it after it ran. */
+/** A node of an executed plan, as auto_explain reports it. */
 export interface PlanNode {
   readonly "Node Type": string;
   readonly "Relation Name"?: string;
   readonly "Index Name"?: string;
   readonly "Actual Loops": number;
-  /** On average of a loop. */
+  /** The average per loop. */
   readonly "Actual Rows": number;
   readonly "Rows Removed by Filter"?: number;
   readonly Plans?: readonly PlanNode[];
@@ -22,8 +22,8 @@ set auto_explain.log_format = json;
 set auto_explain.log_level = notice`;
 
 /**
- * Runs statements and answers the steps of the very plans by which they ran, which EXPLAIN would make anew for the values at hand. A part that had
- * nothing left to do is not among them.
+ * Runs statements and returns the executed nodes of the plans that they actually used. EXPLAIN would replan them for
+ * the given values.
  */
 export async function plansOf(
   db: Database,
@@ -48,7 +48,7 @@ export async function plansOf(
   return nodes;
 }
 
-/** How many events were read. */
+/** The number of event rows read. */
 export function rowsRead(nodes: readonly PlanNode[]): number {
   return nodes
     .filter((node) => node["Relation Name"]?.startsWith("event_"))

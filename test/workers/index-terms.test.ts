@@ -21,7 +21,7 @@ async function store(db: Database, count: number): Promise<void> {
   await transaction(db, (tx) => insertEvents(tx, events));
 }
 
-/** Keeps autovacuum away, which merges the pending list of a month that it analyzes. */
+/** Disables autovacuum, which merges the pending list of a table that it analyzes. */
 async function leavePending(db: Database): Promise<void> {
   await db.pool.query(`do $$
     declare month regclass;
@@ -40,7 +40,7 @@ async function countFound(db: Database): Promise<number> {
   return rows[0]!.count;
 }
 
-test("what inserts leave pending is merged, and found before and after", async () => {
+test("pending entries are merged, and are found both before and after", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   await leavePending(db);
@@ -59,16 +59,16 @@ test("what inserts leave pending is merged, and found before and after", async (
   expect(await mergeTerms(db)).toEqual({ bytes: 0 });
 });
 
-test("a writer never merges: its transactions leave all of it to the role", async () => {
+test("writers leave all merging to the index role", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   await leavePending(db);
-  // 4 MiB is where PostgreSQL's own default would have a writer merge.
+  // By default, PostgreSQL makes a writer merge at 4 MiB.
   for (let round = 0; round < 24; round += 1) await store(db, 2_000);
   expect((await mergeTerms(db))!.bytes).toBeGreaterThan(6 * 1024 * 1024);
 });
 
-test("one process merges at a time", async () => {
+test("only one process merges at a time", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   await leavePending(db);
@@ -80,7 +80,7 @@ test("one process merges at a time", async () => {
   expect(await mergeTerms(db)).toEqual({ bytes: 0 });
 });
 
-test("the role merges round after round, tells how much it found, and why it cannot", async () => {
+test("the role merges repeatedly, and reports the pending bytes and its errors", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   await leavePending(db);

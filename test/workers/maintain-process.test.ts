@@ -9,7 +9,7 @@ import { startWorkerProcess } from "./process.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
 
-test("a worker process keeps to WEIR_RETENTION, and gives the index back what it has lost", async () => {
+test("a worker process applies WEIR_RETENTION and restores missing rows of the dead-letter index", async () => {
   await using bench = await openBench();
   const { connection, log, telemetry } = bench.broker;
   const topics = [{ name: bench.deadLetters, maxMessageBytes: 1_048_576 }];

@@ -101,7 +101,7 @@ test("sums up what is stored, and tells how much is left and why it cannot", asy
   await db.pool.query("alter table events.rollup rename to other");
   const events = [sketchEvent({ offset: 0n }), sketchEvent({ offset: 1n })];
   await persistBatch(db, held, { events, deadLetters: [], skips: [], nextOffset: 2n });
-  await expect.poll(() => running.role.unhealthyReason, soon).toMatch(/summing up events: .*rollup/);
+  await expect.poll(() => running.role.unhealthyReason, soon).toMatch(/rolling up events: .*rollup/);
   expect(await running.metric("weir_store_rollups_lag")).toBeUndefined();
   await db.pool.query("alter table events.other rename to rollup");
   await expect.poll(() => running.metric("weir_store_rollups_lag"), soon).toBe(0);

@@ -140,7 +140,7 @@ export function createMaintain(options: MaintainOptions): Role {
     ready: Promise.resolve(),
     dependencies: reconcile === undefined ? ["postgresql"] : ["kafka", "postgresql"],
     get unhealthyReason() {
-      return [lastError, rollUp.fault].filter((each) => each !== undefined).join("; ") || undefined;
+      return [lastError, rollUp.unhealthyReason].filter((each) => each !== undefined).join("; ") || undefined;
     },
     // Every failure is retried.
     failed: false,

@@ -6,40 +6,46 @@ import { groupRows } from "#postgres/search/row-groups/build.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-/** What keeping the sums by hour, and the row groups, needs. */
+/** The options of {@link createRollUp}. */
 export interface RollUpOptions {
   readonly db: Database;
   readonly telemetry: Telemetry;
   readonly log: Logger;
-  /** The extension attributes that have a facet; default none. */
+  /** The extension attributes that have a facet. Default: none. */
   readonly facetExtensions?: readonly string[];
-  /** The pause after everything was summed up, in milliseconds. Default: 2,000, as searches count by themselves what came since. */
+  /**
+   * The time between rollup steps once caught up, in milliseconds. Default: 2,000. Searches count newer events
+   * directly.
+   */
   readonly intervalMs?: number | undefined;
 }
 
-/** Keeps the sums by hour, and the row groups, while it runs. */
+/** Keeps rollups and row groups up to date while it runs. */
 export interface RollUp {
-  /** Why it does not at the moment; undefined while it does. */
-  readonly fault: string | undefined;
-  /** Returns when the signal is raised and its step is done. */
+  /** Why it is currently failing; undefined while it is healthy. */
+  readonly unhealthyReason: string | undefined;
+  /** Resolves after the signal is aborted and the current step has finished. */
   run(signal: AbortSignal): Promise<void>;
 }
 
-/** The pause after a round that failed, as a multiple of the usual one. */
+/** The pause after a failed round, as a multiple of the interval. */
 const FAILED_PAUSE_FACTOR = 5;
-/** So many events are summed up before the pause is over: each summary of a search takes 10 ms to count them by itself. */
+/**
+ * This many new events trigger a rollup before the interval is over, because each search summary takes 10 ms to count
+ * them directly.
+ */
 const EARLY_ROLLUP_EVENTS = 4_000;
 
 /**
- * Sums up what was stored, step by step. Behind a backlog it works half of the time, so that readers and writers have the
- * other. Several processes may do it: whoever finds another at it has nothing to do in that round.
+ * Rolls up and groups stored events step by step. With a backlog it works half of the time, leaving the rest to readers
+ * and writers. Several processes may run it: one that finds the lock taken skips the round.
  */
 export function createRollUp(options: RollUpOptions): RollUp {
   const { db, telemetry, log, facetExtensions: extensions = [], intervalMs = 2_000 } = options;
-  const errors = new Map<string, string>([["summing up events", "nothing was summed up yet"]]);
+  const errors = new Map<string, string>([["rolling up events", "the first rollup has not finished yet"]]);
   let lag: number | undefined;
 
-  /** What a step came to; undefined where it failed, or another process is at it. */
+  /** Returns the step's result; undefined if it failed or another process holds the lock. */
   async function attempt<T>(what: string, step: () => Promise<T | undefined>): Promise<T | undefined> {
     try {
       const done = await step();
@@ -47,17 +53,17 @@ export function createRollUp(options: RollUpOptions): RollUp {
       return done;
     } catch (error) {
       errors.set(what, `${what}: ${error instanceof Error ? error.message : String(error)}`);
-      log.warn("Events could not be summed up; it is tried again", { what, error });
+      log.warn("Could not update the rollups or row groups; will retry", { what, error });
       return undefined;
     }
   }
 
   return {
-    get fault() {
+    get unhealthyReason() {
       return errors.size === 0 ? undefined : [...errors.values()].join("; ");
     },
     async run(signal) {
-      // What is not known is not shown.
+      // Report no value while the lag is unknown.
       using _lag = telemetry.observe("weir.store.rollups.lag", () => (lag === undefined ? [] : [[{}, lag]]));
       let rolledUpAt = -Infinity;
       let groupedAt = -Infinity;
@@ -69,7 +75,7 @@ export function createRollUp(options: RollUpOptions): RollUp {
           rowsSinceRollup >= EARLY_ROLLUP_EVENTS ||
           startedAt - rolledUpAt >= intervalMs
         ) {
-          lag = (await attempt("summing up events", () => rollUp(db)))?.lag;
+          lag = (await attempt("rolling up events", () => rollUp(db)))?.lag;
           rowsSinceRollup = 0;
           rolledUpAt = startedAt;
         }
@@ -79,7 +85,7 @@ export function createRollUp(options: RollUpOptions): RollUp {
           groupedAt = startedAt;
         }
         const tookMs = performance.now() - startedAt;
-        // Searches look at each event that is in no group, and under load thousands come in a second.
+        // Group often: searches read every ungrouped event, and under load thousands arrive per second.
         let pauseMs = intervalMs / (startedAt - groupedAt < intervalMs ? 32 : 4);
         if ((lag ?? 0) + (grouped?.lag ?? 0) > 0) pauseMs = Math.min(intervalMs, tookMs);
         if (errors.size > 0) pauseMs = intervalMs * FAILED_PAUSE_FACTOR;

@@ -3,12 +3,12 @@ import { type RequiredTerms } from "./required-terms.ts";
 import { type TimeRange } from "./time-range.ts";
 import { rowsIn } from "./timeline.ts";
 
-/** What it takes, in µs, to look at a candidate. */
+/** The cost of checking one candidate row, in µs. */
 const RECHECK_COST = 5;
-/** What it takes the index, in µs, to go past one event in the list of a term or a block. */
+/** The cost of reading one entry in the posting list of a term or block, in µs. */
 export const POSTING_COST = 0.011;
 
-/** About how many events a stretch of time has; with `needs`, how many of them have these. */
+/** Estimates the number of events in a time range, counting only those with the `required` terms if given. */
 export function estimateRows(
   range: TimeRange,
   { months }: StoreStatistics,
@@ -21,8 +21,7 @@ export function estimateRows(
 }
 
 /**
- * The needs without those that so many events have that to go through their lists takes longer than to look at the candidates: in a month with 2,900
- * events of a rare word, and 2,000,000 of another, 6 ms instead of 24.
+ * Drops the terms that are so frequent that reading their posting lists costs more than checking the extra candidates.
  */
 export function selectiveTerms(required: RequiredTerms, statistics: StoreStatistics): RequiredTerms {
   const [largest] = statistics.months.toSorted((a, b) => b.rows - a.rows);
@@ -55,7 +54,7 @@ function selectiveIn(required: RequiredTerms, month: MonthStatistics): RequiredT
   return of.length > 1 ? { kind: "and", of } : of[0]!;
 }
 
-/** How many events of a month have the terms, of 0 to 1. */
+/** The fraction of a month's events that have the terms. */
 export function frequencyOf(required: RequiredTerms, month: Pick<MonthStatistics, "frequencyOf">): number {
   switch (required.kind) {
     case "terms":
@@ -70,7 +69,7 @@ export function frequencyOf(required: RequiredTerms, month: Pick<MonthStatistics
   }
 }
 
-/** How many events of a month have the rarest of the terms that are needed together, of 0 to 1. */
+/** The fraction of a month's events that have the rarest of the terms that are required together. */
 export function rarestOf(required: RequiredTerms, month: Pick<MonthStatistics, "frequencyOf">): number {
   switch (required.kind) {
     case "terms":
@@ -85,14 +84,14 @@ export function rarestOf(required: RequiredTerms, month: Pick<MonthStatistics, "
   }
 }
 
-/** In how many of the lists of the needed terms an event of a month is, on average. */
+/** The average number of the terms' posting lists that an event of the month appears in. */
 export function postingsPerRow(required: RequiredTerms, month: Pick<MonthStatistics, "frequencyOf">): number {
   return required.kind === "terms"
     ? required.all.reduce((sum, term) => sum + month.frequencyOf(term), 0)
     : required.of.reduce((sum, each) => sum + postingsPerRow(each, month), 0);
 }
 
-/** How often all come together: a little more often than by chance, so each counts less than the one before, the rarest in full. */
+/** Assumes slight correlation between terms: the rarest counts in full, and each further term counts a little less. */
 function jointFrequency(frequencies: readonly number[]): number {
   return frequencies
     .toSorted((a, b) => a - b)

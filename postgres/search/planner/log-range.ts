@@ -4,25 +4,28 @@ import { type Condition, type Filter, type Operator } from "#core/filter/tree.ts
 import { type Parameters } from "../../db/parameters.ts";
 import { type StoreStatistics } from "./statistics.ts";
 
-/** Whole numbers from one on, and below another. */
+/** A half-open range of integers. */
 interface Range {
   readonly from: bigint;
   readonly before: bigint;
 }
 
-/** Some offsets of some partitions. */
+/** A range of offsets in a range of Kafka partitions. */
 export interface LogRange {
   readonly partitions: Range;
   readonly offsets: Range;
-  /** About how many events are stored there, or more. */
+  /** An upper estimate of the number of events in the range. */
   readonly events: number;
 }
 
-/** So many events are few enough to look at each, however rare what else is asked about. */
+/** Up to this many events are cheap to check one by one, whatever else the filter requires. */
 const MAX_EVENTS = 10_000n;
 const MAX_OFFSET = 2n ** 63n - 1n;
 
-/** The few places on the log that all events are of which a filter matches, as where it was copied from a receipt; undefined where it names none, or many. */
+/**
+ * The log range that holds every match, as for a filter copied from a receipt; undefined if the filter names no range
+ * or a large one.
+ */
 export function logRange(filter: Filter | undefined, { logEnds }: StoreStatistics): LogRange | undefined {
   const conditions = filter === undefined ? [] : conjunctsOf(filter);
   const bounds = conditions.flatMap((each) => (each.kind === "compare" && positionOf(each)) || []);
@@ -46,20 +49,20 @@ function rangeOf(bounds: readonly { readonly op: Operator; readonly value: bigin
   return { from, before };
 }
 
-/** How many of a range are below an end. */
+/** The number of values in a range that are below `end`. */
 function lengthOf({ from, before }: Range, end = before): bigint {
   const length = (end < before ? end : before) - from;
   return length > 0n ? length : 0n;
 }
 
-/** What it compares with a whole number that a position may have. */
+/** The bound that a comparison puts on the partition or offset, if its value is a valid position. */
 function positionOf({ field, op, value }: Extract<Condition, { readonly kind: "compare" }>) {
   if (field.kind !== "position" || value.kind !== "number" || !/^\d{1,18}$/.test(value.decimal))
     return undefined;
   return { name: field.name, op, value: BigInt(value.decimal) };
 }
 
-/** The same as a condition that event_log_idx serves, which skips from one partition to the next. */
+/** SQL: the range as a condition that event_log_idx serves with a skip scan over partitions. */
 export function compileLogRange({ partitions, offsets }: LogRange, { bind }: Parameters): string {
   const within = (column: string, { from, before }: Range): string =>
     `${column} >= ${bind(from, "int8")} and ${column} < ${bind(before, "int8")}`;

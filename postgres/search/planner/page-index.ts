@@ -5,13 +5,17 @@ import { type Parameters } from "../../db/parameters.ts";
 import { type RequiredTerms, requiredTerms } from "./required-terms.ts";
 import { requiredValue } from "./time-blocks.ts";
 
-/** SQL: true of every event. A query that is to go by event_page_idx must say it (migration 0034). */
+/**
+ * SQL that is true for every event. event_page_idx is a partial index, so a query must include this to use it
+ * (migration 0034).
+ */
 export const PAGE_INDEX_PREDICATE = "data_size >= 0";
 
-// Behind the order of pages event_page_idx has an event's severity, and a hash of each of these (migration 0034). A walk reads no event that they rule out.
+// After its sort keys, event_page_idx holds each event's severity and a hash of each of these attributes (migration
+// 0034). An ordered scan skips the rows that these keys rule out without fetching them.
 const HASHED = ["type", "source", "subject"] as const;
 
-/** The conditions of a filter that every match fulfils, and of which the keys tell. */
+/** The conditions that every match satisfies and that the index keys can check. */
 function indexedConditions(filter: Filter | undefined): readonly Filter[] {
   if (filter?.kind === "and") return filter.of.flatMap(indexedConditions);
   if (filter?.kind !== "compare") return [];
@@ -20,12 +24,15 @@ function indexedConditions(filter: Filter | undefined): readonly Filter[] {
     : [];
 }
 
-/** The terms of the events that a walk reads; undefined where it reads all. */
+/** The terms of the rows that an ordered scan fetches; undefined if it fetches every row. */
 export function pageIndexTermsOf(filter: Filter | undefined): RequiredTerms | undefined {
   return requiredTerms({ kind: "and", of: indexedConditions(filter) });
 }
 
-/** Conditions that event_page_idx checks by itself, true of every event that the filter matches, and of some others. */
+/**
+ * SQL conditions that event_page_idx checks without fetching the row. They hold for every match, and for some other
+ * events.
+ */
 export function compilePageIndexConditions(
   filter: Filter | undefined,
   parameters: Parameters,

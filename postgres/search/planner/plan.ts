@@ -13,10 +13,25 @@ import { millisOf, type TimeRange, timeRangeOf } from "./time-range.ts";
 import { checksOf, type RequiredTerms, requiredTerms } from "./required-terms.ts";
 import { blockKinds, requiredValue } from "./time-blocks.ts";
 
-/** "time desc": the newest first; "time": the oldest first. Equal times go by (partition, offset), the same way round. */
+// The search planner. It decides how to find a filter's matches, and ../sql.ts turns the plan into one statement. A
+// plan affects only speed: every plan returns the same events.
+//
+// events.event is partitioned by month, and a "month" in this folder is one such table partition. The planner splits
+// the query's time range into windows, which PostgreSQL reads in order until the page is full. Each window uses the
+// scan with the lowest estimated cost (windows.ts):
+//
+// - Frequent matches: an ordered scan of the page index, which stops early (page-index.ts).
+// - Rare matches: a bitmap scan of the term index for the terms that every match has (required-terms.ts), then a sort.
+// - In between: the same bitmap scan, restricted to short blocks of time (time-blocks.ts).
+//
+// The estimates come from statistics.ts, through timeline.ts and estimates.ts. Three kinds of condition get special
+// handling: partition and offset (log-range.ts), receive_time (skew.ts), and conditions without terms that an event's
+// source or structure decides (prefilter.ts, shape.ts).
+
+/** Newest or oldest first. Ties are ordered by (partition, offset) in the same direction. */
 export type EventOrder = "time desc" | "time";
 
-/** The place of an event in the order of a search: `occurredAt` of events.ts and its position. */
+/** An event's position in the search order: its `occurredAt` and its log position. */
 export interface Cursor {
   /** Microseconds since 1970. */
   readonly occurredAt: bigint;
@@ -24,43 +39,43 @@ export interface Cursor {
   readonly offset: bigint;
 }
 
-/** Which events are asked for. */
+/** Selects events. */
 export interface SearchQuery {
-  /** undefined: all. */
+  /** undefined matches every event. */
   readonly filter: Filter | undefined;
-  /** The moment from which relative times of the filter count, in milliseconds since 1970. */
+  /** The value of `now` in the filter, in milliseconds since 1970. */
   readonly now: number;
 }
 
-/** Events in an order, from a place on. */
+/** Selects one page of events. */
 export interface PageQuery extends SearchQuery {
   readonly order: EventOrder;
-  /** The last event of the page before; undefined for the first page. */
+  /** The last event of the previous page; undefined for the first page. */
   readonly after: Cursor | undefined;
-  /** Events at most. */
+  /** The maximum number of events. */
   readonly limit: number;
 }
 
 /**
- * Up to so many candidates are sorted first, where it takes their payload to see whether they match, and then looked at until enough do. They are
- * sorted as whole rows; more have no room in memory.
+ * If the filter needs the payload, up to this many candidates are sorted first and then checked until the page is full.
+ * They are sorted as whole rows, so more would not fit in memory.
  */
 export const MAX_SORTED = 10_000;
 
-/** What an index is asked for. */
+/** What to look up in an index: terms, or a range of log positions. */
 export type IndexLookup = RequiredTerms | LogRange;
 
-/** How the events are looked for. The answer is the same for any. */
+/** How to find the matching events. Every plan gives the same result. */
 export interface SearchPlan {
-  /** In the order asked for; together they are all of the time that is asked about. */
+  /** In the requested order. Together they cover the query's whole time range. */
   readonly windows: readonly Window[];
-  /** What the index of terms is asked for, or that of the log. */
+  /** What bitmap scans look up, in the term index or the log index. */
   readonly lookup: IndexLookup | undefined;
-  /** Of the windows that may be sifted. */
+  /** Available to the windows that have a `prefilterLimit`. */
   readonly prefilters: readonly Prefilter[];
 }
 
-/** The windows for a selection, whose limit may be Infinity; see {@link chooseWindows}. */
+/** Plans a query, whose limit may be Infinity. See {@link chooseWindows}. */
 export function planSearch(query: PageQuery, statistics: StoreStatistics): SearchPlan {
   const { filter, now, order, after } = query;
   const isNewestFirst = order === "time desc";
@@ -68,10 +83,10 @@ export function planSearch(query: PageQuery, statistics: StoreStatistics): Searc
   if (after && isNewestFirst) before = Math.min(before, millisOf(after.occurredAt) + 1);
   else if (after) from = Math.max(from, millisOf(after.occurredAt));
   const all = { from, before };
-  const singleLookup = [{ from, before, way: "gather", candidates: 0 }] as const;
+  const singleLookup = [{ from, before, scan: "bitmap", candidates: 0 }] as const;
   const required = filter && requiredTerms(filter);
   const lookup = required && selectiveTerms(required, statistics);
-  // The statistics cannot know how rare an id is.
+  // An id is rarer than the statistics can show.
   if (requiredValue(filter, "id") !== undefined) return { windows: singleLookup, lookup, prefilters: [] };
   const offsets = logRange(filter, statistics);
   if (
@@ -80,7 +95,7 @@ export function planSearch(query: PageQuery, statistics: StoreStatistics): Searc
   )
     return { windows: singleLookup, lookup: offsets, prefilters: [] };
   const unskewed = isSkewedScanCheaper(all, required, statistics) ? unskewedRange(all, filter, now) : all;
-  const unfiltered = windowsWithin(unskewed, query, { needs: required, asked: lookup }, statistics);
+  const unfiltered = windowsWithin(unskewed, query, { required, lookup }, statistics);
   const prefilters = prefiltersOf(filter);
   const maxRows = Math.max(MAX_SORTED, query.limit);
   const windows =
@@ -105,12 +120,12 @@ export function planSearch(query: PageQuery, statistics: StoreStatistics): Searc
 function windowsWithin(
   range: TimeRange,
   { filter, order, limit }: PageQuery,
-  { needs: required, asked: lookup }: Readonly<Record<"needs" | "asked", RequiredTerms | undefined>>,
+  { required, lookup }: Readonly<Record<"required" | "lookup", RequiredTerms | undefined>>,
   statistics: StoreStatistics,
 ): readonly Window[] {
-  // For no time at all the index would give what a month has.
+  // Even for an empty range, a bitmap scan would read a whole month's candidates.
   if (required === undefined || lookup === undefined || range.from >= range.before)
-    return [{ ...range, scan: "walk", candidates: Infinity }];
+    return [{ ...range, scan: "ordered", candidates: Infinity }];
   const [kinds, depth] = [blockKinds(filter), depthOf(filter, required)];
   return chooseWindows(
     {
@@ -132,12 +147,12 @@ function depthOf(filter: Filter | undefined, required: RequiredTerms): WindowQue
   return checksOf(required) === undefined ? "payload" : "terms";
 }
 
-/** Whether it takes an event's terms or payload to see that it does not match. */
+/** Whether evaluating the filter needs an event's terms or payload, and not just its attributes. */
 export function needsPayload(filter: Filter | undefined): boolean {
   return filter !== undefined && costOf(filter) > 0;
 }
 
-/** About how many events match, as a rule more: by their terms and their times alone. */
+/** Estimates the number of matches from terms and times alone, so the estimate is usually high. */
 export function estimateEvents({ filter, now }: SearchQuery, statistics: StoreStatistics): number {
   const range = logRange(filter, statistics);
   if (range !== undefined) return range.events;

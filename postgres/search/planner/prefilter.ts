@@ -9,26 +9,32 @@ import { isDecidedByShape, impliedShapeCondition, UNKNOWN_SHAPE } from "./shape.
 import { bindRange, isWithin, occursWithin, type TimeRange } from "./time-range.ts";
 import { requiredTerms } from "./required-terms.ts";
 
-// Ten million events have some hundred shapes (shape.ts), and as many sources. Where a condition is the same for all events of a shape or of a source,
-// one event of each is asked, and an index gives the events of those that passed (docs/decisions/search-sieves.md).
+// Ten million events typically have a few hundred shapes (shape.ts) and about as many sources. If a condition has the
+// same result for all events with one shape or source (the key), a prefilter evaluates it on one event per key. An
+// index then returns the events whose keys passed (docs/decisions/search-sieves.md).
 
-/** What lets every event through that a filter matches, and decides by its shape or its source alone. */
+/**
+ * A filter that depends only on an event's shape or source, and passes every event that the original filter matches.
+ */
 export interface Prefilter {
   readonly by: keyof typeof KEYS;
   readonly filter: Filter;
 }
 
-/** SQL: what event_shape_idx and event_source_idx begin with (migration 0037), and the least key after that of an event. */
+/**
+ * SQL: the leading column of event_shape_idx and event_source_idx (migration 0037), and the smallest key after a given
+ * one.
+ */
 const KEYS = {
   shape: { key: "shape", type: "int8", collate: "", next: "shape + 1" },
   source: { key: "(source || '')", type: "text", collate: ' collate "C"', next: "source || chr(1)" },
 } as const;
 
-/** What a key says of a condition. */
+/** What a key reveals about a condition. */
 interface KeyRules {
-  /** Whether it is true of all events with a key or of none. */
+  /** Whether the condition has the same result for all events with one key. */
   readonly decides: (condition: Condition) => boolean;
-  /** Of another: what it tells, and each event fulfils of which that is true. */
+  /** For any other condition: a weaker one that it implies and that the key does decide. */
   readonly implied: (condition: Condition) => Condition | undefined;
 }
 
@@ -42,7 +48,7 @@ function isOnSource(condition: Condition): boolean {
   return condition.field.kind === "string" && condition.field.name === "source";
 }
 
-/** The sieves that may hold back more than the terms of a filter do; as a rule none. */
+/** The prefilters that may exclude more events than the filter's terms do. Most filters have none. */
 export function prefiltersOf(filter: Filter | undefined): readonly Prefilter[] {
   if (filter === undefined) return [];
   const inexact = conjunctsOf(filter).filter((each) => !isDecidedByTerms(each));
@@ -53,7 +59,7 @@ export function prefiltersOf(filter: Filter | undefined): readonly Prefilter[] {
   );
 }
 
-/** A string of a payload or an extension may have the term of its word alone, which does not say where that stands. */
+/** A string in a payload or extension may be indexed only by its word, which does not record the field it came from. */
 function isDecidedByTerms(filter: Filter): boolean {
   if (filter.kind === "and" || filter.kind === "or") return filter.of.every(isDecidedByTerms);
   if (filter.kind !== "compare" || requiredTerms(filter) === undefined) return false;
@@ -62,7 +68,10 @@ function isDecidedByTerms(filter: Filter): boolean {
   );
 }
 
-/** A filter that a key tells, and that matches all that this one does ("above") or nothing else ("below"); undefined: only all events, or none. */
+/**
+ * Approximates a filter by one that the key decides, matching a superset ("above") or a subset ("below") of its events.
+ * Returns undefined if the only approximation is all events or none.
+ */
 function approximate(filter: Filter, side: "above" | "below", rules: KeyRules): Filter | undefined {
   switch (filter.kind) {
     case "and":
@@ -82,18 +91,19 @@ function approximate(filter: Filter, side: "above" | "below", rules: KeyRules): 
   }
 }
 
-/** More shapes or sources than these are not gone through, at some 20 µs each, and the sieve is of no use. */
+/** A prefilter gives up beyond this many shapes or sources. Each takes about 20 µs. */
 export const MAX_KEYS = 5_000;
 /**
- * Bytes of payload that a sieve looks into at most, at 10 to 90 ns each: they may be of any day of its months, and of anybody. An event that would take more than
- * a share of what is left passes unasked, so that large ones leave some for the small.
+ * The payload bytes that one prefilter may parse, at 10 to 90 ns each. The limit matters because sample events may come
+ * from any producer and any day of the months searched. An event larger than a fixed share of the remaining budget
+ * passes without being evaluated, so large events leave budget for small ones.
  */
 const MAX_BYTES = 4 * 1024 * 1024;
 const BUDGET_SHARES = 16;
 
 /**
- * SQL for a WITH: the keys that pass a sieve, of all that a finite stretch of time has, for {@link passesPrefilter}. It is run where it is first needed,
- * and sees the events that the rest of its statement sees.
+ * SQL: a CTE with the keys in a finite time range that pass the prefilter, for {@link passesPrefilter}. It runs on
+ * first use and sees the same snapshot as the rest of the statement.
  */
 export function compilePrefilter(
   { by, filter }: Prefilter,
@@ -102,7 +112,7 @@ export function compilePrefilter(
 ): string {
   const { key, type, collate, next } = KEYS[by];
   const first = parameters.bind(by === "source" ? prefixOf(filter) : -(2n ** 63n), type);
-  // Of whole months: else all events of a key would be read on the way to one of the stretch.
+  // Use whole months. Otherwise all events with a key might be read before one inside the range is found.
   const months = occursWithin(bindRange(wholeMonths(range), parameters));
   const bytes = costOf(filter) > 0 ? "data_size" : "0";
   const isEvaluated = `${bytes} <= bytes_left / ${BUDGET_SHARES}`;
@@ -119,7 +129,7 @@ select case when count(key) <= ${MAX_KEYS} then coalesce(array_agg(key) filter (
 from (select * from seen limit ${MAX_KEYS + 2}) as seen)`;
 }
 
-/** What every source begins with that a filter matches: so a sieve serves also where there are a million others. */
+/** The prefix of every matching source. It keeps a prefilter usable among a million other sources. */
 function prefixOf(filter: Filter): string {
   const prefixes = conjunctsOf(filter).map((each) => (each.kind === "glob" ? each.runs[0]! : ""));
   return prefixes.filter(isStorable).reduce((a, b) => (b.length > a.length ? b : a), "");
@@ -135,12 +145,15 @@ function wholeMonths({ from, before }: TimeRange): TimeRange {
 
 const passedOf = (by: Prefilter["by"]): string => `(select keys from passed_${by})::${KEYS[by].type}[]`;
 
-/** SQL: whether an event of some whole days passes a sieve, as a condition that its index serves. */
+/** SQL: whether an event within a range of whole days passes the prefilter, in a form that the key's index serves. */
 export function passesPrefilter({ by }: Prefilter, days: readonly [string, string]): string {
   return `${KEYS[by].key} = any (${passedOf(by)}) and ${isWithin("events.day_of(occurred_at)", days)}`;
 }
 
-/** SQL: whether a sieve is of use, and no more than so many events fulfil a condition with its {@link passesPrefilter}. No further ones are read. */
+/**
+ * SQL: whether the prefilter is usable and at most `limit` events satisfy `condition`, which must include {@link
+ * passesPrefilter}. Counting stops just past the limit.
+ */
 export function isPrefilterSelective({ by }: Prefilter, condition: string, limit: string): string {
   const some = `select from events.event where ${condition} order by ${KEYS[by].key} limit ${limit} + 1`;
   return `${passedOf(by)} is not null and (select count(*) from (${some}) as event) <= ${limit}`;

@@ -6,25 +6,32 @@ import { type RequiredTerms } from "./required-terms.ts";
 import { DAY, wholeDays } from "./time-blocks.ts";
 import { advanceBy } from "./timeline.ts";
 
-/** What windows are sifted for. */
+/** The input of {@link addPrefilters}. */
 export interface PrefilterQuery {
   readonly isNewestFirst: boolean;
-  /** What those have that a walk reads (`keyedNeeds`). */
+  /** The terms of the rows that an ordered scan fetches (`pageIndexTermsOf`). */
   readonly pageIndexTerms: RequiredTerms | undefined;
-  /** Events at most that a sieve is to give of one window. */
+  /** The maximum number of events that a prefilter may pass per window. */
   readonly maxRows: number;
 }
 
-/** So many events are read before a sieve is made, which takes about as long; and none is made for fewer than so many more. */
+/**
+ * Building a prefilter costs about as much as reading this many events. So this many are read first, and no prefilter
+ * is built unless as many again remain.
+ */
 const UNFILTERED_ROWS = 10_000;
-/** A window is gone through by a sieve where that leaves one of so many of its events, or fewer: each is counted, then read and sorted. */
+/**
+ * A window uses a prefilter only if it divides the rows to read by at least this, because each remaining row is
+ * counted, fetched and sorted.
+ */
 const MIN_REDUCTION = 4;
-/** So many do no harm, however few a window is thought to have. */
+/** This many rows are always cheap, however small the window is estimated to be. */
 const MIN_LIMIT = 100;
 
 /**
- * Windows for the same time in the same order, of which those after the first thousands of events may be gone through by a sieve (sieve.ts). Their
- * walks are parted into days: so what was frequent once, and is sent no more, is walked to from its last day on.
+ * Returns windows for the same range and order, in which those after the first {@link UNFILTERED_ROWS} events may use a
+ * prefilter. Ordered scans are split into days, so the scan for something that was once frequent starts on the last day
+ * it was sent.
  */
 export function addPrefilters(
   windows: readonly Window[],
@@ -33,7 +40,7 @@ export function addPrefilters(
 ): readonly Window[] {
   const { isNewestFirst, pageIndexTerms, maxRows } = query;
   const readIn = (window: Window): number =>
-    window.scan === "walk" ? estimateRows(window, statistics, pageIndexTerms) : window.candidates;
+    window.scan === "ordered" ? estimateRows(window, statistics, pageIndexTerms) : window.candidates;
   if (windows.reduce((sum, window) => sum + readIn(window), 0) <= 2 * UNFILTERED_ROWS) return windows;
   const known = contiguousMonths(spanOf(windows), statistics);
   let left = UNFILTERED_ROWS;
@@ -43,17 +50,17 @@ export function addPrefilters(
     left -= read;
     if (left >= 0) return window;
     const rest = intersect(
-      window.scan === "walk" ? remainderAfter(window, head, query, statistics) : window,
+      window.scan === "ordered" ? remainderAfter(window, head, query, statistics) : window,
       known,
     );
     if (!overlaps(rest, rest)) return window;
-    const parts = window.scan === "walk" ? byDays(rest, statistics) : [rest];
+    const parts = window.scan === "ordered" ? byDays(rest, statistics) : [rest];
     const all = [
       ...partOf(window, { from: window.from, before: rest.from }),
       ...parts.flatMap((range) =>
         partOf(window, range).map((part) => ({
           ...part,
-          sifted: Math.min(maxRows, Math.max(MIN_LIMIT, Math.floor(readIn(part) / MIN_REDUCTION))),
+          prefilterLimit: Math.min(maxRows, Math.max(MIN_LIMIT, Math.floor(readIn(part) / MIN_REDUCTION))),
         })),
       ),
       ...partOf(window, { from: rest.before, before: window.before }),
@@ -65,14 +72,18 @@ export function addPrefilters(
     if (range.from >= range.before) return [];
     const rows = estimateRows(range, statistics);
     return [
-      { ...window, ...range, candidates: window.scan === "walk" ? rows : Math.min(rows, window.candidates) },
+      {
+        ...window,
+        ...range,
+        candidates: window.scan === "ordered" ? rows : Math.min(rows, window.candidates),
+      },
     ];
   }
 }
 
 /**
- * Of the months with events those that follow each other and have most of a stretch. Where one is missing, PostgreSQL cannot leave the default
- * partition out, and a sieve would go through all of that for each key.
+ * The run of consecutive non-empty months that holds most of a range's events. With a month missing, PostgreSQL cannot
+ * prune the default partition, and a prefilter would scan all of it for each key.
  */
 function contiguousMonths(range: TimeRange, statistics: StoreStatistics): TimeRange {
   const runs: TimeRange[] = [];
@@ -82,7 +93,7 @@ function contiguousMonths(range: TimeRange, statistics: StoreStatistics): TimeRa
   return runs.reduce((a, b) => (rowsOf(b) > rowsOf(a) ? b : a));
 }
 
-/** What is left of a stretch when a walk has read so many events. */
+/** The part of a range that remains after an ordered scan has fetched `reads` rows. */
 function remainderAfter(
   range: TimeRange,
   reads: number,
@@ -98,7 +109,7 @@ function remainderAfter(
   );
 }
 
-/** A finite stretch in parts that end with a day, oldest first; days of few events go together. */
+/** Splits a finite range at day boundaries, oldest first. Days with few events are merged. */
 function byDays(range: TimeRange, statistics: StoreStatistics): readonly TimeRange[] {
   const parts: TimeRange[] = [];
   let from = range.from;

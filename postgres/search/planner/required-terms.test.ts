@@ -21,7 +21,7 @@ const event = (name: string, value: string): CloudEvent => ({
 const EXTENSIONS = ["attempt", "tags", "severitytext", "severitynumber"];
 const SPELLINGS = ["17", "1.7e1", "170e-1", "17.0"];
 
-test.for(EXTENSIONS)("a number is found in ext.%s however it is written there", (name) => {
+test.for(EXTENSIONS)("a number in ext.%s is found in any notation", (name) => {
   const filter = parseFilter(`ext.${name} = 17`);
   const required = filter.ok && filter.value ? requiredTerms(filter.value) : undefined;
   const terms = required?.kind === "terms" ? required.all : [];

@@ -28,15 +28,18 @@ import {
 
 import { type Parameters } from "../../db/parameters.ts";
 
-/** The terms that an event must have, unless it has the INCOMPLETE_TERM: all of some, or what is put together of such. */
+/**
+ * The terms that an event must have to match, unless it has INCOMPLETE_TERM: a list of terms, or a combination of such
+ * lists.
+ */
 export type RequiredTerms =
   | { readonly kind: "terms"; /** One or more. */ readonly all: readonly number[] }
   | {
       readonly kind: "and" | "or";
-      /** Two or more; of "and", the terms that all are needed come first. */ readonly of: readonly RequiredTerms[];
+      /** Two or more. In an "and", the plain list of terms comes first. */ readonly of: readonly RequiredTerms[];
     };
 
-/** What every event needs that the filter matches; undefined where that is no term, so that the index has no say. */
+/** The terms that every match has; undefined if there are none, so the term index cannot help. */
 export function requiredTerms(filter: Filter): RequiredTerms | undefined {
   switch (filter.kind) {
     case "and": {
@@ -110,7 +113,7 @@ function termsOfComparison({ field, op, value }: Comparison): RequiredTerms | un
   }
 }
 
-/** The numbers that compare so; the first is above the last where none does. */
+/** The range of severity numbers that satisfy the comparison; low > high if none does. */
 function severitiesOf(op: Operator, { low, high }: SeverityValue): readonly [low: number, high: number] {
   switch (op) {
     case "=":
@@ -126,18 +129,18 @@ function severitiesOf(op: Operator, { low, high }: SeverityValue): readonly [low
   }
 }
 
-/** Equal numbers are equal doubles, so a number's term is that of its double, also where that does not hold it exactly. */
+/** A number's term comes from its double. Rounding is harmless, because equal numbers round to equal doubles. */
 function scalarOf(value: StringValue | NumberValue | ConstantValue): JsonScalar {
   if (value.kind === "string") return value.text;
   return value.kind === "number" ? Number(value.decimal) : value.value;
 }
 
-/** Terms know no index, only that it is an element. */
+/** Terms do not record array indexes. */
 function termSegment(segment: Segment): TermSegment {
   return typeof segment === "number" ? ANY_ELEMENT : segment;
 }
 
-/** Of the words that stand whole in the glob, where the words of the field's values have terms. */
+/** The terms of the glob's complete words, if the field's words are indexed. */
 function termsOfGlob({ field, runs }: Glob): readonly number[] {
   if (field.kind === "string" && !TOKENIZED_ATTRIBUTES.has(field.name)) return [];
   return runs.flatMap((run, index) =>
@@ -145,11 +148,11 @@ function termsOfGlob({ field, runs }: Glob): readonly number[] {
   );
 }
 
-/** The attributes whose words have terms. */
+/** The attributes whose words are indexed. */
 const TOKENIZED_ATTRIBUTES: ReadonlySet<string> = new Set(["type", "source", "subject"]);
 
-// What is at an end of a run may go on beyond it, unless that is an end of the whole. Nor does it show what the hyphens beside
-// hexadecimal digits belong to: a UUID is one word with them.
+// A word next to a wildcard may continue into it, so it is not complete. Nor are hexadecimal digits next to a hyphen:
+// they may be part of a UUID, which is one word.
 const WORD = /[\p{L}\p{M}\p{N}]+(?:-[\p{L}\p{M}\p{N}]+)*/gu;
 const HEXADECIMAL = /^[0-9a-f]+$/;
 
@@ -169,13 +172,17 @@ function wholeWords(run: string, isFirst: boolean, isLast: boolean): readonly st
   return words;
 }
 
-/** Lists of terms at most that are a condition each; what needs more is seldom asked, and each number of them has a plan of its own. */
+/**
+ * The maximum number of term lists compiled as separate conditions. Longer queries are rare, and each count needs its
+ * own plan.
+ */
 const MAX_LISTS = 4;
 
 /**
- * The needs as a condition that the index of terms serves; `within`, a condition too, has it look into a stretch of time alone. As a rule that is
- * one look, as each reads all that is not merged yet. Where it takes several, each way to have the terms names the time by itself: PostgreSQL would
- * look for all events of that time, and for all that have the terms, and compare.
+ * SQL: the required terms as a condition that the term index serves. `within` is a further condition that restricts the
+ * lookup to a time range. The result is a single lookup if possible, because every lookup reads the whole pending list.
+ * With several lookups, each repeats `within`; otherwise PostgreSQL would fetch all events in the range and all events
+ * with the terms, and intersect them.
  */
 export function compileTermLookup(required: RequiredTerms, parameters: Parameters, within?: string): string {
   const lists = listsOf(required);
@@ -192,7 +199,9 @@ export function compileTermLookup(required: RequiredTerms, parameters: Parameter
   return anyOf(alternatives.map((alternative) => `(${alternative} and ${within})`));
 }
 
-/** The needs as lists, of each of which an event has a term; undefined for what is no such list. */
+/**
+ * Rewrites the terms as lists such that a match has a term from each list. A part that has no such form is undefined.
+ */
 function listsOf(required: RequiredTerms): readonly (readonly number[] | undefined)[] {
   if (required.kind === "terms") return required.all.map((term) => [term]);
   const lists = required.of.flatMap(listsOf);
@@ -201,12 +210,12 @@ function listsOf(required: RequiredTerms): readonly (readonly number[] | undefin
   return [isOne ? lists.flat() : undefined];
 }
 
-/** Ways to have the terms at most that a row is looked at for: each takes as long as a comparison of an attribute, or longer. */
+/** The maximum number of alternatives checked per row. Each costs at least as much as comparing an attribute. */
 const MAX_CHECKS = 4;
 
 /**
- * The needs as a condition on a row that is there, true of each that has them; undefined where that takes longer than it may spare.
- * `&&`, which the index is asked with, takes ten times as long on a row as `@>`.
+ * SQL: a check on a fetched row that holds if it has the required terms; undefined if the check would cost more than it
+ * saves. It uses `@>`, because `&&`, which index lookups use, is ten times slower on a row.
  */
 export function compileCheck(required: RequiredTerms, parameters: Parameters): string | undefined {
   const checks = checksOf(required);
@@ -215,7 +224,7 @@ export function compileCheck(required: RequiredTerms, parameters: Parameters): s
   );
 }
 
-/** The ways to have the terms that {@link compileCheck} looks for; undefined where it makes no condition. */
+/** The alternatives that {@link compileCheck} tests; undefined if it produces no check. */
 export function checksOf(required: RequiredTerms): readonly (readonly number[])[] | undefined {
   if (required.kind === "and") return checksOf(required.of[0]!);
   const alternatives = required.kind === "or" ? required.of : [required];
@@ -231,7 +240,7 @@ function compileEach(required: RequiredTerms, parameters: Parameters): string {
   return `(${required.of.map((each) => compileEach(each, parameters)).join(" and ")})`;
 }
 
-/** Any of the needs, or any of the terms: those that are single terms are one look into the index. */
+/** The conditions for any of `required` or any of `terms`. All single terms share one index lookup. */
 function compileAlternatives(
   required: readonly RequiredTerms[],
   terms: readonly number[],

@@ -7,24 +7,29 @@ import { severityOf } from "#core/search/severity.ts";
 import { tagsOf } from "#core/search/tags.ts";
 import { ANY_ELEMENT, MAX_PATH, MAX_TERMS_BYTES } from "#core/search/terms.ts";
 
-/** The shape that says nothing of its events: those from before migration 0036 or of a worker of before, and those with very large JSON. */
+/**
+ * The shape that reveals nothing. Used for rows from before migration 0036, rows written by older workers, and very
+ * large JSON payloads.
+ */
 export const UNKNOWN_SHAPE = 0n;
 
 /** The attributes whose values are part of the shape. */
 const SHAPE_ATTRIBUTES = ["type", "dataschema", "datacontenttype"] as const;
 
 /**
- * What an event is without its values: its type, schema and media type, which attributes it has, and which paths its payload has, up to {@link MAX_PATH}
- * segments, with any element of an array as good as another, and without what {@link isFieldName} refuses.
+ * Hashes an event's structure: its type, schema and media type, which attributes it has, and its payload's paths. Paths
+ * are cut at {@link MAX_PATH} segments, treat all array elements alike, and omit names that {@link isFieldName}
+ * rejects. Never throws.
  *
- * One event is asked for all of its shape (sieve.ts), so the hash is one that no producer can aim at another's: 64 bits of SHA-256. A shape may
- * come to tell more only where the stored ones are made unknown. Never throws.
+ * One event stands in for all events of its shape (prefilter.ts), so a producer must not be able to collide with
+ * another's shape. The hash is therefore 64 bits of SHA-256. Adding information to the shape requires resetting all
+ * stored shapes to unknown.
  *
- * @param payload `searchablePayload` of the event.
+ * @param payload The event's `searchablePayload`.
  */
 export function shapeOf(event: CloudEvent, payload: SearchablePayload | undefined): bigint {
   const { subject, time, extensions } = event;
-  // A megabyte of names took a quarter of a second.
+  // Hashing a megabyte of names would take about 250 ms.
   if (payload?.form === "json" && event.data!.bytes.byteLength > MAX_TERMS_BYTES) return UNKNOWN_SHAPE;
   let text = "";
   for (const name of SHAPE_ATTRIBUTES) text += event[name] === undefined ? "-" : lengthPrefixed(event[name]);
@@ -35,7 +40,7 @@ export function shapeOf(event: CloudEvent, payload: SearchablePayload | undefine
   return BigInt.asIntN(64, BigInt(`0x${hash("sha256", text).slice(0, 16)}`));
 }
 
-/** Whether a condition is true of all events of a shape or of none, and not of every shape alike. */
+/** Whether the shape alone decides a condition. Conditions that hold for every event do not count. */
 export function isDecidedByShape(condition: Condition): boolean {
   if (condition.kind === "text") return false;
   const { field } = condition;
@@ -56,7 +61,9 @@ export function isDecidedByShape(condition: Condition): boolean {
   }
 }
 
-/** A condition that the shape tells, and that every event fulfils of which this one is true: it has the field, or what that lies in. */
+/**
+ * A condition that the given one implies and the shape decides: that the field, or one of its ancestors, is present.
+ */
 export function impliedShapeCondition(condition: Condition): Condition | undefined {
   if (condition.kind === "text") return undefined;
   const { field } = condition;
@@ -67,7 +74,7 @@ export function impliedShapeCondition(condition: Condition): Condition | undefin
       .map((segment) => (typeof segment === "number" ? ANY_ELEMENT : segment));
     return path.length === 0 ? undefined : { kind: "present", field: { kind: "data", path } };
   }
-  // An event without a time is compared by when it was received.
+  // Time comparisons fall back to the receive time, so they do not imply that `time` is present.
   const present = { kind: "present", field } as const;
   return field.kind !== "time" && isDecidedByShape(present) ? present : undefined;
 }
@@ -76,10 +83,13 @@ function isInShape(segment: Segment): boolean {
   return typeof segment !== "string" || isFieldName(segment);
 }
 
-/** It begins with a digit or has four, or is an address or a path. */
+/** Matches names that start with a digit, contain four digits, or look like an email address or a path. */
 const MAP_KEY = /^\d|^(?:\D*\d){4}|.[@/]/;
 
-/** Whether a member's name counts for the shape. The keys of a map by id or date would give each event a shape of its own. */
+/**
+ * Whether a member name is part of the shape. The keys of a map by id or date are not: they would give every event its
+ * own shape.
+ */
 function isFieldName(name: string): boolean {
   return !MAP_KEY.test(name);
 }
@@ -88,7 +98,7 @@ function lengthPrefixed(text: string): string {
   return `${text.length}:${text}`;
 }
 
-/** The paths that any of some values has, as a text that no other paths give. */
+/** Encodes the union of the values' paths as an unambiguous string. */
 function pathsOf(values: readonly unknown[], depth: number): string {
   if (depth === 0 || !values.some(isContainer)) return "";
   const elements: unknown[] = [];

@@ -6,15 +6,18 @@ import { type StoreStatistics } from "./statistics.ts";
 import { type RequiredTerms } from "./required-terms.ts";
 import { type TimeRange, timeRangeOf } from "./time-range.ts";
 
-// An event is skewed where its time and its receive_time are far apart. Of all others a bound on the one is a bound on the other, and the skewed have
-// an index of their own (event_skewed_idx, migration 0033).
+// An event is skewed if its time and receive_time are far apart. For all other events, a bound on one time is also a
+// bound on the other. Skewed events have their own index (event_skewed_idx, migration 0033).
 
 /** SQL: whether an event is skewed. */
 export const IS_SKEWED = "events.is_skewed(occurred_at, receive_time)";
-/** In milliseconds, as in that function. */
+/** In milliseconds. Must match events.is_skewed. */
 const MAX_SKEW = 60_000;
 
-/** What of a stretch has all events that match and are not skewed; it lies within it also where it is empty. */
+/**
+ * Narrows a range to the filter's receive_time bounds ± {@link MAX_SKEW}, which hold every match that is not skewed.
+ * The result, even if empty, lies inside the input range.
+ */
 export function unskewedRange(
   { from, before }: TimeRange,
   filter: Filter | undefined,
@@ -26,10 +29,13 @@ export function unskewedRange(
   return { from: first, before: Math.min(before, Math.max(first, received.before + MAX_SKEW)) };
 }
 
-/** To gather an event takes as long as to walk over so many, where all of them were received in the time that is asked about. */
+/**
+ * One bitmap scan candidate costs as much as this many rows of an ordered scan, assuming all were received in the
+ * queried range.
+ */
 const ORDERED_ROWS_PER_BITMAP_ROW = 4;
 
-/** Whether to go through the skewed events takes less than through all of a stretch that have the needed terms. */
+/** Whether scanning the skewed events is cheaper than reading all events in the range that have the required terms. */
 export function isSkewedScanCheaper(
   range: TimeRange,
   required: RequiredTerms | undefined,
@@ -42,8 +48,8 @@ export function isSkewedScanCheaper(
 }
 
 /**
- * The windows for the skewed events of a stretch, oldest first; none of an empty one. One a month: in one walk each month would look for its first match
- * before any is given.
+ * The windows for a range's skewed events, oldest first; none for an empty range. There is one per month, because a
+ * single scan would look for the first match in every month before returning a row.
  */
 export function skewedWindows({ from, before }: TimeRange, { months }: StoreStatistics): readonly Window[] {
   if (from >= before) return [];
@@ -51,7 +57,7 @@ export function skewedWindows({ from, before }: TimeRange, { months }: StoreStat
   return starts.map((start, at) => ({
     from: start,
     before: starts[at + 1] ?? before,
-    way: "skewed",
+    scan: "skewed",
     candidates: Infinity,
   }));
 }

@@ -7,48 +7,53 @@ import { read } from "../../db/read.ts";
 import { type TimeRange } from "./time-range.ts";
 import { type MonthSample, type Timeline, timelineOf } from "./timeline.ts";
 
-/** What PostgreSQL has estimated of the rows of a month (ANALYZE), and what came since. */
+/** Estimates for one month, from ANALYZE and the rows added since. */
 export interface MonthStatistics extends TimeRange {
   readonly rows: number;
   readonly timeline: Timeline;
-  /** How many of the rows have a term, of 0 to 1. */
+  /** The fraction of rows that have a term. */
   readonly frequencyOf: (term: number) => number;
 }
 
-/** What is known of the stored events. It decides how long a search takes, never what it finds. */
+/** Estimates about the stored events. They affect a search's speed, never its result. */
 export interface StoreStatistics {
-  /** Those that have events, oldest first. */
+  /** The months that have events, oldest first. */
   readonly months: readonly MonthStatistics[];
-  /** The moment after which there are next to no events, in milliseconds since 1970; Infinity where none is known. */
+  /** The time after which there are almost no events, in milliseconds since 1970; Infinity if unknown. */
   readonly end: number;
-  /** Of each partition of the log the offset after the last that is stored; empty where none is known. */
+  /** The offset after the last stored event of each Kafka partition; empty if unknown. */
   readonly logEnds: ReadonlyMap<number, bigint>;
-  /** How many events are skewed (skew.ts), or more, of no month too; Infinity where that is not known. */
+  /**
+   * An upper estimate of the number of skewed events (skew.ts), including the default partition; Infinity if unknown.
+   */
   readonly skewed: number;
 }
 
-/** So many events may have a time that lies ahead of the others', as by a wrong clock. */
+/** This many of the newest events are ignored, as a wrong clock may have dated them in the future. */
 const FUTURE_OUTLIERS = 1_000;
-/** So many before these tell at what pace events come. */
+/** The arrival rate is measured on this many events before those. */
 const PACE_SAMPLE = 2_000;
 
-/** How long a look at the events may take, which waits where somebody has locked them. */
+/** The timeout for reading the newest events, which blocks if the table is locked. */
 const MAX_WAIT_MS = 500;
 
-/** How long the counts of rows are used before they are read anew: with those of a minute ago, pages under load took 200 ms. */
+/** How long row counts are cached. Under load, stale counts lead to slow plans. */
 const COUNTS_TTL_MS = 2_000;
-/** The same of all else, which is also read where the counts say that it has changed. Those of a replica say nothing. */
+/**
+ * How long ANALYZE results are cached. They are also reread when the counters show a new ANALYZE, but a replica's
+ * counters never do.
+ */
 const ANALYSES_TTL_MS = 60_000;
-/** How often they are read while nobody asks: the first search after a minute of full load took six times as long as the second. */
+/** The refresh interval while nobody searches, so that the first search after heavy ingest has current statistics. */
 const IDLE_REFRESH_MS = 10_000;
 
 interface Snapshot {
   readonly statistics: StoreStatistics;
-  /** When the newest events were looked at, by performance.now(). */
+  /** When the newest events were read, by performance.now(). */
   readonly headsAt: number;
   readonly counts: readonly Counts[];
   readonly analyses: ReadonlyMap<string, Analysis>;
-  /** When these were read, by performance.now(). */
+  /** When `analyses` was read, by performance.now(). */
   readonly analysesAt: number;
 }
 
@@ -62,7 +67,7 @@ const EMPTY_SNAPSHOT: Snapshot = {
 
 interface CacheEntry {
   last: Snapshot;
-  /** By performance.now(); -Infinity until the first came. */
+  /** By performance.now(); -Infinity until the first read ends. */
   readAt: number;
   reading: Promise<void> | undefined;
   timer?: NodeJS.Timeout;
@@ -71,9 +76,9 @@ interface CacheEntry {
 const cache = new WeakMap<Database, CacheEntry>();
 
 /**
- * The statistics, as this process has read them last. The first call reads them; later ones take what is there and have it read
- * beside them where it is some seconds old. From then on they are kept fresh until the database is disposed of.
- * Without any (a failure to read them is none of the caller's) they know of no month.
+ * Returns this process's cached statistics. The first call waits for them; later calls return at once and refresh stale
+ * statistics in the background. Refreshing continues until the database is disposed of. Never throws: if nothing could
+ * be read, the result has no months.
  */
 export async function storeStatistics(db: Database): Promise<StoreStatistics> {
   const entry = cache.get(db) ?? { last: EMPTY_SNAPSHOT, readAt: -Infinity, reading: undefined };
@@ -81,7 +86,7 @@ export async function storeStatistics(db: Database): Promise<StoreStatistics> {
   if (performance.now() - entry.readAt > COUNTS_TTL_MS) entry.reading ??= refresh(db, entry);
   if (entry.readAt === -Infinity) await entry.reading;
   const { statistics, headsAt } = entry.last;
-  // Events have gone on coming.
+  // Events have kept arriving since the last read.
   const end = Math.ceil(statistics.end + performance.now() - headsAt);
   return { ...statistics, end };
 }
@@ -90,7 +95,7 @@ async function refresh(db: Database, entry: CacheEntry): Promise<void> {
   try {
     entry.last = await readChanges(db, entry.last);
   } catch {
-    // What the caller asks next says what is wrong with the database.
+    // The caller's next query reports any database error.
   }
   entry.readAt = performance.now();
   entry.reading = undefined;
@@ -120,10 +125,10 @@ function combine(
   let end = Infinity;
   for (const { name, from, before, rows: counted, added } of counts) {
     const head = heads.get(name);
-    // The counters are some seconds behind.
+    // PostgreSQL's counters lag by a few seconds.
     const rows = Math.max(counted, head === undefined ? 0 : FUTURE_OUTLIERS);
     if (rows === 0) continue;
-    // Until PostgreSQL has looked at the terms of a new month, they are as in the one before.
+    // Until a new month is analyzed, assume the previous month's term frequencies.
     const {
       times = [],
       peaks = [],
@@ -145,12 +150,12 @@ const MONTH = `month as (
 
 interface Counts extends Pick<MonthSample, "from" | "before" | "rows" | "added"> {
   readonly name: string;
-  /** How often it was analyzed. */
+  /** How many times the month was analyzed. */
   readonly analyses: string;
 }
 
-// The counters of activity are the more recent, and the estimate outlives a crash. What was added is not to be counted on top of it: VACUUM
-// renews the estimate, and leaves that counter. Nothing here waits for a lock.
+// The activity counters are more current, but reltuples survives a crash, so take the larger. Do not add the modified
+// rows on top: VACUUM updates reltuples without resetting that counter. This query never waits for a lock.
 const COUNTS = `
 with ${MONTH}
 select name, ${millis("first")} as from, ${millis("first + interval '1 month'")} as before, rows,
@@ -181,7 +186,7 @@ with recursive last as (
 )
 select partition, "offset"::text from last`;
 
-// All that came after ANALYZE may be, as far as the index has room for them: 44 bytes each, behind its first page.
+// Every row added since ANALYZE may be skewed, up to what the index can hold: 44 bytes per entry, after its first page.
 const SKEWED = `
 select sum(least(greatest(0, reltuples::float8) + pg_stat_get_mod_since_analyze(indrelid), (pg_relation_size(indexrelid) - 8192) / 44))
 from pg_inherits join pg_index on indexrelid = inhrelid join pg_class on pg_class.oid = inhrelid
@@ -197,11 +202,11 @@ interface HeadsRow {
 }
 
 interface Heads extends Pick<StoreStatistics, "logEnds" | "skewed"> {
-  /** When the newest events of each month happened, but for {@link FUTURE_OUTLIERS}. */
+  /** The time of each month's newest events, ignoring {@link FUTURE_OUTLIERS}. */
   readonly heads: ReadonlyMap<string, MonthSample["head"]>;
 }
 
-/** None where the table is locked, and as many skewed events as before. */
+/** If the table is locked, returns no heads and the previous count of skewed events. */
 async function readHeads(db: Database, last: StoreStatistics): Promise<Heads> {
   const [row] = await read<HeadsRow>(
     db,
@@ -215,9 +220,9 @@ async function readHeads(db: Database, last: StoreStatistics): Promise<Heads> {
   };
 }
 
-/** What ANALYZE has found of a month. */
+/** The result of ANALYZE for one month. */
 interface Analysis extends Pick<MonthSample, "times" | "peaks"> {
-  /** undefined where it has not looked at the terms. */
+  /** undefined if the terms have not been analyzed. */
   readonly frequencyOf: MonthStatistics["frequencyOf"] | undefined;
 }
 
@@ -231,7 +236,7 @@ interface AnalysisRow extends Pick<MonthSample, "times" | "peaks"> {
   readonly subject_frequencies: readonly number[];
 }
 
-// As JSON, which is read several times as fast as pg reads an array.
+// Arrays are returned as JSON, which pg parses several times faster.
 const ANALYSES = `
 with ${MONTH}
 select name, array(select ${millis("each")} from unnest(moments.histogram_bounds::text::timestamptz[]) as each) as times,
@@ -259,9 +264,9 @@ async function readAnalyses(db: Database): Promise<ReadonlyMap<string, Analysis>
 function frequenciesOf(row: AnalysisRow): Analysis["frequencyOf"] {
   if (row.terms === null) return undefined;
   const frequencies = new Map(row.terms.map((term, index) => [term, row.frequencies[index]!]));
-  // A term that is not among the most frequent is about as rare as the rarest of them, or rarer.
+  // A term missing from the most common ones is at most as frequent as the rarest of them.
   const rarest = Math.min(DEFAULT_FREQUENCY, ...frequencies.values());
-  // Of sources and subjects rarer ones are known than of terms.
+  // The source and subject statistics list rarer values than the term statistics do.
   for (const [name, values, shares] of [
     ["source", row.sources, row.source_frequencies],
     ["subject", row.subjects, row.subject_frequencies],
@@ -272,5 +277,5 @@ function frequenciesOf(row: AnalysisRow): Analysis["frequencyOf"] {
   return (term) => frequencies.get(term) ?? rarest / 2;
 }
 
-/** Of a term that nothing is known of. */
+/** The frequency assumed for a term without statistics. */
 const DEFAULT_FREQUENCY = 0.004;

@@ -6,16 +6,16 @@ import { type Parameters } from "../../db/parameters.ts";
 import { type TimeRange } from "./time-range.ts";
 import { type RequiredTerms } from "./required-terms.ts";
 
-// Beside the terms of an event, event_terms_idx has the blocks of time that it is of (events.blocks_of, migration 0032). By them it finds what has
-// a term in a stretch of time, and not all that a month has.
+// Besides an event's terms, event_terms_idx holds the time blocks that the event falls in (events.blocks_of, migration
+// 0032). A lookup can thus return a term's events for a short time range instead of a whole month.
 
-/** Blocks of one length. */
+/** Time blocks of one length. */
 export interface BlockKind {
-  /** In milliseconds; each begins at a multiple of it. */
+  /** In milliseconds. Each block starts at a multiple of the length. */
   readonly length: number;
-  /** What tells their keys from those of other kinds. */
+  /** Added to each key to distinguish it from the keys of other kinds. */
   readonly keyOffset: number;
-  /** Of blocks that are parted by the hash of an attribute: into how many, and the value that is asked for. */
+  /** For blocks sharded by the hash of an attribute: the number of shards and the value to look up. */
   readonly shard?: {
     readonly attribute: "type" | "source" | "subject";
     readonly of: number;
@@ -27,18 +27,18 @@ export interface BlockKind {
 export const DAY = 86_400_000;
 const UNSHARDED: readonly BlockKind[] = [DAY, DAY / 8, 600_000, 30_000].map((length, keyOffset) => ({
   length,
-  mark: keyOffset,
+  keyOffset,
 }));
-/** Those with the fewest events in a shard first, as a rule. */
+/** In order of typical shard size, smallest first. */
 const SHARDED = [
-  { attribute: "source", mark: 2_048, of: 1_024 },
-  { attribute: "subject", mark: 3_072, of: 64 },
-  { attribute: "type", mark: 1_024, of: 1_024 },
+  { attribute: "source", keyOffset: 2_048, of: 1_024 },
+  { attribute: "subject", keyOffset: 3_072, of: 64 },
+  { attribute: "type", keyOffset: 1_024, of: 1_024 },
 ] as const;
 
-/** The kinds of blocks by which all events are found that a filter matches. */
+/** The block kinds that can find every match of a filter. */
 export function blockKinds(filter: Filter | undefined): readonly BlockKind[] {
-  for (const { attribute, mark: keyOffset, of } of SHARDED) {
+  for (const { attribute, keyOffset, of } of SHARDED) {
     const value = requiredValue(filter, attribute);
     if (value !== undefined)
       return [...UNSHARDED, { length: DAY, keyOffset, shard: { attribute, of, value } }];
@@ -46,7 +46,7 @@ export function blockKinds(filter: Filter | undefined): readonly BlockKind[] {
   return UNSHARDED;
 }
 
-/** The value of an attribute that all events have which a filter matches; undefined where it may be several. */
+/** The value that an attribute has in every match; undefined if the filter allows several. */
 export function requiredValue(filter: Filter | undefined, attribute: string): string | undefined {
   if (filter?.kind === "and")
     return filter.of.map((each) => requiredValue(each, attribute)).find((value) => value !== undefined);
@@ -57,8 +57,8 @@ export function requiredValue(filter: Filter | undefined, attribute: string): st
 }
 
 /**
- * What the index has to be asked for beside blocks. The shard of a type or source says nearly all that its term says, and to go through both lists takes twice
- * as long: 5.5 ms instead of 2.9 for a frequent type of a rare tenant.
+ * The terms to look up together with blocks. A type or source shard is nearly as selective as that attribute's term,
+ * and reading both posting lists takes twice as long, so the term is dropped.
  */
 export function withoutShardTerm(kinds: readonly BlockKind[], required: RequiredTerms): RequiredTerms {
   const { shard } = kinds[0]!;
@@ -70,12 +70,12 @@ export function withoutShardTerm(kinds: readonly BlockKind[], required: Required
   return all.length === 0 ? required : { kind: "terms", all };
 }
 
-/** The whole blocks that a stretch of time is of. */
+/** Widens a range to whole blocks. */
 export function wholeBlocks({ from, before }: TimeRange, { length }: Pick<BlockKind, "length">): TimeRange {
   return { from: Math.floor(from / length) * length, before: Math.ceil(before / length) * length };
 }
 
-/** The whole days, UTC, that a stretch of time is of. */
+/** Widens a range to whole UTC days. */
 export function wholeDays(range: TimeRange): TimeRange {
   return wholeBlocks(range, { length: DAY });
 }
@@ -83,7 +83,9 @@ export function wholeDays(range: TimeRange): TimeRange {
 const ORIGIN = Date.UTC(2000, 0, 1);
 const keyOf = (millis: number): number => (millis / 1_000) * 4_096;
 
-/** SQL: by its name each array that {@link JOIN_KEYS} needs as a column, with an element for each of some finite stretches. */
+/**
+ * SQL: the arrays that {@link JOIN_KEYS} needs, by column name, with one element per range. The ranges must be finite.
+ */
 export function bindBlocks(
   ranges: readonly (TimeRange & { readonly blocks: BlockKind })[],
   { bind }: Parameters,
@@ -101,11 +103,12 @@ export function bindBlocks(
 }
 
 /**
- * SQL for behind the columns of {@link bindBlocks}: the keys of these blocks. They must not be a subquery of {@link IN_BLOCKS}: where a plan has one month
- * alone, PostgreSQL 18.4 evaluates that once, and looks into the blocks of the first stretch for all (test/postgres/search/time-blocks.test.ts).
+ * SQL: a join that computes the block keys from the columns of {@link bindBlocks}. It must not be a subquery of {@link
+ * IN_BLOCKS}: in a plan with a single month, PostgreSQL 18.4 evaluates that subquery once and uses the first range's
+ * blocks for all ranges (test/postgres/search/time-blocks.test.ts).
  */
 export const JOIN_KEYS =
   "cross join lateral (select array_agg(key) as keys from generate_series(first_key + (hashtext(shard_value) & (shards - 1)), end_key - 1, key_step) as key) as blocks";
 
-/** SQL: whether an event is of the blocks that {@link JOIN_KEYS} names. */
+/** SQL: whether an event is in one of the blocks of {@link JOIN_KEYS}. */
 export const IN_BLOCKS = "events.blocks_of(occurred_at, type, source, subject) && keys";

@@ -5,15 +5,18 @@ import { floorMicros } from "#core/encoding/timestamp.ts";
 import { encodeTimestamptz, encodeTimestamptzs } from "../../db/binary-format.ts";
 import { type Parameters } from "../../db/parameters.ts";
 
-/** Some of the time, in whole milliseconds since 1970. */
+/** A half-open time range, in whole milliseconds since 1970. */
 export interface TimeRange {
-  /** The first moment; -Infinity: none is too early. */
+  /** Inclusive; -Infinity if unbounded. */
   readonly from: number;
-  /** The first moment after it; Infinity: none is too late. */
+  /** Exclusive; Infinity if unbounded. */
   readonly before: number;
 }
 
-/** The shortest stretch that has all events which a filter matches, asked at `now`; by their `time` unless said otherwise. */
+/**
+ * The smallest range that holds every match of a filter evaluated at `now`. `by` is the time field and defaults to
+ * `time`.
+ */
 export function timeRangeOf(filter: Filter | undefined, now: number, by?: TimeField["name"]): TimeRange {
   const { from, before } = filter ? timeBounds(filter, now, by) : {};
   return {
@@ -22,27 +25,27 @@ export function timeRangeOf(filter: Filter | undefined, now: number, by?: TimeFi
   };
 }
 
-/** Cut, not rounded, also before 1970, and after 2255, where a double does not hold every microsecond. */
+/** Rounds down exactly, even before 1970 and after 2255, when a double cannot hold every microsecond. */
 export function millisOf(micros: bigint): number {
   return Number(floorMicros(micros, 1_000n) / 1_000n);
 }
 
-/** The time from the earlier of two moments to the later. */
+/** The range between two times given in either order. */
 export function between(a: number, b: number): TimeRange {
   return { from: Math.min(a, b), before: Math.max(a, b) };
 }
 
-/** What two stretches share; it ends before it begins where that is nothing. */
+/** The intersection of two ranges. If they are disjoint, it ends before it starts. */
 export function intersect(a: TimeRange, b: TimeRange): TimeRange {
   return { from: Math.max(a.from, b.from), before: Math.min(a.before, b.before) };
 }
 
-/** Whether two stretches share a moment. */
+/** Whether two ranges have any time in common. */
 export function overlaps(a: TimeRange, b: TimeRange): boolean {
   return Math.max(a.from, b.from) < Math.min(a.before, b.before);
 }
 
-/** The shortest stretch that has all of some. */
+/** The smallest range that contains all the given ranges. */
 export function spanOf(ranges: readonly TimeRange[]): TimeRange {
   return {
     from: Math.min(...ranges.map(({ from }) => from)),
@@ -50,13 +53,13 @@ export function spanOf(ranges: readonly TimeRange[]): TimeRange {
   };
 }
 
-/** SQL: the first moment of a stretch and the first after it. */
+/** SQL: a range's two bounds as parameters. */
 export function bindRange({ from, before }: TimeRange, { bind }: Parameters): readonly [string, string] {
   const timestamp = (millis: number): string => bind(encodeTimestamptz(toMicros(millis)), "timestamptz");
   return [timestamp(from), timestamp(before)];
 }
 
-/** SQL: one of the bounds of each of some stretches, as an array. */
+/** SQL: one bound of each range, as an array parameter. */
 export function bindBounds(
   ranges: readonly TimeRange[],
   bound: keyof TimeRange,
@@ -65,17 +68,17 @@ export function bindBounds(
   return bind(encodeTimestamptzs(ranges.map((each) => toMicros(each[bound]))), "timestamptz[]");
 }
 
-/** SQL: whether a moment is within bounds, in the form that an index serves. */
+/** SQL: whether a timestamp is within bounds, in a form that an index serves. */
 export function isWithin(timestamp: string, [from, before]: readonly [string, string]): string {
   return `${timestamp} >= ${from} and ${timestamp} < ${before}`;
 }
 
-/** SQL: whether an event occurred within bounds, in a form that tells PostgreSQL which months to leave out, and that no index serves. */
+/** SQL: whether an event occurred within bounds, in a form that allows partition pruning but that no index serves. */
 export function occursWithin([from, before]: readonly [string, string]): string {
   return `occurred_at >= all (array[${from}]) and occurred_at < all (array[${before}])`;
 }
 
-/** Beyond PostgreSQL's range in either direction, in milliseconds. */
+/** Beyond PostgreSQL's timestamp range in either direction. */
 const OUT_OF_RANGE_MS = 1e16;
 
 function toMicros(millis: number): bigint {

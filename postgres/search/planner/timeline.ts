@@ -1,22 +1,28 @@
 import { between, type TimeRange } from "./time-range.ts";
 
-/** About how many events of a month there are before some moments (milliseconds since 1970), both never falling. Between two they are evenly spread. */
+/**
+ * A month's cumulative distribution: the estimated number of rows before each time (milliseconds since 1970). Both
+ * values are non-decreasing, and rows are evenly spread between points.
+ */
 export type Timeline = readonly { readonly time: number; readonly rows: number }[];
 
-/** What is known of when the events of a month happened. */
+/** What is known about the event times in a month. */
 export interface MonthSample extends TimeRange {
   readonly rows: number;
-  /** How many of them came after ANALYZE. */
+  /** The number of rows added since ANALYZE. */
   readonly added: number;
-  /** Moments that part those before into stretches of equally many, oldest first; none where it never came. */
+  /** ANALYZE's equal-frequency histogram bounds, oldest first; empty if it never ran. */
   readonly times: readonly number[];
-  /** Moments that many of those before have, which `times` leave out, and the share that has each, of 0 to 1. */
+  /** ANALYZE's most common times, which `times` excludes, and the fraction of rows at each. */
   readonly peaks: readonly { readonly time: number; readonly share: number }[];
-  /** When the newest happened, and how many milliseconds lie between two of them; undefined where there are few. */
+  /** The time of the newest events and the milliseconds between two of them; undefined if the month has few events. */
   readonly head: { readonly time: number; readonly pace: number } | undefined;
 }
 
-/** What came after ANALYZE is taken to be later than the rest, and to have come at the pace of the newest, as far as there was time for that. */
+/**
+ * Assumes that rows added since ANALYZE are later than the rest, and arrived at the pace of the newest events as far as
+ * time allows.
+ */
 export function timelineOf(sample: MonthSample): Timeline {
   const { from, before, rows, added, head } = sample;
   const known = spread(sample, rows - added);
@@ -27,7 +33,7 @@ export function timelineOf(sample: MonthSample): Timeline {
   return [...known, { time: start, rows: last.rows }, { time: end, rows }];
 }
 
-/** So many events, spread as ANALYZE has found them; empty where it never came. */
+/** Distributes `rows` as ANALYZE found them; empty if it never ran. */
 function spread({ times, peaks }: MonthSample, rows: number): Timeline {
   const inPeaks = (moment: number): number =>
     rows * peaks.reduce((sum, { time, share }) => sum + (time < moment ? share : 0), 0);
@@ -39,12 +45,12 @@ function spread({ times, peaks }: MonthSample, rows: number): Timeline {
     .map((time) => ({ time, rows: inPeaks(time) + (even.length > 0 ? rowsBefore(even, time) : 0) }));
 }
 
-/** About how many events there are before a moment. */
+/** The estimated number of events before a time. */
 export function rowsBefore(timeline: Timeline, moment: number): number {
   return interpolate(timeline, "time", moment, "rows");
 }
 
-/** The moment before which there are about so many events. */
+/** The time before which there are about `rows` events. */
 export function momentOf(timeline: Timeline, rows: number): number {
   return interpolate(timeline, "rows", rows, "time");
 }
@@ -65,21 +71,21 @@ function interpolate(timeline: Timeline, given: Axis, value: number, wanted: Axi
   return a[wanted] + ((b[wanted] - a[wanted]) * (value - a[given])) / (b[given] - a[given]);
 }
 
-/** About how many events there are in a stretch of time. */
+/** The estimated number of events in a range. */
 export function rowsIn(timeline: Timeline, { from, before }: TimeRange): number {
   return Math.max(0, rowsBefore(timeline, before) - rowsBefore(timeline, from));
 }
 
-/** A way through the time. */
+/** The direction and end of a scan through time. */
 export interface ScanDirection<M> {
-  /** In the order in which it comes to them. */
+  /** In scan order. */
   readonly months: readonly M[];
-  /** Where it ends. */
+  /** The time at which the scan ends. */
   readonly stop: number;
   readonly isNewestFirst: boolean;
 }
 
-/** The moment beyond `at` until which there are so many events, each counted by a weight; `stop` where there are fewer. */
+/** The time that a scan from `at` reaches after `count` weighted events; `stop` if there are fewer. */
 export function advanceBy<M extends { readonly timeline: Timeline }>(
   { months, stop, isNewestFirst }: ScanDirection<M>,
   at: number,

@@ -13,7 +13,7 @@ import { type MonthSample, timelineOf } from "./timeline.ts";
 const DAY = 86_400_000;
 const MONTH = 30 * DAY;
 
-/** A month of evenly spread events, the first term in a half of them, each further one in a tenth of those of the one before. */
+/** A month of evenly spread events. Term 0 is in half of them, and each further term is ten times rarer. */
 function month(
   index: number,
   rows: number,
@@ -54,32 +54,32 @@ const query = (required: RequiredTerms, overrides: Partial<WindowQuery> = {}): W
   limit: 51,
   ...overrides,
 });
-/** The windows in which events are expected. */
+/** The windows that are expected to have events. */
 const choose = (request: WindowQuery, statistics = MILLION): readonly Window[] =>
   chooseWindows(request, statistics).filter(({ candidates }) => candidates > 0);
-/** Each way once for as long as it lasts. */
+/** The sequence of scans, with consecutive duplicates removed. */
 const scansOf = (windows: readonly Window[]): string =>
-  windows.flatMap(({ scan: way }, index) => (way === windows[index - 1]?.scan ? [] : way)).join(" ");
+  windows.flatMap(({ scan }, index) => (scan === windows[index - 1]?.scan ? [] : scan)).join(" ");
 
-test("what is rare is gathered at once, over all months", () => {
+test("a rare term gets one bitmap scan over all months", () => {
   expect(chooseWindows(query(terms(6)), MILLION)).toMatchObject([
-    { from: -Infinity, before: Infinity, way: "gather" },
+    { from: -Infinity, before: Infinity, scan: "bitmap" },
   ]);
 });
 
-test("what is frequent is walked over", () => {
-  expect(scansOf(choose(query(terms(0))))).toBe("walk");
+test("a frequent term gets an ordered scan", () => {
+  expect(scansOf(choose(query(terms(0))))).toBe("ordered");
 });
 
-test("what is walked over has an end, where it costs less to gather the rest than to walk over all of it in vain", () => {
+test("an ordered scan is limited if bitmap scans of the rest cost less than scanning it all in vain", () => {
   const windows = choose(query(terms(1)));
-  expect(scansOf(windows)).toBe("walk blocks gather");
+  expect(scansOf(windows)).toBe("ordered blocks bitmap");
   expect(windows[0]!.from).toBeGreaterThan(3 * MONTH - 2 * DAY);
 });
 
-test("what is in between is gathered from a short stretch first, then from longer ones, then month by month", () => {
+test("a moderately frequent term is looked up in a short range, then in longer ones, then month by month", () => {
   const windows = choose(query(terms(2)));
-  expect(scansOf(windows)).toBe("blocks gather");
+  expect(scansOf(windows)).toBe("blocks bitmap");
   expect(windows[0]!.candidates).toBeGreaterThan(51);
   expect(windows[0]!.candidates).toBeLessThan(4 * 51);
   expect(windows.slice(-2)).toMatchObject([
@@ -88,7 +88,7 @@ test("what is in between is gathered from a short stretch first, then from longe
   ]);
 });
 
-test("of a few days not all is gathered where the newest of it are enough", () => {
+test("a range of days is not read in full if its newest events fill the page", () => {
   // One event in 500 of 5.5 million.
   const large = storeOf(month(0, 5_500_000, { frequencyOf: () => 0.002 }));
   const windows = choose(query(terms(0), { from: 20 * DAY, before: 25 * DAY }), large);
@@ -96,18 +96,18 @@ test("of a few days not all is gathered where the newest of it are enough", () =
   expect(windows[0]!.from).toBeGreaterThan(24 * DAY);
 });
 
-test("days are looked into by their shard where the filter names a type, source or subject", () => {
+test("day blocks are looked up by shard if the filter names a type, source or subject", () => {
   const kinds = blockKinds(filterOf("source = /a"));
   expect(choose(query(terms(3), { kinds }))[0]).toMatchObject({ blocks: { shard: { value: "/a" } } });
 });
 
-test("terms that are thought to be seldom together are looked for in a short stretch first, as they may nearly always be", () => {
+test("terms that look independent are looked up in a short range first, in case they are correlated", () => {
   const store = storeOf(month(0, 3_000_000, { frequencyOf: () => 0.01 }));
   expect(choose(query(terms(1, 2)), store)[0]!.from).toBeGreaterThanOrEqual(MONTH - 2 * DAY);
 });
 
-test("what came in a burst is gathered from its last seconds, also before PostgreSQL has analyzed it", () => {
-  // Two million events in a quarter of an hour, after as many in the month and two quiet days.
+test("a burst is read from its last seconds, even before PostgreSQL has analyzed it", () => {
+  // Two million events in 15 minutes, after two million earlier in the month and two quiet days.
   const head = { time: 20 * DAY + 899_000, pace: 0.45 };
   const burst = month(0, 4_000_000, {
     times: [0, 18 * DAY],
@@ -116,42 +116,42 @@ test("what came in a burst is gathered from its last seconds, also before Postgr
     frequencyOf: () => 0.002,
   });
   const [first] = choose(query(terms(0)), storeOf(burst));
-  expect(first).toMatchObject({ way: "blocks", from: 20 * DAY + 870_000 });
+  expect(first).toMatchObject({ scan: "blocks", from: 20 * DAY + 870_000 });
 });
 
-test("a burst is not read again with the quiet days before it", () => {
+test("a burst is not reread together with the quiet days before it", () => {
   const head = { time: 20 * DAY + 120_000, pace: 0.25 };
   const burst = month(0, 2_480_000, { times: [0, 20 * DAY], added: 480_000, head, frequencyOf: () => 0.05 });
   const windows = choose(query(terms(0), { from: 19 * DAY, depth: "payload" }), storeOf(burst));
   expect(windows.at(-1)).toMatchObject({ from: 19 * DAY, before: 20 * DAY });
 });
 
-test("of what is sent no more, not all of its last month is gathered", () => {
+test("a term that is no longer sent does not cause its whole last month to be read", () => {
   const gone = { frequencyOf: () => 1e-6 };
   const store = storeOf(month(0, 3_000_000), ...[1, 2, 3, 4].map((index) => month(index, 3_000_000, gone)));
   const there = choose(query(terms(1)), store).find(({ from }) => from < MONTH);
   expect(there!.candidates).toBeLessThan(10_000);
 });
 
-test("what has only begun to be sent is not walked to through the months before", () => {
+test("a newly appearing term does not cause an ordered scan through the earlier months", () => {
   const store = storeOf(month(0, 200_000, { frequencyOf: () => 1e-6 }), month(1, 5_000));
   const [first] = choose(query(terms(0), { pageIndexTerms: terms(0), isNewestFirst: false }), store);
-  expect(first!.scan).not.toBe("walk");
+  expect(first!.scan).not.toBe("ordered");
 });
 
-test("for what is later than anything known of, its month is gathered only where it is rare", () => {
+test("a range after all known events gets a bitmap scan only if the term is rare", () => {
   const store = storeOf(month(0, 1_000_000, { times: [0, 10 * DAY] }));
-  expect(scansOf(chooseWindows(query(terms(6), { from: 11 * DAY }), store))).toBe("gather");
-  expect(scansOf(chooseWindows(query(terms(1), { from: 11 * DAY }), store))).toBe("walk");
+  expect(scansOf(chooseWindows(query(terms(6), { from: 11 * DAY }), store))).toBe("bitmap");
+  expect(scansOf(chooseWindows(query(terms(1), { from: 11 * DAY }), store))).toBe("ordered");
   const onward = query(terms(2), { from: 9.9 * DAY, isNewestFirst: false });
-  expect(scansOf(chooseWindows(onward, store))).toBe("blocks walk");
+  expect(scansOf(chooseWindows(onward, store))).toBe("blocks ordered");
 });
 
-test("without statistics it gathers", () => {
-  expect(scansOf(chooseWindows(query(terms(0)), storeOf()))).toBe("gather");
+test("without statistics, the plan is a bitmap scan", () => {
+  expect(scansOf(chooseWindows(query(terms(0)), storeOf()))).toBe("bitmap");
 });
 
-test("whatever the statistics say, the windows are all of the time that is asked about, once, in order", () => {
+test("the windows cover the whole range exactly once and in order, whatever the statistics", () => {
   const moment = (none: number) => fc.option(fc.integer({ min: -MONTH, max: 5 * MONTH }), { nil: none });
   const required = fc.constantFrom<RequiredTerms>(
     ...[0, 1, 2, 3, 4, 9].map((term) => ({ kind: "terms" as const, all: [term] })),
@@ -170,7 +170,7 @@ test("whatever the statistics say, the windows are all of the time that is asked
     },
   );
   const request = fc.record({
-    needs: required,
+    required,
     depth: fc.constantFrom("attributes", "terms", "payload"),
     kinds: fc.constantFrom("word", "source = /a", "subject = a").map((text) => blockKinds(filterOf(text))),
     isNewestFirst: fc.boolean(),
@@ -202,7 +202,7 @@ test("whatever the statistics say, the windows are all of the time that is asked
     );
   fc.assert(
     fc.property(request, months, (each, statistics) => {
-      const windows = chooseWindows(query(each.needs, each), storeOf(...statistics));
+      const windows = chooseWindows(query(each.required, each), storeOf(...statistics));
       const oldestFirst = each.isNewestFirst ? windows.toReversed() : windows;
       expect(oldestFirst[0]!.from).toBe(each.from);
       expect(oldestFirst.at(-1)!.before).toBe(each.before);
@@ -215,7 +215,7 @@ test("whatever the statistics say, the windows are all of the time that is asked
   );
 });
 
-test("the index is not asked for a frequent term beside a rare one", () => {
+test("a frequent term is not looked up together with a rare one", () => {
   const either = (...of: RequiredTerms[]): RequiredTerms => ({ kind: "or", of });
   expect(selectiveTerms(terms(0, 4), MILLION)).toEqual(terms(4));
   expect(selectiveTerms(terms(0, 1, 2), MILLION)).toEqual(terms(2, 1));

@@ -6,117 +6,134 @@ import { type BlockKind, wholeBlocks } from "./time-blocks.ts";
 import { advanceBy, rowsIn } from "./timeline.ts";
 
 /**
- * How the events of a stretch of time are found. "walk": one after another in the order asked for, until there are enough. "gather": the index gives
- * what has the needed terms in its months, and that is sorted. "blocks": the same, of its blocks of time alone. "skewed": a walk over the skewed
- * events alone, where no others can match (skew.ts).
+ * A time range and the scan that reads it.
+ * - "ordered": an ordered index scan that stops when the page is full.
+ * - "bitmap": a bitmap scan of the term index over whole months, then a sort.
+ * - "blocks": the same, restricted to the window's time blocks (time-blocks.ts).
+ * - "skewed": an ordered scan of skewed events only, for ranges in which no other event can match (skew.ts).
  */
 export type Window = TimeRange & {
-  /** About how many events are gathered, or walked over at most. */
+  /** The estimated number of rows that the scan reads at most. */
   readonly candidates: number;
-  /** Where a sieve lets no more than so many events of its days through, these are looked at instead (sifted-windows.ts). */
+  /**
+   * If a prefilter passes at most this many events from the window's days, they are read instead of running the scan.
+   */
   readonly prefilterLimit?: number;
 } & (
-    | { readonly scan: "walk" | "skewed" | "gather" }
+    | { readonly scan: "ordered" | "skewed" | "bitmap" }
     | { readonly scan: "blocks"; readonly blocks: BlockKind }
   );
 
-/** What windows are chosen for. */
+/** The input of {@link chooseWindows}. */
 export interface WindowQuery extends TimeRange {
   readonly required: RequiredTerms;
-  /** What of these the index is asked for (`rareNeeds`). */
+  /** The subset of `required` to look up in the index (`selectiveTerms`). */
   readonly lookup: RequiredTerms;
-  /** What those have that a walk reads (`keyedNeeds`). */
+  /** The terms of the rows that an ordered scan fetches (`pageIndexTermsOf`). */
   readonly pageIndexTerms: RequiredTerms | undefined;
-  /** The blocks to choose among. */
+  /** The block kinds to choose from. */
   readonly kinds: readonly BlockKind[];
-  /** What a walk looks at to see that an event does not match. */
+  /** How much of an event an ordered scan must read to rule it out. */
   readonly depth: keyof typeof ORDERED_ROW_COST;
   readonly isNewestFirst: boolean;
-  /** How many events are wanted; Infinity: all. */
+  /** The number of events wanted; Infinity for all. */
   readonly limit: number;
 }
 
-// What it takes, in µs, among ten million events (docs/decisions/search-ways.md).
-/** To go on to the next event of the order, and look at it. */
+// Costs are in µs, measured with ten million events (docs/decisions/search-ways.md).
+/** Fetching and checking one row in an ordered scan. */
 const ORDERED_ROW_COST = { attributes: 0.5, terms: 1.2, payload: 5 } as const;
-/** To pass one by its keys. */
+/** Skipping one row by its keys in the page index. */
 const SKIPPED_ROW_COST = 0.04;
-/** To look into the index at all, and for each block more; under load, when each is compared with all that is not merged yet. */
+/**
+ * One lookup in the term index, and each block in it. Measured under load, when every key is compared with the pending
+ * list.
+ */
 const LOOKUP_COST = 500;
 const BLOCK_COST = 130;
-/** To see whether an event of the shortest list is in the others. */
+/** Checking whether an entry of the shortest posting list is in the other lists. */
 const INTERSECT_COST = 0.2;
-/** To read a candidate and sort it; of a whole month, before any window had too few, there may be twice as many as is thought. */
+/**
+ * Fetching and sorting one candidate. The first window counts it double, as a whole month may have twice the estimated
+ * candidates.
+ */
 const BITMAP_ROW_COST = 2;
 const FIRST_BITMAP_ROW_COST = 2 * BITMAP_ROW_COST;
 
-/** The index is slower with each block that it is asked for. */
+/** Every block makes the index lookup slower. */
 const MAX_BLOCKS = 64;
-/** Deviations from the expected number that a first window allows for, with what the statistics do not know. */
+/** The first window's safety margin in standard deviations, which also covers errors in the statistics. */
 const DEVIATIONS = 6;
 /**
- * Terms that are thought to be seldom together may nearly always be, as those of a source and its type. So the first window has no more than so many times
- * as many events with the rarest of them as it is for.
+ * Terms that look independent may nearly always occur together, like a source and its type. The first window therefore
+ * holds at most this many times the wanted number of events with the rarest term.
  */
 const MAX_CORRELATION = 16;
-/** Events that are walked over before more is gathered. */
+/** The minimum number of rows that an ordered window covers before bitmap scans take over. */
 const ORDERED_ROWS = { attributes: 10_000, terms: 10_000, payload: 2_000 } as const;
-/** Blocks are looked into again after a whole month only where the next costs so many times as much, as with a type that is sent no more. */
+/**
+ * After a whole-month window, go back to blocks only if the next month costs this many times more, as for a type that
+ * is no longer sent.
+ */
 const BACK_TO_BLOCKS_RATIO = 30;
-/** How many windows there are at most: of more, the last gathers all that is left. */
+/** The maximum number of windows. If more would be needed, the last one is a bitmap scan of the remaining range. */
 export const MAX_WINDOWS = 16;
 
-/** A month, and what is expected of each of its events. */
+/** A month with per-event estimates. */
 interface MonthEstimate extends Pick<MonthStatistics, "from" | "before" | "rows" | "timeline"> {
-  /** That it has the needed terms, that the index gives it, and that it has the rarest of them; of 0 to 1. */
+  /**
+   * The fractions of events that have the required terms, that the index returns, and that have the rarest required
+   * term.
+   */
   readonly matching: number;
   readonly candidates: number;
   readonly rarest: number;
-  /** What it takes the index to see whether to give it, in µs. */
+  /** The term index's cost per event, in µs. */
   readonly lookupCost: number;
-  /** What it takes to walk over it, in µs. */
+  /** An ordered scan's cost per event, in µs. */
   readonly orderedCost: number;
 }
 
 interface Search extends WindowQuery {
-  /** Those of the time that is asked about, in the order asked for. */
+  /** The months of the query's time range, in the requested order. */
   readonly months: readonly MonthEstimate[];
-  /** Where that time begins and ends, in that order. */
+  /** The ends of that range, in the requested order. */
   readonly start: number;
   readonly stop: number;
-  /** What of it has events, as far as is known. */
+  /** The part of that range that is known to have events. */
   readonly populated: TimeRange;
 }
 
-/** A window, and what it takes in µs. */
+/** A window and its cost in µs. */
 interface Option {
   readonly window: Window;
   readonly cost: number;
 }
 
 /**
- * Parts the time that is asked about into windows, in the order asked for, by how often the needed terms are. It says nothing
- * about what the answer is, only about how long it takes: whatever the statistics say, the windows cover all of the time.
+ * Splits the query's time range into windows, in the requested order, based on the frequency of the required terms. The
+ * statistics affect only speed: the windows always cover the whole range.
  */
 export function chooseWindows(query: WindowQuery, statistics: StoreStatistics): readonly Window[] {
   const search = searchOf(query, statistics);
   const { from, before, limit, months, start, stop, isNewestFirst } = search;
   if (from >= before || months.length === 0) return [bitmapWindow(search, { from, before })];
   const windows: Window[] = [];
-  // So many that there are nearly always enough; the fewer are wanted, the more chance is in it.
+  // Aim high enough to nearly always fill the page. Small limits need a larger relative margin.
   let wanted = limit + DEVIATIONS * Math.sqrt(limit);
   let growth = 1;
   for (let at = start; at !== stop;) {
-    // A step adds up to two.
+    // One iteration adds up to two windows.
     if (windows.length + 2 >= MAX_WINDOWS) return [...windows, bitmapWindow(search, between(at, stop))];
     const window = nextWindow(search, at, wanted, windows.at(-1)?.scan);
     const [near, far] = isNewestFirst ? [window.before, window.from] : [window.from, window.before];
-    // Blocks have an end, and time has none. Few events are there.
-    if (near !== at) windows.push({ ...between(at, near), scan: "walk", candidates: 0 });
+    // Blocks are finite but the range may be open-ended. The gap has few events.
+    if (near !== at) windows.push({ ...between(at, near), scan: "ordered", candidates: 0 });
     windows.push(window);
     const expected = sumOf(search, window, "matching");
-    // One that should have had enough was nearly enough, as a rule. The more of them were not, the less the statistics say.
-    if (window.scan !== "gather" && expected >= limit) {
+    // A window that should have filled the page usually came close. Each further miss makes the statistics less
+    // credible.
+    if (window.scan !== "bitmap" && expected >= limit) {
       growth *= 2;
       wanted = growth * Math.max(wanted, expected);
     }
@@ -138,9 +155,9 @@ function searchOf(query: WindowQuery, statistics: StoreStatistics): Search {
       const orderedCost = pageIndexTerms
         ? SKIPPED_ROW_COST + frequencyOf(pageIndexTerms, month) * ORDERED_ROW_COST[depth]
         : ORDERED_ROW_COST[depth];
-      return { ...month, matching, given: candidates, rarest, listing: lookupCost, walking: orderedCost };
+      return { ...month, matching, candidates, rarest, lookupCost, orderedCost };
     });
-  // Where the first month's events begin is known too vaguely to walk there.
+  // The start of the first month's events is too uncertain for an ordered scan up to it.
   const populated = {
     from: Math.max(from, statistics.months[0]?.from ?? from),
     before: Math.min(before, statistics.end),
@@ -151,8 +168,8 @@ function searchOf(query: WindowQuery, statistics: StoreStatistics): Search {
 }
 
 /**
- * The window that finds so many events soonest, from a moment on. As a rule walks come first, then blocks, then months: each other order is another
- * statement, and to plan one takes as long as five pages.
+ * The cheapest window that starts at `at` and should hold the wanted number of events. Scans normally follow the order
+ * ordered, blocks, bitmap: any other order is a different statement, and planning one costs as much as five pages.
  */
 function nextWindow(search: Search, at: number, wanted: number, last: Window["scan"] | undefined): Window {
   const isFirst = last === undefined;
@@ -160,39 +177,44 @@ function nextWindow(search: Search, at: number, wanted: number, last: Window["sc
     Math.max(matching, isFirst ? rarest / MAX_CORRELATION : 0);
   const range = between(at, advanceBy(search, at, wanted, weightOf));
   const months = byMonths(search, at, range, isFirst ? FIRST_BITMAP_ROW_COST : BITMAP_ROW_COST);
-  // Next to no events are later than the known ones, and the index would give all of their month.
+  // Almost no events are later than the known ones, and a bitmap scan would return the whole month's candidates.
   if (range.from >= search.populated.before && months.cost > LOOKUP_COST)
-    return { ...range, scan: "walk", candidates: 0 };
+    return { ...range, scan: "ordered", candidates: 0 };
   const best = cheapest(search, range, months);
-  if (last === "gather") return (BACK_TO_BLOCKS_RATIO * best.cost < months.cost ? best : months).window;
+  if (last === "bitmap") return (BACK_TO_BLOCKS_RATIO * best.cost < months.cost ? best : months).window;
   if (last === "blocks") return withoutRereading(search, at, best);
   const ordered = byOrderedScan(search, at, range, isFirst);
-  // Of what is frequent enough for a walk it is known how frequent; and the stretch may have several months.
+  // Terms frequent enough for an ordered scan have reliable statistics, so use the plain row cost. The range may span
+  // several months.
   const least = Math.min(best.cost, byMonths(search, at, range, BITMAP_ROW_COST).cost);
-  const bitmapCost = Math.max(least, BITMAP_ROW_COST * sumOf(search, range, "given"));
+  const bitmapCost = Math.max(least, BITMAP_ROW_COST * sumOf(search, range, "candidates"));
   return (ordered.cost < LOOKUP_COST + bitmapCost ? ordered : best).window;
 }
 
-/** The blocks of a stretch that cost least, unless another option costs no more. */
+/** The cheapest block window for a range, or `other` if that costs no more. */
 function cheapest(search: Search, range: TimeRange, other: Option): Option {
   return search.kinds
     .flatMap((kind) => byBlocks(search, range, kind) ?? [])
     .reduce((a, b) => (b.cost < a.cost ? b : a), other);
 }
 
-/** A window that begins within a block reads again what those before have had of it. Where that is much, as after a burst, finer blocks lead to its end. */
+/**
+ * A window that starts inside a block rereads the part that earlier windows covered. If that part is large, as after a
+ * burst, use finer blocks up to the end of the block.
+ */
 function withoutRereading(search: Search, at: number, option: Option): Window {
   const { window } = option;
   if (window.scan !== "blocks") return window;
   const { from, before } = wholeBlocks(between(at, at), window.blocks);
   const [near, far] = search.isNewestFirst ? [before, from] : [from, before];
-  if (BITMAP_ROW_COST * sumOf(search, between(near, at), "given") < MAX_BLOCKS * BLOCK_COST) return window;
+  if (BITMAP_ROW_COST * sumOf(search, between(near, at), "candidates") < MAX_BLOCKS * BLOCK_COST)
+    return window;
   return cheapest(search, intersect(window, between(at, far)), option).window;
 }
 
 /**
- * Whole months: one that should have enough for a page, or those before such a one. It costs what the dearest does that the stretch has a part of, or
- * that comes next, with so many µs for `each` candidate.
+ * A window of whole months: either one month that should fill the page, or the months before such a month. Its cost is
+ * that of the most expensive month among the next two and those that overlap `range`, at `rowCost` µs per candidate.
  */
 function byMonths(search: Search, at: number, range: TimeRange, rowCost: number): Option {
   const { isNewestFirst, limit, stop } = search;
@@ -209,10 +231,12 @@ function byMonths(search: Search, at: number, range: TimeRange, rowCost: number)
 }
 
 function bitmapWindow(search: Search, range: TimeRange): Window {
-  return { ...range, scan: "gather", candidates: sumOf(search, range, "given") };
+  return { ...range, scan: "bitmap", candidates: sumOf(search, range, "candidates") };
 }
 
-/** The blocks of a kind that a stretch is of; undefined where they are too many, or no event is known of there. */
+/**
+ * The window of `blocks` that covers a range; undefined if it needs too many blocks or the range has no known events.
+ */
 function byBlocks(search: Search, range: TimeRange, blocks: BlockKind): Option | undefined {
   if (!overlaps(range, search.populated)) return undefined;
   const whole = wholeBlocks(intersect(range, search.populated), blocks);
@@ -222,15 +246,18 @@ function byBlocks(search: Search, range: TimeRange, blocks: BlockKind): Option |
   let cost = count * BLOCK_COST;
   for (const { timeline, candidates, lookupCost } of search.months)
     cost += rowsIn(timeline, whole) * (postingCost + lookupCost + candidates * BITMAP_ROW_COST);
-  // The last block is read as a whole, so the window has all of it.
+  // The last block is read in full, so the window includes all of it.
   const covered = intersect(whole, between(search.isNewestFirst ? range.before : range.from, search.stop));
   return {
-    window: { ...covered, scan: "blocks", blocks, candidates: sumOf(search, covered, "given") },
+    window: { ...covered, scan: "blocks", blocks, candidates: sumOf(search, covered, "candidates") },
     cost,
   };
 }
 
-/** The first walk ends where there are enough, so it may be long. It comes to a later one where the statistics were wrong, and that may end anywhere. */
+/**
+ * A first ordered scan stops when the page is full, so its window may be long. A later one runs only if the statistics
+ * were wrong, and may stop anywhere.
+ */
 function byOrderedScan(search: Search, at: number, range: TimeRange, isFirst: boolean): Option {
   const { limit, depth } = search;
   const long = between(
@@ -242,13 +269,17 @@ function byOrderedScan(search: Search, at: number, range: TimeRange, isFirst: bo
   const matching = sumOf(search, covered, "matching");
   const enough = advanceBy(search, at, limit, (month) => month.matching);
   const orderedCost = isFirst
-    ? sumOf(search, between(at, enough), "walking")
-    : sumOf(search, covered, "walking") / 2;
-  // What does not end by itself is not begun: there may be far more events than are known of.
+    ? sumOf(search, between(at, enough), "orderedCost")
+    : sumOf(search, covered, "orderedCost") / 2;
+  // Never start a scan that is not expected to stop early: there may be far more events than the statistics show.
   const cost = matching < limit ? Infinity : orderedCost;
-  return { window: { ...covered, scan: "walk", candidates: rows }, cost };
+  return { window: { ...covered, scan: "ordered", candidates: rows }, cost };
 }
 
-function sumOf({ months }: Search, range: TimeRange, share: "matching" | "given" | "walking"): number {
+function sumOf(
+  { months }: Search,
+  range: TimeRange,
+  share: "matching" | "candidates" | "orderedCost",
+): number {
   return months.reduce((sum, month) => sum + month[share] * rowsIn(month.timeline, range), 0);
 }

@@ -15,64 +15,68 @@ import { type Database } from "../../db/pool.ts";
 import { transaction, type Tx } from "../../db/tx.ts";
 import { boundedText, bytesOf, createColumn, encodeColumn, MAX_EVENTS, TAGS_TEXT } from "./columns.ts";
 
-/** What one step came to. */
+/** The result of one step. */
 export interface GroupRowsResult {
-  /** Rows that are in groups now. */
+  /** The number of rows grouped. */
   readonly rows: number;
-  /** Offsets that it left to the next step. */
+  /** The number of offsets left for the next step. */
   readonly lag: number;
 }
 
-/** What {@link groupRows} is told. */
+/** The options of {@link groupRows}. */
 export interface GroupRowsOptions {
   /** The extension attributes that get columns. */
   readonly extensions: readonly string[];
-  /** With fewer offsets to come to it waits for more. Default 2,048: searches look at the rest by themselves, 3 µs each. */
+  /**
+   * Does nothing while fewer offsets are pending. Default: 2,048. Searches read ungrouped rows directly, at 3 µs each.
+   */
   readonly minOffsets?: number;
 }
 
 const DEFAULT_MIN_OFFSETS = 2_048;
 /**
- * Terms that fewer than one in so many of the events have are left out: with all, a group would take 250 B an event. Of a small group, as of
- * those that came late, all are kept, or it would seldom be known of one how rare it is there.
+ * A group omits terms that occur in fewer than one in this many of its events; keeping all would take 250 bytes per
+ * event. Small groups, such as those of late events, keep every term, or few terms could be looked up in them.
  */
 export const RARE_TERM_RATIO = 512;
 const SMALL_GROUP_ROWS = 1_024;
 
 const MICROS_PER_DAY = 86_400_000_000n;
 
-/** What is read of a row, in this order; then come the extension attributes. Texts, as PostgreSQL writes them. */
+/** The columns of a row, in PostgreSQL's text format. The extension attributes come last. */
 const [TIME, SEVERITY, TYPE, SOURCE, SUBJECT, TAGS, TERMS, EXTENSIONS] = [0, 1, 2, 3, 4, 5, 6, 7] as const;
 
 type Row = readonly (string | null)[];
 
-/** Terms of an event, and of all events of a group: where there are more the group tells of no words, as the memory of a step must have a bound. */
+/**
+ * The term limits per event and per group, which limit a step's memory. A group that exceeds either stores no terms.
+ */
 const MAX_TERMS = 1_024;
 const MAX_ALL_TERMS = 2_000_000;
 
 const ROWS = `
 with ${RANGES}
-select stored.* from stretch cross join lateral (
+select stored.* from offset_range cross join lateral (
   select (extract(epoch from occurred_at) * 1000000)::numeric(24, 0), severity, ${["type", "source", "subject", TAGS_TEXT].map(boundedText).join(", ")},
     case when cardinality(terms) <= ${MAX_TERMS} then terms::text end`;
 
 /**
- * Puts what was stored since into groups, or a portion of that, and moves the positions past it, in one transaction: however it ends, each row is
- * in one group or is still to come. undefined where another process is at it.
+ * Groups the next batch of stored rows and advances the positions past them in one transaction, so no row is ever
+ * grouped twice or skipped. Returns undefined if another process holds the lock.
  */
 export async function groupRows(
   db: Database,
   options: GroupRowsOptions,
 ): Promise<GroupRowsResult | undefined> {
-  const { extensions, minOffsets: least = DEFAULT_MIN_OFFSETS } = options;
-  if ((await countPendingOffsets(db, "grouped_offset")) < Math.max(least, 1)) return { rows: 0, lag: 0 };
+  const { extensions, minOffsets = DEFAULT_MIN_OFFSETS } = options;
+  if ((await countPendingOffsets(db, "grouped_offset")) < Math.max(minOffsets, 1)) return { rows: 0, lag: 0 };
   return transaction(db, async (tx) => {
-    const lock = await tx.query<{ held: boolean }>({
-      text: "select pg_try_advisory_xact_lock(hashtext('weir.row-groups')) as held",
+    const lock = await tx.query<{ locked: boolean }>({
+      text: "select pg_try_advisory_xact_lock(hashtext('weir.row-groups')) as locked",
     });
-    if (!lock.rows[0]!.held) return undefined;
+    if (!lock.rows[0]!.locked) return undefined;
     const ranges = await lockPendingRanges(tx, "grouped_offset", MAX_EVENTS);
-    // `offset 0` has PostgreSQL look the rows of each stretch up, and not join them with all events.
+    // `offset 0` makes PostgreSQL look up each range's rows instead of joining against all events.
     const statement: pg.QueryArrayConfig = {
       text: `${ROWS}${extensions.map((_, index) => `, ${boundedText(`extensions ->> $${9 + index}`)}`).join("")}
     ${ROWS_OF_RANGE}
@@ -83,34 +87,34 @@ export async function groupRows(
       types: { getTypeParser: () => String },
     };
     const { rows } = await tx.query<Row & Record<string, never>>(statement);
-    for (const [day, own] of byDay(rows)) await insertGroup(tx, day, own, extensions);
+    for (const [day, dayRows] of byDay(rows)) await insertGroup(tx, day, dayRows, extensions);
     const reached = await tx.query<{ lag: string }>({
       name: "row-groups.reached",
-      // On to the next row: the log may have long holes, as of what retention has taken out.
-      text: `update events.rollup_era as held set grouped_offset = least(bound, coalesce((
-          select "offset" from events.event where event.partition = held.partition and "offset" >= to_offset order by "offset" limit 1
+      // Skip to the next stored row: the offsets may have long gaps, for example after retention.
+      text: `update events.rollup_era as existing set grouped_offset = least(bound, coalesce((
+          select "offset" from events.event where event.partition = existing.partition and "offset" >= to_offset order by "offset" limit 1
         ), bound))
-        from unnest($1::int8[], $2::int8[], $3::int8[]) as reached (era, to_offset, bound) where held.era = reached.era
+        from unnest($1::int8[], $2::int8[], $3::int8[]) as reached (era, to_offset, bound) where existing.era = reached.era
         returning bound - grouped_offset as lag`,
       values: [
-        ranges.map(({ segment: era }) => era),
+        ranges.map(({ segment }) => segment),
         ranges.map(({ to }) => to),
-        ranges.map(({ end: bound }) => bound),
+        ranges.map(({ end }) => end),
       ],
     });
     const lag = reached.rows.reduce((sum, each) => sum + Number(each.lag), 0);
-    return { rows: rows.length, lag: lag < least ? 0 : lag };
+    return { rows: rows.length, lag: lag < minOffsets ? 0 : lag };
   });
 }
 
-/** The rows of each day, UTC, by its start in microseconds since 1970. */
+/** Groups rows by the start of their UTC day, in microseconds since 1970. */
 function byDay(rows: readonly Row[]): ReadonlyMap<bigint, readonly Row[]> {
   const days = new Map<bigint, Row[]>();
   for (const row of rows) {
     const day = floorMicros(BigInt(row[TIME]!), MICROS_PER_DAY);
-    const own = days.get(day);
-    if (own === undefined) days.set(day, [row]);
-    else own.push(row);
+    const dayRows = days.get(day);
+    if (dayRows === undefined) days.set(day, [row]);
+    else dayRows.push(row);
   }
   return days;
 }
@@ -126,7 +130,7 @@ async function insertGroup(
   rows: readonly Row[],
   extensions: readonly string[],
 ): Promise<void> {
-  // Microseconds of one day are exact as doubles.
+  // A double holds the microseconds within a day exactly.
   const times = Float64Array.from(rows, (row) => Number(BigInt(row[TIME]!) - day));
   const bound = (of: (a: number, b: number) => number): Buffer =>
     encodeTimestamptz(day + BigInt(times.reduce((a, b) => of(a, b))));
@@ -159,7 +163,7 @@ async function insertGroup(
   });
 }
 
-/** The terms that are kept, and the places of the events that have each, one list after another. */
+/** The kept terms and, concatenated, the row indexes of each term's events. */
 interface Terms {
   readonly minEvents: number;
   readonly terms: readonly number[];
@@ -167,43 +171,46 @@ interface Terms {
   readonly rowIndexes: Uint16Array;
 }
 
-/** undefined where an event has not all of its terms, or too many. */
+/** Returns undefined if an event has incomplete terms or there are too many. */
 function collectTerms(texts: readonly (string | null)[]): Terms | undefined {
   const events: number[][] = [];
   const counts = new Map<number, number>();
   let all = 0;
   for (const text of texts) {
     if (text === null || all > MAX_ALL_TERMS) return undefined;
-    const own = parseTerms(text);
-    all += own.length;
-    for (const term of own) counts.set(term, (counts.get(term) ?? 0) + 1);
-    events.push(own);
+    const eventTerms = parseTerms(text);
+    all += eventTerms.length;
+    for (const term of eventTerms) counts.set(term, (counts.get(term) ?? 0) + 1);
+    events.push(eventTerms);
   }
   if (counts.has(INCOMPLETE_TERM)) return undefined;
-  const least = texts.length <= SMALL_GROUP_ROWS ? 1 : Math.ceil(texts.length / RARE_TERM_RATIO);
+  const minEvents = texts.length <= SMALL_GROUP_ROWS ? 1 : Math.ceil(texts.length / RARE_TERM_RATIO);
   const terms: number[] = [];
   const ends: number[] = [];
   const next = new Map<number, number>();
   let end = 0;
   for (const [term, count] of counts) {
-    if (count < least) continue;
+    if (count < minEvents) continue;
     next.set(term, end);
     terms.push(term);
     ends.push((end += count));
   }
   const rowIndexes = new Uint16Array(end);
-  for (const [rowIndex, own] of events.entries()) {
-    for (const term of own) {
+  for (const [rowIndex, eventTerms] of events.entries()) {
+    for (const term of eventTerms) {
       const at = next.get(term);
       if (at === undefined) continue;
       rowIndexes[at] = rowIndex;
       next.set(term, at + 1);
     }
   }
-  return { minEvents: least, terms, ends, rowIndexes };
+  return { minEvents, terms, ends, rowIndexes };
 }
 
-/** An array of PostgreSQL as it writes it, `{1,-2}`: several times as fast as splitting it, and most of what a step takes. */
+/**
+ * Parses a PostgreSQL array literal such as `{1,-2}`. This dominates a step's time and is several times faster than
+ * `split`.
+ */
 function parseTerms(text: string): number[] {
   const terms: number[] = [];
   if (text === "{}") return terms;

@@ -5,11 +5,11 @@ import { read } from "../../db/read.ts";
 import { decodeColumn, type StoredColumn, toFloat64s, toUint16s } from "./columns.ts";
 import { type Column, type ColumnName, type Part, type RowGroup } from "./filter.ts";
 
-/** What a process keeps of the groups of a database: a group never changes, and people ask about the last days again and again. */
+/** A process's cache of one database's row groups. Groups never change, and recent days are queried repeatedly. */
 export interface GroupCache {
-  /** By their ids, as far as they were read. */
+  /** The groups read so far, by id. */
   readonly groups: Map<string, CachedGroup>;
-  /** Of each column the values of all groups, so that these are counted by their codes alone: by their texts it took a third of the time. */
+  /** One dictionary per column, shared by all groups, so that values are counted by code rather than by string. */
   readonly dictionaries: Map<ColumnName, Dictionary>;
   bytes: number;
 }
@@ -24,15 +24,18 @@ interface Dictionary {
   readonly codes: Map<string, number>;
 }
 
-/** With more bytes it begins anew, as no value can leave a dictionary. A million events with seven facets take some 70 MiB. */
+/**
+ * Above this size the whole cache is dropped, because values cannot be evicted from a dictionary. A million events with
+ * seven facets take about 70 MiB.
+ */
 const MAX_CACHE_BYTES = 128 * 1024 * 1024;
-/** What a group or a part of it, and a value, take beside their contents. */
+/** The memory overhead of a group or part, and of a value. */
 const PART_BYTES = 300;
 const VALUE_BYTES = 70;
 
 const caches = new WeakMap<Database, GroupCache>();
 
-/** What is kept of a database. A question stays with the one that it was given, whose codes are its own. */
+/** A database's cache. A query must keep using the instance it first got, because codes differ between instances. */
 export function cacheOf(db: Database): GroupCache {
   const cache = caches.get(db);
   if (cache !== undefined && cache.bytes <= MAX_CACHE_BYTES) return cache;
@@ -41,10 +44,13 @@ export function cacheOf(db: Database): GroupCache {
   return fresh;
 }
 
-/** Groups that one statement reads: while they are taken in, the process does nothing else. */
+/** The number of groups read per statement. Decoding them blocks the event loop. */
 const BATCH_SIZE = 16;
 
-/** The groups with these parts; undefined where one is gone, as with a month that retention took out, or does not tell of one. */
+/**
+ * Returns the groups with the given parts loaded; undefined if a group lacks a part or is gone, for example after
+ * retention.
+ */
 export async function loadGroups(
   db: Database,
   cache: GroupCache,
@@ -101,12 +107,12 @@ function addGroup(cache: GroupCache, { id, day, events, first, last, times }: St
 
 const SEVERITIES: readonly string[] = Array.from({ length: 24 }, (_, index) => String(index + 1));
 
-/** The column of severity numbers, which are its codes; 0 for none. */
+/** The severity column, whose codes are the severity numbers; 0 means none. */
 export function severityColumn(numbers: ArrayLike<number>): Column {
   return { codes: new Uint32Array(numbers), values: SEVERITIES };
 }
 
-/** A column by the codes that its values have in all groups. */
+/** Re-encodes a column with the shared dictionary's codes. */
 export function shareValues(cache: GroupCache, name: ColumnName, stored: StoredColumn): Column {
   const dictionary: Dictionary = cache.dictionaries.get(name) ?? { values: [], codes: new Map() };
   cache.dictionaries.set(name, dictionary);
@@ -120,7 +126,7 @@ export function shareValues(cache: GroupCache, name: ColumnName, stored: StoredC
     shared[index + 1] = code;
     characters += value.length;
   }
-  // One value keeps all of the text that it was cut out of.
+  // A substring keeps its whole parent string in memory.
   if (values.length > known) cache.bytes += (values.length - known) * VALUE_BYTES + 2 * characters;
   const codes = new Uint32Array(stored.codes.length);
   for (let at = 0; at < codes.length; at += 1) codes[at] = shared[stored.codes[at]!]!;
@@ -135,7 +141,7 @@ const STORED: Readonly<Record<string, string>> = {
   tags: "tags",
 };
 
-/** The column of events.row_group that has a column of the events, and perhaps others. */
+/** The column of events.row_group that stores an attribute. All extensions share one. */
 export function storedIn(name: ColumnName): string {
   return STORED[name] ?? "extension_values";
 }
@@ -143,9 +149,9 @@ export function storedIn(name: ColumnName): string {
 interface StoredGroup extends Pick<RowGroup, "events" | "first" | "last"> {
   readonly id: string;
   readonly day: string;
-  /** Null of those that are known. */
+  /** Null for groups that are already cached. */
   readonly times: Buffer | null;
-  /** The parts, in the order asked for. */
+  /** The parts, in the requested order. */
   readonly [part: `c${number}`]: Buffer | null;
 }
 
@@ -161,11 +167,11 @@ function readParts(
   const parameters = createParameters();
   const { bind } = parameters;
   const values = parts.map((part) => {
-    // Of a term that is in none of the lists it is known only in some groups that no event has it.
+    // An unlisted term is known to be absent only if the group kept all its terms.
     if (typeof part === "number")
-      return `(select case when place is not null then substring(term_events from 2 * coalesce(term_ends[place - 1], 0) + 1
-        for 2 * (term_ends[place] - coalesce(term_ends[place - 1], 0))) when least_events = 1 then ''::bytea end
-      from array_position(terms, ${bind(part, "int4")}) as place)`;
+      return `(select case when slot is not null then substring(term_events from 2 * coalesce(term_ends[slot - 1], 0) + 1
+        for 2 * (term_ends[slot] - coalesce(term_ends[slot - 1], 0))) when least_events = 1 then ''::bytea end
+      from array_position(terms, ${bind(part, "int4")}) as slot)`;
     if (!part.startsWith("ext.")) return storedIn(part);
     return `extension_values[array_position(extensions, ${bind(part.slice("ext.".length), "text")})]`;
   });

@@ -1,30 +1,30 @@
-// How events.row_group holds an attribute: for each event two bytes, 0 where it has none, else one more than the place of its value among the
-// values; then these in UTF-8, parted by U+0000, which no text of PostgreSQL has. Numbers begin with their lowest byte, as on every
-// processor that Node.js has a build for, so that they are read as they are.
+// The format of an attribute in events.row_group: a two-byte code per event, then the distinct values. A code is 0 for
+// no value, or else the value's index plus one. The values are UTF-8, separated by U+0000, which PostgreSQL text cannot
+// contain. Numbers are little-endian, so typed arrays read them without conversion.
 
-/** Events of a group at most: places and codes have two bytes. */
+/** The maximum number of events in a group. Row indexes and codes must fit in two bytes. */
 export const MAX_EVENTS = 8_192;
 
-/** Characters of a value at most: a column with a longer one is left out, as the memory that it takes must have a bound. */
+/** The maximum characters per value, which limits memory. A column with a longer value is omitted. */
 const MAX_LENGTH = 256;
 
-/** SQL: a text as {@link createColumn} takes it, however long it is. */
+/** SQL: truncates a text to one character over the limit, so that {@link createColumn} still detects long values. */
 export function boundedText(expression: string): string {
   return `left(${expression}, ${MAX_LENGTH + 1})`;
 }
 
-/** SQL: the tags of an event as one value; they have no commas. */
+/** SQL: an event's tags as one value. Tags never contain commas. */
 export const TAGS_TEXT = "case when cardinality(tags) > 0 then array_to_string(tags, ',') end";
 
-/** An attribute of some events. */
+/** One attribute of a group's events, dictionary-encoded. */
 export interface StoredColumn {
-  /** Of each event: 0 for none, else one more than the place of its value. */
+  /** Per event: 0 for no value, or else the value's index plus one. */
   readonly codes: Uint16Array;
-  /** Each once. */
+  /** The distinct values. */
   readonly values: readonly string[];
 }
 
-/** The column of some {@link boundedText}s, of up to 65,535 events; undefined where one is too long. */
+/** Encodes up to 65,535 {@link boundedText} values; undefined if one is too long. */
 export function createColumn(values: readonly (string | null)[]): StoredColumn | undefined {
   if (values.some((value) => value !== null && value.length > MAX_LENGTH)) return undefined;
   const codes = new Uint16Array(values.length);
@@ -38,28 +38,28 @@ export function createColumn(values: readonly (string | null)[]): StoredColumn |
   return { codes, values: [...codeByValue.keys()] };
 }
 
-/** A column as it is stored. */
+/** Serializes a column for storage. */
 export function encodeColumn({ codes, values }: StoredColumn): Buffer {
   return Buffer.concat([bytesOf(codes), Buffer.from(values.join("\0"))]);
 }
 
-/** A stored column of so many events. */
+/** Deserializes a column with `events` rows. */
 export function decodeColumn(bytes: Buffer, events: number): StoredColumn {
   const text = bytes.toString("utf8", 2 * events);
   return { codes: toUint16s(bytes.subarray(0, 2 * events)), values: text.split("\0") };
 }
 
-/** Numbers of two bytes as they are stored. */
+/** The numbers' bytes, without copying. */
 export function bytesOf(numbers: Uint16Array | Float64Array): Buffer {
   return Buffer.from(numbers.buffer, numbers.byteOffset, numbers.byteLength);
 }
 
-/** Stored numbers of two bytes. They are copied: where PostgreSQL's answer has them, they need not begin at an even place. */
+/** Decodes stored 16-bit integers. Copies them, because they may be unaligned in PostgreSQL's response. */
 export function toUint16s(bytes: Buffer): Uint16Array {
   return new Uint16Array(new Uint8Array(bytes).buffer);
 }
 
-/** Stored numbers of eight bytes. */
+/** Decodes stored doubles. */
 export function toFloat64s(bytes: Buffer): Float64Array {
   return new Float64Array(new Uint8Array(bytes).buffer);
 }

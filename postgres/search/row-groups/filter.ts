@@ -6,44 +6,44 @@ import { type Condition, type Filter, type Operator, type TimeValue } from "#cor
 
 import { allRows, filterByCode, type RowIndexes, within, without } from "./row-indexes.ts";
 
-/** An attribute that groups have a column of. */
+/** An attribute that row groups store as a column. */
 export type ColumnName = "type" | "source" | "subject" | "severity" | "tags" | `ext.${string}`;
 
-/** What is read of a group at a time: a column, or which events have a term. */
+/** The unit in which a group is loaded: a column, or the rows that have one term. */
 export type Part = ColumnName | number;
 
-/** An attribute of the events of a group. */
+/** One attribute of a group's events. */
 export interface Column {
-  /** Of each event: 0 for none, else one more than the place of its value. Of severities these are the numbers. */
+  /** Per event: 0 for no value, or else the value's index plus one. For severity, the code is the severity number. */
   readonly codes: Uint32Array;
-  /** The same for all groups of a question; it may grow. */
+  /** Shared by all groups of a query. It may grow. */
   readonly values: readonly string[];
 }
 
-/** Some events, column by column. */
+/** A batch of events from one day, stored by column. */
 export interface RowGroup {
   readonly events: number;
-  /** The start of their day in microseconds since 1970, and when in it each occurred, the earliest, and the latest. */
+  /** The start of the day in microseconds since 1970. `times`, `first` and `last` are microseconds into that day. */
   readonly day: bigint;
   readonly times: Float64Array;
   readonly first: number;
   readonly last: number;
-  /** Its parts, as far as they were read; undefined where it does not tell. */
+  /** The parts loaded so far. A value is undefined if the group does not store that part. */
   readonly columns: ReadonlyMap<ColumnName, Column | undefined>;
   readonly terms: ReadonlyMap<number, RowIndexes | undefined>;
 }
 
-/** A filter that the groups of one question can be asked. */
+/** A filter compiled for the row groups of one query. */
 export interface GroupFilter {
-  /** What it looks at: a group must tell of all these. */
+  /** The parts that it reads. A group must have all of them. */
   readonly parts: readonly Part[];
-  /** Those of some events that match. */
+  /** Returns the rows of `among` that match. */
   match(group: RowGroup, among: RowIndexes): RowIndexes;
 }
 
 /**
- * Makes a filter ready for groups, asked at `now`; undefined where only the events themselves can tell. It says of every event what `createEvaluator`
- * says, and asks that once for each value that is there.
+ * Compiles a filter for row groups, evaluated at `now`; undefined if it needs the events themselves. The result agrees
+ * with `createEvaluator`, which it calls once per distinct value.
  */
 export function createGroupFilter(filter: Filter | undefined, now: number): GroupFilter | undefined {
   if (filter === undefined) return allOf([]);
@@ -118,7 +118,7 @@ function timeFilter(op: Operator, micros: bigint): GroupFilter {
   return {
     parts: [],
     match({ day, times, first, last }, among) {
-      // Whole microseconds. Beyond a day it is before all of them, or after, also where a double does not hold it.
+      // In whole microseconds. Rounding affects only times far outside the day, and cannot change their comparison.
       const moment = Number(micros - day);
       const min = op === "<" || op === "<=" ? -Infinity : op === ">" ? moment + 1 : moment;
       const max = op === ">" || op === ">=" ? Infinity : op === "<" ? moment - 1 : moment;
@@ -129,12 +129,12 @@ function timeFilter(op: Operator, micros: bigint): GroupFilter {
   };
 }
 
-/** A condition on one column, asked once for each value that it meets; `undefined` and 0 stand for none. */
+/** A condition on one column, evaluated once per distinct value. `undefined` and code 0 mean no value. */
 function columnFilter(
   name: ColumnName,
   matches: (value: string | undefined, code: number) => boolean,
 ): GroupFilter {
-  // Of each code 1 or 0; -1 until it is asked. All groups are read before the first is matched, so none has a code beyond.
+  // Per code: 1 or 0, or -1 until evaluated. All groups are loaded before matching starts, so no code is out of range.
   let results: Int8Array | undefined;
   return {
     parts: [name],
@@ -152,10 +152,10 @@ function columnFilter(
   };
 }
 
-/** An event of which a condition asks for nothing but this. */
+/** A partial event that has only what one condition reads. */
 function eventWith(
   attributes: Partial<ExaminedEvent["stored"]["event"]>,
-  own?: Partial<ExaminedEvent>,
+  overrides?: Partial<ExaminedEvent>,
 ): ExaminedEvent {
-  return { stored: { event: attributes }, ...own } as ExaminedEvent;
+  return { stored: { event: attributes }, ...overrides } as ExaminedEvent;
 }

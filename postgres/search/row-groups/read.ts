@@ -12,34 +12,34 @@ import { read } from "../../db/read.ts";
 import { boundedText, createColumn, TAGS_TEXT } from "./columns.ts";
 import { type Column, type ColumnName, type Part, type RowGroup } from "./filter.ts";
 
-/** What groups are asked for. */
+/** A query over row groups. */
 export interface GroupQuery {
-  /** Filters of one stretch of time, and what is wanted of the events that each matches. */
+  /** Filters over the same time range, each with the fields wanted from its matches. */
   readonly sets: readonly { readonly filter: Filter | undefined; readonly fields: readonly ColumnName[] }[];
-  /** Whether it is wanted in which second they occurred; default false. */
+  /** Whether event times are needed, to the second. Default: false. */
   readonly isTimed?: boolean;
   readonly now: number;
 }
 
-/** Some events that match, with what is wanted of them. */
+/** The matching rows of one group, with the requested fields. */
 export interface GroupMatches {
   readonly group: Pick<RowGroup, "day" | "times" | "columns">;
   readonly rows: RowIndexes;
 }
 
-/** More offsets without a group than these take longer to look at than the groups spare. */
+/** With more ungrouped offsets than this, reading them costs more than the groups save. */
 const MAX_UNGROUPED_OFFSETS = 16_384;
-/** Groups, their events, and bytes of what these have, that one question may read; with more PostgreSQL looks at the events itself. */
+/** The groups, events and bytes that one query may load. Larger queries run in SQL instead. */
 const MAX_GROUPS = 2_000;
 const MAX_GROUPED = 1_200_000;
 const MAX_BYTES = 64 * 1024 * 1024;
 
 /**
- * The groups of a stretch of time, and of each set the matching rows that are in none yet: as they were together at one moment. undefined where the
- * groups are far behind, or do not tell of all that is asked for. A group may have events before and after that time.
+ * Reads the groups of a time range and each set's matching ungrouped rows, from one snapshot. Returns undefined if
+ * grouping lags too far behind or the groups lack a needed part. A group may include events outside the range.
  *
- * @param matched what it takes to see which events of a group match.
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @param matched The parts needed to evaluate the filters.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function readGroups(
   db: Database,
@@ -58,7 +58,7 @@ export async function readGroups(
   return groups && { groups, recent };
 }
 
-/** Of each set, and each of its fields; a list without elements is null. */
+/** Columns are numbered by set and field. An empty list is null. */
 interface Row {
   readonly ids: readonly string[] | null;
   readonly [events: `n${number}`]: number;
@@ -83,12 +83,15 @@ function toMatches(
     if (column === undefined) return undefined;
     columns.set(name, shareValues(cache, name, column));
   }
-  // Whole seconds: as microseconds doubles hold them exactly until long after the year 9999.
+  // A double holds whole seconds in microseconds exactly until long after the year 9999.
   const times = new Float64Array((row[`t${set}`] ?? []).map((second) => second * 1e6));
   return { group: { day: 0n, times, columns }, rows: allRows(row[`n${set}`]!) };
 }
 
-/** A query for one {@link Row}, or none. Thousands of rows are in no group under load: a list for each field is read far sooner than a row for each. */
+/**
+ * SQL for one {@link Row}, or none. Under load thousands of rows are ungrouped, and one list per field is much faster
+ * to read than one row per event.
+ */
 function compileGroups(
   { sets, isTimed = false, now }: GroupQuery,
   parts: readonly Part[],
@@ -103,11 +106,11 @@ function compileGroups(
     ({ filter }, set) => `${filter ? compileFilter(filter, { parameters, now }) : "true"} as is${set}`,
   );
   const lists = sets.flatMap(({ fields }, set) => {
-    const own = `filter (where is${set})`;
+    const ofSet = `filter (where is${set})`;
     return [
-      `(count(*) ${own})::int as n${set}`,
-      ...(isTimed ? [`json_agg(${SECOND}) ${own} as t${set}`] : []),
-      ...fields.map((name, index) => `json_agg(${textOf(name, parameters)}) ${own} as v${set}_${index}`),
+      `(count(*) ${ofSet})::int as n${set}`,
+      ...(isTimed ? [`json_agg(${SECOND}) ${ofSet} as t${set}`] : []),
+      ...fields.map((name, index) => `json_agg(${textOf(name, parameters)}) ${ofSet} as v${set}_${index}`),
     ];
   });
   const names = parts.filter((part) => typeof part === "string");
@@ -117,17 +120,17 @@ function compileGroups(
   const sizes = new Set(names.map((name) => `coalesce(pg_column_size(${storedIn(name)}), 0)`));
   return `
 with ${pendingSegments("grouped_offset")}, about as materialized (
-  select exists (select from events.rollup_era) and (select coalesce(sum(bound - from_offset), 0) from era) <= ${MAX_UNGROUPED_OFFSETS}
+  select exists (select from events.rollup_era) and (select coalesce(sum(bound - from_offset), 0) from segment) <= ${MAX_UNGROUPED_OFFSETS}
       and count(*) <= ${MAX_GROUPS} and coalesce(sum(events), 0) <= ${MAX_GROUPED} and coalesce(sum(bytes), 0) <= ${MAX_BYTES}
-      and coalesce(bool_and(is_telling), true) as is_known, json_agg(id) as ids
+      and coalesce(bool_and(is_usable), true) as is_known, json_agg(id) as ids
   from (
-    select id, events, ${[`${2 * terms} * events`, ...sizes].join(" + ")} as bytes, ${isUsable} as is_telling from events.row_group
+    select id, events, ${[`${2 * terms} * events`, ...sizes].join(" + ")} as bytes, ${isUsable} as is_usable from events.row_group
     where day > ${first} - interval '24 hours' and day < ${end} and last_time >= ${first} and first_time < ${end}
     limit ${MAX_GROUPS + 1}
   ) as chosen
 )
 select ids, recent.* from about, (
-  select ${lists.join(", ")} from ${pendingRows(`*, ${matches.join(", ")}`, "select era.* from era, about where is_known", { first, end })}
+  select ${lists.join(", ")} from ${pendingRows(`*, ${matches.join(", ")}`, "select segment.* from segment, about where is_known", { first, end })}
 ) as recent where is_known`;
 }
 

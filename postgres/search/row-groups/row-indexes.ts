@@ -1,21 +1,21 @@
-/** Some events of a row group, by their places in it, rising: a selection vector. Never changed once it is made. */
+/** A selection vector: ascending row indexes within a row group. Never modified once created. */
 export type RowIndexes = Uint16Array;
 
 const ALL: RowIndexes = Uint16Array.from({ length: 2 ** 16 }, (_, row) => row);
-/** Where places are collected, so that only as much memory is taken as they need. */
+/** Results are collected here and then copied, so each allocates only the memory it needs. */
 const SCRATCH = new Uint16Array(ALL.length);
 
-/** All of so many events, 65,536 at most. */
+/** All rows of a group of up to 65,536 events. */
 export function allRows(events: number): RowIndexes {
   return ALL.subarray(0, events);
 }
 
-/** Those of some places that are among others too. */
+/** The rows that are also in `others`. */
 export function within(rows: RowIndexes, others: RowIndexes): RowIndexes {
   return filterByMembership(rows, others, true);
 }
 
-/** Those of some places that are not among others. */
+/** The rows that are not in `others`. */
 export function without(rows: RowIndexes, others: RowIndexes): RowIndexes {
   return filterByMembership(rows, others, false);
 }
@@ -31,7 +31,10 @@ function filterByMembership(rows: RowIndexes, others: RowIndexes, areKept: boole
   return SCRATCH.slice(0, count);
 }
 
-/** Those of some places whose codes have the answer 1, not 0; undefined where one has -1, which is none. Without a branch, as this goes through all events. */
+/**
+ * The rows whose code has the result 1; undefined if any has -1 (not evaluated yet). Branch-free, because it visits
+ * every event.
+ */
 export function filterByCode(
   rows: RowIndexes,
   codes: Uint32Array,

@@ -12,26 +12,32 @@ import { estimateEvents } from "../planner/plan.ts";
 import { storeStatistics } from "../planner/statistics.ts";
 import { timeRangeOf } from "../planner/time-range.ts";
 
-// In µs: what it takes to go through one event of the groups, with a share of reading it once; PostgreSQL to find one that matches and look at it; and to
-// begin with the groups.
+// A row group is a columnar copy of up to a few thousand events from one day. Workers build the groups (build.ts), and
+// the server caches them (cache.ts) and scans them in memory to compute facets, histograms and totals.
+
+// Costs in µs: scanning one event in a group, including its share of loading; finding and checking one match in
+// PostgreSQL; and starting a row group query.
 const GROUP_ROW_COST = 0.01;
 const SQL_MATCH_COST = 4;
 const STARTUP_COST = 3_000;
 const MAX_BUSY_MS = 10;
-/** More events are not gone through, as it takes half a microsecond to read each. Those of the last days are asked about again and again, and read once. */
+/**
+ * The maximum number of events to scan, as loading takes 0.5 µs each. Recent days get a higher limit, because they are
+ * loaded once and queried repeatedly.
+ */
 const MAX_SEARCHED = 300_000;
 const MAX_SEARCHED_RECENT = 1_000_000;
 const RECENT_MS = 2 * 86_400_000;
-/** Conditions on columns, of all filters together: each is asked of all values that there are. */
+/** The maximum number of conditions in all filters together. Each is evaluated for every distinct value. */
 const MAX_CONDITIONS = 32;
 
-/** Of each set of a query the events that match. */
+/** The matches of each set of a query. */
 export type MatchesBySet = readonly (readonly GroupMatches[])[];
 
 /**
- * As {@link findInGroups}, where that takes less than to have PostgreSQL look for the events; else undefined.
+ * Runs {@link findInGroups} if that is estimated to be faster than SQL; otherwise returns undefined.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function findInGroupsIfFaster(
   db: Database,
@@ -45,7 +51,7 @@ export async function findInGroupsIfFaster(
   const matching = Math.max(...sets.map(({ filter }) => estimateEvents({ filter, now }, statistics)));
   const limit = range.from >= now - RECENT_MS ? MAX_SEARCHED_RECENT : MAX_SEARCHED;
   if (events > limit || events * GROUP_ROW_COST + STARTUP_COST >= matching * SQL_MATCH_COST) return undefined;
-  // Of a word that is hardly more frequent than those that are left out, some group has too few by chance.
+  // A word barely above the threshold for kept terms will by chance be missing from some group.
   const hasRareWord = createGroupFilter(sets[0]?.filter, now)?.parts.some(
     (part) =>
       typeof part === "number" &&
@@ -55,9 +61,9 @@ export async function findInGroupsIfFaster(
 }
 
 /**
- * All events that match, by their groups; undefined where these cannot tell.
+ * Finds all matches using row groups; undefined if the groups cannot serve the query.
  *
- * @throws QueryTimeoutError where PostgreSQL did not answer within the pool's statement timeout.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function findInGroups(
   db: Database,
@@ -74,7 +80,7 @@ export async function findInGroups(
   let since = performance.now();
   for (const group of read.groups) {
     if (performance.now() - since > MAX_BUSY_MS) {
-      // Others have their turn.
+      // Yield to the event loop.
       await setImmediate();
       signal?.throwIfAborted();
       since = performance.now();
@@ -85,10 +91,10 @@ export async function findInGroups(
   return found;
 }
 
-/** Values, each once, and how often each is there. */
+/** Distinct values with their counts. */
 export type Counts = Iterable<readonly [value: string, count: number]>;
 
-/** How often the events of a set have each value of one of its fields. */
+/** Counts the values of one field among a set's matches. */
 export function tally(found: readonly GroupMatches[], name: ColumnName): Counts {
   const { values } = found[0]!.group.columns.get(name)!;
   const counts = new Uint32Array(values.length + 1);
@@ -102,7 +108,7 @@ export function tally(found: readonly GroupMatches[], name: ColumnName): Counts 
   return all;
 }
 
-/** The most frequent, most frequent first, equally frequent ones by value. */
+/** The top values, most frequent first, with ties ordered by value. */
 export function mostFrequent(
   counts: Counts,
   limit: number,
@@ -125,7 +131,7 @@ export function mostFrequent(
   return top;
 }
 
-/** How many events match. */
+/** The total number of matches. */
 export function countMatches(found: readonly GroupMatches[]): number {
   return found.reduce((sum, { rows }) => sum + rows.length, 0);
 }

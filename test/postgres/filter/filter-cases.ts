@@ -18,8 +18,8 @@ import {
   STRINGS,
 } from "./filter-values.ts";
 
-// Random events and random filters of the same few values, so that a condition is often true, and of values that are nearly
-// equal: by case, by spelling, by type, by the last digit.
+// Generates events and filters from the same few values, so that conditions often match. Many values differ only in
+// case, notation, type or the last digit.
 
 const pick = <T>(values: readonly T[]): fc.Arbitrary<T> => fc.constantFrom(...values);
 const line = fc.oneof(
@@ -27,7 +27,7 @@ const line = fc.oneof(
   { weight: 1, arbitrary: fc.stringMatching(/^[a-c .*-]{1,6}$/) },
 );
 
-/** A JSON string, sometimes with escapes that it does not need. */
+/** A JSON string, sometimes with unnecessary escapes. */
 const stringToken = fc.tuple(pick(STRINGS), fc.nat(9)).map(([text, how]) => {
   if (how > 0) return JSON.stringify(text);
   return `"${Array.from(text, (_, at) => text.slice(at, at + 1))
@@ -35,7 +35,7 @@ const stringToken = fc.tuple(pick(STRINGS), fc.nat(9)).map(([text, how]) => {
     .replaceAll(/[\s\S]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`)}"`;
 });
 const space = pick(["", "", "", " ", "\n\t"]);
-/** JSON as text: names may repeat, and numbers are spelled in many ways. */
+/** JSON text with duplicate names and varied number notations. */
 const json = fc.letrec<{ value: string }>((tie) => {
   const element = fc.tuple(space, tie("value")).map((parts) => parts.join(""));
   const member = fc
@@ -72,7 +72,7 @@ const strange = pick<string | Uint8Array>([
   `{"a":{"a":{"a":{"a":{"a":{"a":{"a":{"a":{"a":{"a":"paid"}}}}}}}}}}`,
   "paid, PAID and ΟΔΟΣ in a text",
 ]);
-/** Too large, and too many values, to have all of its terms. */
+/** Too large to be indexed completely. */
 const HUGE = `{"a":"Card declined","b":[${"17,".repeat(88_000)}0.1]}`;
 const MANY = `{"a":[${Array.from({ length: 17_500 }, (_, index) => 1_000 + index).join(",")},"paid"],"amount":17}`;
 const payload = fc.oneof(
@@ -140,7 +140,7 @@ const event: fc.Arbitrary<CloudEvent> = fc.record({
   data,
 });
 
-/** Events, each at a place of its own on the log; some share their key. */
+/** Events at distinct log positions. Some share a primary key. */
 export const storedEvents = (count: number): fc.Arbitrary<readonly StoredEvent[]> =>
   fc
     .array(fc.tuple(event, fc.constantFrom(0, 1, NOW - 60_000)), { minLength: count, maxLength: count })
@@ -210,7 +210,7 @@ const severityValue = fc.oneof(
   pick([1, 5, 9, 13, 17, 21]).map((low) => ({ kind: "severity" as const, low, high: low + 3 })),
 );
 
-/** A text cut into runs around each `*`, from what an event may have. */
+/** The literal parts of a glob, cut from a value that events may have. */
 const runs = fc
   .tuple(text, fc.array(fc.nat(12), { minLength: 1, maxLength: 3 }), fc.nat(3))
   .map(([whole, cuts, how]) => {
@@ -222,7 +222,7 @@ const runs = fc
     return parts;
   });
 
-/** A word or a phrase, of what an event may have, in another case or in part. */
+/** A word or phrase taken from event values, possibly partial or in another case. */
 const fullText = fc
   .tuple(pick(STRINGS), fc.nat(9), fc.nat(12), fc.integer({ min: 1, max: 20 }))
   .map(([whole, how, from, length]) => {
@@ -290,7 +290,7 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
   { weight: 3, arbitrary: fullText.map((each) => ({ kind: "text" as const, text: each })) },
 );
 
-/** Any tree, of up to some twenty conditions; and, or, not nested as a parser would give them. */
+/** A filter tree of up to about twenty conditions, nested as the parser would produce it. */
 export const filters: fc.Arbitrary<Filter> = fc.letrec<{ filter: Filter }>((tie) => ({
   filter: fc.oneof(
     { maxDepth: 3, withCrossShrink: true },

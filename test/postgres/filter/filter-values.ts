@@ -1,7 +1,7 @@
-// What random events and random filters are made of: few values, and such as are nearly equal: by case, by spelling, by type, by
-// the last digit.
+// The values for random events and filters. There are few, and many differ only in case, notation, type or the last
+// digit.
 
-/** Texts that an attribute can have. */
+/** Strings that are valid in an attribute. */
 export const LINES: readonly string[] = [
   "paid",
   "Paid",
@@ -54,7 +54,7 @@ export const LINES: readonly string[] = [
   "true",
   "null",
 ];
-/** Those and others, that only a payload can have. */
+/** Those, plus strings that are valid only in a payload. */
 export const STRINGS: readonly string[] = [
   ...LINES,
   "",
@@ -66,7 +66,7 @@ export const STRINGS: readonly string[] = [
   "\uffff",
   "a longer text that has more words than one term, and paid",
 ];
-/** Numbers of JSON, as they are spelled. */
+/** JSON number literals. */
 export const NUMBERS: readonly string[] = [
   "0",
   "-0",
@@ -96,7 +96,7 @@ export const NUMBERS: readonly string[] = [
   "12345678901234567890123456789012345678.5",
   "1.2345678901234567890123456789012345678",
 ];
-/** Numbers of a filter: plain, 38 digits at most. */
+/** Filter number literals: plain notation, at most 38 digits. */
 export const DECIMALS: readonly string[] = [
   "0",
   "1",
@@ -162,5 +162,5 @@ export const MEDIA_TYPES: readonly (string | undefined)[] = [
   "application/xml",
   "application/octet-stream",
 ];
-/** The moment of asking. */
+/** The value of `now` in filters. */
 export const NOW: number = Date.parse("2026-11-30T10:00:00Z");

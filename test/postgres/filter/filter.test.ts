@@ -35,7 +35,7 @@ beforeAll(async () => {
   stored = written.map((each) => ({ offset: Number(each.position.offset), examined: examine(each) }));
 });
 
-/** The offsets of the rows of which a condition is true. */
+/** The offsets of the rows that satisfy a condition. */
 async function selected(compile: (parameters: Parameters) => string): Promise<readonly number[]> {
   const parameters = createParameters();
   const condition = compile(parameters);
@@ -50,7 +50,7 @@ function matching(matches: (event: ExaminedEvent) => boolean): readonly number[]
   return stored.filter(({ examined }) => matches(examined)).map(({ offset }) => offset);
 }
 
-test("the SQL of a filter is true of exactly the events that the filter matches in the process", async () => {
+test("a filter's SQL selects exactly the events that the in-process evaluator matches", async () => {
   let [some, all] = [0, 0];
   await fc.assert(
     fc.asyncProperty(filters, async (filter) => {
@@ -63,7 +63,7 @@ test("the SQL of a filter is true of exactly the events that the filter matches 
     }),
     { numRuns: RUNS },
   );
-  // What it would say if nearly no filter matched anything, or all of them everything.
+  // The test would prove little if nearly all filters matched nothing, or everything.
   expect(some).toBeGreaterThan(RUNS / 2);
   expect(all).toBeLessThan(RUNS / 4);
 }, 120_000);
@@ -82,7 +82,7 @@ test.each([
   ['data.", "', '{"x":"y", ", ":7}'],
   ['data.x.":{"', '{"x":{":{":7}}'],
   [String.raw`data."\""`, String.raw`{"\"":7}`],
-])("the number at %s is compared however it is written: %j", async (path, payload) => {
+])("the number at %s is compared in any notation: %j", async (path, payload) => {
   const parameters = createParameters();
   const [more, less] = ["> 5", "<= 0"].map((comparison) =>
     compileFilter(filterOf(`${path} ${comparison}`)!, { parameters, now: NOW }),
@@ -99,7 +99,7 @@ function fulfils(terms: ReadonlySet<number>, required: RequiredTerms): boolean {
   return required.of[required.kind === "and" ? "every" : "some"]((each) => fulfils(terms, each));
 }
 
-test("an event that a filter matches has the terms that the filter needs, and SQL finds all that have them", async () => {
+test("every match has the filter's required terms, and the SQL lookup finds all events that have them", async () => {
   let [narrowing, selective] = [0, 0];
   await fc.assert(
     fc.asyncProperty(filters, async (filter) => {

@@ -9,7 +9,7 @@ import { createDatabaseBefore } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { openDatabase, sketchEvent } from "../fixture.ts";
 
-test("what was stored with a term for a final sigma is looked at by every search, and nothing else is", async () => {
+test("the migration marks exactly the rows indexed with a final sigma as incomplete", async () => {
   await using database = await createDatabaseBefore("0028");
   await using db = openDatabase(database.url);
   const data = (text: string): Uint8Array => Buffer.from(text);
@@ -23,10 +23,10 @@ test("what was stored with a term for a final sigma is looked at by every search
     { data: data('"λόγος"'), datacontenttype: "application/vnd.api+json" },
     { subject: "λόγοι", data: data('"plain"') },
     {},
-    // Bytes that mean something else have no terms.
+    // Binary payloads have no terms.
     { data: data("λόγος"), datacontenttype: "image/png" },
   ].map((sketch, offset) => sketchEvent({ ...sketch, offset: BigInt(offset) }));
-  // Rows are written with a column that came later.
+  // insertEvents writes a column that a later migration adds.
   await db.pool.query("alter table events.event add column shape bigint");
   await transaction(db, (tx) => insertEvents(tx, events));
   await db.pool.query("alter table events.event drop column shape");

@@ -11,7 +11,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { createTestDatabase } from "../../support/database.ts";
 import { type EventSketch, openDatabase, sketchEvent } from "../fixture.ts";
 
-/** A database for the sums of one test. */
+/** A database for one test. */
 export interface RollupDatabase {
   readonly url: string;
   readonly db: Database;
@@ -22,7 +22,7 @@ afterEach(async () => {
   for (const each of opened.splice(0).toReversed()) await each[Symbol.asyncDispose]();
 });
 
-/** A migrated database, until the test has ended. */
+/** Opens a migrated database that is dropped after the test. */
 export async function openRollupDatabase(): Promise<RollupDatabase> {
   const database = await createTestDatabase();
   opened.push(database);
@@ -31,11 +31,11 @@ export async function openRollupDatabase(): Promise<RollupDatabase> {
   return { url: database.url, db };
 }
 
-/** Takes a partition of the topic "events" over. */
+/** Claims a partition of the topic "events". */
 export const claim = (db: Database, partition = 0, group = "persist"): Promise<Claim> =>
   takeOver(db, { group, topic: "events", partition, owner: "test" });
 
-/** Stores events as the persist role does, up to an offset. */
+/** Stores events and advances the checkpoint, as the persist role does. */
 export async function store(
   db: Database,
   claimed: Claim,
@@ -46,7 +46,7 @@ export async function store(
   expect(result.outcome).toBe("stored");
 }
 
-/** Events of these offsets. */
+/** Creates one event per offset in a range. */
 export function sketches(
   from: number,
   to: number,
@@ -57,7 +57,7 @@ export function sketches(
   );
 }
 
-/** Rolls up until nothing is left to do; answers the rows of each step. */
+/** Rolls up until caught up, and returns the row count of each step. */
 export async function rollUpAll(db: Database): Promise<number[]> {
   for (const steps: number[] = []; ;) {
     const { rows, lag } = (await rollUp(db))!;
@@ -69,11 +69,11 @@ export async function rollUpAll(db: Database): Promise<number[]> {
 const ROWS = `select kind, date_trunc(unit, occurred_at, 'UTC') as hour, value,
   case when severity is null then 0 else ceil(severity / 4.0)::int end as severity, count(*) as count
   from events.event cross join lateral (values (0, 'hour', ''), (1, 'hour', type), (2, 'hour', source), (3, 'day', ''), (4, 'day', type), (5, 'day', source)) as one (kind, unit, value) group by 1, 2, 3, 4`;
-// Days as kinds of their own.
+// Daily rollups appear as kinds 3 to 5.
 const ROLLUPS = `select kind, hour, value, severity, count from events.rollup
   union all select kind + 3, day, value, severity, count from events.rollup_day`;
 
-/** What is in one and not in the other, of what the table has and what the sums say. */
+/** Up to ten differences between the rollups and a direct count of the events. */
 export async function differences(db: Database): Promise<unknown[]> {
   const { rows } = await db.pool.query(
     `(${ROWS} except (${ROLLUPS})) union all ((${ROLLUPS}) except ${ROWS}) order by 1 limit 10`,
@@ -81,7 +81,7 @@ export async function differences(db: Database): Promise<unknown[]> {
   return rows;
 }
 
-/** How many rows the sums tell of. */
+/** The number of events in the rollups. */
 export async function countRolledUp(db: Database): Promise<number> {
   const { rows } = await db.pool.query<{ count: number }>(
     "select coalesce(sum(count), 0)::int as count from events.rollup where kind = 0",
@@ -89,7 +89,7 @@ export async function countRolledUp(db: Database): Promise<number> {
   return rows[0]!.count;
 }
 
-/** Sends the group to an offset of each partition, as a restart does. */
+/** Moves the group to an offset in every partition, as a restart does. */
 export const restart = (db: Database, offset: number): Promise<unknown> =>
   transaction(db, async (tx) => {
     const { rows } = await tx.query<{ partition: number }>({

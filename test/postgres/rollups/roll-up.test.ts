@@ -24,7 +24,7 @@ import {
   store,
 } from "./fixture.ts";
 
-test("the sums are those of the rows, by hour, type, source and range of severity, however late an event is", async () => {
+test("rollups match the rows by hour, type, source and severity range, however late an event is", async () => {
   const { db } = await openRollupDatabase();
   const claimed = [await claim(db, 0), await claim(db, 1)];
   const hours = [0, 0, 1, 24 * 30, 24 * 85, 24 * 4_000];
@@ -54,7 +54,7 @@ test("the sums are those of the rows, by hour, type, source and range of severit
   expect(bySeverity.rows.map(({ severity }) => severity)).toEqual([0, 1, 2, 3, 4, 5, 6]);
 });
 
-test("the sums follow a group that is sent back over what it had passed, and one whose checkpoints are cleared", async () => {
+test("rollups stay correct when a group is rewound over skipped offsets or its checkpoints are cleared", async () => {
   const { db } = await openRollupDatabase();
   const events = sketches(0, 50);
   await store(db, await claim(db), events.slice(0, 10), 10n);
@@ -70,7 +70,7 @@ test("the sums follow a group that is sent back over what it had passed, and one
   expect(await differences(db)).toEqual([]);
 });
 
-test("repeats and records that are read again add nothing, nor does what is not committed", async () => {
+test("duplicates, reread records and uncommitted rows add nothing", async () => {
   const { db } = await openRollupDatabase();
   const claimed = await claim(db);
   const events = sketches(0, 10);
@@ -99,7 +99,7 @@ test("repeats and records that are read again add nothing, nor does what is not 
 });
 
 test.each(["before", "after"] as const)(
-  "a roller whose connection breaks %s its COMMIT has added each row once",
+  "each row is counted once if the connection breaks %s COMMIT",
   async (when) => {
     const { url, db } = await openRollupDatabase();
     await store(db, await claim(db), sketches(0, 100), 100n);
@@ -113,7 +113,7 @@ test.each(["before", "after"] as const)(
   },
 );
 
-test("a roller that is killed in the middle of a step leaves nothing of it", async () => {
+test("a step that is killed midway changes nothing", async () => {
   const { db } = await openRollupDatabase();
   await store(db, await claim(db), sketches(0, 100), 100n);
   const other = await db.pool.connect();
@@ -123,7 +123,7 @@ test("a roller that is killed in the middle of a step leaves nothing of it", asy
     () => "broken",
   );
   const waiting =
-    "select pid from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock' and query like '%with stretch%'";
+    "select pid from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock' and query like '%with offset_range%'";
   await expect.poll(async () => (await db.pool.query(waiting)).rowCount, { timeout: 10_000 }).toBe(1);
   expect(await rollUp(db)).toBeUndefined();
   await db.pool.query(`select pg_terminate_backend(pid) from (${waiting}) as waiting`);
@@ -135,7 +135,7 @@ test("a roller that is killed in the middle of a step leaves nothing of it", asy
   expect(await differences(db)).toEqual([]);
 });
 
-/** Rows as of a large backlog, made in the server, behind those that it made before. */
+/** Generates a backlog of rows in SQL, numbered from `first`. */
 async function fill(db: Database, partition: number, rows: number, first = 0): Promise<void> {
   await db.pool.query(
     `insert into events.event (occurred_at, receive_time, "offset", partition, data_size, severity, source, id, type, topic, principal, tags, extensions, terms)
@@ -151,12 +151,12 @@ async function fill(db: Database, partition: number, rows: number, first = 0): P
   );
 }
 
-test("a backlog is summed up in bounded steps, by several rollers at once, while rows come in", async () => {
+test("a backlog is rolled up in limited steps by several workers while rows arrive", async () => {
   const { url, db } = await openRollupDatabase();
   await fill(db, 0, 70_000);
   await fill(db, 1, 5_000);
   const first = (await rollUp(db))!;
-  // The smaller partition is through; of the larger one half of the offsets of a step, of which every third has a row.
+  // The small partition is done. The large one gets half of the step's offsets, and every third offset has a row.
   expect(first.rows).toBe(5_000 + Math.ceil(50_000 / 3));
   expect(first.lag).toBe(70_000 * 3 - 50_000);
   await using another = openDatabase(url);
@@ -181,11 +181,11 @@ test("a backlog is summed up in bounded steps, by several rollers at once, while
   expect(await countRolledUp(db)).toBe(76_000);
 }, 60_000);
 
-test("a group that goes back, also over and over, brings rows below: each is added once", async () => {
+test("rows stored at lower offsets after repeated rewinds are each counted once", async () => {
   const { db } = await openRollupDatabase();
   const store3 = async (from: number, to: number, next: number): Promise<void> =>
     store(db, await claim(db), sketches(from, to), BigInt(next));
-  // The even hundreds are stored at first; what lies between them is passed over.
+  // The even hundreds are stored first, and the offsets between them are skipped.
   await store3(0, 100, 200);
   await store3(200, 300, 400);
   await rollUpAll(db);
@@ -203,12 +203,12 @@ test("a group that goes back, also over and over, brings rows below: each is add
   expect(await countRolledUp(db)).toBe(450);
 });
 
-test("a log that was made anew has other rows at the same offsets, which are added too", async () => {
+test("rows of a recreated topic are counted although they reuse offsets", async () => {
   const { db } = await openRollupDatabase();
   await store(db, await claim(db), sketches(0, 100), 100n);
   expect((await rollUp(db))!.rows).toBe(100);
   await store(db, await claim(db), sketches(100, 120), 120n);
-  // As an operator does it: with the log, high_water goes back.
+  // As an operator would: high_water is reset together with the topic.
   await db.pool.query(
     "update consumer.checkpoint set generation = generation + 1, next_offset = 0, high_water = 0, log_since = clock_timestamp()",
   );
@@ -227,7 +227,7 @@ test("a log that was made anew has other rows at the same offsets, which are add
   expect(await countRolledUp(db)).toBe(210);
 });
 
-test("where two groups had stored a topic, the one that still does stays, and the sums have what they missed", async () => {
+test("if two groups stored one topic, the migration keeps the active one and the rollups catch up", async () => {
   await using database = await createDatabaseBefore("0018");
   await using db = openDatabase(database.url);
   await fill(db, 0, 100);
@@ -249,7 +249,7 @@ test("where two groups had stored a topic, the one that still does stays, and th
   expect(await countRolledUp(db)).toBe(180);
 });
 
-test("the sums can be made anew by two statements", async () => {
+test("rollups can be rebuilt by resetting the positions and deleting them", async () => {
   const { db } = await openRollupDatabase();
   await store(db, await claim(db), sketches(0, 100), 100n);
   await rollUpAll(db);
@@ -263,7 +263,7 @@ test("the sums can be made anew by two statements", async () => {
   expect(await differences(db)).toEqual([]);
 });
 
-test("an hour keeps so many types and sources apart, the most frequent first, and counts the rest", async () => {
+test("an hour tracks a limited number of types and sources, most frequent first, and counts the rest together", async () => {
   const { db } = await openRollupDatabase();
   const claimed = await claim(db);
   const hour = (index: number): string => new Date(Date.UTC(2026, 10, 20, index, 30)).toISOString();
@@ -294,7 +294,7 @@ test("an hour keeps so many types and sources apart, the most frequent first, an
   const tracked = rows.filter(({ kind, hour: at, value }) => kind === 2 && at === 5 && value !== "");
   expect(tracked).toHaveLength(MAX_VALUES);
   expect(count(2, 5, "/often")).toBe(10);
-  // 99 of the 150 found room, and neither the long one nor the last ten.
+  // 99 of the 150 found room. The long source and the last ten did not.
   expect(count(2, 5, "")).toBe(51 + 1 + 10);
   expect(count(1, 5, "often")).toBe(10);
   expect(count(1, 5, "")).toBe(1);
@@ -302,7 +302,7 @@ test("an hour keeps so many types and sources apart, the most frequent first, an
   expect(await countRolledUp(db)).toBe(total + 1);
 });
 
-test("with a month that leaves the table its sums go, and what is behind adds nothing of it", async () => {
+test("retiring a monthly partition removes its rollups, and its pending rows add nothing", async () => {
   const { db } = await openRollupDatabase();
   await ensureMonthlyPartition(db, "2020-01");
   await ensureMonthlyPartition(db, "2020-02");
@@ -339,7 +339,7 @@ test("with a month that leaves the table its sums go, and what is behind adds no
   expect(await countRolledUp(db)).toBe(20);
 });
 
-test("where no batch was ever stored there is nothing to do", async () => {
+test("there is nothing to do if no batch was ever stored", async () => {
   const { db } = await openRollupDatabase();
   expect(await rollUp(db)).toEqual({ rows: 0, lag: 0 });
   await claim(db);

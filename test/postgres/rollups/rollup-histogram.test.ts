@@ -26,7 +26,7 @@ beforeAll(async () => {
   claim = await takeOver(suite.db, { group: "g", topic: "events", partition: 0, owner: "test" });
 });
 
-/** Stores events of the last days, each at a time of its own, the same ones for the same count. */
+/** Stores events at distinct, deterministic times within the last `days` days. */
 async function store(count: number, days = 30): Promise<void> {
   const events = Array.from({ length: count }, (_, index) => {
     const at = next + index;
@@ -45,7 +45,7 @@ async function store(count: number, days = 30): Promise<void> {
 const fromRollups = (text: string, db = suite.db): Promise<readonly HistogramRow[] | undefined> =>
   histogramFromRollups(db, { filter: filterOf(text), now: NOW }, SCALE);
 
-/** The same, counted from the events: interval, bucket, severity (0: none), count. */
+/** The histogram counted directly from the events: interval, bucket, severity (0 for none), count. */
 async function count(text: string): Promise<number[][]> {
   const filter = filterOf(text);
   const parameters = createParameters();
@@ -90,17 +90,17 @@ const SUPPORTED: readonly string[] = [
 ];
 
 describe.each([
-  ["of which nothing is summed up", 0],
-  ["of which some are summed up", 1],
-  ["of which all are summed up", 2],
-] as const)("of events %s", (_, rolled) => {
+  ["no", 0],
+  ["some", 1],
+  ["all", 2],
+] as const)("with %s events rolled up", (_, rolled) => {
   beforeAll(async () => {
     await store(700);
     if (rolled > 0) await rollUp(suite.db);
     if (rolled === 1) await store(300);
   });
 
-  test.each(SUPPORTED)("%j is answered as by counting the events", async (filter) => {
+  test.each(SUPPORTED)("%j gives the same result as counting the events", async (filter) => {
     expect(sorted((await fromRollups(filter))!)).toEqual(await count(filter));
   });
 
@@ -119,12 +119,12 @@ describe.each([
     "time > now+300d",
     "time >= now-7d time < now-5d",
     "time:*",
-  ])("%j is left to the events", async (filter) => {
+  ])("%j is not served from rollups", async (filter) => {
     expect(await fromRollups(filter)).toBeUndefined();
   });
 });
 
-test("an hour of which a part is asked about, and which has many events, is left to them", async () => {
+test("rollups are not used if a partly covered hour has many events", async () => {
   const insert = (rows: number): Promise<unknown> =>
     suite.db.pool.query(
       `insert into events.event (occurred_at, receive_time, "offset", partition, data_size, source, id, type, topic, principal, tags, extensions, terms)
@@ -140,7 +140,7 @@ test("an hour of which a part is asked about, and which has many events, is left
   await suite.db.pool.query("delete from events.event where source = '/edge'");
 });
 
-test("where sources are not kept apart, what asks about them is left to the events", async () => {
+test("rollups are not used for a source filter if the range has untracked sources", async () => {
   const time = "2026-11-10T10:10:00Z";
   const events = Array.from({ length: MAX_VALUES + 10 }, (_, index) =>
     sketchEvent({ offset: BigInt(next + index), time, type: "many", source: `/m/${index}` }),
@@ -155,7 +155,7 @@ test("where sources are not kept apart, what asks about them is left to the even
   expect(sorted(rows!)).toEqual(await count("type = many OR type = t.1"));
 });
 
-test("behind a backlog they are left to the events, until it is summed up", async () => {
+test("rollups are not used until a large backlog is rolled up", async () => {
   const claimed = await takeOver(suite.db, { group: "g", topic: "events", partition: 5, owner: "test" });
   const event = sketchEvent({ offset: 0n, partition: 5, time: new Date(NOW).toISOString() });
   const store1 = (nextOffset: number): Promise<unknown> =>
@@ -173,14 +173,14 @@ test("behind a backlog they are left to the events, until it is summed up", asyn
   expect(sorted((await fromRollups(""))!)).toEqual(await count(""));
 });
 
-test("of many months the sums by day answer as the events do, with what is not summed up yet", async () => {
+test("over many months, daily rollups plus pending rows match a count of the events", async () => {
   for (const month of ["2026-05", "2026-06", "2026-07", "2026-08"])
     await ensureMonthlyPartition(suite.db, month);
   await store(2_000, 200);
   while ((await rollUp(suite.db))!.lag > 0) continue;
   await store(100, 200);
   await suite.db.pool.query("analyze events.event");
-  // One that has not read the statistics yet.
+  // A new pool has no cached statistics.
   await using db = openDatabase(suite.url);
   for (const filter of ["", "severity >= WARN", "type = t.1", "time >= 2026-06-10T07:30:00Z"])
     expect(sorted((await fromRollups(filter, db))!)).toEqual(await count(filter));
@@ -189,7 +189,7 @@ test("of many months the sums by day answer as the events do, with what is not s
   await suite.db.pool.query("update events.rollup_day set count = count - 1");
 });
 
-test("a store to which no worker ever came is not asked", async () => {
+test("rollups are not used if no worker has ever run", async () => {
   await suite.db.pool.query("truncate events.event, events.rollup, events.rollup_era, consumer.checkpoint");
   expect(await fromRollups("")).toBeUndefined();
 });

@@ -14,12 +14,12 @@ import { countEvents } from "#postgres/search/summaries.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
 
-// Facets and totals of a stretch of some days with many events come from the sums by hour.
+// Facets and totals over several days with many events come from the hourly rollups.
 
 const suite = useDatabase();
 const NOW = Date.UTC(2026, 10, 28, 10, 20, 30);
 const DAYS_MS = 3 * 86_400_000;
-/** More than are counted one by one. */
+/** Too many to count directly. */
 const EVENTS = 17_000;
 const FIELDS = ["type", "source", "severity"] as const;
 
@@ -48,7 +48,7 @@ const facetsOf = (text: string): ReturnType<typeof facetEvents> =>
     values: 20,
   });
 
-/** The same, from all events. */
+/** The facet counted directly from the events. */
 async function count(text: string, field: FacetField): Promise<readonly object[]> {
   const own: Field = field === "severity" ? { kind: field } : { kind: "string", name: field as "type" };
   const filter = withoutField(filterOf(text), own);
@@ -73,7 +73,7 @@ async function total(text: string): Promise<number> {
   return rows[0]!.count;
 }
 
-describe.each(["nothing", "everything"])("where %s is summed up", (rolledUp) => {
+describe.each(["nothing", "everything"])("with %s rolled up", (rolledUp) => {
   beforeAll(async () => {
     if (rolledUp === "everything") while ((await rollUp(suite.db))!.lag > 0) continue;
   });
@@ -83,8 +83,8 @@ describe.each(["nothing", "everything"])("where %s is summed up", (rolledUp) => 
     "type = t.1 time >= now-3d",
     "source = /s/1 time >= now-3d time < now-1h",
     "severity >= WARN time >= now-3d",
-  ])("facets and total of %j are of all events", async (text) => {
-    // Sums tell of types or of sources, not of both together.
+  ])("the facets and total of %j count all events", async (text) => {
+    // Rollups have types or sources, but not their combinations.
     const other = text.includes("type =") ? "source" : text.includes("source =") ? "type" : undefined;
     const facets = await facetsOf(text);
     expect(facets.filter(({ capped }) => capped).map(({ field }) => field)).toEqual(
@@ -103,7 +103,7 @@ describe.each(["nothing", "everything"])("where %s is summed up", (rolledUp) => 
   });
 
   test.each(["type = t.1", "source = /s/1 severity >= WARN", "severity >= ERROR"])(
-    "total and severities of %j, without a time, are of all events",
+    "the total and severities of %j count all events without a time bound",
     async (text) => {
       expect(await countEvents(suite.db, { filter: filterOf(text), now: NOW, limit: 100_000 })).toBe(
         await total(text),
@@ -118,8 +118,8 @@ describe.each(["nothing", "everything"])("where %s is summed up", (rolledUp) => 
   );
 });
 
-test("where sources are not kept apart, their facet is of the newest events", async () => {
-  // As roll-up.ts leaves an hour that has too many.
+test("with untracked sources, the source facet samples the newest events", async () => {
+  // What roll-up.ts writes for an hour with too many sources.
   await suite.db.pool.query(
     "insert into events.rollup (kind, hour, value, severity, count) values (2, '2026-11-27T10:00:00Z', '', 1, 7)",
   );

@@ -45,7 +45,7 @@ function compare(a: StoredEvent, b: StoredEvent): number {
   return Number(time || BigInt(a.position.partition - b.position.partition) || offset);
 }
 
-/** The events that match, oldest first. */
+/** The matching events, oldest first. */
 function matching(filter: Filter | undefined): readonly StoredEvent[] {
   const matches = createEvaluator(filter);
   return examined.filter((each) => matches(each, NOW)).map(({ stored }) => stored);
@@ -69,10 +69,10 @@ const fieldOf = (
 const order = fc.constantFrom<EventOrder[]>("time", "time desc");
 const optionalFilter = fc.option(filters, { nil: undefined, freq: 10 });
 
-test("a page is what the filter matches from the cursor on, in order, whichever way it is looked for", async () => {
+test("a page has the matches after the cursor, in order, with any plan", async () => {
   const millis = MOMENTS.flatMap((text) => [-40_000, 0, 1].map((more) => Date.parse(text) + more));
   const cuts = fc.uniqueArray(fc.constantFrom(...millis), { maxLength: 3 });
-  const scans = fc.array(fc.constantFrom("walk" as const, "gather" as const, 0, 1, 2, 3, 4), {
+  const scans = fc.array(fc.constantFrom("ordered" as const, "bitmap" as const, 0, 1, 2, 3, 4), {
     minLength: 4,
     maxLength: 4,
   });
@@ -89,7 +89,7 @@ test("a page is what the filter matches from the cursor on, in order, whichever 
       );
       const pageQuery = { filter, now: NOW, order: by, after: start && cursorOf(start), limit };
       expect(offsetsOf(await searchEvents(suite.db, pageQuery))).toEqual(expected);
-      // Windows as no statistics would ever have it.
+      // Arbitrary windows that no statistics would produce.
       const edges = inOrder([-Infinity, ...cut.toSorted((a, b) => a - b), Infinity], by);
       const lookup = filter && requiredTerms(filter);
       const prefilters = prefiltersOf(filter);
@@ -101,14 +101,14 @@ test("a page is what the filter matches from the cursor on, in order, whichever 
           from: first,
           before,
           candidates: (index + limit) % 2 === 0 ? 10 : 1_000_000,
-          ...(isPrefiltered && { sifted: limit % 3 === 0 ? 2 : 1_000 }),
+          ...(isPrefiltered && { prefilterLimit: limit % 3 === 0 ? 2 : 1_000 }),
         };
-        const chosen = lookup === undefined ? "walk" : chosenScans[index]!;
+        const chosen = lookup === undefined ? "ordered" : chosenScans[index]!;
         if (typeof chosen === "string") return { ...window, scan: chosen };
         const blocks = blockKinds(filter)[chosen];
         return blocks && before - first < 300 * blocks.length
           ? { ...window, scan: "blocks", blocks }
-          : { ...window, scan: "gather" };
+          : { ...window, scan: "bitmap" };
       });
       const { rows } = await suite.db.pool.query<{ offset: string }>(
         selectStatement(`"offset"`, pageQuery, { windows, lookup, prefilters }),
@@ -119,7 +119,7 @@ test("a page is what the filter matches from the cursor on, in order, whichever 
   );
 }, 120_000);
 
-test("an export is all that matches, with payloads, from the cursor on", async () => {
+test("an export has all matches after the cursor, with payloads", async () => {
   await fc.assert(
     fc.asyncProperty(optionalFilter, order, fc.nat(300), async (filter, by, from) => {
       const start = inOrder(examined, by)[from]?.stored;
@@ -136,7 +136,7 @@ test("an export is all that matches, with payloads, from the cursor on", async (
   );
 }, 120_000);
 
-test("a count goes up to its limit", async () => {
+test("a count stops at its limit", async () => {
   await fc.assert(
     fc.asyncProperty(optionalFilter, fc.integer({ min: 1, max: 250 }), async (filter, limit) => {
       const count = await countEvents(suite.db, { filter, now: NOW, limit });
@@ -146,7 +146,7 @@ test("a count goes up to its limit", async () => {
   );
 }, 120_000);
 
-test("facets count the values of the newest events that match but for what the filter says of their own field", async () => {
+test("facets count the newest matches, ignoring the conditions on their own field", async () => {
   const fields = ["type", "source", "subject", "severity", "tags", "ext.tenant", "ext.n"] as const;
   const candidates = fc.constantFrom(5, 50, 1_000);
   await fc.assert(
@@ -184,7 +184,7 @@ test("facets count the values of the newest events that match but for what the f
   );
 }, 120_000);
 
-test("a histogram counts all that match, by the shortest interval that makes few enough, without holes", async () => {
+test("a histogram counts all matches in contiguous buckets of the shortest interval that fits", async () => {
   await fc.assert(
     fc.asyncProperty(optionalFilter, async (filter) => {
       const all = matching(filter);
@@ -237,7 +237,7 @@ test.each([
   expect((await histogramEvents(suite.db, { filter: undefined, now: 0 }))?.interval).toBe(interval);
 });
 
-test("a page is one statement, and the first of a process waits for three more, of the statistics", async () => {
+test("a page takes one statement, plus three for statistics on a process's first search", async () => {
   await using db = openDatabase(suite.url, { settings: SEARCH_SETTINGS, readOnly: true });
   const statements: string[] = [];
   const counted = countStatements(db, (text) => statements.push(text));
@@ -251,7 +251,7 @@ test("a page is one statement, and the first of a process waits for three more, 
   expect(statements).toHaveLength(5);
 });
 
-test("a connection keeps the plans of what it was asked, of so much and of nothing long", async () => {
+test("a connection caches prepared statements up to a total size, and no long ones", async () => {
   await using db = openDatabase(suite.url, { settings: SEARCH_SETTINGS, poolSize: 1 });
   const lengthsKept = async (): Promise<readonly number[]> => {
     const { rows } = await db.pool.query<{ length: number }>(
@@ -284,7 +284,7 @@ test("a connection keeps the plans of what it was asked, of so much and of nothi
   expect(max.each).toBeLessThanOrEqual(15_000);
 });
 
-/** The same database, whose statements are told of. */
+/** Returns the same database, reporting each statement to `onStatement`. */
 function countStatements(db: Database, onStatement: (text: string) => void): Database {
   db.pool.on("acquire", (client) => {
     const query = client.query.bind(client) as (...all: unknown[]) => unknown;
@@ -297,7 +297,7 @@ function countStatements(db: Database, onStatement: (text: string) => void): Dat
   return db;
 }
 
-test("a read that nobody waits for any more is stopped in PostgreSQL, and its connection is of use again", async () => {
+test("an aborted read is cancelled in PostgreSQL, and its connection is reusable", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1, readOnly: true });
   const holder = await suite.db.pool.connect();
   await holder.query("begin");
@@ -320,7 +320,7 @@ test("a read that nobody waits for any more is stopped in PostgreSQL, and its co
   expect(await searchEvents(db, pageQuery)).toHaveLength(1);
 });
 
-test("while one month is locked, what lies in others is found, and a read that needs it says what it waited for", async () => {
+test("while one month is locked, other months are searchable, and a read that needs it reports the lock", async () => {
   await using db = openDatabase(suite.url, { settings: SEARCH_SETTINGS, statementTimeoutMs: 1_000 });
   const early = sketchEvent({ offset: 100_000n, time: "1999-01-01T00:00:00Z" });
   const recent = sketchEvent({ offset: 100_001n });

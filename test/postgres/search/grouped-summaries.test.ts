@@ -13,7 +13,8 @@ import { recordStatements } from "../../support/recorded-statements.ts";
 import { sketchEvent, useDatabase } from "../fixture.ts";
 import { claim, store } from "../rollups/fixture.ts";
 
-// Facets, histogram and total of many events of a short time come from the row groups: of all events, where each would else have to be looked at.
+// For many events in a short range, facets, histogram and total come from row groups, which count every event without
+// reading its row.
 
 const suite = useDatabase();
 const NOW = Date.UTC(2026, 10, 28, 10, 20, 30);
@@ -43,7 +44,7 @@ beforeAll(async () => {
   while ((await groupRows(suite.db, { extensions: ["tenant"] }))!.lag > 0) continue;
 }, 60_000);
 
-/** What PostgreSQL says of the rows that match. */
+/** Runs a query over the matching rows directly in PostgreSQL. */
 async function select(what: string, filter: Filter | undefined): Promise<readonly object[]> {
   const parameters = createParameters();
   const matches = filter === undefined ? "true" : compileFilter(filter, { parameters, now: NOW });
@@ -83,7 +84,7 @@ test.each([
   "source = /s/1* severity >= WARN time >= now-20h time < now-2h",
   "ext.tenant = x1* -tags:b time >= now-1d",
   "heron (severity < 9 OR tags:*) time >= now-1d",
-])("facets, histogram and total of %j are those of all events", async (text) => {
+])("the facets, histogram and total of %j count all events", async (text) => {
   const query = { filter: filterOf(text), now: NOW };
   const db = recordStatements(suite.db);
   const facets = await facetEvents(db, {
@@ -123,6 +124,6 @@ test.each([
   }[];
   expect(await countEvents(db, { ...query, limit: 100_000 })).toBe(count);
   expect(await countEvents(db, { ...query, limit: 11 })).toBe(11);
-  // Nothing but the few rows that are in no group yet was looked for among the events.
+  // Only the few ungrouped rows were read from the event table.
   for (const statement of db.statements) expect(statement.text).toMatch(/row_group|rollup_era/);
 });

@@ -19,7 +19,8 @@ import { recordStatements } from "../../support/recorded-statements.ts";
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { plansOf, rowsRead } from "../plans.ts";
 
-// What no term tells of, among enough events that they are sifted: 60,000 of six days, with the end of a month between them.
+// Conditions that the term index cannot serve, on enough events to trigger prefilters: 60,000 over six days that span a
+// month boundary.
 
 const suite = useDatabase();
 
@@ -34,7 +35,7 @@ function eventAt(index: number, time: number): StoredEvent {
     id: `e${index}`,
     time: new Date(time).toISOString(),
     type: index % 1_500 === 3 ? "com.acme.refund" : `com.acme.order${index % 4}`,
-    // More than a sieve goes through.
+    // More sources than a prefilter examines.
     source: index % 8 === 1 ? `/devices/d${index}` : `/shops/${index % 2_000 === 4 ? "basel" : "berlin"}`,
     subject: index % 3_000 === 5 ? undefined : "s",
     extensions: new Map(index % 1_200 === 9 ? [["retries", String(index % 7)]] : []),
@@ -48,7 +49,7 @@ function eventAt(index: number, time: number): StoredEvent {
   });
 }
 
-/** Oldest first; the first and the last are of no month. */
+/** Oldest first. The first and last are in the default partition. */
 const EVENTS: readonly StoredEvent[] = [
   eventAt(COUNT + 7, 0),
   ...Array.from({ length: COUNT }, (_, index) => eventAt(index, NOW - 6 * DAY + index * 8_640)),
@@ -59,7 +60,7 @@ const EXAMINED = EVENTS.map((each) => examine(each));
 let db: Database;
 
 beforeAll(async () => {
-  // A busy machine takes its time for these.
+  // Bulk loading needs a longer timeout on a busy machine.
   await using loader = openDatabase(suite.url, { statementTimeoutMs: 50_000 });
   await transaction(loader, (tx) => insertEvents(tx, EVENTS));
   await mergeTerms(loader);
@@ -79,7 +80,7 @@ function matching(text: string, order: EventOrder): readonly StoredEvent[] {
   return order === "time" ? all : all.toReversed();
 }
 
-/** Asks for the first page, which must be right, in one statement; answers how many events were read. */
+/** Checks that the first page is correct and takes one statement. Returns the number of events read. */
 async function readForPage(text: string, order: EventOrder = "time desc"): Promise<number> {
   const recorded = recordStatements(db);
   const page = await searchEvents(recorded, { ...queryOf(text), order, after: undefined, limit: 101 });
@@ -93,33 +94,34 @@ const RARE = [
   ["a path that no event has", "data.nothing:*"],
   ["a frequent word at a path that no event has", "data.state = open"],
   ["a glob at a rare path", 'data.audit.level = "*x*"'],
-  ["a number of a rare extension", "ext.retries > 3"],
-  ["what few events lack", "NOT subject:*"],
-  ["a part of a type", 'type = "com.acme.ref*"'],
+  ["a number in a rare extension", "ext.retries > 3"],
+  ["a missing attribute that most events have", "NOT subject:*"],
+  ["a type prefix", 'type = "com.acme.ref*"'],
   ["all but some types", 'type != "com.acme.order*"'],
-  ["a part of a source, of which there are thousands of others", 'source = "/shops/bas*"'],
+  ["a source prefix among thousands of other sources", 'source = "/shops/bas*"'],
   ["a frequent source and a rare path", 'source = "/shops/*" data.audit:*'],
-  ["one of two", 'data.audit:* OR type = "*refund"'],
+  ["either of two rare conditions", 'data.audit:* OR type = "*refund"'],
 ] as const;
 
 test.each(RARE)(
-  "for %s the first thousands of events are read, and then those that may match",
+  "a search for %s reads the first few thousand events, then only possible matches",
   async (_, text) => {
     expect(await readForPage(text)).toBeLessThan(text.includes("/shops/*") ? 25_000 : 11_000);
     expect(await readForPage(text, "time")).toBeLessThan(text.includes("/shops/*") ? 25_000 : 11_000);
   },
 );
 
-test("what was frequent once is walked to from its last day on", async () => {
-  // The first 10,000, that day, and the 2,500 by which it is seen to be too frequent there; 48,000 are later.
+test("the scan for something that was once frequent starts on its last day", async () => {
+  // The first 10,000 events, that day's events, and the 2,500 that show it is too frequent to prefilter. 48,000 events
+  // are newer.
   expect(await readForPage("data.legacy:*")).toBeLessThan(30_000);
 });
 
-test("no sieve is made for what is frequent", async () => {
+test("no prefilter is built for a frequent condition", async () => {
   expect(await readForPage('data.status:* type = "com.acme.ord*"')).toBeLessThan(120);
 });
 
-test("total, histogram and facets of what is rare are of all its events, and read few others", async () => {
+test("the total, histogram and facets of a rare condition count all matches and read few other events", async () => {
   const query = queryOf("data.audit.level:*");
   const recorded = recordStatements(db);
   expect(await countEvents(recorded, { ...query, limit: 10_001 })).toBe(62);
@@ -132,7 +134,7 @@ test("total, histogram and facets of what is rare are of all its events, and rea
   expect(rowsRead(await plansOf(db, recorded.statements))).toBeLessThan(3 * 11_000);
 });
 
-test("every page of sifted events is what the filter matches, whatever the order and the time", async () => {
+test("every prefiltered page is correct, for any order and time range", async () => {
   const conditions = fc.constantFrom(...RARE.map(([, text]) => `(${text})`), "data.legacy:*", "paid");
   const bounds = fc
     .tuple(fc.constantFrom("<", ">="), fc.nat(150))
@@ -156,18 +158,18 @@ test("every page of sifted events is what the filter matches, whatever the order
   );
 }, 120_000);
 
-test("among more sources than a sieve goes through, all events are looked at", async () => {
+test("with more sources than a prefilter examines, all events are read", async () => {
   expect(COUNT / 8).toBeGreaterThan(MAX_KEYS);
   expect(await readForPage('source = "*asel"')).toBeGreaterThan(COUNT);
 });
 
-test("of large payloads a sieve parses a few, and goes on asking the small ones", async () => {
+test("a prefilter parses only a few large payloads and still evaluates the small ones", async () => {
   const time = new Date(NOW + 10 * DAY).toISOString();
   const large = Array.from({ length: 100 }, (_, index) =>
     sketchEvent({ offset: BigInt(100_000 + index), type: "large", time, data: Buffer.from("{}") }),
   );
   await transaction(suite.db, (tx) => insertEvents(tx, large));
-  // They come first, and to parse one of the later half fails.
+  // These shapes sort first, and parsing any payload in the second half would fail.
   await suite.db.pool.query(
     `update events.event set shape = "offset" - 9223372036854775000, data_size = 100000, data = case when "offset" < 100050 then data else '{"audit"' end
     where type = 'large'`,
@@ -176,13 +178,13 @@ test("of large payloads a sieve parses a few, and goes on asking the small ones"
   await suite.db.pool.query("delete from events.event where type = 'large'");
 });
 
-test("events whose shape is not known, as of a worker of before, are found all the same", async () => {
+test("events with an unknown shape, as older workers write them, are still found", async () => {
   await suite.db.pool.query(`update events.event set shape = default where "offset" between 20000 and 21500`);
   expect(await readForPage("data.audit.level:*")).toBeLessThan(15_000);
   expect(await readForPage("NOT subject:*")).toBeLessThan(15_000);
 });
 
-test("events of no month are not gone through for each key, also where a month lies far from the others", async () => {
+test("the default partition is not scanned for each key, even if one month is far from the others", async () => {
   const far = sketchEvent({ offset: 200_000n, time: "2020-03-15T00:00:00Z" });
   const older = Array.from({ length: 2_000 }, (_, index) =>
     sketchEvent({ offset: BigInt(200_001 + index), source: "/shops/z", time: "2019-01-01T00:00:00Z" }),

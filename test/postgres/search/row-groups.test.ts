@@ -27,7 +27,7 @@ const COLUMNS = ["type", "source", "subject", "severity", "tags", "ext.tenant", 
 
 let stored: readonly ExaminedEvent[];
 
-/** Stores events of four partitions, up to an offset. */
+/** Stores events in four partitions and advances their checkpoints to `end`. */
 async function storeAll(events: readonly StoredEvent[], end: number): Promise<void> {
   for (let partition = 0; partition < 4; partition++) {
     const own = events.filter(({ position }) => position.partition === partition);
@@ -36,7 +36,7 @@ async function storeAll(events: readonly StoredEvent[], end: number): Promise<vo
 }
 
 beforeAll(async () => {
-  // Those that have not all of their terms have a test of their own.
+  // Events with incomplete terms are tested separately.
   const [events = []] = fc.sample(
     storedEvents(2 * EVENTS).map((all) =>
       all.filter((each) => !examine(each).terms().has(INCOMPLETE_TERM)).slice(0, EVENTS),
@@ -55,7 +55,7 @@ beforeAll(async () => {
   );
   const { rows } = await suite.db.pool.query<{ offset: string }>('select "offset" from events.event');
   const offsets = new Set(rows.map(({ offset }) => Number(offset)));
-  // Some share their key, and the first is stored.
+  // Some events share a primary key, and only the first of those is stored.
   stored = events.filter(({ position }) => offsets.has(Number(position.offset))).map((each) => examine(each));
 });
 
@@ -80,7 +80,7 @@ function expected(filter: Filter | undefined): readonly ReadonlyMap<string, numb
   });
 }
 
-test("groups and the rows that are in none yet tell of exactly the events that a filter matches", async () => {
+test("row groups plus ungrouped rows give exactly the events that a filter matches", async () => {
   expect(stored.length).toBeGreaterThan(EVENTS / 2);
   let [supported, some] = [0, 0];
   await fc.assert(
@@ -101,9 +101,9 @@ test("groups and the rows that are in none yet tell of exactly the events that a
   expect(some).toBeGreaterThan(100);
 }, 120_000);
 
-const GROUPING = { extensions: ["tenant"], least: 1 };
+const GROUPING = { extensions: ["tenant"], minOffsets: 1 };
 
-/** How many events match, by the groups and what is in none yet; undefined where these do not tell. */
+/** The number of matches in row groups and ungrouped rows; undefined if the groups cannot serve the filter. */
 async function total(db: Database, text = ""): Promise<number | undefined> {
   const found = await findInGroups(db, { sets: [{ filter: filterOf(text), fields: [] }], now: Date.now() });
   return found && countMatches(found[0]!);
@@ -114,7 +114,7 @@ async function countRows(db: Database): Promise<number> {
   return rows[0]!.count;
 }
 
-test("each row is told of once, also where a group is sent back, or its checkpoints are cleared", async () => {
+test("each row is counted once, even if the consumer group is rewound or its checkpoints are cleared", async () => {
   const { db } = await openRollupDatabase();
   const events = sketches(0, 60);
   const steps: [number, number, (() => Promise<unknown>)?][] = [
@@ -136,7 +136,7 @@ test("each row is told of once, also where a group is sent back, or its checkpoi
   expect(rows).toEqual([{ events: 60 }]);
 });
 
-test("few rows wait for more; a step that fails leaves them all to the next", async () => {
+test("grouping waits for enough rows, and a failed step leaves them all to the next", async () => {
   const { db } = await openRollupDatabase();
   await store(db, await claim(db), sketches(0, 50), 50n);
   expect(await groupRows(db, { ...GROUPING, minOffsets: 51 })).toEqual({ rows: 0, lag: 0 });
@@ -148,7 +148,7 @@ test("few rows wait for more; a step that fails leaves them all to the next", as
   expect(await total(db)).toBe(50);
 });
 
-test("the groups of a month go with it", async () => {
+test("retiring a monthly partition removes its row groups", async () => {
   const { db } = await openRollupDatabase();
   const old = new Date();
   old.setUTCMonth(old.getUTCMonth() - 3, 1);
@@ -165,7 +165,7 @@ test("the groups of a month go with it", async () => {
   expect(await total(db)).toBe(15);
 });
 
-test("what a group leaves out is not told: long values, unknown extensions, and words of events that lack terms", async () => {
+test("row groups do not serve what they omit: long values, unknown extensions, and words of events with too many terms", async () => {
   const { db } = await openRollupDatabase();
   const json = (value: unknown) => ({
     datacontenttype: "application/json",
@@ -191,7 +191,7 @@ test("what a group leaves out is not told: long values, unknown extensions, and 
   expect(await total(db, "zeppelin")).toBeUndefined();
 });
 
-test("the groups can be made anew, and pass over what is not there any more", async () => {
+test("row groups can be rebuilt, skipping offsets that are gone", async () => {
   const { db } = await openRollupDatabase();
   await store(db, await claim(db), sketches(0, 50), 50n);
   await store(db, await claim(db), sketches(30_000, 30_010), 30_010n);
@@ -206,12 +206,12 @@ test("the groups can be made anew, and pass over what is not there any more", as
     steps.push(step.rows);
     ({ lag } = step);
   }
-  // After those of the first 8,192 offsets it goes on at the next row.
+  // After the first 8,192 offsets, grouping jumps to the next stored row.
   expect(steps).toEqual([10, 10]);
   expect(await total(db)).toBe(20);
 });
 
-test("a day has its groups whatever the time zone of the session, also on the night when clocks change", async () => {
+test("a day's groups are found in any session time zone, even on the night the clocks change", async () => {
   const { db, url } = await openRollupDatabase();
   await store(
     db,
@@ -224,9 +224,9 @@ test("a day has its groups whatever the time zone of the session, also on the ni
   expect(await total(elsewhere, 'time >= "2026-03-29T23:30:00Z" time < "2026-03-30T00:00:00Z"')).toBe(10);
 });
 
-test("many groups are read some at a time and once, and questions side by side count their values together", async () => {
+test("many groups are loaded in batches and cached, and concurrent queries share their dictionaries", async () => {
   const { db } = await openRollupDatabase();
-  // A group for each of 40 days.
+  // One group for each of 40 days.
   const events = sketches(0, 120, (index) => ({
     time: new Date(NOW - (index % 40) * 86_400_000).toISOString(),
     type: `t.${index % 3}`,

@@ -21,16 +21,16 @@ import { recordStatements } from "../../support/recorded-statements.ts";
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { type PlanNode, plansOf, rowsRead } from "../plans.ts";
 
-// Which indexes serve the questions of people who look for events, on a table that is large enough that it matters: 60,000
-// events of 90 days. What PostgreSQL did is asked of it with the very statements that are sent.
+// Checks which indexes serve typical searches, on a table large enough for it to matter: 60,000 events over 90 days.
+// The plans come from the exact statements that the search functions send.
 
 const suite = useDatabase();
 
-/** Well into the month, whenever this runs: for one with the events of some hours any index is as good. */
+/** Always well into the month: for a partition with only a few hours of events, any index would do. */
 const NOW = new Date().setUTCDate(20);
 const DAY_MS = 86_400_000;
 const TEMPLATES = 2_000;
-/** Each template happens again every three days. */
+/** Each template event recurs every three days. */
 const COPIES = 30;
 
 let db: Database;
@@ -73,7 +73,7 @@ beforeAll(async () => {
   ]);
   const columns = rows.map(({ name }) => `"${name}"`).join(", ");
   const values = rows.map(({ name }) => again.get(name) ?? `"${name}"`).join(", ");
-  // A busy machine takes its time for these.
+  // Bulk loading needs a longer timeout on a busy machine.
   await using loader = openDatabase(suite.url, { statementTimeoutMs: 50_000 });
   await loader.pool.query(
     `insert into events.event (${columns}) select ${values} from events.event, generate_series(1, ${COPIES - 1}) as copy`,
@@ -83,7 +83,7 @@ beforeAll(async () => {
   return () => db[Symbol.asyncDispose]();
 }, 60_000);
 
-/** What ran of the plans of the statements that something sends. */
+/** The executed plan nodes of the statements that `run` sends. */
 async function nodesOf(run: (db: Database) => Promise<unknown>): Promise<readonly PlanNode[]> {
   const recorded = recordStatements(db);
   await run(recorded);
@@ -92,7 +92,7 @@ async function nodesOf(run: (db: Database) => Promise<unknown>): Promise<readonl
   return nodes;
 }
 
-/** The indexes of events that are used, by the names that those of the whole table have, each once. */
+/** The distinct event indexes used, by their names on the parent table. */
 async function indexesOf(nodes: readonly PlanNode[]): Promise<readonly string[]> {
   expect(
     nodes.filter((node) => node["Node Type"] === "Seq Scan" && node["Relation Name"]?.startsWith("event")),
@@ -106,7 +106,7 @@ async function indexesOf(nodes: readonly PlanNode[]): Promise<readonly string[]>
   return rows.map(({ name }) => name);
 }
 
-/** Of partitions without rows, any index is as good. */
+/** For an empty partition, any index will do. */
 function isEmptyMonth(index: string): boolean {
   return (
     index.startsWith("event_default") || monthsOf().every((month) => !index.startsWith(`event_${month}`))
@@ -121,7 +121,7 @@ function monthsOf(days = 90): readonly string[] {
   return [...new Set(months)];
 }
 
-/** The months of events that are looked into, newest first. */
+/** The non-empty months that were scanned, newest first. */
 function scannedMonths(nodes: readonly PlanNode[]): readonly string[] {
   const names = nodes.flatMap((node) => node["Relation Name"] ?? []);
   return monthsOf().filter((month) => names.includes(`event_${month}`));
@@ -145,18 +145,18 @@ const page =
 
 const FIELDS: readonly FacetField[] = ["type", "source", "subject", "severity", "tags", "ext.tenant"];
 
-// At the start of each month one event is read, to see that the newest is not there.
+// An ordered scan reads one row from every month to find the newest.
 const MONTHS = 10;
 
 test.each([
   ["a frequent type", 'type = "com.acme.order.paid"'],
   ["a frequent tag", "tags:usual"],
-  ["a frequent value of a payload", 'data.status = "open"'],
+  ["a frequent payload value", 'data.status = "open"'],
   ["two frequent words", "parcel bicycle"],
   ["everything", ""],
   ["much of a partition", "partition = 3 offset >= 100"],
-  ["what an event has not", "NOT tags:rare"],
-])("a page of %s is walked to in its order, and no further", async (_, filter) => {
+  ["a negated condition", "NOT tags:rare"],
+])("a page of %s uses an ordered scan that stops early", async (_, filter) => {
   const nodes = await nodesOf(page(filter));
   expect(await indexesOf(nodes)).toEqual(["event_page_idx"]);
   expect(rowsRead(nodes)).toBeLessThan(1_000);
@@ -166,8 +166,8 @@ test.each([
   ["a rare type", 'type = "com.acme.stock7.moved"'],
   ["a source", 'source = "/acme/shop-7"'],
   ["a severity", "severity >= ERROR"],
-  ["a source of a type", 'type = "com.acme.order.paid" source = "/acme/shop-6"'],
-])("on the way to a page of %s the index passes the other events", async (_, filter) => {
+  ["a source and a type", 'type = "com.acme.order.paid" source = "/acme/shop-6"'],
+])("for a page of %s, the index skips other events without fetching them", async (_, filter) => {
   const nodes = await nodesOf(page(filter));
   expect(await indexesOf(nodes)).toEqual(["event_page_idx"]);
   expect(rowsRead(nodes)).toBeLessThanOrEqual(51 + MONTHS);
@@ -177,16 +177,16 @@ test.each([
   ["a source that no event has", 'source = "/acme/closed"'],
   ["a rare tag", "tags:rare"],
   ["an extension", 'ext.tenant = "t7"'],
-  ["a value of a payload", 'data.voucher = "v7"'],
-  ["a number of a payload", "data.weight = 7"],
-  ["two words of which one is rare", "parcel zeppelin"],
+  ["a payload string", 'data.voucher = "v7"'],
+  ["a payload number", "data.weight = 7"],
+  ["a frequent and a rare word", "parcel zeppelin"],
   ["a phrase", '"zeppelin quartz"'],
   ["a needle", "needlehay"],
   ["a needle among thousands of offsets", "partition = 5 offset < 9000 needlehay"],
   ["a word that no event has", "nobodyeversaidthis"],
   ["an event by its id", 'id = "id77"'],
-])("a page of %s is gathered by the index of terms", async (_, filter) => {
-  // What is later than the last block of time is walked over, and nothing is.
+])("a page of %s uses the term index", async (_, filter) => {
+  // Ignore the ordered scan after the last time block, which reads no rows.
   const nodes = (await nodesOf(page(filter))).filter(
     (node) => node["Node Type"] !== "Index Scan" || rowsRead([node]) > 0,
   );
@@ -199,7 +199,7 @@ test.each([
   ["partition = 3 offset >= 59900", 10],
   ["partition > 11", 0],
   ["partition = 0 offset >= 1000 offset < 1100 severity >= WARN", 100],
-])("events by their place on the log are looked up there: %s", async (filter, offsets) => {
+])("a filter on log positions uses the log index: %s", async (filter, offsets) => {
   const found = [
     page(filter),
     (at: Database) => countEvents(at, { ...queryOf(filter), limit: 10_001 }),
@@ -216,12 +216,12 @@ test.each([
   for (const run of found) {
     const nodes = await nodesOf(run);
     expect(await indexesOf(nodes)).toEqual(["event_log_idx"]);
-    // A facet of the severity is of all.
+    // The severity facet ignores the severity condition, so the range may be read twice.
     expect(rowsRead(nodes)).toBeLessThanOrEqual(2 * offsets + MONTHS);
   }
 });
 
-test("an export that goes on weeks after its first page looks up what it asks for all the same", async () => {
+test("an export resumed weeks after its first page still uses the term index", async () => {
   const first = { ...queryOf('ext.tenant = "t7"'), now: NOW - 20 * DAY_MS };
   const after = { occurredAt: BigInt(NOW - 7 * DAY_MS) * 1_000n, partition: 0, offset: 0n };
   const nodes = await nodesOf(async (at) => {
@@ -230,11 +230,11 @@ test("an export that goes on weeks after its first page looks up what it asks fo
     expect(count).toBeGreaterThan(30);
   });
   expect(await indexesOf(nodes)).toContain("event_terms_idx");
-  // Some of the tenant's events, and those of the day that has only begun.
+  // Some of the tenant's events, plus the events of the day that has just begun.
   expect(rowsRead(nodes)).toBeLessThan(1_000);
 });
 
-test("a page goes on where the stretch of time that is looked into first has too few", async () => {
+test("a page continues in the next window if the first has too few matches", async () => {
   // A seventh of the tenant's events.
   const query = queryOf('ext.tenant = "t7" NOT data.weight < 1600');
   const recorded = recordStatements(db);
@@ -251,7 +251,7 @@ test.each([
   ["a source", 'source = "/acme/shop-7"', ["event_page_idx"]],
   ["an extension", 'ext.tenant = "t7"', ["event_terms_idx"]],
   ["everything", "", ["event_page_idx"]],
-])("a later page of %s leaves out the months that are newer", async (_, filter, indexes) => {
+])("a later page of %s skips the newer months", async (_, filter, indexes) => {
   const nodes = await nodesOf(page(filter, 65));
   const used = await indexesOf(nodes);
   expect(used.filter((name) => name !== "event_page_idx")).toEqual(
@@ -263,39 +263,39 @@ test.each([
 });
 
 test.each([
-  ["a type by a glob", 'type = "com.acme.order.*"'],
-  ["a source by a glob", 'source = "/acme/shop-*"'],
-  ["a type that is rare, by a glob", 'type = "com.acme.stock7.*"'],
-  ["a number that is compared", "data.amount > 900"],
-  ["an element of any array", "data.items[*].qty > 3"],
-])("a page of %s in a stretch of time looks into its months alone", async (_, condition) => {
+  ["a type glob", 'type = "com.acme.order.*"'],
+  ["a source glob", 'source = "/acme/shop-*"'],
+  ["a rare type glob", 'type = "com.acme.stock7.*"'],
+  ["a number comparison", "data.amount > 900"],
+  ["an array element", "data.items[*].qty > 3"],
+])("a page of %s with time bounds scans only the months within them", async (_, condition) => {
   const [from, before] = [50, 45].map((days) => new Date(NOW - days * DAY_MS).toISOString());
   const nodes = await nodesOf(page(`${condition} time >= "${from}" time < "${before}"`));
   await indexesOf(nodes);
   const months = [from!, before!].map((moment) => moment.slice(0, 7).replace("-", "_"));
-  // Into the newer one alone where that has enough.
+  // Only the newer month is scanned if it fills the page.
   expect(scannedMonths(nodes)).not.toEqual([]);
   expect(scannedMonths(nodes).filter((month) => !months.includes(month))).toEqual([]);
 });
 
-test("a page of what PostgreSQL takes for rare is walked to all the same, also where the table is not in the order of time", async () => {
+test("a condition that PostgreSQL estimates as rare still gets an ordered scan, even if the table is not in time order", async () => {
   const nodes = await nodesOf(page('source = "*7*" time >= now-7d'));
   expect(await indexesOf(nodes)).toEqual(["event_page_idx"]);
-  // One event of ten has a 7 in its source; there are 4,667 of the week.
+  // One in ten of the week's 4,667 events has a 7 in its source.
   expect(rowsRead(nodes)).toBeLessThan(1_000);
 });
 
-test("of what has a term, the events of a stretch of time are found by themselves", async () => {
-  // Of a whole month: one that has just begun has too few for it to matter.
+test("a term lookup with time bounds reads only the events within them", async () => {
+  // Use a full month: one that has just begun has too few events to show a difference.
   const month = monthsOf()[1]!.replace("_", "-");
   const days = `time >= "${month}-10T12:00:00Z" time < "${month}-16T12:00:00Z"`;
   const nodes = await nodesOf(page(`ext.tenant = "t7" OR ext.tenant = "t8" ${days}`));
   expect(await indexesOf(nodes)).toContain("event_terms_idx");
-  // 68 of the 1,020 that there are.
+  // 68 of the two tenants' 1,020 events are in the range.
   expect(rowsRead(nodes)).toBeLessThan(100);
 });
 
-test("facets, histogram and total of a day look into its months alone, by an index", async () => {
+test("a day's facets, histogram and total use indexes and scan only its months", async () => {
   const day = queryOf('type = "com.acme.order.paid" time >= now-1d');
   const nodes = [
     ...(await nodesOf((at) =>
@@ -309,7 +309,7 @@ test("facets, histogram and total of a day look into its months alone, by an ind
   expect(scannedMonths(nodes).filter((month) => !months.includes(month))).toEqual([]);
 });
 
-test("facets and total of everything walk no further than they count", async () => {
+test("unfiltered facets and totals read no more events than they count", async () => {
   const all = queryOf("");
   const total = await nodesOf((at) => countEvents(at, { ...all, limit: 101 }));
   expect(await indexesOf(total)).toEqual(["event_page_idx"]);
@@ -318,11 +318,11 @@ test("facets and total of everything walk no further than they count", async () 
     facetEvents(at, { ...all, fields: FIELDS, candidates: 100, sample: 50, values: 20 }),
   );
   expect(await indexesOf(facets)).toEqual(["event_page_idx"]);
-  // They are counted first, and then a sample is looked at.
+  // The events are counted first, and then a sample is read.
   expect(rowsRead(facets)).toBeLessThanOrEqual(101 + 50 + 2 * MONTHS);
 });
 
-test("of everything, histogram and total read the sums by day alone, and facets no event but those that they count", async () => {
+test("an unfiltered histogram and total read only daily rollups, and facets read only their sample", async () => {
   for (let partition = 0; partition < 12; partition++) {
     await takeOver(suite.db, { group: "test", topic: "events", partition, owner: "test" });
     await suite.db.pool.query({
@@ -344,7 +344,7 @@ test("of everything, histogram and total read the sums by day alone, and facets 
   expect(rowsRead(facets)).toBeLessThanOrEqual(50 + MONTHS);
 });
 
-test("behind a backlog, too, no event is counted where the sums know of enough", async () => {
+test("even with a backlog, a total reads no events if the rollups reach its limit", async () => {
   const move = (offsets: number): Promise<unknown> =>
     suite.db.pool.query({
       text: "update consumer.checkpoint set next_offset = next_offset + $1, high_water = high_water + $1",
@@ -356,7 +356,7 @@ test("behind a backlog, too, no event is counted where the sums know of enough",
   await move(-100_001);
 });
 
-test("what came since the last sums is looked up by its offsets, however many events there are of that time", async () => {
+test("events not yet rolled up are looked up by offset, however many others share their time range", async () => {
   const weeks = queryOf("time >= now-15d time < now-1d");
   const countBars = async (): Promise<number> =>
     (await histogramEvents(db, weeks))!.buckets.reduce((sum, { count }) => sum + count, 0);
@@ -373,11 +373,11 @@ test("what came since the last sums is looked up by its offsets, however many ev
   const nodes = await nodesOf((at) => histogramEvents(at, weeks));
   expect(nodes.map((node) => node["Index Name"])).toContain("rollup_pkey");
   const listed = nodes.filter((node) => node["Index Name"]?.startsWith("event_"));
-  // And those of the two hours that are asked about in part.
+  // This includes the events of the two partly covered hours.
   expect(listed.reduce((sum, node) => sum + node["Actual Rows"] * node["Actual Loops"], 0)).toBeLessThan(200);
 });
 
-test("what came since the last sums is not read for a total of which these know enough", async () => {
+test("events not yet rolled up are not read if the rollups reach the total's limit", async () => {
   const read = async (text: string, limit: number): Promise<number> =>
     rowsRead(await nodesOf((at) => countEvents(at, { ...queryOf(text), limit })));
   for (const text of ["", 'type = "com.acme.order.paid"']) {
@@ -386,7 +386,7 @@ test("what came since the last sums is not read for a total of which these know 
   }
 });
 
-test("an event is got by the term of its id, and with its time by the key", async () => {
+test("getEvent uses the id's term, or the primary key if given a time", async () => {
   const { rows } = await suite.db.pool.query<{ source: string; micros: string }>(
     "select source, (extract(epoch from occurred_at) * 1000000)::int8 as micros from events.event where id = 'id7-3'",
   );

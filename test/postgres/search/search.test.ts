@@ -16,7 +16,7 @@ const insert = (events: readonly StoredEvent[]): Promise<unknown> =>
 
 const ALL = { filter: undefined, now: 0 };
 
-/** Every page of a search, one after another. */
+/** The ids on all pages of a search, in order. */
 async function allPages(order: EventOrder, limit: number): Promise<string[]> {
   const ids: string[] = [];
   let after: Cursor | undefined;
@@ -31,8 +31,8 @@ async function allPages(order: EventOrder, limit: number): Promise<string[]> {
   }
 }
 
-test("pages in either order are the whole list, each event once, equal times by partition and offset", async () => {
-  // Few moments, so that many events share one, and some in other months and in the default partition.
+test("paging in either order returns each event once, with ties ordered by partition and offset", async () => {
+  // Few distinct times, so that many events tie. Some are in other months or the default partition.
   const moments = [
     "2026-11-30T10:00:00Z",
     "2026-11-30T10:00:00.000001Z",
@@ -70,7 +70,7 @@ test("pages in either order are the whole list, each event once, equal times by 
   );
 });
 
-test("a cursor need not be an event's: an event that came since is neither missed after it nor repeated before it", async () => {
+test("an event stored after a cursor was issued is returned only if it sorts after the cursor", async () => {
   await suite.db.pool.query("truncate events.event");
   const time = "2026-11-30T10:00:00Z";
   await insert([1n, 3n].map((offset) => sketchEvent({ offset, time, id: `at ${offset}` })));
@@ -81,7 +81,7 @@ test("a cursor need not be an event's: an event that came since is neither misse
 });
 
 test.each([2n ** 63n - 1n, 2n ** 70n, 9_224_318_016_000_000_000n])(
-  "a time that PostgreSQL cannot hold (%s) is before or after everything",
+  "a time outside PostgreSQL's range (%s) sorts before or after every event",
   async (time) => {
     await suite.db.pool.query("truncate events.event");
     const event = sketchEvent({ offset: 1n, source: "/now", id: "x" });
@@ -96,7 +96,7 @@ test.each([2n ** 63n - 1n, 2n ** 70n, 9_224_318_016_000_000_000n])(
   },
 );
 
-test("of events that share a name the first accepted is given, with the others' times, oldest first", async () => {
+test("of events with the same source and id, the first accepted is returned, with the others' times oldest first", async () => {
   const named = (time: string, acceptTime: number, offset: bigint): StoredEvent =>
     sketchEvent({ source: "/named", id: "x", time, acceptTime, offset });
   const [late, early, tied] = [
@@ -111,7 +111,7 @@ test("of events that share a name the first accepted is given, with the others' 
   expect(other).toEqual({ event: late, dataSize: 0, otherTimes: [occurredAt(tied), occurredAt(early)] });
 });
 
-test("at most 100 other times are listed, the oldest", async () => {
+test("only the oldest 100 other times are listed", async () => {
   const seconds = Array.from({ length: 120 }, (_, index) => 1_796_000_000 + index);
   await insert(
     seconds.map((second, index) =>
@@ -131,7 +131,7 @@ test("at most 100 other times are listed, the oldest", async () => {
   expect(found?.otherTimes).toEqual(seconds.slice(1, 101).map((second) => BigInt(second) * 1_000_000n));
 });
 
-test("what is not there is undefined", async () => {
+test("a missing event is undefined", async () => {
   await insert([sketchEvent({ source: "/there", id: "x", offset: 0n })]);
   for (const key of [
     { source: "/there", id: "y" },
@@ -141,7 +141,7 @@ test("what is not there is undefined", async () => {
     expect(await getEvent(suite.db, key)).toBeUndefined();
 });
 
-test("lists read no payload", async () => {
+test("listing events reads no payloads", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1 }); // one connection, whose counters are flushed below
   const event = sketchEvent({ source: "/large", id: "x", offset: 0n, data: randomBytes(200_000) });
   await insert([event]);
@@ -161,7 +161,7 @@ test("lists read no payload", async () => {
   expect(await payloadBlocks()).toBeGreaterThan(before);
 });
 
-test("a search that runs into the pool's bound fails as a timeout, as does a read of one event", async () => {
+test("searchEvents and getEvent fail with a timeout error at the pool's statement timeout", async () => {
   await using db = openDatabase(suite.url, { readOnly: true, statementTimeoutMs: 200 });
   const holder = await suite.db.pool.connect();
   await holder.query("begin");

@@ -16,11 +16,11 @@ import { NOW } from "../filter/filter-values.ts";
 
 const shape = ({ event }: StoredEvent): bigint => shapeOf(event, searchablePayload(event));
 
-test("a sieve lets through whatever its filter matches, and says the same of all events of a shape or a source", () => {
+test("a prefilter passes every match, and treats all events with one shape or source alike", () => {
   const [sample = []] = fc.sample(storedEvents(300), 1);
   const random = sample.filter(({ event }) => (event.data?.bytes.byteLength ?? 0) < 10_000);
   const plain = stored({});
-  // Each differs from a plain one in one thing, so that many have the same shape unless that is part of it.
+  // Each variant differs from a plain event in one field, so many share a shape unless that field is part of it.
   const events = random
     .flatMap((each) => [
       each,
@@ -54,25 +54,25 @@ test("a sieve lets through whatever its filter matches, and says the same of all
 
 test.each<readonly [string, Sketch, Sketch]>([
   ["values", { data: '{"a":1,"b":"x"}', id: "1" }, { data: '{"a":null,"b":{}}', id: "2", source: "/else" }],
-  ["the order of members", { data: '{"a":1,"b":2}' }, { data: '{"b":2,"a":1}' }],
-  ["the lengths of arrays", { data: '[{"a":1},{"b":1}]' }, { data: '[{"b":1,"a":1},7,{"a":1}]' }],
+  ["member order", { data: '{"a":1,"b":2}' }, { data: '{"b":2,"a":1}' }],
+  ["array lengths", { data: '[{"a":1},{"b":1}]' }, { data: '[{"b":1,"a":1},7,{"a":1}]' }],
   ["the keys of a map by id", { data: '{"a":{"17":1,"c-2026":2}}' }, { data: '{"a":{"ada@acme.com":1}}' }],
-])("events that differ in %s have one shape", (_, a, b) => {
+])("events that differ in %s have the same shape", (_, a, b) => {
   expect(shape(stored(a))).toBe(shape(stored(b)));
 });
 
 test.each<readonly [string, Sketch, Sketch]>([
-  ["where a member stands", { data: '{"a":{"b":1}}' }, { data: '{"a":1,"b":1}' }],
+  ["a member's nesting", { data: '{"a":{"b":1}}' }, { data: '{"a":1,"b":1}' }],
   ["where a name ends", { data: '{"a":1,"b":1}' }, { data: '{"a;1:b":1}' }],
   ["whether an array is empty", { data: '{"a":[]}' }, { data: '{"a":[1]}' }],
-  ["whether the payload can be asked about", { data: '{"a":1}' }, { data: '{"a":1e999}' }],
+  ["whether the payload is searchable", { data: '{"a":1}' }, { data: '{"a":1e999}' }],
   ["which attribute has a value", { dataschema: "x" }, { datacontenttype: "x" }],
   ["whether there is a tag", { extensions: { tags: " " } }, { extensions: { tags: "a" } }],
-])("events that differ in %s have two", (_, a, b) => {
+])("events that differ in %s have different shapes", (_, a, b) => {
   expect(shape(stored(a))).not.toBe(shape(stored(b)));
 });
 
-test("a payload that is too large to have terms has no known shape either", () => {
+test("a payload too large to index has the unknown shape", () => {
   const sized = (bytes: number): bigint => shape(stored({ data: `"${"x".repeat(bytes - 2)}"` }));
   expect(sized(MAX_TERMS_BYTES)).not.toBe(UNKNOWN_SHAPE);
   expect(sized(MAX_TERMS_BYTES + 1)).toBe(UNKNOWN_SHAPE);
@@ -89,7 +89,7 @@ test.each([
   ['source = "/bill*" type != paid', { source: 'source = "/bill*"', shape: "type != paid" }],
   ['source = "/bill*" OR data.x:*', {}],
   ["type = paid source = shop data.amount > 5 tags:eu word", {}],
-])("the sieves of %s", (text, expected) => {
+])("the prefilters of %s", (text, expected) => {
   expect(
     Object.fromEntries(prefiltersOf(filterOf(text)).map(({ by, filter }) => [by, printFilter(filter)])),
   ).toEqual(

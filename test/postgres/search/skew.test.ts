@@ -20,7 +20,7 @@ const suite = useDatabase();
 
 const MINUTE = 60_000;
 const DAY = 86_400_000;
-/** Where a month begins. */
+/** The start of a month. */
 const NOW = Date.parse(`${new Date().toISOString().slice(0, 7)}-01T00:00:00Z`);
 const RECEIVED = [-40 * DAY, -2 * MINUTE, -1, 0, MINUTE, DAY].map((since) => NOW + since);
 const SKEWS = [1, MINUTE - 1, MINUTE, MINUTE + 1, 35 * DAY, 9_000 * DAY].flatMap((skew) => [-skew, skew]);
@@ -33,7 +33,7 @@ const EVENTS: readonly StoredEvent[] = [
       ["Z", "001Z"].map((micros) => ({ acceptTime, time: textOf(acceptTime + skew).replace("Z", micros) })),
     ),
   ),
-  // Two an hour that come in time.
+  // Two events per hour that are not skewed.
   ...Array.from({ length: 3_000 }, (_, index) => NOW + 5 * DAY - index * 30 * MINUTE).map((acceptTime) => ({
     acceptTime,
     time: textOf(acceptTime),
@@ -61,7 +61,7 @@ beforeAll(async () => {
   return () => db[Symbol.asyncDispose]();
 });
 
-test("by when they were received all events are found, in the order of their times, however far these are from it", async () => {
+test("a receive_time filter finds all matches in time order, however skewed they are", async () => {
   const bound = (field: string) =>
     fc
       .tuple(fc.constantFrom("<", "<=", "=", ">=", ">"), fc.constantFrom(...RECEIVED))
@@ -97,7 +97,7 @@ test("by when they were received all events are found, in the order of their tim
   );
 }, 120_000);
 
-/** How many events are read for a page and a total. */
+/** The number of events read for a page and a total. */
 async function readFor(text: string): Promise<number> {
   const query = { filter: filterOf(text), now: NOW };
   const recorded = recordStatements(db);
@@ -112,11 +112,11 @@ test.each([
   ["receive_time >= now-241h receive_time < now-240h time >= now-5d hay", 200],
   ["receive_time > now+119h data.n:*", 200],
   ["receive_time >= now-50d needle", 10],
-])("for the few of %s fewer than %i events are read", async (text, limit) => {
+])("the few matches of %s take fewer than %i row reads", async (text, limit) => {
   expect(await readFor(text)).toBeLessThan(limit);
 });
 
-test("events that came in time are not taken for skewed until they are analyzed", async () => {
+test("new events that have not been analyzed are not assumed to be skewed", async () => {
   await suite.db.pool.query(
     `do $$ declare month regclass; begin for month in select relid from pg_partition_tree('events.event') where isleaf loop
       execute format('alter table %s set (autovacuum_enabled = off)', month); end loop; end $$`,
@@ -135,17 +135,17 @@ test("events that came in time are not taken for skewed until they are analyzed"
     await tx.query({ text: "select pg_stat_force_next_flush()" });
   });
   await using fresh = openDatabase(suite.url, { settings: SEARCH_SETTINGS });
-  // Or the index of terms would be asked for all events of a type.
+  // Otherwise the planner would look up all events of a type in the term index.
   expect((await storeStatistics(fresh)).skewed).toBeLessThan(1_000);
   await suite.db.pool.query("delete from events.event where type = 'burst'");
 });
 
-test("an event is stored whose two times are further apart than PostgreSQL can subtract", async () => {
+test("an event is stored even if PostgreSQL cannot subtract its two times", async () => {
   const event = sketchEvent({ offset: 10_000n, time: "0001-01-01T00:00:00Z", acceptTime: 9.2e15 });
   expect((await transaction(suite.db, (tx) => insertEvents(tx, [event]))).written).toHaveLength(1);
 });
 
-test("a rare word is looked up and not walked to among many late events, also where these are of no month", async () => {
+test("a rare word among many late events uses the term index, even in the default partition", async () => {
   const late = Array.from({ length: 2_000 }, (_, index) =>
     sketchEvent({ offset: BigInt(20_000 + index), time: textOf(index), acceptTime: NOW }),
   );

@@ -15,7 +15,7 @@ import { openRollupDatabase, sketches } from "../rollups/fixture.ts";
 
 const suite = useDatabase();
 
-/** Stores events so that PostgreSQL's counters have them at once. */
+/** Stores events and flushes PostgreSQL's counters. */
 function insertCounted(db: Database, events: readonly StoredEvent[]): Promise<void> {
   return transaction(db, async (tx) => {
     await insertEvents(tx, events);
@@ -23,7 +23,7 @@ function insertCounted(db: Database, events: readonly StoredEvent[]): Promise<vo
   });
 }
 
-test("where a month's events end is known before PostgreSQL has analyzed it, and some wrong clocks change nothing", async () => {
+test("the end of a month's events is known before ANALYZE, despite some wrong clocks", async () => {
   const now = new Date();
   const first = Date.UTC(now.getUTCFullYear(), now.getUTCMonth(), 1);
   const next = Date.UTC(now.getUTCFullYear(), now.getUTCMonth() + 1, 1);
@@ -41,7 +41,7 @@ test("where a month's events end is known before PostgreSQL has analyzed it, and
   expect(end).toBeLessThan(first + 60_000);
 });
 
-test("a month that begins is known within seconds, with terms as frequent as in the one before", async () => {
+test("a new month is noticed and inherits the previous month's term frequencies", async () => {
   const { db } = await openRollupDatabase();
   const now = new Date();
   const fill = (month: number, from: number): Promise<unknown> => {
@@ -61,7 +61,7 @@ test("a month that begins is known within seconds, with terms as frequent as in 
   await expect.poll(frequencies, { timeout: 15_000 }).toEqual([0.25, 0.25]);
 });
 
-test("events of one and the same moment are known to be there", async () => {
+test("estimates include many events with an identical time", async () => {
   const { db } = await openRollupDatabase();
   const moment = new Date().setUTCDate(15);
   const events = sketches(0, 1_000, (index) => ({
@@ -74,7 +74,7 @@ test("events of one and the same moment are known to be there", async () => {
   expect(estimateRows({ from: moment, before: moment + 1 }, statistics) / all).toBeCloseTo(0.6);
 });
 
-test("events that VACUUM has seen, and ANALYZE has not, are counted once", async () => {
+test("events seen by VACUUM but not by ANALYZE are counted once", async () => {
   const { db } = await openRollupDatabase();
   const time = new Date().toISOString();
   await insertCounted(
@@ -85,7 +85,7 @@ test("events that VACUUM has seen, and ANALYZE has not, are counted once", async
   expect((await storeStatistics(db)).months).toMatchObject([{ rows: 2_000 }]);
 });
 
-test("events that came while nobody searched are known to the first who does", async () => {
+test("statistics are refreshed while nobody searches", async () => {
   const { db } = await openRollupDatabase();
   expect((await storeStatistics(db)).months).toEqual([]);
   await insertCounted(

@@ -11,12 +11,13 @@ import { transaction } from "#postgres/db/tx.ts";
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { plansOf } from "../plans.ts";
 
-// The keys of blocks are made twice: by PostgreSQL of each event, and by searches of a stretch of time.
+// Block keys are computed in two places that must agree: by PostgreSQL for each event, and by the planner for a time
+// range.
 
 const suite = useDatabase();
 const DAYS = ["0001-01-03", "1969-12-31", "1999-12-31", new Date().toISOString().slice(0, 10), "9999-12-20"];
 const LENGTHS = blockKinds(undefined).map(({ length }) => length);
-/** The first and the last microsecond of some blocks of each length; `millis` is cut. */
+/** The first and last microsecond of a few blocks of each length. `millis` is rounded down. */
 const MOMENTS = DAYS.flatMap((day) =>
   LENGTHS.flatMap((length) =>
     [0, 1, 2].flatMap((block) => {
@@ -46,7 +47,7 @@ beforeAll(async () => {
 });
 
 test.each(["type = a.b", "source = /a", `subject = ${JSON.stringify(ODD)}`])(
-  "of %s the index gives what is in the blocks, to the microsecond, and nothing else",
+  "for %s, the index returns exactly the events in the blocks, to the microsecond",
   async (text) => {
     await using db = openDatabase(suite.url, {
       settings: { ...SEARCH_SETTINGS, timezone: "Asia/Kathmandu" },
@@ -57,7 +58,7 @@ test.each(["type = a.b", "source = /a", `subject = ${JSON.stringify(ODD)}`])(
     for (const blocks of blockKinds(filter))
       for (const from of DAYS.map((day) => Date.parse(day))) {
         const before = from + 2 * blocks.length;
-        const windows = [{ from, before, way: "blocks", blocks, candidates: 0 }] as const;
+        const windows = [{ from, before, scan: "blocks", blocks, candidates: 0 }] as const;
         const statement = selectStatement(`"offset"`, query, {
           windows,
           lookup: requiredTerms(filter),
@@ -73,16 +74,16 @@ test.each(["type = a.b", "source = /a", `subject = ${JSON.stringify(ODD)}`])(
   },
 );
 
-// A plan for the values at hand is what a search gets while some month is locked.
+// Searches use a custom plan while a month is locked.
 test.each(["force_generic_plan", "force_custom_plan"])(
-  "each window of one month looks into its own blocks: %s",
+  "each window within one month looks up its own blocks: %s",
   async (mode) => {
     await using db = openDatabase(suite.url, { settings: { ...SEARCH_SETTINGS, plan_cache_mode: mode } });
     const blocks = blockKinds(undefined).at(-1)!;
     const start = Date.parse(DAYS[3]!);
     const windows = [0, 1, 2].map((index) => {
       const from = start + index * blocks.length;
-      return { from, before: from + blocks.length, way: "blocks", blocks, candidates: 0 } as const;
+      return { from, before: from + blocks.length, scan: "blocks", blocks, candidates: 0 } as const;
     });
     for (const filter of [filterOf("type = a.b")!, filterOf("type = a.b acme")!]) {
       const query = { filter, now: 0, order: "time", after: undefined, limit: 500 } as const;
@@ -95,6 +96,6 @@ test.each(["force_generic_plan", "force_custom_plan"])(
 );
 
 test.each(["type = a OR type = b", "NOT type = a", "type = a*", "type > a", "ext.type = a"])(
-  "no shard has all that %s matches",
+  "no single shard holds all matches of %s",
   (text) => expect(blockKinds(filterOf(text))).toEqual(blockKinds(undefined)),
 );
