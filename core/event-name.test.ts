@@ -2,14 +2,14 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { formatEventName, parseEventName } from "./event-name.ts";
 
-test("each part is percent-encoded: unreserved characters stand, every other byte is %XX in capitals", () => {
+test("each part is percent-encoded: unreserved characters are kept, and other bytes become uppercase %XX", () => {
   expect(formatEventName("/billing", "1")).toBe("events/%2Fbilling:1");
   expect(formatEventName("https://a.b/~c_d-e", "a:b/ä%😀")).toBe(
     "events/https%3A%2F%2Fa.b%2F~c_d-e:a%3Ab%2F%C3%A4%25%F0%9F%98%80",
   );
 });
 
-test("a name is read back as the same source and id", () => {
+test("a name parses back to the same source and id", () => {
   const part = fc.string({ unit: "grapheme", minLength: 1 });
   fc.assert(
     fc.property(part, part, (source, id) => {
@@ -18,7 +18,7 @@ test("a name is read back as the same source and id", () => {
   );
 });
 
-test("lower case and needless encodings are read too", () => {
+test("lowercase and unnecessary percent-encodings are accepted", () => {
   expect(parseEventName("events/%2fb%61:%31")).toEqual({ ok: true, value: { source: "/ba", id: "1" } });
 });
 
@@ -39,7 +39,7 @@ test.each([
   "events/%C0%A0:b",
   "events/%FF:b",
   "events/a:%ED%A0%80",
-])("%j is no event's name", (name) => {
+])("%j is not an event name", (name) => {
   expect(parseEventName(name)).toMatchObject({
     ok: false,
     violations: [{ field: "name", reason: "INVALID_NAME" }],

@@ -5,23 +5,23 @@ import { type Result } from "./reason.ts";
 
 const ENCODED = asciiSet(`${LETTERS_AND_DIGITS}-._~%`);
 
-/** What identifies an event. */
+/** The attributes that identify an event. */
 export interface EventIdentity {
   readonly source: string;
   readonly id: string;
 }
 
 /**
- * The resource name of an event: `events/{source}:{id}`, each part percent-encoded (the unreserved characters of RFC 3986
- * stand, every other byte of the UTF-8 is %XX in capitals).
+ * Formats an event's resource name: `events/{source}:{id}`. Both parts are percent-encoded: RFC 3986 unreserved
+ * characters are kept, and every other UTF-8 byte becomes uppercase %XX.
  */
 export function formatEventName(source: string, id: string): string {
   return `events/${percentEncode(source, UNRESERVED)}:${percentEncode(id, UNRESERVED)}`;
 }
 
 /**
- * The source and id of a resource name. Encodings in lower case and needless ones are taken too; a character that should
- * have been encoded is not. Refused with INVALID_NAME, field "name".
+ * Parses an event's resource name. Accepts lowercase and unnecessary percent-encodings, but not a character that should
+ * have been encoded. Rejects with INVALID_NAME on the field "name".
  */
 export function parseEventName(name: string): Result<EventIdentity> {
   const [source, id, ...more] = name.startsWith("events/") ? name.slice("events/".length).split(":", 3) : [];
@@ -32,7 +32,7 @@ export function parseEventName(name: string): Result<EventIdentity> {
     return reject(
       "name",
       "INVALID_NAME",
-      "An event's name is events/{source}:{id}, where every byte of the two parts but letters, digits, - . _ and ~ is written %XX.",
+      "An event name must be events/{source}:{id}. In both parts, percent-encode everything except letters, digits and - . _ ~ (as %XX).",
     );
   }
   return { ok: true, value: { source: decoded[0], id: decoded[1] } };

@@ -11,19 +11,19 @@ function keyOf(attributes: Readonly<Record<string, string>>): string {
 }
 
 describe("the partition key", () => {
-  test("is the source, with the subject where there is one", () => {
+  test("is the source, plus the subject if there is one", () => {
     expect(keyOf({})).toBe("/s");
     expect(keyOf({ subject: "a" })).toBe("/s#a");
   });
 
-  test("is the extension partitionkey where the event has one that is not empty", () => {
+  test("is the partitionkey extension if that is present and not empty", () => {
     expect(keyOf({ subject: "a", partitionkey: "tenant 1" })).toBe("tenant 1");
     expect(keyOf({ subject: "a", partitionkey: "" })).toBe("/s#a");
   });
 });
 
 describe("murmur2", () => {
-  // The vectors of Apache Kafka's own test (org.apache.kafka.common.utils.UtilsTest, testMurmur2).
+  // Test vectors from Apache Kafka (org.apache.kafka.common.utils.UtilsTest, testMurmur2).
   test.each([
     ["21", -973932308],
     ["foobar", -790332482],
@@ -35,13 +35,13 @@ describe("murmur2", () => {
     expect(murmur2(encodeUtf8(text))).toBe(hash);
   });
 
-  test("places a key as Java's client does: the sign bit cleared, not the absolute value", () => {
+  test("maps a key like the Java client: by clearing the sign bit, not by taking the absolute value", () => {
     expect(partitionFor("21", 12)).toBe((-973932308 & 0x7fffffff) % 12);
     expect(partitionFor("foobar", 7)).toBe((-790332482 & 0x7fffffff) % 7);
     expect(partitionFor("", 1)).toBe(0);
   });
 
-  test("every partition is within the count, and all are used", () => {
+  test("uses every partition and none out of range", () => {
     const used = new Set(Array.from({ length: 1_000 }, (_, at) => partitionFor(`/source/${at}`, 12)));
     expect([...used].toSorted((a, b) => a - b)).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]);
   });

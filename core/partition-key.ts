@@ -2,9 +2,9 @@ import { type CloudEvent } from "./event.ts";
 import { encodeUtf8 } from "./encoding/utf8.ts";
 
 /**
- * What places an event on its partition: events of one key stay in order. The `partitionkey` extension where the event
- * has one that is not empty (CloudEvents Kafka binding § 3.1), else `source`, or `source#subject` where there is a
- * subject. Changing this breaks the order of what is on the log, as changing the partition count does.
+ * Returns the key that determines an event's partition; events with the same key stay in order. It is the
+ * `partitionkey` extension if not empty (CloudEvents Kafka binding § 3.1), otherwise `source#subject`, or `source` if
+ * there is no subject. Changing this rule breaks ordering for existing topics, as does changing the partition count.
  */
 export function partitionKey(event: CloudEvent): string {
   const key = event.extensions.get("partitionkey");
@@ -12,17 +12,17 @@ export function partitionKey(event: CloudEvent): string {
   return event.subject === undefined ? event.source : `${event.source}#${event.subject}`;
 }
 
-/** The partition of a key among `count`, as Kafka's Java client chooses it. */
+/** Returns the partition that Kafka's Java client would choose for the key. */
 export function partitionFor(key: string, count: number): number {
   return partitionForKey(encodeUtf8(key), count);
 }
 
-/** As {@link partitionFor}, for a key that need not be text. */
+/** Like {@link partitionFor}, for a binary key. */
 export function partitionForKey(key: Uint8Array, count: number): number {
   return (murmur2(key) & 0x7fffffff) % count;
 }
 
-/** MurmurHash2, 32 bits, with the seed of Kafka's Java client; signed, as Java has it. */
+/** 32-bit MurmurHash2 with the seed of Kafka's Java client. The result is signed, as in Java. */
 export function murmur2(bytes: Uint8Array): number {
   const multiplier = 0x5bd1e995;
   const rest = bytes.length % 4;

@@ -1,9 +1,9 @@
 /**
- * Why something was refused or failed: the closed list shared by errors (google.rpc.ErrorInfo.reason), metrics and
- * dead letters (design § 4 and § 9).
+ * Why something was rejected or failed. Errors (google.rpc.ErrorInfo.reason), metrics and dead letters share this
+ * closed list.
  */
 export const REASONS = [
-  // The request's sender
+  // Authentication and authorization
   "TOKEN_MISSING",
   "TOKEN_INVALID",
   "TOKEN_EXPIRED",
@@ -71,18 +71,18 @@ export const REASONS = [
 /** One of REASONS. */
 export type Reason = (typeof REASONS)[number];
 
-/** One fault of one input. All faults of an input are reported together. */
+/** One problem with an input. All of an input's violations are reported together. */
 export interface Violation {
-  /** What is at fault: an attribute's name ("time"), "data", or "" for the input as a whole. Each edge puts its own path before it. */
+  /** An attribute name ("time"), "data", or "" for the whole input. Each API prefixes its own field path. */
   readonly field: string;
   readonly reason: Reason;
-  /** What was wrong and what to do, a sentence for the reader. Never holds a payload. */
+  /** A sentence that says what is wrong and what to do. Never includes a payload. */
   readonly description: string;
-  /** What varies, for programs: limit, actual, unit. */
+  /** Machine-readable details, such as limit, actual and unit. */
   readonly metadata?: Readonly<Record<string, string>>;
 }
 
-/** A value, or every fault that was found. */
+/** A value, or every violation that was found. */
 export type Result<T> =
   | { readonly ok: true; readonly value: T }
   | { readonly ok: false; readonly violations: readonly [Violation, ...Violation[]] };

@@ -1,26 +1,26 @@
 import { utf8Length } from "./encoding/utf8.ts";
 
-/** What a record batch takes beside its records, in bytes (Kafka protocol guide, Record batch). */
+/** The size of a record batch header in bytes (Kafka protocol guide, Record batch). */
 export const BATCH_OVERHEAD = 61;
-/** How much longer a record is at most in a batch with others: by its number and its time since the first. */
+/** The most that a record can grow in a shared batch, because of its offset and timestamp deltas. */
 export const SHARED_OVERHEAD = 12;
 
 /** The parts of a record that its size depends on. */
 export interface SizedRecord {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
-  /** Text stands for its UTF-8. */
+  /** String values are measured as UTF-8. */
   readonly headers: readonly (readonly [name: string, value: Uint8Array | string | null])[];
 }
 
-/** The bytes that a record takes in a batch of its own, beside {@link BATCH_OVERHEAD} (Kafka protocol guide, Record). */
+/** The size of a record alone in a batch, excluding {@link BATCH_OVERHEAD} (Kafka protocol guide, Record). */
 export function recordSize(record: SizedRecord): number {
-  // Attributes, and the number and the time within the batch, which are 0.
+  // One byte each for the attributes and for the offset and timestamp deltas, which are 0.
   const content = 3 + contentSize(record);
   return varintSize(content) + content;
 }
 
-/** What a record's key, value and headers take. */
+/** The encoded size of a record's key, value and headers. */
 export function contentSize({ key, value, headers }: SizedRecord): number {
   let size = bytesSize(key) + bytesSize(value) + varintSize(headers.length);
   for (const [name, content] of headers) {
@@ -34,19 +34,19 @@ function textSize(text: string): number {
   return varintSize(length) + length;
 }
 
-/** null has the length -1. */
+/** null is encoded as length -1. */
 function bytesSize(bytes: Uint8Array | null): number {
   return bytes === null ? 1 : varintSize(bytes.length) + bytes.length;
 }
 
-/** The bytes of a number as a zigzag varint. */
+/** The size of a number as a zigzag varint. */
 export function varintSize(value: number): number {
   let size = 1;
   for (let rest = zigzag(value); rest >= 128; rest = Math.floor(rest / 128)) size += 1;
   return size;
 }
 
-/** Zigzag: so that what is near 0 is short on both sides. Numbers beyond 32 bits are why this is reckoned, not shifted. */
+/** Zigzag encoding. Uses arithmetic instead of shifts because values can exceed 32 bits. */
 export function zigzag(value: number): number {
   return value < 0 ? -2 * value - 1 : 2 * value;
 }

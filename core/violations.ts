@@ -1,17 +1,16 @@
 import { type Violation, type Reason, type Result } from "./reason.ts";
 
-/** How many faults of one input are kept one by one; the others are counted. Hostile input must not make a huge answer. */
+/** Violations beyond this many are only counted, so that malformed input cannot produce a huge response. */
 export const MAX_VIOLATIONS = 100;
 
-/** Gathers the faults of one input. */
+/** Collects the violations of one input. */
 export interface ViolationCollector {
-  /** Notes one fault. */
   add(field: string, reason: Reason, description: string, metadata?: Readonly<Record<string, string>>): void;
-  /** The value where nothing was noted, else every fault; the value is only made where there is none. */
+  /** Returns the violations if there are any. Otherwise calls `value` and returns its result. */
   result<T>(value: () => T): Result<T>;
 }
 
-/** An empty gathering of faults. */
+/** Creates an empty collector. */
 export function createViolationCollector(): ViolationCollector {
   const kept: Violation[] = [];
   let omitted = 0;
@@ -24,13 +23,17 @@ export function createViolationCollector(): ViolationCollector {
       const [first, ...rest] = kept;
       if (first === undefined) return { ok: true, value: value() };
       if (omitted > 0)
-        rest.push({ field: "", reason: first.reason, description: `${omitted} further faults.` });
+        rest.push({
+          field: "",
+          reason: first.reason,
+          description: `${omitted} more violations were omitted.`,
+        });
       return { ok: false, violations: [first, ...rest] };
     },
   };
 }
 
-/** A refusal for one fault. */
+/** Returns a failed result with one violation. */
 export function reject(
   field: string,
   reason: Reason,
@@ -40,19 +43,19 @@ export function reject(
   return { ok: false, violations: [{ field, reason, description, ...(metadata && { metadata }) }] };
 }
 
-/** The refusal of a batch for its number of events. */
+/** Returns the failed result for a batch with too many events. */
 export function tooManyEvents(events: number, limit: number): Result<never> {
-  const description = `The batch has ${events} events; at most ${limit} are taken.`;
+  const description = `The batch has ${events} events; the limit is ${limit}.`;
   const metadata = { limit: String(limit), actual: String(events), unit: "events" };
   return reject("", "TOO_LARGE", description, metadata);
 }
 
-/** A text in quotes for a message: escaped, and cut where it is long. Never give it a payload. */
+/** Quotes, escapes and truncates text for use in a message. Never pass it a payload. */
 export function quote(text: string): string {
   return JSON.stringify(shorten(text));
 }
 
-// A field may be a name that the sender made up; it goes to logs, headers and database columns.
+// The sender may have chosen the field name, and it ends up in logs, headers and database columns.
 function printable(text: string): string {
   return shorten(text).replace(/\p{Cc}/gu, "\ufffd");
 }

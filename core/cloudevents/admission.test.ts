@@ -33,7 +33,7 @@ describe("the time window", () => {
   });
 
   test.each(["2026-11-02T10:00:00Z", "2026-08-03T10:00:00Z", "2026-11-02T11:00:00+01:00"])(
-    "%s is within",
+    "%s is inside it",
     (time) => {
       expect(fieldsAndReasons(event({ time }))).toEqual([]);
     },
@@ -44,17 +44,17 @@ describe("the time window", () => {
     "2026-08-03T09:59:59.999Z",
     "2026-11-02T10:00:00.000001Z",
     "0001-01-01T00:00:00Z",
-  ])("%s is out of it", (time) => {
+  ])("%s is outside it", (time) => {
     expect(fieldsAndReasons(event({ time }))).toEqual(["time TIME_OUT_OF_WINDOW"]);
   });
 
-  test("the fault says what would be within", () => {
+  test("the violation states the allowed range", () => {
     expect(checkAdmission(event({ time: "2027-01-01T00:00:00Z" }), NOW + 5, DEFAULT_LIMITS)).toEqual([
       {
         field: "time",
         reason: "TIME_OUT_OF_WINDOW",
         description:
-          'time must lie between 2026-08-03T10:00:00.005Z and 2026-11-02T10:00:00.005Z, by the server\'s clock now; it is "2027-01-01T00:00:00Z".',
+          'time must be between 2026-08-03T10:00:00.005Z and 2026-11-02T10:00:00.005Z, based on the server\'s clock; got "2027-01-01T00:00:00Z".',
         metadata: { earliest: "2026-08-03T10:00:00.005Z", latest: "2026-11-02T10:00:00.005Z" },
       },
     ]);
@@ -88,23 +88,23 @@ describe("limits", () => {
       {
         field: name,
         reason: "TOO_LARGE",
-        description: `The value of "${name}" has ${limit + 1} bytes; at most ${limit} are taken.`,
+        description: `The value of "${name}" has ${limit + 1} bytes; the limit is ${limit}.`,
         metadata: { limit: String(limit), actual: String(limit + 1), unit: "bytes" },
       },
     ]);
   });
 
-  test("are of bytes, not characters", () => {
+  test("count bytes, not characters", () => {
     expect(fieldsAndReasons(event({ id: "ä".repeat(256) }))).toEqual([]);
     expect(fieldsAndReasons(event({ id: "ä".repeat(257) }))).toEqual(["id TOO_LARGE"]);
   });
 
-  test("names of attributes", () => {
+  test("apply to attribute names", () => {
     expect(fieldsAndReasons(event({ ["a".repeat(40)]: "" }))).toEqual([]);
     expect(fieldsAndReasons(event({ ["a".repeat(41)]: "" }))).toEqual([`${"a".repeat(41)} TOO_LARGE`]);
   });
 
-  test("the number of extensions", () => {
+  test("apply to the number of extensions", () => {
     const extensions = Object.fromEntries(Array.from({ length: 65 }, (_, at) => [`x${at}`, ""]));
     expect(checkAdmission(event(extensions), NOW, DEFAULT_LIMITS)).toMatchObject([
       {
@@ -116,7 +116,7 @@ describe("limits", () => {
     expect(fieldsAndReasons(event({ ...extensions, x64: undefined }))).toEqual([]);
   });
 
-  test("the whole event, encoded", () => {
+  test("apply to the whole encoded event", () => {
     const fits = event({}, new Uint8Array(1_048_500));
     expect(fieldsAndReasons(fits)).toEqual([]);
     expect(fieldsAndReasons(event({}, new Uint8Array(1_048_576)))).toEqual([" TOO_LARGE"]);
@@ -125,11 +125,11 @@ describe("limits", () => {
     ]);
   });
 
-  test("an event of 64 KiB is within them", () => {
+  test("allow an event of 64 KiB", () => {
     expect(fieldsAndReasons(event({ ext: "x".repeat(4_096) }, new Uint8Array(61_000)))).toEqual([]);
   });
 
-  test("all faults are reported together", () => {
+  test("report all violations together", () => {
     expect(fieldsAndReasons(event({ id: "a".repeat(513), type: "t".repeat(257), time: undefined }))).toEqual([
       "id TOO_LARGE",
       "type TOO_LARGE",

@@ -6,9 +6,9 @@ import { type Violation } from "../reason.ts";
 import { timestampFrom } from "../encoding/timestamp.ts";
 import { utf8Length } from "../encoding/utf8.ts";
 
-/** What Weir takes in (design § 3). Bytes are of UTF-8. */
+/** The limits on incoming events. Sizes are in UTF-8 bytes. */
 export interface Limits {
-  /** The encoded protobuf CloudEvent in canonical form. */
+  /** The size of the event in its canonical protobuf encoding. */
   readonly eventBytes: number;
   readonly idBytes: number;
   readonly sourceBytes: number;
@@ -18,17 +18,17 @@ export interface Limits {
   readonly attributeNameBytes: number;
   /** The value of any other attribute. */
   readonly attributeValueBytes: number;
-  /** How many extension attributes. */
+  /** The number of extension attributes. */
   readonly extensions: number;
-  /** How far the time may lie ahead of the server's clock, in milliseconds. */
+  /** How far the event time may be ahead of the server's clock, in milliseconds. */
   readonly timeAheadMs: number;
-  /** How far the time may lie behind the server's clock, in milliseconds. */
+  /** How far the event time may be behind the server's clock, in milliseconds. */
   readonly timeBehindMs: number;
 }
 
 const HOUR = 3_600_000;
 
-/** The limits where nothing else is configured; every index key fits a page of PostgreSQL with them. */
+/** The default limits. They keep every index key small enough for a PostgreSQL page. */
 export const DEFAULT_LIMITS: Limits = {
   eventBytes: 1_048_576,
   idBytes: 512,
@@ -43,22 +43,17 @@ export const DEFAULT_LIMITS: Limits = {
 };
 
 /**
- * Whether an event may come in now; empty where it may, else every fault. Checked at ingest alone: a record that is on
- * the log is never refused for its age or size.
+ * Checks an event against the limits and returns all violations. Only ingest calls this: a record that is already in
+ * the log is never rejected for its age or size.
  *
- * @param now the server's clock, in milliseconds since 1970
+ * @param now The server's clock, in milliseconds since 1970.
  */
 export function checkAdmission(event: CloudEvent, now: number, limits: Limits): Violation[] {
   const violations = createViolationCollector();
   const tooLarge = (field: string, what: () => string, actual: number, limit: number, unit: string): void => {
     if (actual <= limit) return;
     const metadata = { limit: String(limit), actual: String(actual), unit };
-    violations.add(
-      field,
-      "TOO_LARGE",
-      `${what()} has ${actual} ${unit}; at most ${limit} are taken.`,
-      metadata,
-    );
+    violations.add(field, "TOO_LARGE", `${what()} has ${actual} ${unit}; the limit is ${limit}.`, metadata);
   };
   tooLarge("", () => "The event in its protobuf encoding", encodedSize(event), limits.eventBytes, "bytes");
   tooLarge("", () => "The event", event.extensions.size, limits.extensions, "extension attributes");
@@ -87,7 +82,7 @@ export function checkAdmission(event: CloudEvent, now: number, limits: Limits): 
 
 function timeViolation({ time }: CloudEvent, now: number, limits: Limits): Violation | undefined {
   if (time === undefined) {
-    const description = "time is required here: Weir orders and keeps events by it and never makes one up.";
+    const description = "time is required: Weir orders and retains events by it and does not generate one.";
     return { field: "time", reason: "INVALID_ATTRIBUTES", description };
   }
   const at = time.seconds * 1_000 + time.nanos / 1_000_000;
@@ -97,7 +92,7 @@ function timeViolation({ time }: CloudEvent, now: number, limits: Limits): Viola
   return {
     field: "time",
     reason: "TIME_OUT_OF_WINDOW",
-    description: `time must lie between ${earliest} and ${latest}, by the server's clock now; it is ${quote(time.text)}.`,
+    description: `time must be between ${earliest} and ${latest}, based on the server's clock; got ${quote(time.text)}.`,
     metadata: { earliest, latest },
   };
 }

@@ -26,7 +26,7 @@ describe("CloudEvents, naming conventions", () => {
       ]);
     }
     expect(faults({ __PROTO__: "x" })[0]?.description).toBe(
-      'the attribute name "__PROTO__" may only have lower-case letters a–z and digits.',
+      'the attribute name "__PROTO__" may only contain lower-case letters a–z and digits.',
     );
   });
 
@@ -42,7 +42,7 @@ describe("CloudEvents, naming conventions", () => {
     expect(result.ok ? [] : result.violations.map(({ field }) => field)).toEqual(["id", "ext", "ext"]);
   });
 
-  test("a flood of made-up names hides no fault of CloudEvents' own attributes", () => {
+  test("many invalid extension names do not crowd out violations of core attributes", () => {
     const flood = Array.from({ length: 1_000 }, (_, at): [string, string] => [`X${at}`, "1"]);
     const result = buildEvent({
       attributes: [...flood, ...Object.entries({ ...REQUIRED, id: "", type: "\u0001" })],
@@ -55,7 +55,7 @@ describe("CloudEvents, naming conventions", () => {
     ]);
   });
 
-  test("a name of any length is cut in messages, and never makes them unsound text", () => {
+  test("a long name is truncated in messages without splitting a character", () => {
     const [fault] = faults({ [`${"a".repeat(59)}😀${"b".repeat(10_000)}`]: "x" });
     expect(fault?.field.length).toBeLessThan(70);
     expect(fault?.field.isWellFormed()).toBe(true);
@@ -80,7 +80,7 @@ describe("CloudEvents, type system: String", () => {
     "\ufdef",
     "\u{1ffff}",
     "\u{10fffe}",
-  ])("%j is refused anywhere", (character) => {
+  ])("%j is rejected in any attribute", (character) => {
     for (const name of ["id", "type", "subject", "ext"]) {
       expect(faults({ [name]: `a${character}b` })).toMatchObject([
         { field: name, reason: "INVALID_ATTRIBUTES" },
@@ -88,7 +88,7 @@ describe("CloudEvents, type system: String", () => {
     }
   });
 
-  test("all else is kept as it is", () => {
+  test("all other characters are preserved", () => {
     const text = " \u0020\u00a0\u2028\ufffd\ufeff\u{10000}😀 e\u0301";
     expect(event({ id: text, ext: text })).toMatchObject({ id: text, extensions: new Map([["ext", text]]) });
   });
@@ -99,16 +99,14 @@ describe("CloudEvents, required attributes", () => {
     const others = Object.entries(REQUIRED).filter(([other]) => other !== name);
     expect(buildEvent({ attributes: others, data: undefined })).toEqual({
       ok: false,
-      violations: [
-        { field: name, reason: "INVALID_ATTRIBUTES", description: `${name} is required and missing.` },
-      ],
+      violations: [{ field: name, reason: "INVALID_ATTRIBUTES", description: `${name} is required.` }],
     });
     expect(faults({ [name]: "" })).toEqual([
       { field: name, reason: "INVALID_ATTRIBUTES", description: `${name} may not be empty.` },
     ]);
   });
 
-  test.each(["0.3", "1", "1.0.2", "2.0", " 1.0"])("specversion %j is refused", (specversion) => {
+  test.each(["0.3", "1", "1.0.2", "2.0", " 1.0"])("specversion %j is rejected", (specversion) => {
     expect(faults({ specversion })).toEqual([
       { field: "specversion", reason: "INVALID_ATTRIBUTES", description: 'specversion must be "1.0".' },
     ]);
@@ -139,18 +137,18 @@ describe("CloudEvents, optional attributes", () => {
     ["time", "2016-12-31T23:59:60Z"],
     ["datacontenttype", "json"],
     ["dataschema", "/relative"],
-  ])("%s %j is refused", (name, value) => {
+  ])("%s %j is rejected", (name, value) => {
     expect(faults({ [name]: value })).toMatchObject([{ field: name, reason: "INVALID_ATTRIBUTES" }]);
   });
 
-  test("a leap second is refused by name", () => {
+  test("a leap second is rejected with a specific message", () => {
     expect(faults({ time: "2016-12-31T23:59:60Z" })[0]?.description).toBe(
-      "time is a leap second (:60), which cannot be kept; send :59 or the second after.",
+      "time is a leap second (:60), which cannot be stored; use :59 or the next second.",
     );
   });
 });
 
-test("extensions are kept in the order of their names, and may be empty", () => {
+test("extensions are sorted by name and may be empty", () => {
   expect([...event({ b: "2", a10: "", a: "1", "1": "x" }).extensions]).toEqual([
     ["1", "x"],
     ["a", "1"],
@@ -159,7 +157,7 @@ test("extensions are kept in the order of their names, and may be empty", () => 
   ]);
 });
 
-test("an attribute that is set to nothing is absent, but may not be named again", () => {
+test("a null attribute is absent, but its name may not be repeated", () => {
   const attributes: [string, string | null][] = [
     ...Object.entries(REQUIRED),
     ["subject", null],
@@ -174,7 +172,7 @@ test("an attribute that is set to nothing is absent, but may not be named again"
   expect(again.ok ? [] : again.violations.map(({ field }) => field)).toEqual(["subject", "Ext", "Ext"]);
 });
 
-test("attributesOf gives back what the event was built from", () => {
+test("attributesOf returns the attributes that the event was built from", () => {
   const attributes = {
     ...REQUIRED,
     subject: "sub",
@@ -187,7 +185,7 @@ test("attributesOf gives back what the event was built from", () => {
   expect(Object.fromEntries(attributesOf(event(attributes)))).toEqual(attributes);
 });
 
-test("a decoder's own faults come with the others, and what was read in spite of them is a draft", () => {
+test("a decoder's violations are reported with the others, along with a draft of what could be read", () => {
   const faults = createViolationCollector();
   faults.add("id", "INVALID_ATTRIBUTES", "It could not be read.");
   const attributes = Object.entries({

@@ -5,50 +5,50 @@ import { type Result } from "../reason.ts";
 import { readTimestamp } from "../encoding/timestamp.ts";
 import { isUri, isUriReference } from "../encoding/uri.ts";
 
-/** What an event is built from. */
+/** The input for building an event. */
 export interface EventParts {
-  /**
-   * Every context attribute, `specversion` too, with its value as CloudEvents' canonical string. A name that comes twice
-   * is refused.
-   */
+  /** All context attributes, including `specversion`, as CloudEvents canonical strings. A repeated name is rejected. */
   readonly attributes: Iterable<readonly [name: string, value: string]>;
-  /** The payload; undefined where the event has none. */
+  /** The payload, if any. */
   readonly data: EventData | undefined;
 }
 
-/** An attribute as a decoder read it: null is set to nothing, as good as absent; undefined unreadable, which is noted. */
+/**
+ * A decoded attribute. null means explicitly absent. undefined means unreadable, and the decoder has already reported
+ * that.
+ */
 export type AttributeRead = readonly [name: string, value: string | null | undefined];
 
 /**
- * The most attributes that a decoder reads of an event, set or not, before it refuses it: far more than any limit lets in,
- * and few enough that hostile bytes do not become a hundred times as much memory.
+ * Decoders reject an event with more attributes than this, counting null ones. It is far above any admission limit, but
+ * keeps a malicious input from expanding a hundredfold in memory.
  */
 export const MAX_ATTRIBUTES = 1_000;
 
-/** The refusal of an event with more. */
+/** Returns the failed result for an event with more than {@link MAX_ATTRIBUTES} attributes. */
 export function tooManyAttributes(): Result<never> {
   const description = `The event has more than ${MAX_ATTRIBUTES} attributes.`;
   return reject("", "TOO_LARGE", description, { limit: String(MAX_ATTRIBUTES), unit: "attributes" });
 }
 
-/** `EventParts` as a decoder read them. */
+/** `EventParts` as produced by a decoder. */
 interface PartsRead {
   readonly attributes: Iterable<AttributeRead>;
   readonly data: EventData | undefined;
-  /** That the decoder has seen that all values are of U+0020 to U+007E, so that nobody looks at each again. */
+  /** The decoder has verified that all values are printable ASCII, so the character check can be skipped. */
   readonly arePrintable?: boolean;
 }
 
 /**
- * An event, or its faults and beside them a draft: what was read in spite of them, "" for a required attribute that was
- * not. A draft is for further checks (admission), so that a sender learns of everything at once; it is never an event.
+ * An event, or its violations plus a draft of what could be read (with "" for unreadable required attributes). The
+ * draft exists only so that admission checks can report their violations too. It is never a valid event.
  */
 export type Decoded = Result<CloudEvent> & { readonly draft?: CloudEvent };
 
 /**
- * Builds an event, or says everything that is wrong with its attributes, each fault with the attribute's name as its
- * field. All decoders end here, so the rules of CloudEvents 1.0 for names, values and required attributes stand in one
- * place. Limits and the time window are not checked here: see admission.ts.
+ * Builds an event, or returns every violation with the attribute name as its field. All decoders share this
+ * implementation of the CloudEvents 1.0 rules for names, values and required attributes. Limits and the time window are
+ * checked in admission.ts.
  */
 export function buildEvent(parts: EventParts): Result<CloudEvent> {
   const violations = createViolationCollector();
@@ -56,14 +56,14 @@ export function buildEvent(parts: EventParts): Result<CloudEvent> {
   return violations.result(() => event);
 }
 
-/** `buildEvent` for a decoder that may have found faults of its own: tells the others with them. */
+/** Like `buildEvent`, but adds to the violations that a decoder has already collected. */
 export function decodedFrom(parts: PartsRead, violations: ViolationCollector): Decoded {
   const event = eventFrom(parts, violations);
   const result = violations.result(() => event);
   return result.ok ? result : { ...result, draft: event };
 }
 
-/** Every attribute of an event with its value as text, `specversion` first, then the core ones, then the extensions. */
+/** Lists an event's attributes as strings: `specversion`, the other core attributes, then the extensions. */
 export function attributesOf(event: CloudEvent): [name: string, value: string][] {
   const attributes: [string, string][] = [
     ["specversion", "1.0"],
@@ -87,7 +87,7 @@ export function isCoreAttribute(name: string): boolean {
 interface Rule {
   readonly name: string;
   readonly isRequired: boolean;
-  /** What is wrong with a value that is not empty, as the rest of a sentence. */
+  /** Checks a non-empty value. Returns a phrase that follows the attribute name in the message. */
   readonly fault?: (value: string) => string | undefined;
 }
 
@@ -118,7 +118,7 @@ const CORE: readonly Rule[] = [
     fault: (value) => (isUri(value) ? undefined : "must be a URI with a scheme (RFC 3986 § 3)"),
   },
 ];
-/** Where a core attribute stands in CORE; -1 for an extension. */
+/** A core attribute's index in CORE, or -1 for an extension. */
 function placeOf(name: string): number {
   switch (name) {
     case "specversion":
@@ -142,7 +142,7 @@ function placeOf(name: string): number {
   }
 }
 
-// This runs for every event, whichever way it comes: one walk, the core attributes by their place.
+// Hot path for every event: makes one pass and tracks core attributes by index.
 function eventFrom(
   { attributes, data, arePrintable = false }: PartsRead,
   violations: ViolationCollector,
@@ -166,7 +166,7 @@ function eventFrom(
       values[place] = value;
     }
   }
-  // A flood of faults is cut, so those of the attributes that matter most come first.
+  // The list of violations is capped, so check the core attributes first.
   CORE.forEach((rule, place) => checkCore(rule, values[place], arePrintable, violations));
   const [, id, source, type, subject, time, datacontenttype, dataschema] = values;
   return {
@@ -190,7 +190,7 @@ function checkCore(
 ): void {
   if (value === undefined) return;
   let problem: string | undefined;
-  if (value === null) problem = isRequired ? "is required and missing" : undefined;
+  if (value === null) problem = isRequired ? "is required" : undefined;
   else if (value === "") problem = `may not be empty${isRequired ? "" : "; leave it out instead"}`;
   else problem = (isPrintable ? undefined : textProblem(value)) ?? fault?.(value);
   if (problem !== undefined) violations.add(name, "INVALID_ATTRIBUTES", `${name} ${problem}.`);
@@ -235,18 +235,18 @@ function addRepeated(name: string, violations: ViolationCollector): void {
   violations.add(name, "INVALID_ATTRIBUTES", `${labelOf(name)} is given more than once; give it once.`);
 }
 
-// The name of an extension is the sender's text, of any length.
+// An extension name comes from the sender and can be any length.
 function labelOf(name: string): string {
   return isCoreAttribute(name) ? name : `the attribute ${quote(name)}`;
 }
 
 function nameProblem(name: string): string | undefined {
-  if (name === "") return "an attribute's name may not be empty";
-  if (name === "data") return 'an attribute may not have the name "data"';
+  if (name === "") return "an attribute name may not be empty";
+  if (name === "data") return 'the attribute name "data" is reserved';
   for (let at = 0; at < name.length; at += 1) {
     const code = name.charCodeAt(at);
     if (!((code >= 0x61 && code <= 0x7a) || (code >= 0x30 && code <= 0x39))) {
-      return `the attribute name ${quote(name)} may only have lower-case letters a–z and digits`;
+      return `the attribute name ${quote(name)} may only contain lower-case letters a–z and digits`;
     }
   }
   return undefined;
@@ -257,5 +257,5 @@ const FORBIDDEN = /[\p{Cc}\p{Cs}\p{Noncharacter_Code_Point}]/u;
 
 function textProblem(value: string): string | undefined {
   if (!FORBIDDEN.test(value)) return undefined;
-  return "may not have control characters, lone surrogates or Unicode noncharacters";
+  return "may not contain control characters, lone surrogates or Unicode noncharacters";
 }

@@ -18,11 +18,11 @@ function refusal(result: Result<unknown>): unknown {
 }
 
 describe("JSON format § 4, batch", () => {
-  test("§ 4.1: is an array of events in the JSON format, each decoded as it would be by itself", () => {
+  test("§ 4.1: is an array of events in the JSON format, each decoded independently", () => {
     const events = [A, B].map((text) => decodeStructuredJson(encodeUtf8(text)));
     expect(events.map(({ ok }) => ok)).toEqual([true, true]);
     expect(decode(` [ ${A}\n,${B} ] `)).toEqual({ ok: true, value: events });
-    // Without the letter that is not ASCII payloads are found in another way.
+    // An all-ASCII document takes a different path to extract payloads.
     expect(decode(`[${A}]`)).toEqual({ ok: true, value: [events[0]] });
   });
 
@@ -31,7 +31,7 @@ describe("JSON format § 4, batch", () => {
     expect(decodeUtf8(encodeBatchJson([]))).toBe("[]");
   });
 
-  test("one that is at fault, or is no object, spoils no other", () => {
+  test("an invalid event or a non-object does not affect the others", () => {
     const result = decode(`[${A}, {"id":""}, 1, "x", null, [{}], ${B}]`);
     expect(result.ok && result.value.map(({ ok }) => ok)).toEqual([
       true,
@@ -45,19 +45,19 @@ describe("JSON format § 4, batch", () => {
   });
 
   test.each(["", "{}", A, "[", "[{]", `[${A},]`, `[${A}] ${A}`, '[{"a":1 "b":2}]', "[{'a':1}]", "nul"])(
-    "%s is refused whole",
+    "%s is rejected as a whole",
     (text) => {
       expect(refusal(decode(text))).toMatchObject([{ field: "", reason: "MALFORMED" }]);
     },
   );
 
-  test("what is not UTF-8 is refused whole", () => {
+  test("invalid UTF-8 is rejected as a whole", () => {
     expect(refusal(decodeBatchJson(new Uint8Array([0x5b, 0x22, 0xff, 0x22, 0x5d]), 10))).toMatchObject([
       { field: "", reason: "MALFORMED" },
     ]);
   });
 
-  test("more events than are taken are counted and refused whole, and what is no JSON after them too", () => {
+  test("a batch with too many events is counted and rejected, and its syntax is still checked to the end", () => {
     expect(decode(`[${A},${B}]`, 2).ok).toBe(true);
     expect(refusal(decode(`[${A},1,{}]`, 2))).toMatchObject([
       { field: "", reason: "TOO_LARGE", metadata: { limit: "2", actual: "3", unit: "events" } },

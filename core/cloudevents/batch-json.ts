@@ -10,15 +10,14 @@ import { encodeUtf8 } from "../encoding/utf8.ts";
 export const BATCH_JSON = "application/cloudevents-batch+json";
 
 /**
- * Decodes events in the JSON batch format (CloudEvents 1.0.2, JSON format § 4), each for itself as `decodeStructuredJson`
- * does: one that is at fault spoils no other. Where the document as a whole is no JSON array in UTF-8 there are no events to
- * tell apart, and it is refused whole (MALFORMED); so is one of more than `maxEvents` (TOO_LARGE), of which none is decoded.
- * Never throws and takes linear time.
+ * Decodes a JSON batch (CloudEvents 1.0.2, JSON format § 4). Each event is decoded independently, as by
+ * `decodeStructuredJson`. The whole batch is rejected if it is not a UTF-8 JSON array (MALFORMED) or has more than
+ * `maxEvents` elements (TOO_LARGE, without decoding any). Never throws and takes linear time.
  */
 export function decodeBatchJson(bytes: Uint8Array, maxEvents: number): Result<readonly Decoded[]> {
   const document = jsonDocument(bytes);
   if (document === undefined) {
-    return reject("", "MALFORMED", "The batch is not UTF-8, which JSON must be (RFC 8259 § 8.1).");
+    return reject("", "MALFORMED", "The batch is not valid UTF-8, which JSON requires (RFC 8259 § 8.1).");
   }
   const array = readJsonObjects(document.text, maxEvents, MAX_ATTRIBUTES);
   if (!array.ok) return reject("", "MALFORMED", `The batch ${array.description}.`);

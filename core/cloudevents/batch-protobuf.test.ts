@@ -35,7 +35,7 @@ describe("protobuf format § 5, batch", () => {
     expect(decodeBatchProtobuf(new Uint8Array(), 0)).toEqual({ ok: true, value: [] });
   });
 
-  test("one that is at fault, or is no message, spoils no other, and unknown fields are skipped", () => {
+  test("an invalid or malformed event does not affect the others, and unknown fields are skipped", () => {
     const bytes = concatBytes([
       UNKNOWN,
       encodeBatchProtobuf([EVENT, { ...EVENT, id: "" }]),
@@ -49,7 +49,7 @@ describe("protobuf format § 5, batch", () => {
   });
 
   test.each([[[0x0a]], [[0x0a, 2, 0x08]], [[0x08, 1]], [[0x0b, 0x0c]], [[0xff]], [[0x12, 9]]])(
-    "%j is refused whole",
+    "%j is rejected as a whole",
     (bytes) => {
       expect(refusal(decodeBatchProtobuf(new Uint8Array(bytes), 10))).toMatchObject([
         { field: "", reason: "MALFORMED" },
@@ -57,7 +57,7 @@ describe("protobuf format § 5, batch", () => {
     },
   );
 
-  test("more events than are taken are counted and refused whole, and what is no message after them too", () => {
+  test("a batch with too many events is counted and rejected, and its framing is still checked to the end", () => {
     const bytes = concatBytes([encodeBatchProtobuf([EVENT, EVENT]), NO_MESSAGE]);
     expect(refusal(decodeBatchProtobuf(bytes, 2))).toMatchObject([
       { field: "", reason: "TOO_LARGE", metadata: { limit: "2", actual: "3", unit: "events" } },

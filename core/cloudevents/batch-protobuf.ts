@@ -10,14 +10,14 @@ import { decodeStructuredProtobuf, encodeStructuredProtobuf } from "./structured
 /** The media type of events in the protobuf batch format. */
 export const BATCH_PROTOBUF = "application/cloudevents-batch+protobuf";
 
-/** The one field of io.cloudevents.v1.CloudEventBatch. */
+/** The only field of io.cloudevents.v1.CloudEventBatch. */
 const EVENTS = lengthTag(1);
 
 /**
- * Decodes an io.cloudevents.v1.CloudEventBatch (CloudEvents protobuf format § 5), each event for itself as
- * `decodeStructuredProtobuf` does: one that is at fault, or no message, spoils no other. Bytes that cannot be told apart into
- * events are refused whole (MALFORMED); so are more than `maxEvents` (TOO_LARGE), of which none is decoded. Never throws and
- * takes linear time. Payloads share memory with the bytes.
+ * Decodes an io.cloudevents.v1.CloudEventBatch (CloudEvents protobuf format § 5). Each event is decoded independently,
+ * as by `decodeStructuredProtobuf`. The whole batch is rejected if it cannot be split into events (MALFORMED) or has
+ * more than `maxEvents` (TOO_LARGE, without decoding any). Never throws and takes linear time. Payloads share memory
+ * with the input.
  */
 export function decodeBatchProtobuf(bytes: Uint8Array, maxEvents: number): Result<readonly Decoded[]> {
   const places: (readonly [start: number, end: number])[] = [];
@@ -29,7 +29,11 @@ export function decodeBatchProtobuf(bytes: Uint8Array, maxEvents: number): Resul
     return true;
   });
   if (!isBatch) {
-    return reject("", "MALFORMED", "The batch is no io.cloudevents.v1.CloudEventBatch in protobuf.");
+    return reject(
+      "",
+      "MALFORMED",
+      "The batch is not a valid io.cloudevents.v1.CloudEventBatch protobuf message.",
+    );
   }
   if (count > maxEvents) return tooManyEvents(count, maxEvents);
   return {

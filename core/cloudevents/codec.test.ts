@@ -20,7 +20,7 @@ import {
 import { timestampFrom } from "../encoding/timestamp.ts";
 import { decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
 
-// A CloudEvents string: what is left of any text without the forbidden characters.
+// A CloudEvents string: any text with the forbidden characters removed.
 const text = fc
   .string({ unit: "binary", maxLength: 24 })
   .map((value) => value.replace(/[\p{Cc}\p{Cs}\p{Noncharacter_Code_Point}]/gu, ""));
@@ -110,7 +110,7 @@ function value<T>(result: Result<T>): T {
   return result.value;
 }
 
-/** A way for events to travel: there and back, and what of an event cannot travel so. */
+/** A way to transport events: a round trip, and the canonical form that results from it. */
 interface Mode {
   readonly name: string;
   readonly travel: (events: readonly CloudEvent[]) => readonly Decoded[];
@@ -199,21 +199,21 @@ const MODES: readonly Mode[] = [
   },
 ];
 
-/** JSON and HTTP have no place for a type URL. */
+/** JSON and HTTP cannot carry a type URL. */
 function untyped(event: CloudEvent): CloudEvent {
   return { ...event, data: event.data && { bytes: event.data.bytes, protoType: undefined } };
 }
 
-/** A google.protobuf.Timestamp knows neither offset nor more than nine digits. */
+/** A google.protobuf.Timestamp has no UTC offset and at most nine fractional digits. */
 function inUtc(event: CloudEvent): CloudEvent {
   return { ...event, time: event.time && timestampFrom(event.time.seconds, event.time.nanos) };
 }
 
-/** HTTP cannot tell no body from an empty one. */
+/** HTTP cannot distinguish a missing body from an empty one. */
 function canonicalOverHttp(event: CloudEvent): CloudEvent {
   const type = event.datacontenttype;
   const isEmpty = event.data === undefined || event.data.bytes.length === 0;
-  // A CloudEvent within a CloudEvent travels in structured mode, which keeps the difference.
+  // A nested CloudEvent is sent in structured mode, which preserves the difference.
   if (!isEmpty || (type !== undefined && isCloudEventsMediaType(type))) return event;
   const isPayload = type !== undefined && !isJsonMediaType(type);
   return { ...event, data: isPayload ? { bytes: new Uint8Array(), protoType: undefined } : undefined };
@@ -233,7 +233,7 @@ const PLAIN: CloudEvent = {
 };
 
 describe.each(MODES)("decode(encode(event)) is the canonical event: $name", ({ travel, canonical }) => {
-  test("any events", () => {
+  test("arbitrary events", () => {
     fc.assert(
       fc.property(events, (sent) => {
         expect(travel(sent).map(value)).toEqual(sent.map(canonical));
@@ -248,31 +248,31 @@ describe.each(MODES)("decode(encode(event)) is the canonical event: $name", ({ t
     ["the spelling 1e3", JSON_TYPE, "1e3"],
     ["a negative zero", JSON_TYPE, "-0.0E+00"],
     ["a number of 100,000 digits", JSON_TYPE, "9".repeat(100_000)],
-    ["key order, white space, a key twice", JSON_TYPE, '{"b": 1,\n\t"a": [ 2.50 ] , "b":1}'],
-    ["white space around", JSON_TYPE, " {} \n"],
-    ["null, which is not no data", JSON_TYPE, "null"],
+    ["key order, white space and a duplicate key", JSON_TYPE, '{"b": 1,\n\t"a": [ 2.50 ] , "b":1}'],
+    ["surrounding white space", JSON_TYPE, " {} \n"],
+    ["null, which differs from no data", JSON_TYPE, "null"],
     ["a string", JSON_TYPE, '"\\u00e4 \\/ ä"'],
     ["a lone surrogate, escaped", JSON_TYPE, '"\\ud800"'],
     ["100,000 brackets", JSON_TYPE, "[".repeat(100_000) + "]".repeat(100_000)],
     ["a byte order mark", JSON_TYPE, "\ufeff{}"],
-    ["what is no JSON, though it says so", JSON_TYPE, "{"],
+    ["invalid JSON declared as JSON", JSON_TYPE, "{"],
     ["text with a byte order mark and line breaks", "text/plain", "\ufeffa\r\nb\u0000"],
     ["an empty text", "text/plain", ""],
-    ["bytes that are no UTF-8, though they say text", "text/plain; charset=UTF-8", new Uint8Array([0xff, 0])],
-    ["bytes that are no UTF-8, though they say JSON", JSON_TYPE, new Uint8Array([0x22, 0xff, 0x22])],
-    ["bytes of no declared type", undefined, new Uint8Array([0xff])],
-    ["text of no declared type", undefined, "{}"],
+    ["invalid UTF-8 declared as text", "text/plain; charset=UTF-8", new Uint8Array([0xff, 0])],
+    ["invalid UTF-8 declared as JSON", JSON_TYPE, new Uint8Array([0x22, 0xff, 0x22])],
+    ["bytes with no declared type", undefined, new Uint8Array([0xff])],
+    ["text with no declared type", undefined, "{}"],
   ])("data: %s", (_, datacontenttype, data) => {
     const bytes = typeof data === "string" ? encodeUtf8(data) : data;
     const event: CloudEvent = { ...PLAIN, datacontenttype, data: { bytes, protoType: undefined } };
     const [read] = travel([event]).map(value);
     expect(read?.datacontenttype).toBe(datacontenttype);
-    // A part, to be shown where it differs, and then all.
+    // Compare a prefix first for a readable diff.
     expect(read?.data && [...read.data.bytes.subarray(0, 200)]).toEqual([...bytes.subarray(0, 200)]);
     expect(read?.data && sameBytes(read.data.bytes, bytes)).toBe(true);
   });
 
-  test("no data, and empty data of no declared type", () => {
+  test("no data, and empty data with no declared type", () => {
     const empty = { bytes: new Uint8Array(), protoType: undefined };
     const sent = [PLAIN, { ...PLAIN, data: empty }];
     expect(travel(sent).map(value)).toEqual(sent.map(canonical));
@@ -301,7 +301,7 @@ function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && a.every((byte, at) => byte === b[at]);
 }
 
-test("a payload sent in JSON comes back in JSON as it was written, whichever way it travelled", () => {
+test("a JSON payload is returned exactly as written, in every mode", () => {
   const raw = '{"b" : 12345678901234567890.10, "a":[1e3 , null]\n}';
   const sent = encodeUtf8(`{"specversion":"1.0","id":"1","source":"/s","type":"t","data":${raw}}`);
   for (const { name, travel } of MODES) {
@@ -313,7 +313,7 @@ test("a payload sent in JSON comes back in JSON as it was written, whichever way
   }
 });
 
-test("in structured JSON no payload grows by more than a third", () => {
+test("structured JSON never grows a payload by more than a third", () => {
   const data = { bytes: new Uint8Array(30_000).fill(1), protoType: undefined };
   for (const datacontenttype of ["text/plain", "application/cloudevents", "application/json"]) {
     const event: CloudEvent = { ...PLAIN, datacontenttype, data };

@@ -12,7 +12,7 @@ test.each([
   ["application/cloudevents-batch", { mode: "batch", format: "" }],
   ["application/cloudevents-other+json", { mode: "unknown" }],
   ["application/cloudeventsjson", { mode: "unknown" }],
-])("the media type %s decides, whatever the headers", (contentType, mode) => {
+])("the media type %s determines the mode, regardless of headers", (contentType, mode) => {
   expect(contentModeOf(contentType, true)).toEqual(mode);
   expect(contentModeOf(contentType, false)).toEqual(mode);
 });
@@ -23,7 +23,7 @@ test.each([
   "application/json",
   "text/plain; x=application/cloudevents+json",
   "x-application/cloudevents+json",
-])("with %j the specversion attribute's header decides", (contentType) => {
+])("with %j, the specversion header determines the mode", (contentType) => {
   expect(contentModeOf(contentType, true)).toEqual({ mode: "binary" });
   expect(contentModeOf(contentType, false)).toEqual({ mode: "unknown" });
 });

@@ -1,8 +1,8 @@
 import { essenceOf } from "./media-type.ts";
 
 /**
- * How a message carries its event. `format` is what follows the "+" of the media type ("json", "protobuf", …), "" where
- * nothing does; whether there is a decoder for it is the caller's to know.
+ * How a message carries its event. `format` is the media type's suffix after "+" ("json", "protobuf", …), or "" if
+ * there is none. The caller checks whether the format is supported.
  */
 export type ContentMode =
   | { readonly mode: "structured" | "batch"; readonly format: string }
@@ -12,9 +12,9 @@ export type ContentMode =
 const PREFIX = "application/cloudevents";
 
 /**
- * The content mode by the rule of the HTTP and Kafka bindings (§ 3): a media type whose essence begins with
- * `application/cloudevents` decides, even where headers repeat attributes; otherwise the specversion attribute's header
- * means binary; otherwise it is not known, and the message is refused (UNKNOWN_MODE).
+ * Determines the content mode per the HTTP and Kafka bindings (§ 3). A media type starting with
+ * `application/cloudevents` takes precedence over attribute headers. Otherwise a specversion header means binary mode.
+ * With neither, the mode is unknown and the message is rejected (UNKNOWN_MODE).
  */
 export function contentModeOf(contentType: string | undefined, hasSpecVersion: boolean): ContentMode {
   if (contentType !== undefined && isCloudEventsMediaType(contentType)) {
@@ -29,7 +29,7 @@ export function contentModeOf(contentType: string | undefined, hasSpecVersion: b
   return { mode: hasSpecVersion ? "binary" : "unknown" };
 }
 
-/** Whether the media type begins as those of the CloudEvents formats do, in any case. */
+/** Whether the media type starts with `application/cloudevents`, ignoring case. */
 export function isCloudEventsMediaType(mediaType: string): boolean {
   return essenceOf(mediaType).startsWith(PREFIX);
 }

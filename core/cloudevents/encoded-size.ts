@@ -2,9 +2,9 @@ import { type CloudEvent, type EventData, type Timestamp } from "../event.ts";
 import { utf8Length } from "../encoding/utf8.ts";
 
 /**
- * The size in bytes of the event as an encoded io.cloudevents.v1.CloudEvent in canonical form (time as ce_timestamp,
- * dataschema as ce_uri, other attributes as ce_string; data as text_data if UTF-8, else binary_data, or proto_data),
- * reckoned without encoding it.
+ * Computes, without encoding, the size in bytes of the event as a canonical io.cloudevents.v1.CloudEvent: time as
+ * ce_timestamp, dataschema as ce_uri, other attributes as ce_string, and data as proto_data, text_data (if UTF-8) or
+ * binary_data.
  */
 export function encodedSize(event: CloudEvent): number {
   let size = textField(event.id) + textField(event.source) + textField("1.0") + textField(event.type);
@@ -19,17 +19,17 @@ export function encodedSize(event: CloudEvent): number {
 
 // Every field number here is below 16, so a tag is one byte.
 
-/** The size of a field that is length-delimited, for a content of that length. */
+/** The size of a length-delimited field with content of the given length. */
 export function lengthDelimited(length: number): number {
   return 1 + varintSize(length) + length;
 }
 
-/** The size of a field that is a string. */
+/** The size of a string field. */
 export function textField(text: string): number {
   return lengthDelimited(utf8Length(text));
 }
 
-/** A map entry: key 1, value 2, the value a CloudEventAttributeValue whose one field has the given size. */
+/** The size of a map entry whose CloudEventAttributeValue has one field of the given size. */
 function attribute(name: string, field: number): number {
   return lengthDelimited(textField(name) + lengthDelimited(field));
 }

@@ -6,7 +6,7 @@ import { isTimestampInRange, timestampFrom } from "../encoding/timestamp.ts";
 import { isTypeUrl, isUri, isUriReference } from "../encoding/uri.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 
-/** The oneof of an io.cloudevents.v1.CloudEvent.CloudEventAttributeValue, in the form that generated code has it. */
+/** The oneof of io.cloudevents.v1.CloudEvent.CloudEventAttributeValue, shaped as in generated code. */
 export type AttributeValue =
   | { readonly case: "ceBoolean"; readonly value: boolean }
   | { readonly case: "ceInteger"; readonly value: number }
@@ -21,14 +21,14 @@ export interface MessageTimestamp {
   readonly nanos: number;
 }
 
-/** The oneof of an event's data, in the form that generated code has it. */
+/** The oneof of an event's data, shaped as in generated code. */
 export type MessageData =
   | { readonly case: "binaryData"; readonly value: Uint8Array }
   | { readonly case: "textData"; readonly value: string }
   | { readonly case: "protoData"; readonly value: { readonly typeUrl: string; readonly value: Uint8Array } }
   | { readonly case: undefined };
 
-/** An io.cloudevents.v1.CloudEvent. undefined stands for what could not be read, which is noted. */
+/** An io.cloudevents.v1.CloudEvent. undefined marks an unreadable value that has already been reported. */
 export interface EventMessage {
   readonly id: string | undefined;
   readonly source: string | undefined;
@@ -39,9 +39,9 @@ export interface EventMessage {
 }
 
 /**
- * The event of a message (CloudEvents protobuf format), or every fault of it and of `faults`. An attribute's value of any
- * type becomes its canonical string. The fields of the faults are names of attributes, "data", and `attributes.NAME` where
- * the map has what has a field of its own.
+ * Converts a protobuf message (CloudEvents protobuf format) to an event, or returns its violations along with those
+ * already collected. Attribute values of any type become canonical strings. A violation's field is an attribute name,
+ * "data", or `attributes.NAME` if the map contains a name that has a dedicated field.
  */
 export function decodeEventMessage(message: EventMessage, violations: ViolationCollector): Decoded {
   const attributes: AttributeRead[] = [
@@ -52,14 +52,14 @@ export function decodeEventMessage(message: EventMessage, violations: ViolationC
   ];
   for (const [name, value] of message.attributes) {
     if (name === "id" || name === "source" || name === "specversion" || name === "type" || name === "data") {
-      const description = `${name} has a field of its own: it may not be in attributes.`;
+      const description = `${name} has its own field and may not appear in attributes.`;
       violations.add(`attributes.${name}`, "INVALID_ATTRIBUTES", description);
     } else attributes.push([name, value && canonicalText(name, value, violations)]);
   }
   return decodedFrom({ attributes, data: message.data && dataOf(message.data, violations) }, violations);
 }
 
-/** The CloudEvents string of a value (CloudEvents 1.0, type system); undefined where it has none, which is noted. */
+/** Returns a value's canonical string (CloudEvents 1.0, type system), or reports a violation and returns undefined. */
 function canonicalText(
   name: string,
   value: AttributeValue,
@@ -75,14 +75,14 @@ function canonicalText(
       return encodeBase64(value.value);
     case "ceUri":
       if (isUri(value.value)) return value.value;
-      return fail(name, "The value is sent as ce_uri and is no URI with a scheme.", violations);
+      return fail(name, "The ce_uri value is not a URI with a scheme.", violations);
     case "ceUriRef":
       if (isUriReference(value.value)) return value.value;
-      return fail(name, "The value is sent as ce_uri_ref and is no URI-reference.", violations);
+      return fail(name, "The ce_uri_ref value is not a URI-reference.", violations);
     case "ceTimestamp": {
       const [seconds, nanos] = [Number(value.value.seconds), value.value.nanos];
       if (isTimestampInRange(seconds, nanos)) return timestampFrom(seconds, nanos).text;
-      const range = "the years 0001 to 9999, or its nanos outside 0 to 999,999,999";
+      const range = "the years 0001 to 9999, or its nanos are outside 0 to 999,999,999";
       return fail(name, `The timestamp is outside ${range}.`, violations);
     }
     case undefined:

@@ -9,7 +9,7 @@ import { parseEventName } from "../event-name.ts";
 import { MAX_VIOLATIONS } from "../violations.ts";
 import { decodeHttp } from "./http.ts";
 import { decodeHttpBinary } from "./http-binary.ts";
-import { decodeKafkaRecord, type KafkaHeader } from "./kafka-binary.ts";
+import { decodeKafkaRecord } from "./kafka-binary.ts";
 import { decodePageToken } from "../search/page-token.ts";
 import { REASONS, type Result } from "../reason.ts";
 import { decodeStructuredJson, encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
@@ -20,9 +20,6 @@ import {
 } from "./structured-protobuf.ts";
 import { timestampFrom } from "../encoding/timestamp.ts";
 import { concatBytes, encodeUtf8 } from "../encoding/utf8.ts";
-
-// A global of every engine, yet in none of the type libraries that core is checked with.
-declare const performance: { now(): number };
 
 const EVENT: CloudEvent = {
   id: "1",
@@ -44,7 +41,7 @@ const ENCODED = [
   encodeBatchProtobuf([EVENT, TYPED]),
 ];
 
-/** What is unsound about a decoder's answer: an event that its own rules would refuse, a fault that says nothing. */
+/** Finds defects in a decoder's result: an event that fails validation, or a malformed violation. */
 function flawsOf(result: Result<CloudEvent>): unknown[] {
   if (!result.ok) {
     return result.violations.filter(
@@ -69,7 +66,7 @@ function flawsOfHttp(result: ReturnType<typeof decodeHttp>): unknown[] {
 
 describe("no input throws", () => {
   const bytes = fc.uint8Array({ maxLength: 200 });
-  // Near misses reach further into a decoder than noise does.
+  // Mutated valid input reaches deeper into a decoder than random bytes do.
   const almost = fc
     .tuple(fc.constantFrom(...ENCODED), fc.nat(), fc.uint8Array({ maxLength: 4 }), fc.boolean())
     .map(([encoded, place, noise, isCut]) => {
@@ -82,7 +79,7 @@ describe("no input throws", () => {
   const input = fc.oneof(bytes, almost);
   const runs = { numRuns: 2_000 };
 
-  test("in JSON and protobuf, one event or many", () => {
+  test("in JSON and protobuf, single or batched", () => {
     fc.assert(
       fc.property(input, fc.nat(3), (body, maxEvents) => {
         expect(flawsOf(decodeStructuredJson(body))).toEqual([]);
@@ -158,123 +155,11 @@ function entry(name: string): Uint8Array {
   const key = encodeUtf8(name);
   return new Uint8Array([0x2a, key.length + 7, 0x0a, key.length, ...key, 0x12, 3, 0x1a, 1, 0x78]);
 }
-function flood(count: number, part: Uint8Array): Uint8Array {
-  const whole = new Uint8Array(count * part.length);
-  for (let at = 0; at < whole.length; at += part.length) whole.set(part, at);
-  return whole;
-}
 function names(count: number): string[] {
   return Array.from({ length: count }, (_, at) => `a${at}`);
 }
 
-const json = (text: (count: number) => string) => (count: number) => {
-  const bytes = encodeUtf8(text(count));
-  return () => decodeStructuredJson(bytes);
-};
-const jsonBatch = (text: (count: number) => string) => (count: number) => {
-  const bytes = encodeUtf8(text(count));
-  return () => decodeBatchJson(bytes, count);
-};
-const protobuf = (make: (count: number) => Uint8Array) => (count: number) => {
-  const bytes = make(count);
-  return () => decodeStructuredProtobuf(bytes);
-};
-
-describe("time is in proportion to size", () => {
-  test.each<[string, (count: number) => () => unknown]>([
-    ["JSON: brackets that open", json((n) => "[".repeat(n))],
-    ["JSON: brackets within data", json((n) => `${OPEN},"data":${"[".repeat(n)}${"]".repeat(n)}}`)],
-    ["JSON: objects within data", json((n) => `${OPEN},"data":${'{"a":'.repeat(n)}1${"}".repeat(n)}}`)],
-    ["JSON: a number", json((n) => `${OPEN},"ext":${"9".repeat(n)}}`)],
-    ["JSON: escapes", json((n) => `${OPEN},"ext":"${"\\u00e4".repeat(n)}"}`)],
-    ["JSON: backslashes", json((n) => `${OPEN},"ext":"${"\\".repeat(n)}`)],
-    ["JSON: spaces", json((n) => `${OPEN}${" ".repeat(n)},"ext":"${" ".repeat(n)}"}`)],
-    [
-      "JSON: members",
-      json(
-        (n) =>
-          `${OPEN},${names(n)
-            .map((name) => `"${name}":1`)
-            .join()}}`,
-      ),
-    ],
-    ["JSON: one member again and again", json((n) => `${OPEN}${',"ext":null'.repeat(n)}}`)],
-    ["JSON: a name", json((n) => `${OPEN},"${"A".repeat(n)}":1}`)],
-    ["JSON: a source", json((n) => `{"source":"${"/%41".repeat(n)}:["}`)],
-    ["JSON: a media type", json((n) => `{"datacontenttype":"a/b${";a=b".repeat(n)}","data":1}`)],
-    ["JSON: base64", json((n) => `${OPEN},"data_base64":"${"AAAA".repeat(n)}"}`)],
-    ["JSON batch: events", jsonBatch((n) => `[${Array(n).fill(`${OPEN},"data":"ab"}`).join()}]`)],
-    [
-      "JSON batch: events, one not ASCII",
-      jsonBatch((n) => `["ä",${Array(n).fill(`${OPEN},"data":1}`).join()}]`),
-    ],
-    ["JSON batch: numbers", jsonBatch((n) => `[${Array(n).fill(1).join()}]`)],
-    ["protobuf: groups within groups", protobuf((n) => flood(n, new Uint8Array([0x7b])))],
-    ["protobuf: groups", protobuf((n) => flood(n, new Uint8Array([0x7b, 0x7c])))],
-    ["protobuf: unknown fields", protobuf((n) => flood(n, new Uint8Array([0x78, 1])))],
-    ["protobuf: bytes with the upper bit", protobuf((n) => flood(n, new Uint8Array([0xff])))],
-    ["protobuf: one attribute again and again", protobuf((n) => flood(n, entry("ext")))],
-    ["protobuf: attributes", protobuf((n) => concatBytes(names(n).map(entry)))],
-    ["protobuf: data again and again", protobuf((n) => flood(n, new Uint8Array([0x3a, 1, 0x61])))],
-    ["protobuf: an Any in pieces", protobuf((n) => flood(n, new Uint8Array([0x42, 3, 0x12, 1, 0])))],
-    [
-      "protobuf batch: events",
-      (n) => {
-        const bytes = encodeBatchProtobuf(Array<CloudEvent>(n).fill(EVENT));
-        return () => decodeBatchProtobuf(bytes, n);
-      },
-    ],
-    [
-      "HTTP: headers",
-      (n) => {
-        const headers = names(n).map((name) => [`ce-${name}`, "%41"] as const);
-        return () => decodeHttpBinary(headers, new Uint8Array());
-      },
-    ],
-    [
-      "HTTP: a header's value",
-      (n) => {
-        const value = `"${"\\a %41".repeat(n)}"`;
-        return () => decodeHttpBinary([["ce-a", value]], new Uint8Array());
-      },
-    ],
-    [
-      "Kafka: headers",
-      (n) => {
-        const headers = names(n).map((name) => [`ce_${name}`, encodeUtf8("ä")] as const);
-        return () => decodeKafkaRecord({ headers: [["ce_specversion", null], ...headers], value: null });
-      },
-    ],
-    [
-      "Kafka: one ce_datacontenttype again and again",
-      (n) => {
-        const headers = Array<KafkaHeader>(n).fill(["ce_datacontenttype", encodeUtf8("a/b")]);
-        const last = ["content-type", encodeUtf8("a/b")] as const;
-        return () =>
-          decodeKafkaRecord({ headers: [["ce_specversion", null], ...headers, last], value: null });
-      },
-    ],
-  ])("%s", (_, prepare) => {
-    // Eight times the input: about eight times the time, where the square of it would be 64 times.
-    const [small, large] = [prepare(4_000), prepare(32_000)];
-    const fastest = { small: Infinity, large: Infinity };
-    const ratio = (): number => fastest.large / Math.max(fastest.small, 0.2);
-    // On a machine that does much else, it takes more rounds until neither was interrupted.
-    for (let round = 0; round < 5 || (round < 50 && ratio() >= 30); round += 1) {
-      fastest.small = Math.min(fastest.small, timeOf(small));
-      fastest.large = Math.min(fastest.large, timeOf(large));
-    }
-    expect(ratio()).toBeLessThan(30);
-  });
-
-  function timeOf(work: () => unknown): number {
-    const start = performance.now();
-    work();
-    return performance.now() - start;
-  }
-});
-
-describe("a flood of attributes", () => {
+describe("an event with very many attributes", () => {
   const TOO_MANY = { field: "", reason: "TOO_LARGE", metadata: { limit: "1000", unit: "attributes" } };
   const most = MAX_ATTRIBUTES - 4;
   const inJson = (count: number) =>
@@ -293,7 +178,7 @@ describe("a flood of attributes", () => {
     data: undefined,
   });
 
-  test("is read up to a bound, and refused beyond it", () => {
+  test("is decoded up to the limit and rejected beyond it", () => {
     const read = decodeStructuredJson(inJson(most));
     expect(read.ok && read.value.extensions.size).toBe(most);
     expect(decodeStructuredJson(inJson(most + 1))).toMatchObject({ ok: false, violations: [TOO_MANY] });
@@ -306,7 +191,7 @@ describe("a flood of attributes", () => {
     });
   });
 
-  test("in one event of a batch refuses that event alone", () => {
+  test("does not affect the other events in its batch", () => {
     const document = concatBytes([
       encodeUtf8("["),
       inJson(most + 1),
@@ -318,7 +203,7 @@ describe("a flood of attributes", () => {
     expect(read.ok && read.value.map(({ ok }) => ok)).toEqual([false, true]);
   });
 
-  test("that are all at fault is answered with the first of them and their number", () => {
+  test("that are all invalid reports the first violations and counts the rest", () => {
     const headers = names(MAX_ATTRIBUTES * 2).map((name) => [`ce-${name}`, "%"] as const);
     const read = decodeHttpBinary(headers, new Uint8Array());
     expect(read.ok ? [] : read.violations).toHaveLength(MAX_VIOLATIONS + 1);

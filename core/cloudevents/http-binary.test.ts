@@ -27,7 +27,7 @@ function extension(value: string): string | undefined {
 }
 
 describe("HTTP binding § 3, content modes", () => {
-  test("the headers decide, in any case", () => {
+  test("the headers determine the mode, ignoring case", () => {
     expect(
       httpContentMode([
         ["CONTENT-TYPE", "Application/CloudEvents+JSON; charset=UTF-8"],
@@ -53,7 +53,7 @@ describe("HTTP binding § 3, content modes", () => {
 });
 
 describe("HTTP binding § 3.1, binary mode", () => {
-  test("§ 3.1.1: Content-Type is the datacontenttype, as it is", () => {
+  test("§ 3.1.1: Content-Type becomes the datacontenttype unchanged", () => {
     const body = encodeUtf8("<a/>");
     const event = decode([["Content-Type", ' text/XML; charset="UTF-8"\t']], body);
     expect(event.datacontenttype).toBe('text/XML; charset="UTF-8"');
@@ -65,7 +65,7 @@ describe("HTTP binding § 3.1, binary mode", () => {
     expect(faults([...REQUIRED, ["content-type", "xml"]])).toEqual(["datacontenttype INVALID_ATTRIBUTES"]);
   });
 
-  test("§ 3.1.1: a ce-datacontenttype must not be there", () => {
+  test("§ 3.1.1: a ce-datacontenttype header is rejected", () => {
     expect(faults([...REQUIRED, ["ce-DataContentType", "text/plain"]])).toEqual([
       "datacontenttype INVALID_ATTRIBUTES",
     ]);
@@ -76,13 +76,13 @@ describe("HTTP binding § 3.1, binary mode", () => {
     expect(decode([["content-type", "application/json"]], body).data?.bytes).toEqual(body);
   });
 
-  test("§ 3.1.2: an empty body is no data, but of a type other than JSON an empty payload", () => {
+  test("§ 3.1.2: an empty body means no data, or an empty payload if it has a non-JSON type", () => {
     expect(decode([]).data).toBeUndefined();
     expect(decode([["content-type", "application/json"]]).data).toBeUndefined();
     expect(decode([["content-type", "text/plain"]]).data).toEqual({ bytes: NOTHING, protoType: undefined });
   });
 
-  test("§ 3.1.3: every ce- header is an attribute, other headers are none", () => {
+  test("§ 3.1.3: every ce- header is an attribute, and other headers are ignored", () => {
     const event = decode([
       ["ce-subject", "sub"],
       ["ce-time", "2018-04-05T03:56:24Z"],
@@ -109,7 +109,7 @@ describe("HTTP binding § 3.1, binary mode", () => {
     });
   });
 
-  test("§ 3.1.3.1: header names in any case; one that comes twice is refused, as is one that names no attribute", () => {
+  test("§ 3.1.3.1: header names are case-insensitive, and repeated or invalid names are rejected", () => {
     expect(decode([["CE-Subject", "s"]]).subject).toBe("s");
     expect(faults([...REQUIRED, ["Ce-Id", "1"]])).toEqual(["id INVALID_ATTRIBUTES"]);
     expect(faults([...REQUIRED, ["ce-a", "1"], ["CE-A", "1"]])).toEqual(["a INVALID_ATTRIBUTES"]);
@@ -121,13 +121,13 @@ describe("HTTP binding § 3.1, binary mode", () => {
     ]);
   });
 
-  test("§ 3.1.3.2: the example of the specification, both ways", () => {
+  test("§ 3.1.3.2: the specification's example round-trips", () => {
     const encoded = "Euro%20%E2%82%AC%20%F0%9F%98%80";
     expect(extension(encoded)).toBe("Euro € 😀");
     expect(new Map(encodeHttpBinary(decode([["ce-x", encoded]])).headers).get("ce-x")).toBe(encoded);
   });
 
-  test("§ 3.1.3.2: decoding takes lower case, needless encoding and bare spaces, and only one round", () => {
+  test("§ 3.1.3.2: decoding runs once and accepts lowercase hex, unnecessary encoding and bare spaces", () => {
     expect(extension("%e2%82%ac %41")).toBe("€ A");
     expect(extension("%2541")).toBe("%41");
     expect(extension("a  b")).toBe("a  b");
@@ -135,7 +135,7 @@ describe("HTTP binding § 3.1, binary mode", () => {
     expect(extension("")).toBe("");
   });
 
-  test("§ 3.1.3.2: quoted values of older senders are unescaped first", () => {
+  test("§ 3.1.3.2: quoted values from older senders are unescaped first", () => {
     expect(extension('"a b"')).toBe("a b");
     expect(extension('"a \\"b\\" \\\\ %C3%A4"')).toBe('a "b" \\ ä');
     expect(extension('""')).toBe("");
@@ -159,18 +159,18 @@ describe("HTTP binding § 3.1, binary mode", () => {
     "%7F",
     "%C2%85",
     "%EF%BF%BF",
-  ])("§ 3.1.3.2: the value %j is refused", (value) => {
+  ])("§ 3.1.3.2: the value %j is rejected", (value) => {
     expect(faults([...REQUIRED, ["ce-x", value]])).toEqual(["x INVALID_ATTRIBUTES"]);
   });
 
-  test("§ 3.1.3.2: encoding leaves nothing but U+0021 to U+007E, with the quote and the percent sign encoded", () => {
+  test("§ 3.1.3.2: encoding outputs only U+0021 to U+007E and encodes the quote and the percent sign", () => {
     const ascii = Array.from({ length: 95 }, (_, at) => String.fromCharCode(32 + at)).join("");
     const { headers } = encodeHttpBinary({ ...decode([]), subject: `${ascii}ä` });
     const value = new Map(headers).get("ce-subject");
     expect(value).toBe(`${ascii.replace("%", "%25").replace(" ", "%20").replace('"', "%22")}%C3%A4`);
   });
 
-  test("§ 3.1.3.2: a surrogate pair is one character, and typed values come as their canonical strings", () => {
+  test("§ 3.1.3.2: a surrogate pair is one character, and typed values are sent as canonical strings", () => {
     const attributes = {
       boolean: "true",
       integer: "-2147483648",
@@ -195,7 +195,7 @@ describe("HTTP binding § 3.1, binary mode", () => {
     expect(read.ok && Object.fromEntries(read.value.extensions)).toEqual(attributes);
   });
 
-  test("what is unreadable is not called missing too", () => {
+  test("an unreadable attribute is not also reported as missing", () => {
     expect(
       faults([
         ["ce-specversion", "1.0"],
@@ -205,12 +205,12 @@ describe("HTTP binding § 3.1, binary mode", () => {
     ).toEqual(["id INVALID_ATTRIBUTES", "type INVALID_ATTRIBUTES"]);
   });
 
-  test("a long run of spaces takes linear time", () => {
+  test("a value with a long run of spaces is decoded", () => {
     const value = `a${" ".repeat(500_000)}b`;
     expect(extension(value)).toHaveLength(value.length);
   });
 
-  test("an event whose payload is a CloudEvent is sent in structured mode, for binary would be taken for it", () => {
+  test("an event whose payload is a CloudEvent is sent in structured mode, because binary mode would be ambiguous", () => {
     const event: CloudEvent = {
       ...decode([]),
       datacontenttype: "application/cloudevents+json",

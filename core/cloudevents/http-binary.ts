@@ -7,14 +7,14 @@ import { isJsonMediaType, quotedStringEnd } from "./media-type.ts";
 import { percentDecode, percentEncode } from "../encoding/percent.ts";
 import { encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
 
-/** HTTP headers as pairs, one for each occurrence: a name that comes twice must not be joined before. Any case. */
+/** HTTP headers as name-value pairs, in any case. Repeated headers must stay separate, not joined. */
 export type HttpHeaders = readonly (readonly [name: string, value: string])[];
 
 const PREFIX = "ce-";
 // HTTP binding § 3.1.3.2: U+0021 to U+007E without the double quote and the percent sign.
 const UNENCODED = asciiSet(`${LETTERS_AND_DIGITS}!#$&'()*+,-./:;<=>?@[\\]^_\`{|}~`);
 
-/** The content mode of an HTTP message by its headers (HTTP binding § 3). */
+/** Determines an HTTP message's content mode from its headers (HTTP binding § 3). */
 export function httpContentMode(headers: HttpHeaders): ContentMode {
   let contentType: string | undefined;
   let hasSpecVersion = false;
@@ -27,12 +27,12 @@ export function httpContentMode(headers: HttpHeaders): ContentMode {
 }
 
 /**
- * Decodes an event in binary mode from an HTTP message (HTTP binding § 3.1). Never throws. Headers without `ce-` are
- * ignored but for Content-Type, which is `datacontenttype`, so a `ce-datacontenttype` is refused; so is a header that
- * comes twice, and a value that is not printable ASCII or whose percent-encoding is not whole UTF-8.
+ * Decodes a binary-mode event from an HTTP message (HTTP binding § 3.1). Never throws. Content-Type becomes
+ * `datacontenttype`, and other headers without `ce-` are ignored. Rejects `ce-datacontenttype`, repeated headers, and
+ * values that are not printable ASCII or do not percent-decode to valid UTF-8.
  *
- * HTTP cannot tell an absent body from an empty one. An empty body is no data, unless its Content-Type declares
- * something other than JSON: of such a type, nothing is a payload too.
+ * HTTP cannot distinguish a missing body from an empty one. An empty body means no data, unless Content-Type declares a
+ * non-JSON type, in which case it is an empty payload.
  */
 export function decodeHttpBinary(headers: HttpHeaders, body: Uint8Array): Decoded {
   const violations = createViolationCollector();
@@ -45,7 +45,7 @@ export function decodeHttpBinary(headers: HttpHeaders, body: Uint8Array): Decode
       contentType ??= type;
       attributes.push(["datacontenttype", type]);
     } else if (lower === "ce-datacontenttype") {
-      const message = "ce-datacontenttype may not be given; the header Content-Type is the datacontenttype.";
+      const message = "ce-datacontenttype is not allowed; use the Content-Type header instead.";
       violations.add("datacontenttype", "INVALID_ATTRIBUTES", message);
     } else if (lower.startsWith(PREFIX)) {
       const name = lower.slice(PREFIX.length);
@@ -58,9 +58,9 @@ export function decodeHttpBinary(headers: HttpHeaders, body: Uint8Array): Decode
 }
 
 /**
- * Encodes an event in binary mode. `decodeHttpBinary` gives the same event back, but for what HTTP cannot carry: a
- * `protoType`, and the difference between no data and empty data. An event whose own `datacontenttype` is a CloudEvents
- * media type would be taken for structured mode, so it is sent in that.
+ * Encodes an event in binary mode. It round-trips through `decodeHttpBinary`, except that HTTP cannot carry `protoType`
+ * or distinguish no data from empty data. An event whose `datacontenttype` is a CloudEvents media type would be
+ * mistaken for structured mode, so it is sent in structured mode.
  */
 export function encodeHttpBinary(event: CloudEvent): {
   readonly headers: readonly (readonly [name: string, value: string])[];
@@ -84,7 +84,7 @@ function headerValue(name: string, header: string, violations: ViolationCollecto
   if (text === undefined) {
     return fail(
       name,
-      'begins with a double quote and is no quoted string; write the quote as "%22"',
+      'starts with a double quote but is not a valid quoted string; write the quote as "%22"',
       violations,
     );
   }
@@ -102,7 +102,10 @@ function fail(name: string, what: string, violations: ViolationCollector): undef
   );
 }
 
-/** Older senders quote values instead of encoding spaces (HTTP binding § 3.1.3.2); undefined if the quoting is broken. */
+/**
+ * Older senders quote values instead of encoding spaces (HTTP binding § 3.1.3.2). Returns undefined if the quoting is
+ * invalid.
+ */
 function unquote(value: string): string | undefined {
   if (!value.startsWith('"')) return value;
   if (quotedStringEnd(value, 0) !== value.length) return undefined;

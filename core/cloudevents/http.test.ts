@@ -41,19 +41,16 @@ function reasonOf(result: ReturnType<typeof decodeHttp>): string {
   return result.ok ? "" : result.violations.map(({ field, reason }) => field + reason).join();
 }
 
-describe("HTTP binding § 3, the content mode is told by the content type", () => {
+describe("HTTP binding § 3, the content type determines the content mode", () => {
   test.each([
     ["json", [STRUCTURED_JSON, "Application/CloudEvents+JSON", `${STRUCTURED_JSON}; charset=UTF-8`]],
     ["protobuf", [STRUCTURED_PROTOBUF, "APPLICATION/CLOUDEVENTS+PROTOBUF;v=1"]],
-  ])(
-    "§ 3.2: one event in %s, in any case, with any parameters, whatever the ce- headers say",
-    (format, types) => {
-      const body = format === "json" ? encodeStructuredJson(EVENT) : encodeStructuredProtobuf(EVENT);
-      for (const type of types) {
-        expect(valueOf(decode(type, body))).toEqual({ mode: "structured", format, event: DECODED });
-      }
-    },
-  );
+  ])("§ 3.2: one event in %s, regardless of case, parameters and ce- headers", (format, types) => {
+    const body = format === "json" ? encodeStructuredJson(EVENT) : encodeStructuredProtobuf(EVENT);
+    for (const type of types) {
+      expect(valueOf(decode(type, body))).toEqual({ mode: "structured", format, event: DECODED });
+    }
+  });
 
   test.each([
     ["json", [BATCH_JSON, "Application/CloudEvents-Batch+JSON", `${BATCH_JSON} ;charset="utf-8"`]],
@@ -65,7 +62,7 @@ describe("HTTP binding § 3, the content mode is told by the content type", () =
     }
   });
 
-  test("§ 3.1: any other, or none, is binary mode where ce-specversion is there", () => {
+  test("§ 3.1: any other content type, or none, means binary mode if ce-specversion is present", () => {
     const body = encodeUtf8("<a/>");
     for (const type of ["text/xml", "application/vnd.cloudevents+json", []]) {
       const read = valueOf(decode(type, body));
@@ -76,7 +73,7 @@ describe("HTTP binding § 3, the content mode is told by the content type", () =
     }
   });
 
-  test("a message that is no CloudEvent is UNKNOWN_MODE, and a format that is not known UNSUPPORTED_MEDIA_TYPE", () => {
+  test("a message that is not a CloudEvent is UNKNOWN_MODE, and an unknown format is UNSUPPORTED_MEDIA_TYPE", () => {
     const body = encodeStructuredJson(EVENT);
     const plain: HttpHeaders = [
       ["content-type", "application/json"],
@@ -89,7 +86,7 @@ describe("HTTP binding § 3, the content mode is told by the content type", () =
     }
   });
 
-  test("a content type that comes twice is refused, in every mode", () => {
+  test("a repeated content type is rejected in every mode", () => {
     const body = encodeStructuredJson(EVENT);
     for (const type of [STRUCTURED_JSON, STRUCTURED_PROTOBUF, BATCH_JSON, BATCH_PROTOBUF]) {
       expect(reasonOf(decode([type, type], body))).toBe("MALFORMED");
@@ -102,14 +99,14 @@ describe("HTTP binding § 3, the content mode is told by the content type", () =
   });
 });
 
-test("§ 3.2.3: the attributes of a structured event are in its payload, and headers do not stand in for them", () => {
+test("§ 3.2.3: a structured event's attributes come from its body, never from headers", () => {
   const body = encodeUtf8('{"specversion":"1.0","source":"/s","type":"t"}');
   expect(valueOf(decode(STRUCTURED_JSON, body))).toMatchObject({
     event: { ok: false, violations: [{ field: "id", reason: "INVALID_ATTRIBUTES" }] },
   });
 });
 
-test("§ 3.3.2: a batch may be empty, and each of its events has the specversion 1.0", () => {
+test("§ 3.3.2: a batch may be empty, and each of its events must have specversion 1.0", () => {
   expect(valueOf(decode(BATCH_JSON, encodeUtf8("[]")))).toMatchObject({ events: [] });
   const body = encodeUtf8('[{"specversion":"0.3","id":"1","source":"/s","type":"t"}]');
   expect(valueOf(decode(BATCH_JSON, body))).toMatchObject({
@@ -117,7 +114,7 @@ test("§ 3.3.2: a batch may be empty, and each of its events has the specversion
   });
 });
 
-test("a batch of more events than are taken is refused whole", () => {
+test("a batch with too many events is rejected as a whole", () => {
   const many = [EVENT, EVENT, EVENT];
   expect(reasonOf(decode(BATCH_JSON, encodeBatchJson(many)))).toBe("TOO_LARGE");
   expect(reasonOf(decode(BATCH_PROTOBUF, encodeBatchProtobuf(many)))).toBe("TOO_LARGE");

@@ -10,19 +10,21 @@ import { decodeStructuredProtobuf } from "./structured-protobuf.ts";
 /** An event format that can be read and written. */
 export type EventFormat = "json" | "protobuf";
 
-/** What an HTTP message carries: one event, or a batch. `Decoded` may be a refusal, of that one event. */
+/** The content of an HTTP message: one event or a batch. Each event may be rejected individually. */
 export type HttpEvents =
   | { readonly mode: "binary"; readonly event: Decoded }
   | { readonly mode: "structured"; readonly format: EventFormat; readonly event: Decoded }
   | { readonly mode: "batch"; readonly format: EventFormat; readonly events: readonly Decoded[] };
 
 /**
- * Decodes what an HTTP message carries, in the content mode that its headers say (HTTP binding § 3). Never throws and takes
- * linear time. Payloads may share memory with the body.
+ * Decodes an HTTP message in the content mode given by its headers (HTTP binding § 3). Never throws and takes linear
+ * time. Payloads may share memory with the body.
  *
- * Refused whole, with the field "": UNKNOWN_MODE where the message is no CloudEvent, UNSUPPORTED_MEDIA_TYPE for an event
- * format that is not known, MALFORMED for a Content-Type that comes twice and for a batch whose events cannot be told apart,
- * TOO_LARGE for one of more than `maxEvents`.
+ * The whole message is rejected, with the field "", in these cases:
+ * - UNKNOWN_MODE: it is not a CloudEvent.
+ * - UNSUPPORTED_MEDIA_TYPE: the event format is unknown.
+ * - MALFORMED: Content-Type is repeated, or a batch cannot be split into events.
+ * - TOO_LARGE: a batch has more than `maxEvents` events.
  */
 export function decodeHttp(
   headers: HttpHeaders,
@@ -31,11 +33,11 @@ export function decodeHttp(
 ): Result<HttpEvents> {
   const contentMode = httpContentMode(headers);
   const { mode } = contentMode;
-  if (mode === "unknown") return reject("", "UNKNOWN_MODE", `The message is no CloudEvent. ${TAKEN}`);
+  if (mode === "unknown") return reject("", "UNKNOWN_MODE", `The message is not a CloudEvent. ${TAKEN}`);
   if (mode === "binary") return { ok: true, value: { mode, event: decodeHttpBinary(headers, body) } };
   const { format } = contentMode;
   if (format !== "json" && format !== "protobuf") {
-    const problem = `Events in the format ${quote(format)} are not taken.`;
+    const problem = `The event format ${quote(format)} is not supported.`;
     return reject("", "UNSUPPORTED_MEDIA_TYPE", `${problem} ${TAKEN}`);
   }
   if (isContentTypeRepeated(headers)) {
@@ -50,7 +52,7 @@ export function decodeHttp(
 }
 
 const TAKEN =
-  "Send an event as application/cloudevents+json or application/cloudevents+protobuf, or its attributes as ce- headers (ce-specversion: 1.0, …) with its data as the body; or many as application/cloudevents-batch+json or application/cloudevents-batch+protobuf.";
+  "Send an event as application/cloudevents+json or application/cloudevents+protobuf, or with its attributes in ce- headers (ce-specversion: 1.0, …) and its data as the body. Send a batch as application/cloudevents-batch+json or application/cloudevents-batch+protobuf.";
 
 function isContentTypeRepeated(headers: HttpHeaders): boolean {
   let count = 0;

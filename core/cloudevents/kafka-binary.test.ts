@@ -35,7 +35,7 @@ function faults(headers: readonly KafkaHeader[], value: Uint8Array | null = null
 }
 
 describe("Kafka binding § 3, content modes", () => {
-  test("a CloudEvents media type in any case means structured mode, whatever the headers say", () => {
+  test("a CloudEvents media type means structured mode, regardless of case and other headers", () => {
     for (const type of ["application/cloudevents+json", "Application/CLOUDEVENTS+Json;charset=utf-8"]) {
       expect(
         valueOf(decodeKafkaRecord({ headers: [...REQUIRED, header("content-type", type)], value: EVENT })).id,
@@ -43,7 +43,7 @@ describe("Kafka binding § 3, content modes", () => {
     }
   });
 
-  test("neither that nor ce_specversion: UNKNOWN_MODE", () => {
+  test("a record with no CloudEvents media type and no ce_specversion is UNKNOWN_MODE", () => {
     expect(faults([])).toEqual([" UNKNOWN_MODE"]);
     expect(faults([header("content-type", "application/json"), header("ce_id", "1")], EVENT)).toEqual([
       " UNKNOWN_MODE",
@@ -52,7 +52,7 @@ describe("Kafka binding § 3, content modes", () => {
     expect(faults([header("CE_SPECVERSION", "1.0")], EVENT)).toEqual([" UNKNOWN_MODE"]);
   });
 
-  test("a format that is not known, and batches, which the binding has not: UNKNOWN_MODE", () => {
+  test("an unknown format is UNKNOWN_MODE, and so is a batch, which the binding does not define", () => {
     for (const type of [
       "application/cloudevents+avro",
       "application/cloudevents",
@@ -83,7 +83,7 @@ describe("Kafka binding § 3.2, binary mode", () => {
     ]);
   });
 
-  test("§ 3.2.2: the value is the data, as it is; a null value is none, an empty one is an empty payload", () => {
+  test("§ 3.2.2: the value is the data; null means no data, and empty means an empty payload", () => {
     const bytes = new Uint8Array([0xff, 0]);
     expect(decode([], bytes).data).toEqual({ bytes, protoType: undefined });
     expect(decode([], new Uint8Array()).data).toEqual({ bytes: new Uint8Array(), protoType: undefined });
@@ -92,7 +92,7 @@ describe("Kafka binding § 3.2, binary mode", () => {
     expect(encodeKafkaBinary(decode([], new Uint8Array())).value).toEqual(new Uint8Array());
   });
 
-  test("§ 3.2.3: attributes are ce_ headers in UTF-8, other headers are none", () => {
+  test("§ 3.2.3: attributes are ce_ headers in UTF-8, and other headers are ignored", () => {
     const event = decode([
       header("ce_subject", "größe 😀 %41"),
       header("ce_ext", ""),
@@ -109,7 +109,7 @@ describe("Kafka binding § 3.2, binary mode", () => {
     ]);
   });
 
-  test("§ 3.2.3: a value that is null or no UTF-8, a name that comes twice or is none, is refused", () => {
+  test("§ 3.2.3: null or non-UTF-8 values and repeated or invalid names are rejected", () => {
     expect(faults([...REQUIRED, ["ce_x", new Uint8Array([0xff])], ["ce_y", null]])).toEqual([
       "x INVALID_ATTRIBUTES",
       "y INVALID_ATTRIBUTES",
@@ -156,24 +156,24 @@ describe("Kafka binding § 3.3, structured mode", () => {
     expect(faults([PROTOBUF], EVENT)).toEqual([" MALFORMED"]);
   });
 
-  test("§ 3.3.2: a record without a value is MALFORMED, an empty protobuf an event without attributes", () => {
+  test("§ 3.3.2: a record without a value is MALFORMED, and an empty protobuf value lacks required attributes", () => {
     expect(faults([STRUCTURED])).toEqual([" MALFORMED"]);
     expect(faults([STRUCTURED], new Uint8Array())).toEqual([" MALFORMED"]);
     expect(faults([PROTOBUF])).toEqual([" MALFORMED"]);
     expect(faults([PROTOBUF], new Uint8Array())).toContain("id INVALID_ATTRIBUTES");
   });
 
-  test("§ 3.3.1: a content-type that comes twice is MALFORMED", () => {
+  test("§ 3.3.1: a repeated content-type is MALFORMED", () => {
     expect(faults([STRUCTURED, STRUCTURED], EVENT)).toEqual([" MALFORMED"]);
     expect(faults([PROTOBUF, STRUCTURED], EVENT)).toEqual([" MALFORMED"]);
   });
 
-  test("§ 3.3.3: headers beside it are not looked at", () => {
+  test("§ 3.3.3: ce_ headers are ignored", () => {
     const headers = [STRUCTURED, header("ce_id", "other"), header("ce_X", "")];
     expect(valueOf(decodeKafkaRecord({ headers, value: EVENT })).id).toBe("2");
   });
 
-  test("an event whose payload is a CloudEvent travels in it, its type URL beside", () => {
+  test("is used for an event whose payload is a CloudEvent, with the type URL in a header", () => {
     const event: CloudEvent = {
       ...decode([]),
       datacontenttype: "application/CloudEvents+protobuf",
@@ -191,7 +191,7 @@ describe("the header weir-data-type", () => {
     expect(event.data).toEqual({ bytes: new Uint8Array([1]), protoType: "type.googleapis.com/a.B" });
   });
 
-  test("is refused where it has no data to speak of, comes twice, or is no type URL", () => {
+  test("is rejected if there is no data, if it is repeated, or if it is not a type URL", () => {
     const type = header("weir-data-type", "a.B");
     const value = new Uint8Array([1]);
     expect(faults([...REQUIRED, type])).toEqual(["data INVALID_DATA"]);

@@ -11,7 +11,7 @@ import { decodeUtf8, decodeUtf8All } from "../encoding/utf8.ts";
 /** A header of a Kafka record: names may repeat, values may be null. */
 export type KafkaHeader = readonly [name: string, value: Uint8Array | null];
 
-/** An event as the parts of a Kafka record that is to be written: the headers' values are to become UTF-8. */
+/** An event encoded for a Kafka record. Header values are written as UTF-8. */
 export interface EncodedKafkaMessage {
   readonly headers: readonly (readonly [name: string, value: string])[];
   readonly value: Uint8Array | null;
@@ -20,13 +20,13 @@ export interface EncodedKafkaMessage {
 /** The parts of a Kafka record that carry an event. */
 export interface KafkaMessage {
   readonly headers: readonly KafkaHeader[];
-  /** null is a tombstone: in binary mode an event without data. */
+  /** null is a tombstone, which in binary mode is an event without data. */
   readonly value: Uint8Array | null;
 }
 
 const PREFIX = "ce_";
 const CONTENT_TYPE = "content-type";
-/** The type URL of a payload that came as `proto_data`: no binding has a place for it, so this is Weir's own header. */
+/** Weir's own header for the type URL of a `proto_data` payload, which the binding cannot carry. */
 const DATA_TYPE = "weir-data-type";
 
 /**
@@ -52,9 +52,9 @@ export function decodeKafkaRecord(record: KafkaMessage): Result<CloudEvent> {
 }
 
 /**
- * Encodes an event as a Kafka record in binary mode; `decodeKafkaRecord` gives the same event back. No data is a null
- * value, empty data an empty one. An event whose own `datacontenttype` is a CloudEvents media type would be taken for
- * structured mode, so it travels in that.
+ * Encodes an event in binary mode so that it round-trips through `decodeKafkaRecord`. No data becomes a null value, and
+ * empty data an empty one. An event whose `datacontenttype` is a CloudEvents media type would be mistaken for
+ * structured mode, so it is encoded in structured mode.
  */
 export function encodeKafkaBinary(event: CloudEvent): EncodedKafkaMessage {
   const type = event.data?.protoType;
@@ -75,10 +75,9 @@ function decodeBinary({ headers, value }: KafkaMessage, contentType: string | un
   const values: Uint8Array[] = [];
   for (const [header, bytes] of headers) {
     if (header === "ce_datacontenttype") {
-      // Some SDKs write it beside content-type, which is harmless where both say the same.
+      // Some SDKs write it in addition to content-type, which is harmless if they match.
       if (contentType !== undefined && bytes !== null && decodeUtf8(bytes) === contentType) continue;
-      const message =
-        "ce_datacontenttype may only repeat the header content-type, which is the datacontenttype.";
+      const message = "ce_datacontenttype is only allowed if it matches the content-type header.";
       violations.add("datacontenttype", "INVALID_ATTRIBUTES", message);
     } else if (header === CONTENT_TYPE || header.startsWith(PREFIX)) {
       names.push(header === CONTENT_TYPE ? "datacontenttype" : header.slice(PREFIX.length));
@@ -95,7 +94,7 @@ function decodeBinary({ headers, value }: KafkaMessage, contentType: string | un
   return decodedFrom({ attributes, data: typedData(headers, data, violations), arePrintable }, violations);
 }
 
-/** Stands for a header's null, since it is refused alike. */
+/** Invalid UTF-8 that replaces a null header value, so that both are rejected the same way. */
 const NO_TEXT = new Uint8Array([0xff]);
 
 function addNoText(name: string, violations: ViolationCollector): void {
@@ -131,7 +130,7 @@ function typedData(
   violations.add(
     "data",
     "INVALID_DATA",
-    `Header ${DATA_TYPE} must come once, with a type URL, on a record with data.`,
+    `Header ${DATA_TYPE} must appear once, contain a type URL, and be on a record with data.`,
   );
   return undefined;
 }
@@ -141,6 +140,6 @@ function unknownMode(headers: readonly KafkaHeader[]): Result<never> {
   return reject(
     "",
     "UNKNOWN_MODE",
-    `The record is no CloudEvent that can be read: it has neither a content-type of ${STRUCTURED_JSON} or ${STRUCTURED_PROTOBUF} nor a header ce_specversion. Its headers: ${names.join(", ") || "none"}.`,
+    `The record is not a supported CloudEvent: it has neither a content-type of ${STRUCTURED_JSON} or ${STRUCTURED_PROTOBUF} nor a ce_specversion header. Its headers: ${names.join(", ") || "none"}.`,
   );
 }

@@ -35,11 +35,11 @@ test.each([
   'text/plain;a="ä"',
   "text/größe",
   "text/a/b",
-])("RFC 2045 § 5.1: %j is none", (text) => {
+])("RFC 2045 § 5.1: %j is not a media type", (text) => {
   expect(isMediaType(text)).toBe(false);
 });
 
-test("JSON format § 3.1.1: JSON is */json and */*+json, in any case, whatever the parameters", () => {
+test("JSON format § 3.1.1: JSON is */json or */*+json, regardless of case and parameters", () => {
   for (const type of ["application/json", "TEXT/JSON;x=1", "application/a+json", "image/x+Json ; q=1"]) {
     expect([type, isJsonMediaType(type)]).toEqual([type, true]);
   }
@@ -81,7 +81,7 @@ test("the essence is in lower case without parameters", () => {
   expect(essenceOf(" Text/HTML ; x=Y")).toBe("text/html");
 });
 
-test("a type of a million characters takes linear time and no stack", () => {
+test("a media type of a million characters does not overflow the stack", () => {
   expect(isMediaType(`text/plain; x="${"\\\\".repeat(500_000)}"`)).toBe(true);
   expect(isMediaType(`text/plain${" ".repeat(1_000_000)}`)).toBe(false);
 });

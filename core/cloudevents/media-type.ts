@@ -14,10 +14,7 @@ export function isJsonMediaType(mediaType: string): boolean {
   return essence.endsWith("/json") || (essence.endsWith("+json") && essence.includes("/"));
 }
 
-/**
- * Whether text of the media type is in UTF-8, as far as its parameters say: it has no charset, or UTF-8, or US-ASCII, which is
- * part of it.
- */
+/** Whether the media type's charset is absent, UTF-8 or US-ASCII (a subset of UTF-8). */
 export function isUtf8MediaType(mediaType: string): boolean {
   const semicolon = mediaType.indexOf(";");
   let isUtf8 = true;
@@ -37,7 +34,10 @@ export function isMediaType(text: string): boolean {
   return subtypeEnd > typeEnd + 1 && readParameters(text, subtypeEnd, () => undefined);
 }
 
-/** Tells each parameter, its value as it is written; answers whether the text has nothing else from there on. */
+/**
+ * Calls `onParameter` with each parameter's name and raw value. Returns false if the rest of the text is not a valid
+ * parameter list.
+ */
 function readParameters(
   text: string,
   from: number,
@@ -47,7 +47,7 @@ function readParameters(
   while (at < text.length) {
     at = skipSpace(text, at);
     if (text[at] !== ";") return false;
-    // "text/plain;" is widely sent; an empty parameter at the end says nothing.
+    // "text/plain;" is common in practice, and the empty trailing parameter is harmless.
     if (at + 1 === text.length) return true;
     const name = skipSpace(text, at + 1);
     const nameEnd = tokenEnd(text, name);
@@ -73,8 +73,8 @@ function skipSpace(text: string, from: number): number {
 }
 
 /**
- * One past the closing quote of a quoted-string of printable ASCII (RFC 9110 § 5.6.4) that opens at `from`; -1 if there is
- * none.
+ * Returns the offset after the printable-ASCII quoted-string (RFC 9110 § 5.6.4) that opens at `from`, or -1 if it is
+ * invalid.
  */
 export function quotedStringEnd(text: string, from: number): number {
   let escaped = false;

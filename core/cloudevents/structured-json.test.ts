@@ -9,7 +9,7 @@ import { concatBytes, decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
 
 const MEMBERS = { specversion: '"1.0"', id: '"1"', source: '"/s"', type: '"t"' };
 
-/** An event in JSON with members replaced or added by their raw JSON; undefined leaves one out. */
+/** Builds a JSON event, adding or replacing members with raw JSON. undefined omits a member. */
 function json(members: Readonly<Record<string, string | undefined>> = {}): Uint8Array {
   const all = Object.entries({ ...MEMBERS, ...members }).filter(([, raw]) => raw !== undefined);
   return encodeUtf8(`{${all.map(([name, raw]) => `${JSON.stringify(name)}: ${raw}`).join(", ")}}`);
@@ -61,7 +61,7 @@ describe("JSON format § 2.2, type system mapping", () => {
     "{}",
     "[]",
     '["a"]',
-  ])("the extension value %s is refused", (raw) => {
+  ])("the extension value %s is rejected", (raw) => {
     expect(fieldsAndReasons(json({ ext: raw }))).toEqual(["ext INVALID_ATTRIBUTES"]);
   });
 
@@ -80,12 +80,12 @@ describe("JSON format § 2.2, type system mapping", () => {
     expect(event.extensions.size).toBe(0);
     expect(event.datacontenttype).toBeUndefined();
     expect(faults(json({ id: "null" }))).toEqual([
-      { field: "id", reason: "INVALID_ATTRIBUTES", description: "id is required and missing." },
+      { field: "id", reason: "INVALID_ATTRIBUTES", description: "id is required." },
     ]);
   });
 
   test.each(['"\\ud800"', '"a\\u0000"', '"\\n"', '"\x7f"', '"\u0085"', '"\\uffff"', '"\uffff"'])(
-    "the string %j is refused for its characters, in a batch too",
+    "the string %j is rejected for its characters, also in a batch",
     (raw) => {
       for (const name of ["id", "ext"]) {
         const input = json({ [name]: raw });
@@ -106,7 +106,7 @@ describe("JSON format § 2.2, type system mapping", () => {
 });
 
 describe("JSON format § 3, envelope", () => {
-  test("§ 2.3: the example of the specification", () => {
+  test("§ 2.3: the specification's example", () => {
     const example = `{
       "specversion" : "1.0", "type" : "com.example.someevent", "source" : "/mycontext", "subject": null,
       "id" : "C234-1234-1234", "time" : "2018-04-05T17:31:00Z", "comexampleextension1" : "value",
@@ -132,7 +132,7 @@ describe("JSON format § 3, envelope", () => {
     );
   });
 
-  test("§ 3.2: the examples of the specification, re-encoded in binary mode", () => {
+  test("§ 3.2: the specification's examples, re-encoded in binary mode", () => {
     const example = (members: Readonly<Record<string, string>>) =>
       json({
         id: '"X234-1234-1234"',
@@ -191,7 +191,7 @@ describe("JSON format § 3, envelope", () => {
       expect([input, ...fieldsAndReasons(encodeUtf8(input))]).toEqual([input, " MALFORMED"]);
     }
     expect(fieldsAndReasons(new Uint8Array([0x7b, 0x22, 0xff, 0x22, 0x7d]))).toEqual([" MALFORMED"]);
-    // An overlong slash, which a lax decoder would take.
+    // An overlong encoding of "/", which a lax decoder would accept.
     expect(fieldsAndReasons(new Uint8Array([0x22, 0xc0, 0xaf, 0x22]))).toEqual([" MALFORMED"]);
     expect(faults(encodeUtf8('{"id":1 "x":2}'))[0]?.description).toBe(
       "The event is not JSON: unexpected character at offset 8.",
@@ -203,7 +203,7 @@ describe("JSON format § 3, envelope", () => {
     expect(decode(new Uint8Array([0xef, 0xbb, 0xbf, ...json()])).id).toBe("1");
   });
 
-  test("a member that comes twice is refused, however its name is spelled, null or not", () => {
+  test("a repeated member is rejected, even if it is null or its name is escaped differently", () => {
     const twice = encodeUtf8(
       '{"specversion":"1.0","id":"1","i\\u0064":"2","source":"/s","type":"t","x":null,"x":null}',
     );
@@ -212,7 +212,7 @@ describe("JSON format § 3, envelope", () => {
     expect(fieldsAndReasons(data)).toEqual(["data INVALID_DATA"]);
   });
 
-  test("every fault is reported together with its field", () => {
+  test("all violations are reported together, each with its field", () => {
     const input = json({
       specversion: '"0.3"',
       id: '""',
@@ -233,14 +233,14 @@ describe("JSON format § 3, envelope", () => {
     ]);
   });
 
-  test("a flood of faults is cut and counted", () => {
+  test("violations beyond the limit are only counted", () => {
     const members = Array.from({ length: 500 }, (_, at) => [`X${at}`, "1"] as const);
     const found = faults(json(Object.fromEntries(members)));
     expect(found).toHaveLength(MAX_VIOLATIONS + 1);
     expect(found.at(-1)).toEqual({
       field: "",
       reason: "INVALID_ATTRIBUTES",
-      description: "400 further faults.",
+      description: "400 more violations were omitted.",
     });
   });
 });
@@ -258,7 +258,7 @@ describe("JSON format § 3.1, data", () => {
     '"\\u00e4 \\/ \\ud800"',
     '{"b": 1,   "a": [ 1.50, {} ],\n "b": 2 }',
     "[]",
-  ])("§ 3.1.2: JSON data are kept byte for byte: %s", (raw) => {
+  ])("§ 3.1.2: JSON data is preserved byte for byte: %s", (raw) => {
     for (const datacontenttype of [
       '"application/json"',
       '"text/json;charset=utf-8"',
@@ -268,7 +268,7 @@ describe("JSON format § 3.1, data", () => {
     }
   });
 
-  test("§ 3.1.2: data without a datacontenttype are JSON, and the event says so from then on", () => {
+  test("§ 3.1.2: data without a datacontenttype is JSON, and the attribute is set accordingly", () => {
     const event = decode(json({ data: '"text"' }));
     expect(event.datacontenttype).toBe("application/json");
     expect(event.data).toEqual({ bytes: encodeUtf8('"text"'), protoType: undefined });
@@ -281,7 +281,7 @@ describe("JSON format § 3.1, data", () => {
     expect(decode(json()).data).toBeUndefined();
   });
 
-  test("§ 3.1.2: a string of another type than JSON is its text", () => {
+  test("§ 3.1.2: with a non-JSON type, a string is decoded to its text", () => {
     const xml = '"text/xml; charset=utf-8"';
     expect(payload(json({ datacontenttype: xml, data: '"<much wow=\\"xml\\"/> \\ud83d\\ude00"' }))).toBe(
       '<much wow="xml"/> 😀',
@@ -291,20 +291,20 @@ describe("JSON format § 3.1, data", () => {
   });
 
   test("text in a charset other than UTF-8 is written as data_base64", () => {
-    // "Ã©" in Latin-1, which would pass for "é" in UTF-8.
+    // "Ã©" in Latin-1, which would be misread as "é" in UTF-8.
     const event = decode(
       json({ datacontenttype: '"text/plain; charset=iso-8859-1"', data_base64: '"w6k="' }),
     );
     expect(decodeUtf8(encodeStructuredJson(event))).toContain('"data_base64":"w6k="');
   });
 
-  test.each(["1", "null", "true", "{}", "[]", '"\\ud800"'])("§ 3.1.2: %s is no text", (raw) => {
+  test.each(["1", "null", "true", "{}", "[]", '"\\ud800"'])("§ 3.1.2: %s is rejected as text data", (raw) => {
     expect(fieldsAndReasons(json({ datacontenttype: '"text/plain"', data: raw }))).toEqual([
       "data INVALID_DATA",
     ]);
   });
 
-  test("§ 3.1.1: data_base64 is binary, of any type", () => {
+  test("§ 3.1.1: data_base64 holds binary data of any type", () => {
     expect(decode(json({ data_base64: '"AP8B"' })).data?.bytes).toEqual(new Uint8Array([0, 255, 1]));
     expect(decode(json({ data_base64: '""' })).data?.bytes).toEqual(new Uint8Array());
     expect(decode(json({ data_base64: '"AP\\u0038B"', datacontenttype: '"a/b"' })).data?.bytes).toEqual(
@@ -319,12 +319,12 @@ describe("JSON format § 3.1, data", () => {
     }
   });
 
-  test("§ 3.1.1: data and data_base64 exclude each other", () => {
+  test("§ 3.1.1: data and data_base64 are mutually exclusive", () => {
     expect(fieldsAndReasons(json({ data: "null", data_base64: '"AA=="' }))).toEqual(["data INVALID_DATA"]);
     expect(payload(json({ data: "null", data_base64: "null" }))).toBe("null");
   });
 
-  test("data of 100,000 brackets, and a number of a million digits, are kept", () => {
+  test("data nested 100,000 deep and a number with a million digits are preserved", () => {
     for (const raw of [
       `${"[".repeat(100_000)}${"]".repeat(100_000)}`,
       `${'{"a":'.repeat(100_000)}1${"}".repeat(100_000)}`,
@@ -345,13 +345,13 @@ describe("encoding", () => {
     )!;
   }
 
-  test("§ 3: every attribute is a member; no data, no member for it", () => {
+  test("§ 3: every attribute is a member, and data is omitted if absent", () => {
     expect(decodeUtf8(encodeStructuredJson(event))).toBe(
       '{"specversion":"1.0","id":"1","source":"/s","type":"t","time":"2026-11-01T10:30:00+01:00","ext":"5"}',
     );
   });
 
-  test("§ 3.1.1: the form of data that keeps every byte", () => {
+  test("§ 3.1.1: data is written in a form that preserves every byte", () => {
     expect(encoded('{"b":1.0}', "application/json")).toContain('"data":{"b":1.0}}');
     expect(encoded("<a/>", "text/xml")).toContain('"data":"<a/>"}');
     expect(encoded("", "text/xml")).toContain('"data":""}');

@@ -16,44 +16,45 @@ import { decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
 /** The media type of an event in the JSON format. */
 export const STRUCTURED_JSON = "application/cloudevents+json";
 
-/** A document that holds events in JSON: one, or a batch. */
+/** A JSON document that holds one event or a batch. */
 export interface JsonDocument {
   readonly text: string;
-  /** The UTF-8 of the text. */
+  /** The text as UTF-8. */
   readonly bytes: Uint8Array;
-  /** That every string in it, a value or a name, is known to be of U+0020 to U+007E. */
+  /** Whether every name and string value is known to be printable ASCII. */
   readonly isPrintable: boolean;
 }
 
-/** The document of these bytes, read once for all its events; undefined where they are not UTF-8. */
+/** Decodes the bytes once for all of the document's events. Returns undefined if they are not UTF-8. */
 export function jsonDocument(bytes: Uint8Array): JsonDocument | undefined {
   const text = decodeUtf8(bytes);
   if (text === undefined) return undefined;
-  // As many characters as bytes: ASCII. JSON lets no control character but DEL into a string, unless it is escaped.
+  // Equal lengths mean ASCII. DEL is the only control character that JSON allows unescaped in a string.
   const isPrintable = text.length === bytes.length && !text.includes("\\") && !text.includes("\x7f");
   return { text, bytes, isPrintable };
 }
 
 /**
- * Decodes an event in the JSON format (CloudEvents 1.0.2). Never throws, whatever the bytes, and takes linear time.
+ * Decodes an event in the JSON format (CloudEvents 1.0.2). Never throws and takes linear time.
  *
- * Data that `datacontenttype` declares to be JSON are the raw slice of `data`, byte for byte; where it declares another
- * type, `data` must be a string, and the payload is its text in UTF-8; `data_base64` is decoded. With `data` and no
- * `datacontenttype`, the event's is "application/json", as § 3.1.2 says.
- * Boolean and 32-bit integer extensions become their text; a `null` attribute is absent (§ 2.2); a name that comes twice
- * is refused.
+ * If `datacontenttype` is JSON, the payload is the raw bytes of `data`. For other types `data` must be a string, and
+ * the payload is its text in UTF-8. `data_base64` is decoded. With `data` but no `datacontenttype`, the type is
+ * "application/json" (§ 3.1.2).
+ *
+ * Boolean and 32-bit integer extensions become strings, a `null` attribute is absent (§ 2.2), and a repeated name is
+ * rejected.
  */
 export function decodeStructuredJson(bytes: Uint8Array): Decoded {
   const document = jsonDocument(bytes);
   if (document === undefined) {
-    return reject("", "MALFORMED", "The event is not UTF-8, which JSON must be (RFC 8259 § 8.1).");
+    return reject("", "MALFORMED", "The event is not valid UTF-8, which JSON requires (RFC 8259 § 8.1).");
   }
   const object = readJsonObject(document.text, MAX_ATTRIBUTES);
   if (!object.ok) return reject("", "MALFORMED", `The event ${object.description}.`);
   return decodeMembers(object.value, document);
 }
 
-/** Decodes an event from the members of its JSON object, which stands somewhere in the document. */
+/** Decodes an event from the members of a JSON object within the document. */
 export function decodeMembers(members: readonly JsonMember[], document: JsonDocument): Decoded {
   if (members.length > MAX_ATTRIBUTES) return tooManyAttributes();
   const { text, isPrintable } = document;
@@ -84,15 +85,15 @@ export function decodeMembers(members: readonly JsonMember[], document: JsonDocu
 }
 
 /**
- * Encodes an event in the JSON format, so that `decodeStructuredJson` gives the same event back: the payload is `data`
- * where that keeps every byte of it and does not make it longer, else `data_base64`. A `protoType` has no place in the
- * format and is lost.
+ * Encodes an event in the JSON format so that it round-trips through `decodeStructuredJson`. The payload goes in `data`
+ * if that preserves every byte and is no longer than base64, and otherwise in `data_base64`. The format cannot carry
+ * `protoType`, so that is lost.
  */
 export function encodeStructuredJson(event: CloudEvent): Uint8Array {
   return encodeUtf8(toStructuredJson(event));
 }
 
-/** The text of `encodeStructuredJson`. */
+/** Like `encodeStructuredJson`, but returns a string. */
 export function toStructuredJson(event: CloudEvent): string {
   const { id, source, type, subject, time, datacontenttype, dataschema, extensions, data } = event;
   const core = {
@@ -111,13 +112,13 @@ export function toStructuredJson(event: CloudEvent): string {
 }
 
 function dataMember({ datacontenttype: type }: CloudEvent, bytes: Uint8Array): string {
-  // Without a datacontenttype, `data` would be read as declared JSON from then on.
+  // Without a datacontenttype, using `data` would make the decoder add "application/json".
   const text = type === undefined ? undefined : decodeUtf8(bytes);
   if (type !== undefined && text !== undefined) {
     if (isJsonMediaType(type)) {
       if (isJsonValue(text)) return `,"data":${text}`;
     } else if (isUtf8MediaType(type)) {
-      // Escapes make a text up to six times as long, and base64 never more than by a third. (Its quotes do not count.)
+      // Escaping can make text six times longer, while base64 adds only a third. The two quotes are not counted.
       const escaped = JSON.stringify(text);
       if (escaped.length - 2 - text.length <= bytes.length / 3) return `,"data":${escaped}`;
     }
@@ -129,7 +130,10 @@ function addRepeated(name: string, violations: ViolationCollector): void {
   violations.add(name, "INVALID_DATA", `${name} is given more than once; give it once.`);
 }
 
-/** The attribute's canonical string; null where it is absent; undefined where it has none, which is noted. */
+/**
+ * Returns the attribute's canonical string, or null if it is absent. Reports a violation and returns undefined if it is
+ * invalid.
+ */
 function attributeValue(
   member: JsonMember,
   text: string,
@@ -145,7 +149,7 @@ function attributeValue(
     const value = Number(raw);
     if (value === (value | 0)) return String(value | 0);
   }
-  const allowed = isCore ? "a JSON string" : "a JSON string, a boolean or a whole number of 32 bits";
+  const allowed = isCore ? "a JSON string" : "a JSON string, a boolean or a 32-bit integer";
   violations.add(name, "INVALID_ATTRIBUTES", `The value must be ${allowed}, or null to leave it out.`);
   return undefined;
 }
@@ -164,7 +168,7 @@ function payloadOf(
   const { data, base64, contentType } = payload;
   if (base64 !== undefined && base64.kind !== "null") {
     if (data !== undefined)
-      violations.add("data", "INVALID_DATA", "Give either data or data_base64, not both.");
+      violations.add("data", "INVALID_DATA", "Set either data or data_base64, not both.");
     const decoded =
       base64.kind === "string" ? decodeBase64(readJsonString(text, base64.start, base64.end)) : undefined;
     if (decoded !== undefined) return { bytes: decoded, protoType: undefined };
@@ -175,11 +179,11 @@ function payloadOf(
     );
     return undefined;
   }
-  // Of a datacontenttype that is unreadable, which is noted, nothing can be said of the data.
+  // The data cannot be interpreted if datacontenttype is unreadable, which has already been reported.
   if (data === undefined || typeof contentType !== "string") return undefined;
   const { kind, start, end } = data;
   if (isJsonMediaType(contentType)) {
-    // With as many bytes as characters it is all ASCII, and a place in the text is the place in the bytes.
+    // Equal lengths mean ASCII, so text offsets are also byte offsets.
     const isAscii = bytes.length === text.length;
     const raw = isAscii ? bytes.subarray(start, end) : encodeUtf8(text.slice(start, end));
     return { bytes: raw, protoType: undefined };
@@ -190,8 +194,8 @@ function payloadOf(
     "data",
     "INVALID_DATA",
     content === undefined
-      ? "data must be a string, because datacontenttype declares something other than JSON; or use data_base64."
-      : "data has a lone surrogate, which no text may have; use data_base64 for what is not text.",
+      ? "data must be a string because datacontenttype is not JSON. Use data_base64 for binary data."
+      : "data contains a lone surrogate, so it is not valid text. Use data_base64 for binary data.",
   );
   return undefined;
 }

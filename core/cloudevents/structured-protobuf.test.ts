@@ -5,7 +5,7 @@ import { decodeStructuredProtobuf, encodeStructuredProtobuf } from "./structured
 import { timestampFrom } from "../encoding/timestamp.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 
-// Messages by hand, field by field: what generated code would never write. What it does write is in test/core/.
+// These hand-built messages cover what generated code never writes. test/core/ covers generated code.
 
 type Bytes = number[];
 
@@ -37,20 +37,24 @@ const NEGATIVE = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01];
 describe("protobuf format § 2.1, type system", () => {
   test.each<[string, Bytes, string]>([
     ["Boolean", [0x08, 1], "true"],
-    ["Boolean, its default", [0x08, 0], "false"],
+    ["Boolean, default value", [0x08, 0], "false"],
     ["Boolean, in ten bytes", [0x08, ...NEGATIVE], "true"],
     ["Integer", [0x10, 5], "5"],
-    ["Integer, its default", [0x10, 0], "0"],
+    ["Integer, default value", [0x10, 0], "0"],
     ["Integer, negative in ten bytes", [0x10, ...NEGATIVE], "-1"],
     ["Integer, negative in five bytes", [0x10, 0xff, 0xff, 0xff, 0xff, 0x0f], "-1"],
-    ["Integer, the least", [0x10, 0x80, 0x80, 0x80, 0x80, 0xf8, 0xff, 0xff, 0xff, 0xff, 0x01], "-2147483648"],
+    [
+      "Integer, minimum value",
+      [0x10, 0x80, 0x80, 0x80, 0x80, 0xf8, 0xff, 0xff, 0xff, 0xff, 0x01],
+      "-2147483648",
+    ],
     ["String", field(3, "größe"), "größe"],
     ["String, empty", field(3, ""), ""],
     ["Binary", field(4, [0xfb, 0xff]), "+/8="],
     ["URI", field(5, "urn:a:b"), "urn:a:b"],
     ["URI-reference", field(6, "../a?b"), "../a?b"],
     ["Timestamp", field(7, [0x08, 1, 0x10, 0x80, 0x84, 0xaf, 0x5f]), "1970-01-01T00:00:01.200Z"],
-    ["Timestamp, its default", field(7, []), "1970-01-01T00:00:00Z"],
+    ["Timestamp, default value", field(7, []), "1970-01-01T00:00:00Z"],
     ["Timestamp, before 1970", field(7, [0x08, ...NEGATIVE, 0x10, 1]), "1969-12-31T23:59:59.000000001Z"],
   ])("%s becomes its canonical string", (_, value, text) => {
     expect(extension(...value)).toBe(text);
@@ -59,18 +63,18 @@ describe("protobuf format § 2.1, type system", () => {
   test.each<[string, Bytes]>([
     ["no value", []],
     ["a URI without a scheme", field(5, "/relative")],
-    ["a URI-reference that is none", field(6, "a b")],
-    ["nanos that are negative", field(7, [0x10, ...NEGATIVE])],
+    ["an invalid URI-reference", field(6, "a b")],
+    ["negative nanos", field(7, [0x10, ...NEGATIVE])],
     ["a second beyond the year 9999", field(7, [0x08, ...Array<number>(8).fill(0xff), 0x7f])],
     ["a control character", field(3, "\n")],
     ["a noncharacter", field(3, "\uffff")],
-  ])("%s is refused at its attribute", (_, value) => {
+  ])("%s is rejected as a violation of its attribute", (_, value) => {
     expect(faults(...REQUIRED, ...entry("ext", ...value))).toEqual(["ext INVALID_ATTRIBUTES"]);
   });
 });
 
 describe("protobuf format § 2.3 and § 2.4, attributes", () => {
-  test("the required ones have fields of their own, and may not be in the map as well", () => {
+  test("required attributes have their own fields and may not appear in the map", () => {
     expect(faults()).toEqual(
       ["specversion", "id", "source", "type"].map((name) => `${name} INVALID_ATTRIBUTES`),
     );
@@ -80,7 +84,7 @@ describe("protobuf format § 2.3 and § 2.4, attributes", () => {
     );
   });
 
-  test("the others are in the map, of any type", () => {
+  test("other attributes are in the map and may have any type", () => {
     expect(
       decode(
         ...entry("subject", 0x10, 5),
@@ -96,7 +100,7 @@ describe("protobuf format § 2.3 and § 2.4, attributes", () => {
     });
   });
 
-  test("names and values are held to the rules of every format", () => {
+  test("names and values follow the same rules as in other formats", () => {
     const bad = [...entry("Ext", 0x08, 1), ...entry("data", 0x08, 1), ...entry("", 0x08, 1)];
     expect(faults(...REQUIRED, ...bad, ...entry("subject", ...field(3, "")))).toEqual([
       "attributes.data INVALID_ATTRIBUTES",
@@ -114,7 +118,7 @@ describe("protobuf format § 2.3 and § 2.4, attributes", () => {
 });
 
 describe("protobuf format § 3, data", () => {
-  test("binary_data and text_data are their bytes, byte for byte", () => {
+  test("binary_data and text_data are preserved byte for byte", () => {
     expect(decode(...field(6, [0xff, 0])).data).toEqual({
       bytes: new Uint8Array([0xff, 0]),
       protoType: undefined,
@@ -140,7 +144,7 @@ describe("protobuf format § 3, data", () => {
     }
   });
 
-  test("the type URL of proto_data is a dataschema only with a scheme", () => {
+  test("the type URL of proto_data is a valid dataschema only if it has a scheme", () => {
     const data = field(8, [...field(1, "type.googleapis.com/a.B")]);
     const schema = (text: string) => [...data, ...entry("dataschema", ...field(5, text))];
     expect(faults(...REQUIRED, ...schema("type.googleapis.com/a.B"))).toEqual([
@@ -150,7 +154,7 @@ describe("protobuf format § 3, data", () => {
     expect(decode(...schema(url)).dataschema).toBe(url);
   });
 
-  test("is written as proto_data, as text_data where it is UTF-8, else as binary_data", () => {
+  test("is written as proto_data, as text_data if it is UTF-8, or else as binary_data", () => {
     const lastField = (data: CloudEvent["data"]) => [
       ...encodeStructuredProtobuf({ ...decode(), data }).subarray(REQUIRED.length),
     ];
@@ -164,14 +168,14 @@ describe("protobuf format § 3, data", () => {
 });
 
 describe("the wire format", () => {
-  test("of a field that comes twice the last counts, in any order of fields", () => {
+  test("the last value of a repeated field wins, and fields may be in any order", () => {
     expect(decode(...field(1, "2"), ...field(1, "3")).id).toBe("3");
     expect(faults(...REQUIRED, ...field(1, ""))).toEqual(["id INVALID_ATTRIBUTES"]);
     const shuffled = [...entry("ext", 0x08, 1), ...field(4, "t"), ...field(3, "1.0")];
     expect(faults(...shuffled, ...field(2, "/s"), ...field(1, "1"))).toEqual([]);
   });
 
-  test("of map entries with one name the last counts, whole", () => {
+  test("the last map entry with a name replaces earlier ones entirely", () => {
     const event = decode(...entry("ext", ...field(3, "a")), ...entry("ext", 0x10, 7));
     expect(event.extensions.get("ext")).toBe("7");
     expect(faults(...REQUIRED, ...entry("ext", 0x10, 7), ...field(5, field(1, "ext")))).toEqual([
@@ -179,12 +183,12 @@ describe("the wire format", () => {
     ]);
   });
 
-  test("an entry's value may come before its key, and a key twice", () => {
+  test("an entry's value may precede its key, and the key may be repeated", () => {
     const content = [...field(2, [0x10, 7]), ...field(1, "a"), ...field(1, "ext")];
     expect(decode(...field(5, content)).extensions).toEqual(new Map([["ext", "7"]]));
   });
 
-  test("of the members of a oneof the last counts, and a message that comes twice is merged", () => {
+  test("the last member of a oneof wins, and a repeated message is merged", () => {
     expect(extension(0x08, 1, ...field(3, "x"), 0x10, 9)).toBe("9");
     const [second, nano] = [field(7, [0x08, 1]), field(7, [0x10, 1])];
     expect(extension(...second, ...nano)).toBe("1970-01-01T00:00:01.000000001Z");
@@ -200,7 +204,7 @@ describe("the wire format", () => {
     });
   });
 
-  test("fields that are not known are skipped, at every level", () => {
+  test("unknown fields are skipped at every level", () => {
     const unknown = [
       0x78,
       ...NEGATIVE,
@@ -243,7 +247,7 @@ describe("the wire format", () => {
     ["seconds as bytes", entry("ext", ...field(7, field(1, [1])))],
     ["data as a varint", [0x30, 1]],
     ["a type_url as a varint", field(8, [0x08, 1])],
-  ])("a known field of another wire type would be lost, so it is refused: %s", (_, bytes) => {
+  ])("a known field with the wrong wire type is rejected rather than lost: %s", (_, bytes) => {
     expect(faults(...REQUIRED, ...bytes)).toEqual([MALFORMED]);
   });
 
@@ -257,7 +261,7 @@ describe("the wire format", () => {
     ["ce_uri_ref", entry("ext", ...field(6, [0xff]))],
     ["text_data", field(7, [0xff])],
     ["a type_url", field(8, field(1, [0xff]))],
-  ])("a string that is not UTF-8 is refused: %s", (_, bytes) => {
+  ])("a string that is not UTF-8 is rejected: %s", (_, bytes) => {
     expect(faults(...REQUIRED, ...bytes)).toEqual([MALFORMED]);
   });
 
@@ -267,12 +271,12 @@ describe("the wire format", () => {
     ["a value", entry("ext", 0x08, 0x80)],
     ["a timestamp", entry("ext", ...field(7, [0x08]))],
     ["an Any", field(8, [0x12, 9])],
-  ])("what is truncated is refused: %s", (_, bytes) => {
+  ])("truncated input is rejected: %s", (_, bytes) => {
     expect(faults(...REQUIRED, ...bytes)).toEqual([MALFORMED]);
   });
 });
 
-test("every attribute is written as its own type: time as ce_timestamp, dataschema as ce_uri, others as ce_string", () => {
+test("time is written as ce_timestamp, dataschema as ce_uri, and other attributes as ce_string", () => {
   const event: CloudEvent = {
     ...decode(),
     subject: "sub",

@@ -27,7 +27,7 @@ const ATTRIBUTES = lengthTag(5);
 const BINARY_DATA = lengthTag(6);
 const TEXT_DATA = lengthTag(7);
 const PROTO_DATA = lengthTag(8);
-// An entry of its map
+// An entry of the attributes map
 const KEY = lengthTag(1);
 const VALUE = lengthTag(2);
 // CloudEventAttributeValue
@@ -46,15 +46,15 @@ const SECONDS = varintTag(1);
 const NANOS = varintTag(2);
 
 /**
- * Decodes an io.cloudevents.v1.CloudEvent (CloudEvents protobuf format). Never throws, whatever the bytes, and takes linear
- * time. The payload shares memory with the bytes.
+ * Decodes an io.cloudevents.v1.CloudEvent (CloudEvents protobuf format). Never throws and takes linear time. The
+ * payload shares memory with the input.
  *
- * As proto3 has it: unknown fields are skipped, groups too; of a field that comes twice, of the members of a oneof and of
- * map entries with one name the last counts; a message that comes twice is merged. A known field of another wire type is
- * refused, where others skip it: what was sent would be lost.
+ * Follows proto3: unknown fields and groups are skipped, the last value wins for a repeated field, oneof or map key,
+ * and a repeated message is merged. Unlike other decoders, it rejects a known field with the wrong wire type, because
+ * skipping it would lose data.
  */
 export function decodeStructuredProtobuf(bytes: Uint8Array): Decoded {
-  /** id, source, spec_version and type, by their numbers. */
+  /** id, source, spec_version and type, indexed by field number. */
   const texts: (string | undefined)[] = ["", "", "", "", ""];
   const attributes = new Map<string, AttributeValue>();
   let data: MessageData | undefined = { case: undefined };
@@ -72,7 +72,7 @@ export function decodeStructuredProtobuf(bytes: Uint8Array): Decoded {
         return readEntry(bytes, start, end, attributes) && attributes.size <= MAX_ATTRIBUTES;
       case BINARY_DATA:
       case TEXT_DATA: {
-        // The payload of a text is its bytes.
+        // Text is kept as its raw bytes.
         const value = bytes.subarray(start, end);
         data = { case: "binaryData", value };
         return tag === BINARY_DATA || decodeUtf8(value) !== undefined;
@@ -87,15 +87,15 @@ export function decodeStructuredProtobuf(bytes: Uint8Array): Decoded {
   if (attributes.size > MAX_ATTRIBUTES) return tooManyAttributes();
   if (!isMessage) {
     const description =
-      "The event is no io.cloudevents.v1.CloudEvent in protobuf, or a string of it is not UTF-8.";
+      "The event is not a valid io.cloudevents.v1.CloudEvent protobuf message, or it contains a string that is not UTF-8.";
     return reject("", "MALFORMED", description);
   }
   const [, id, source, specVersion, type] = texts;
   return decodeEventMessage({ id, source, specVersion, type, attributes, data }, createViolationCollector());
 }
 
-// Each of these reads the message that lies from `start` to `end`, into what came of it before; undefined, or false, where
-// it is none.
+// Each reader below merges the message between `start` and `end` into the value read so far. It returns undefined or
+// false if the message is malformed.
 
 function readEntry(
   bytes: Uint8Array,
@@ -203,10 +203,8 @@ function readAny(
 }
 
 /**
- * Encodes an event as io.cloudevents.v1.CloudEvent in the canonical form whose size `encodedSize` gives: time as
- * ce_timestamp, dataschema as ce_uri, every other attribute as ce_string; data as text_data where they are UTF-8, else as
- * binary_data, or as proto_data. `decodeStructuredProtobuf` gives the same event back, but that its time is in UTC and to the
- * nanosecond.
+ * Encodes an event as an io.cloudevents.v1.CloudEvent in the canonical form described at `encodedSize`. It round-trips
+ * through `decodeStructuredProtobuf`, except that the time becomes UTC with nanosecond precision.
  */
 export function encodeStructuredProtobuf(event: CloudEvent): Uint8Array {
   const writer = createProtobufWriter(encodedSize(event));
@@ -237,7 +235,7 @@ function writeTime(writer: ProtobufWriter, time: Timestamp): void {
   if (time.nanos !== 0) writer.integer(NANOS, time.nanos);
 }
 
-/** Begins an entry of the map up to the field of its value, which has that size. */
+/** Writes a map entry up to its value's field, which has the given size. */
 function beginEntry(writer: ProtobufWriter, name: string, size: number): void {
   writer.message(ATTRIBUTES, textField(name) + lengthDelimited(size));
   writer.string(KEY, name);

@@ -1,14 +1,17 @@
 /** A–Z, a–z and 0–9. */
 export const LETTERS_AND_DIGITS = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
 
-/** A set of ASCII characters: 1 at the code of each. */
+/** Builds a lookup table with 1 at the code of each ASCII character. */
 export function asciiSet(characters: string): Uint8Array {
   const set = new Uint8Array(128);
   for (let at = 0; at < characters.length; at += 1) set[characters.charCodeAt(at)] = 1;
   return set;
 }
 
-/** Whether every character is in the set. It walks the text once, where a repeated regular expression could overflow. */
+/**
+ * Whether every character is in the set. Uses a loop because a regular expression could overflow the stack on long
+ * input.
+ */
 export function consistsOf(text: string, set: Uint8Array): boolean {
   for (let at = 0; at < text.length; at += 1) {
     const code = text.charCodeAt(at);

@@ -19,7 +19,7 @@ describe("base64", () => {
     expect(encodeBase64(encodeUtf8(text), "url")).toBe(encoded.replaceAll("=", ""));
   });
 
-  test("is read back as the same bytes, in both alphabets", () => {
+  test("round-trips in both alphabets", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (bytes) => {
         expect(decodeBase64(encodeBase64(bytes))).toEqual(bytes);
@@ -33,7 +33,7 @@ describe("base64", () => {
     expect(encodeBase64(new Uint8Array([0xfb, 0xff]), "url")).toBe("-_8");
   });
 
-  test("each byte string has one text: what decodes is what encoding gives", () => {
+  test("only the canonical encoding of a byte string decodes", () => {
     const nearly = fc.string({
       unit: fc.constantFrom("A", "Q", "/", "-", "_", "=", " ", "\n", "ä"),
       maxLength: 12,
@@ -63,7 +63,7 @@ describe("base64", () => {
     "A A=",
     "AAA\n",
     "ÄAAA",
-  ])("%j is refused", (text) => {
+  ])("%j is rejected", (text) => {
     expect(decodeBase64(text)).toBeUndefined();
   });
 });

@@ -21,7 +21,7 @@ function createTable(alphabet: string): { readonly digits: Uint8Array; readonly 
   return { digits, values };
 }
 
-/** The bytes as base64 text. */
+/** Encodes bytes as base64. */
 export function encodeBase64(bytes: Uint8Array, alphabet: Base64Alphabet = "standard"): string {
   const { digits } = tables[alphabet];
   const rest = bytes.length % 3;
@@ -47,8 +47,8 @@ export function encodeBase64(bytes: Uint8Array, alphabet: Base64Alphabet = "stan
 }
 
 /**
- * The bytes of base64 text; undefined for anything but what `encodeBase64` gives: no white space, padding exactly where
- * the alphabet has it, unused bits zero (RFC 4648 § 3.5). So each byte string has one text.
+ * Decodes canonical base64, so that each byte string has exactly one encoding. Returns undefined for white space, wrong
+ * padding or non-zero unused bits (RFC 4648 § 3.5).
  */
 export function decodeBase64(text: string, alphabet: Base64Alphabet = "standard"): Uint8Array | undefined {
   const { values } = tables[alphabet];

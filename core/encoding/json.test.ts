@@ -6,7 +6,7 @@ function accepts(text: string): boolean {
   return isJsonValue(text);
 }
 
-/** What the engine's own parser says. */
+/** Whether `JSON.parse` accepts the text. */
 function parses(text: string): boolean {
   try {
     JSON.parse(text);
@@ -16,8 +16,8 @@ function parses(text: string): boolean {
   }
 }
 
-describe("the syntax of RFC 8259", () => {
-  test("agrees with the engine's own parser on texts that are nearly JSON", () => {
+describe("RFC 8259 syntax checking", () => {
+  test("agrees with JSON.parse on almost-valid JSON", () => {
     const unit = fc.constantFrom(
       ...'{}[]:,"\\/bu0019.-+eE \n\ttruefalsn'.split(""),
       "null",
@@ -35,7 +35,7 @@ describe("the syntax of RFC 8259", () => {
     );
   });
 
-  test("agrees with it on all JSON, with and without white space, and on JSON with one character changed", () => {
+  test("agrees with JSON.parse on valid JSON, with or without white space, and with one character changed", () => {
     const at = fc.double({ min: 0, max: 1, noNaN: true, maxExcluded: true });
     const character = fc.constantFrom(...'{}[]:,"\\0-.e x'.split(""));
     fc.assert(
@@ -72,11 +72,11 @@ describe("the syntax of RFC 8259", () => {
     "1 2",
     '"',
     "'a'",
-  ])("%s is no JSON", (text) => {
+  ])("rejects %s", (text) => {
     expect(accepts(text)).toBe(false);
   });
 
-  test("depth and length cost nothing but time in proportion", () => {
+  test("handles very deep and very long input", () => {
     expect(accepts("[".repeat(1_000_000) + "]".repeat(1_000_000))).toBe(true);
     expect(accepts('[{"a":'.repeat(100_000) + "null" + "}]".repeat(100_000))).toBe(true);
     expect(accepts(`"${"\\u0041".repeat(200_000)}"`)).toBe(true);
@@ -85,7 +85,7 @@ describe("the syntax of RFC 8259", () => {
 });
 
 describe("members and elements", () => {
-  test("are raw slices in their order, names decoded", () => {
+  test("are raw slices in document order, with decoded names", () => {
     const object = ' { "a" : 1.0 , "\\u0061":[ 1 , {} ],"":"x" } \n';
     const result = readJsonObject(object);
     const read = result.ok
@@ -99,7 +99,7 @@ describe("members and elements", () => {
     expect(readJsonObject("{ }")).toEqual({ ok: true, value: [] });
   });
 
-  test("are what the engine's own parser gives", () => {
+  test("match the result of JSON.parse", () => {
     fc.assert(
       fc.property(fc.dictionary(fc.string({ unit: "binary" }), fc.jsonValue()), (value) => {
         const text = JSON.stringify(value);

@@ -1,9 +1,9 @@
 import { asciiSet, isHexDigit } from "./ascii.ts";
 
-/** What kind of JSON value a text is. */
+/** The type of a JSON value. */
 export type JsonKind = "object" | "array" | "string" | "number" | "boolean" | "null";
 
-/** Where a JSON value stands in a text, without the white space around it: `text.slice(start, end)` is as it is written. */
+/** The location of a JSON value, excluding surrounding white space. `text.slice(start, end)` is its raw text. */
 export interface JsonValue {
   readonly kind: JsonKind;
   readonly start: number;
@@ -15,7 +15,7 @@ export interface JsonMember extends JsonValue {
   readonly name: string;
 }
 
-/** What was read, or why the text is no such JSON, as the rest of a sentence. */
+/** The parsed items, or a phrase that describes the error, such as "is not a JSON object". */
 export type JsonResult<T> =
   | { readonly ok: true; readonly value: readonly T[] }
   | { readonly ok: false; readonly description: string };
@@ -32,11 +32,11 @@ const ESCAPES = asciiSet('"\\/bfnrt');
 const LITERALS = ["true", "false", "null"];
 
 /**
- * The members of a JSON document that is an object (RFC 8259), in their order, repeated names included. The syntax of all
- * of it is checked. Values are places in the text, so number spelling, key order and white space stay. Linear time and no
- * recursion, whatever the depth. A byte order mark is skipped (§ 8.1).
+ * Parses a JSON object (RFC 8259) into its members, in order and including repeated names. The whole document's syntax
+ * is checked. Values are offsets into the text, which preserves number spelling, key order and white space. Takes
+ * linear time and does not recurse. A byte order mark is skipped (§ 8.1).
  *
- * @param limit how many members are kept, and one more where there are more; the others are only checked.
+ * @param limit At most `limit + 1` members are returned, so the caller can detect an excess. The rest are only checked.
  */
 export function readJsonObject(
   text: string,
@@ -46,14 +46,14 @@ export function readJsonObject(
   return readDocument(text, OPEN_OBJECT, members, (start) => membersEnd(text, start, members, limit));
 }
 
-/** The members of an object that is an element of an array; undefined for an element of another kind. */
+/** The members of an array element, or undefined if the element is not an object. */
 export type JsonElement = readonly JsonMember[] | undefined;
 
 /**
- * The elements of a JSON document that is an array of objects, as `readJsonObject`, and how many there are.
+ * Parses a JSON array of objects, each as in `readJsonObject`, and counts its elements.
  *
- * @param limit how many elements are kept; the others are only checked and counted.
- * @param memberLimit how many members are kept of each, and one more where there are more.
+ * @param limit The maximum number of elements returned. The rest are only checked and counted.
+ * @param memberLimit At most `memberLimit + 1` members are returned for each element.
  */
 export function readJsonObjects(
   text: string,
@@ -80,8 +80,8 @@ export function isJsonValue(text: string): boolean {
 }
 
 /**
- * What the JSON string at a place in the text, its quotes included, stands for; `\ud800` and the like may leave lone
- * surrogates in it.
+ * Decodes the JSON string between two offsets, which include its quotes. Escapes such as `\ud800` can produce lone
+ * surrogates.
  */
 export function readJsonString(text: string, start: number, end: number): string {
   const inner = text.slice(start + 1, end - 1);
@@ -127,10 +127,10 @@ function kindAt(text: string, start: number): JsonKind {
   }
 }
 
-// Each of these answers the offset after what it reads, or ~offset (negative) of the character that is wrong. Beyond the
-// end charCodeAt gives NaN, which equals nothing.
+// Each scanner below returns the offset after what it read, or ~offset (negative) of the invalid character. Past the
+// end, charCodeAt returns NaN, which matches nothing.
 
-/** `readItem` is called at the start of each item and answers as these do. */
+/** `readItem` is called at the start of each item and follows the same return convention. */
 function itemsEnd(text: string, start: number, close: number, readItem: (at: number) => number): number {
   let at = skipSpace(text, start + 1);
   if (text.charCodeAt(at) === close) return at + 1;
@@ -186,7 +186,7 @@ function valueEnd(text: string, start: number): number {
       at = scalarEnd(text, at);
       if (at < 0) return at;
     }
-    // A value has ended: so do the containers that close here.
+    // After a value, pop every container that closes here.
     while (closers.length > 0) {
       at = skipSpace(text, at);
       const next = text.charCodeAt(at);
@@ -201,7 +201,7 @@ function valueEnd(text: string, start: number): number {
   }
 }
 
-/** From the name of a member to the first character of its value. */
+/** Skips from a member's name to the first character of its value. */
 function memberValue(text: string, start: number): number {
   const end = nameEndAt(text, start);
   return end < 0 ? end : valueStart(text, end);
@@ -224,10 +224,10 @@ function scalarEnd(text: string, start: number): number {
   return ~start;
 }
 
-/** What stands in a string as it is; a search costs a fourth of looking at each character of a long one. */
+/** Characters that need no escape. On long strings a regular expression skips them much faster than a loop. */
 const PLAIN = /[ !#-[\]-\uffff]*/y;
 
-/** Where the JSON string that opens at `start` ends, one past its quote; ~offset (negative) of a character that is wrong. */
+/** Returns the offset after the JSON string that opens at `start`, or ~offset (negative) of an invalid character. */
 export function jsonStringEnd(text: string, start: number): number {
   PLAIN.lastIndex = start + 1;
   PLAIN.test(text);

@@ -6,7 +6,7 @@ export const UNRESERVED: Uint8Array = asciiSet(`${LETTERS_AND_DIGITS}-._~`);
 
 const HEX = "0123456789ABCDEF";
 
-/** The text with every UTF-8 byte outside `kept` as %XX, in capitals (RFC 3986 § 2.1). */
+/** Encodes every UTF-8 byte outside `kept` as uppercase %XX (RFC 3986 § 2.1). */
 export function percentEncode(text: string, kept: Uint8Array): string {
   if (consistsOf(text, kept)) return text;
   let out = "";
@@ -16,7 +16,7 @@ export function percentEncode(text: string, kept: Uint8Array): string {
   return out;
 }
 
-/** One round of percent-decoding; undefined where a "%" lacks its two hex digits or the bytes are not UTF-8. */
+/** Percent-decodes once. Returns undefined if a "%" lacks its two hex digits or the result is not UTF-8. */
 export function percentDecode(text: string): string | undefined {
   if (!text.includes("%")) return text;
   const input = encodeUtf8(text);

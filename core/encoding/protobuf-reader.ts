@@ -9,30 +9,30 @@ const END_GROUP = 4;
 const FIXED32 = 5;
 const NO_TAG = 7;
 
-/** As deep as the official implementations read groups within groups. */
+/** The group nesting limit of the official implementations. */
 const MAX_DEPTH = 100;
 
-/** The tag of a field that is a bool or an integer. */
+/** The tag of a bool or integer field. */
 export function varintTag(field: number): number {
   return (field << 3) | VARINT;
 }
 
-/** The tag of a field that is a string, bytes or a message. */
+/** The tag of a string, bytes or message field. */
 export function lengthTag(field: number): number {
   return (field << 3) | LENGTH;
 }
 
-/** The number of the field that a tag is of. */
+/** The field number of a tag. */
 export function fieldNumber(tag: number): number {
   return tag >>> 3;
 }
 
 /**
- * Walks the fields of the message that lies from `start` to `end`, and tells of each where its value lies: the content of
- * what is length-delimited, the bytes of anything else. Goes on as long as `onField` gives true.
+ * Calls `onField` for each field of the message between `start` and `end`, with the byte range of its value (excluding
+ * any length prefix). Stops when `onField` returns false.
  *
- * @returns false where it gave false, or where the bytes are no message: truncated, an overlong varint, a group without its
- * end or more than 100 within each other, field number 0, an unknown wire type.
+ * @returns false if `onField` did, or if the message is malformed: truncated, an overlong varint, a group that is
+ * unterminated or nested more than 100 deep, field number 0, or an unknown wire type.
  */
 export function readFields(
   bytes: Uint8Array,
@@ -52,13 +52,13 @@ export function readFields(
   return true;
 }
 
-/** Whether the varint is other than 0: a bool. */
+/** Reads a varint as a bool. */
 export function boolAt(bytes: Uint8Array, start: number, end: number): boolean {
   for (let at = start; at < end; at += 1) if ((bytes[at]! & 0x7f) !== 0) return true;
   return false;
 }
 
-/** The lower 32 bits of the varint, as a signed number: an int32. */
+/** Reads the lower 32 bits of a varint as an int32. */
 export function int32At(bytes: Uint8Array, start: number, end: number): number {
   let value = 0;
   for (let at = start; at < end && at < start + 5; at += 1)
@@ -66,11 +66,11 @@ export function int32At(bytes: Uint8Array, start: number, end: number): number {
   return value;
 }
 
-/** The varint as a signed number: an int64. Beyond 2^53 it is rounded. */
+/** Reads a varint as an int64. Values beyond 2^53 are rounded. */
 export function int64At(bytes: Uint8Array, start: number, end: number): number {
   const [first, second] = [Math.min(start + 4, end), Math.min(start + 8, end)];
   const high = uintAt(bytes, second, end);
-  // In steps of 28 bits, each of which is exact. The last two bytes hold the upper eight, with the sign.
+  // Combines 28-bit chunks, each of which is exact. The last two bytes hold the top eight bits, including the sign.
   const upper = (high < 128 ? high : high - 256) * 2 ** 28 + uintAt(bytes, first, second);
   return upper * 2 ** 28 + uintAt(bytes, start, first);
 }
@@ -81,12 +81,12 @@ function uintAt(bytes: Uint8Array, start: number, end: number): number {
   return value;
 }
 
-// Each of these answers the offset after what it reads, or -1 where that is unsound.
+// Each scanner below returns the offset after what it read, or -1 if the input is malformed.
 
 function varintEnd(bytes: Uint8Array, start: number, end: number): number {
   for (let at = start; at < end; at += 1) {
     const byte = bytes[at]!;
-    // Ten bytes hold 70 bits, of which a varint has 64.
+    // Ten bytes hold 70 bits, but a varint has only 64.
     if (at === start + 9) return byte > 1 ? -1 : at + 1;
     if (byte < 0x80) return at + 1;
   }
@@ -128,7 +128,7 @@ function groupEnd(bytes: Uint8Array, start: number, end: number, tag: number): n
   return at;
 }
 
-/** The tag before `end`; one of no wire type where it is none. */
+/** Reads a tag. Returns NO_TAG if it is invalid. */
 function tagAt(bytes: Uint8Array, start: number, end: number): number {
   const tag = end < 0 ? NO_TAG : uintAt(bytes, start, end);
   return tag >= 8 && tag <= 0xffff_ffff ? tag : NO_TAG;

@@ -1,17 +1,19 @@
 import { utf8Length, writeUtf8 } from "./utf8.ts";
 
-/** Writes the fields of a message one after another. A tag is (field number << 3) | wire type, with numbers below 16. */
+/**
+ * Writes a message's fields in sequence. A tag is (field number << 3) | wire type, and field numbers must be below 16.
+ */
 export interface ProtobufWriter {
   readonly bytes: Uint8Array;
-  /** An integer, negative ones too (as an int64). */
+  /** Writes an integer. Negative values are encoded as int64. */
   integer(tag: number, value: number): void;
   string(tag: number, value: string): void;
   bytesField(tag: number, value: Uint8Array): void;
-  /** Begins a message whose fields, which are to follow, have that size. */
+  /** Starts a nested message. The fields written next must add up to `size`. */
   message(tag: number, size: number): void;
 }
 
-/** A writer of a message whose encoding has exactly that size. */
+/** Creates a writer for a message of exactly `size` bytes. */
 export function createProtobufWriter(size: number): ProtobufWriter {
   const bytes = new Uint8Array(size);
   let at = 0;

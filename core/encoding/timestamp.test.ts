@@ -45,27 +45,27 @@ describe("RFC 3339 § 5.6", () => {
     "２026-11-01T10:30:00Z",
     `2026-11-01T10:30:00.${"1".repeat(100_000)}Z`,
     "1762000000",
-  ])("%j is none", (text) => {
+  ])("%j is not a timestamp", (text) => {
     expect(parseTimestamp(text)).toBeUndefined();
     expect(readTimestamp(text)).toMatch(/^must be an RFC 3339 date and time with an offset/);
   });
 
   test.each([
-    ["2026-13-01T00:00:00Z", "has no such month"],
-    ["2026-00-01T00:00:00Z", "has no such month"],
-    ["2026-02-29T00:00:00Z", "has no such day"],
-    ["1900-02-29T00:00:00Z", "has no such day"],
-    ["2026-04-31T00:00:00Z", "has no such day"],
-    ["2026-01-00T00:00:00Z", "has no such day"],
-    ["2026-01-01T24:00:00Z", "has no such time of day"],
-    ["2026-01-01T00:60:00Z", "has no such time of day"],
-    ["2026-01-01T00:00:61Z", "has no such time of day"],
-    ["2016-12-31T23:59:60Z", "is a leap second (:60), which cannot be kept; send :59 or the second after"],
-    ["2026-01-01T00:00:00+24:00", "has no such offset from UTC"],
-    ["2026-01-01T00:00:00+00:60", "has no such offset from UTC"],
+    ["2026-13-01T00:00:00Z", "has an invalid month"],
+    ["2026-00-01T00:00:00Z", "has an invalid month"],
+    ["2026-02-29T00:00:00Z", "has an invalid day"],
+    ["1900-02-29T00:00:00Z", "has an invalid day"],
+    ["2026-04-31T00:00:00Z", "has an invalid day"],
+    ["2026-01-00T00:00:00Z", "has an invalid day"],
+    ["2026-01-01T24:00:00Z", "has an invalid time of day"],
+    ["2026-01-01T00:60:00Z", "has an invalid time of day"],
+    ["2026-01-01T00:00:61Z", "has an invalid time of day"],
+    ["2016-12-31T23:59:60Z", "is a leap second (:60), which cannot be stored; use :59 or the next second"],
+    ["2026-01-01T00:00:00+24:00", "has an invalid UTC offset"],
+    ["2026-01-01T00:00:00+00:60", "has an invalid UTC offset"],
     ["0000-01-01T00:00:00Z", "must have a year from 0001 to 9999"],
-    ["0001-01-01T00:00:00+00:01", "must lie in the years 0001 to 9999 of UTC"],
-    ["9999-12-31T23:59:59-00:01", "must lie in the years 0001 to 9999 of UTC"],
+    ["0001-01-01T00:00:00+00:01", "must be within the years 0001 to 9999 in UTC"],
+    ["9999-12-31T23:59:59-00:01", "must be within the years 0001 to 9999 in UTC"],
   ])("%s %s", (text, fault) => {
     expect(readTimestamp(text)).toBe(fault);
     expect(parseTimestamp(text)).toBeUndefined();
@@ -84,7 +84,7 @@ describe("a timestamp from seconds and nanoseconds", () => {
     expect(timestampFrom(seconds, nanos)).toEqual({ text, seconds, nanos });
   });
 
-  test("is read back as the same", () => {
+  test("parses back to the same value", () => {
     const seconds = fc.integer({ min: -62_135_596_800, max: 253_402_300_799 });
     fc.assert(
       fc.property(seconds, fc.nat(999_999_999), (second, nanos) => {
@@ -102,13 +102,13 @@ describe("a timestamp from seconds and nanoseconds", () => {
     [0.5, 0],
     [Number.NaN, 0],
     [Number.POSITIVE_INFINITY, 0],
-  ])("%d s and %d ns are out of range, and their text is refused", (seconds, nanos) => {
+  ])("%d s and %d ns are out of range, and their text is rejected", (seconds, nanos) => {
     expect(isTimestampInRange(seconds, nanos)).toBe(false);
     expect(parseTimestamp(timestampFrom(seconds, nanos).text)).toBeUndefined();
   });
 });
 
-test("microseconds are cut off towards the past", () => {
+test("microseconds are rounded down", () => {
   expect(toMicros(timestampFrom(1, 999))).toBe(1_000_000n);
   expect(toMicros(timestampFrom(-1, 999_999_999))).toBe(-1n);
   expect(toMicros(timestampFrom(-1, 1))).toBe(-1_000_000n);
@@ -122,4 +122,6 @@ test.each([
   [-1n, -60n],
   [-60n, -60n],
   [253_402_300_799_999_999n, 253_402_300_799_999_940n],
-])("%d µs in units of 60 begin at %d", (micros, start) => expect(floorMicros(micros, 60n)).toBe(start));
+])("%d µs rounded down to a multiple of 60 is %d", (micros, start) =>
+  expect(floorMicros(micros, 60n)).toBe(start),
+);

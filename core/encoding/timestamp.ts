@@ -6,36 +6,36 @@ const FIRST_SECOND = -62_135_596_800;
 const LAST_SECOND = 253_402_300_799;
 
 const SHAPE = /^\d{4}-\d\d-\d\d[Tt]\d\d:\d\d:\d\d(?:\.\d+)?(?:[Zz]|[+-]\d\d:\d\d)$/;
-/** The longest text that is looked at, far beyond any real one; it bounds the regular expression's work. */
+/** Limits the regular expression's work. Far longer than any real timestamp. */
 const MAX_TEXT = 4_096;
 
 /**
- * Reads an RFC 3339 date-time. The text is kept as it is; digits of the second's fraction beyond the ninth stay in the
- * text and are cut off in `nanos`. Years 0001 to 9999 (in UTC too). A leap second (":60") is refused, since neither a
- * protobuf timestamp nor PostgreSQL can hold one. undefined where the text is none: `readTimestamp` says why.
+ * Parses an RFC 3339 date-time, or returns undefined; use `readTimestamp` to get the reason. The text is preserved, but
+ * `nanos` drops fractional digits after the ninth. The year must be 0001 to 9999, also in UTC. A leap second (":60") is
+ * rejected because neither protobuf nor PostgreSQL can represent it.
  */
 export function parseTimestamp(text: string): Timestamp | undefined {
   const read = parse(text);
   return typeof read === "string" ? undefined : read;
 }
 
-/** `parseTimestamp`, with what is wrong with a text that is none, as the rest of a sentence. */
+/** Like `parseTimestamp`, but returns a phrase that describes the error, such as "has an invalid day". */
 export function readTimestamp(text: string): Timestamp | string {
   const read = parse(text);
   return typeof read === "string" ? WRONG[read] : read;
 }
 
-/** Apart from the parser, so that a page that never tells them does not load them. */
+/** Kept apart from the parser so that browser bundles that never show these messages can drop them. */
 const WRONG = {
   shape:
     'must be an RFC 3339 date and time with an offset, such as "2026-11-01T09:30:00Z" or "2026-11-01T10:30:00.5+01:00"',
   year: "must have a year from 0001 to 9999",
-  month: "has no such month",
-  day: "has no such day",
-  leap: "is a leap second (:60), which cannot be kept; send :59 or the second after",
-  time: "has no such time of day",
-  offset: "has no such offset from UTC",
-  range: "must lie in the years 0001 to 9999 of UTC",
+  month: "has an invalid month",
+  day: "has an invalid day",
+  leap: "is a leap second (:60), which cannot be stored; use :59 or the next second",
+  time: "has an invalid time of day",
+  offset: "has an invalid UTC offset",
+  range: "must be within the years 0001 to 9999 in UTC",
 } as const;
 
 function parse(text: string): Timestamp | keyof typeof WRONG {
@@ -73,7 +73,7 @@ function nanosAt(text: string, start: number, end: number): number {
   return nanos;
 }
 
-/** Whether a second and its nanoseconds are a google.protobuf.Timestamp: years 0001 to 9999, nanos 0 to 999,999,999. */
+/** Whether the values form a valid google.protobuf.Timestamp: years 0001 to 9999, nanos 0 to 999,999,999. */
 export function isTimestampInRange(seconds: number, nanos: number): boolean {
   return (
     Number.isInteger(seconds) &&
@@ -86,8 +86,8 @@ export function isTimestampInRange(seconds: number, nanos: number): boolean {
 }
 
 /**
- * The timestamp of a second since 1970 and its nanoseconds, with its text in UTC and 0, 3, 6 or 9 digits of fraction, as
- * protobuf's JSON mapping writes it. Outside `isTimestampInRange` it gives a text that `parseTimestamp` refuses.
+ * Builds a timestamp from seconds since 1970 and nanoseconds. Its text is UTC with 0, 3, 6 or 9 fractional digits, as
+ * in protobuf's JSON mapping. Out-of-range input produces a text that `parseTimestamp` rejects.
  */
 export function timestampFrom(seconds: number, nanos: number): Timestamp {
   if (!isTimestampInRange(seconds, nanos)) return { text: `${seconds} s ${nanos} ns`, seconds, nanos };
@@ -95,7 +95,7 @@ export function timestampFrom(seconds: number, nanos: number): Timestamp {
   return { text: `${second}${fractionText(nanos)}Z`, seconds, nanos };
 }
 
-/** Whole microseconds since 1970, what is below one cut off towards the past: PostgreSQL's resolution. */
+/** Converts to microseconds since 1970, PostgreSQL's resolution, rounding down. */
 export function toMicros(time: Timestamp): bigint {
   return BigInt(time.seconds) * 1_000_000n + BigInt(Math.floor(time.nanos / 1_000));
 }
@@ -113,8 +113,8 @@ function daysOfMonth(year: number, month: number): number {
   return month === 4 || month === 6 || month === 9 || month === 11 ? 30 : 31;
 }
 
-// The proleptic Gregorian calendar by whole numbers (a Date costs 200 ns): years begin with March, so that the leap day is
-// their last, and 719,468 days lie between 0000-03-01 and 1970-01-01.
+// Integer arithmetic for the proleptic Gregorian calendar, which is faster than creating a Date. Years start in March
+// so that the leap day comes last. There are 719,468 days from 0000-03-01 to 1970-01-01.
 function daysSince1970(year: number, month: number, day: number): number {
   const marchYear = month < 3 ? year - 1 : year;
   const leapDays = Math.floor(marchYear / 4) - Math.floor(marchYear / 100) + Math.floor(marchYear / 400);
@@ -125,12 +125,15 @@ function daysSince1970(year: number, month: number, day: number): number {
 /** 0001-01-01 and 9999-12-31T23:59:59.999 in milliseconds: the range of google.protobuf.Timestamp, within PostgreSQL's. */
 const [FIRST_MS, LAST_MS] = [-62_135_596_800_000, 253_402_300_799_999];
 
-/** A record's timestamp in microseconds, brought into the range of times: it is any 64-bit number, in milliseconds. */
+/**
+ * Converts a record timestamp, which can be any 64-bit number of milliseconds, to microseconds clamped to the valid
+ * range.
+ */
 export function toMicrosWithin(millis: number): bigint {
   return BigInt(Math.max(FIRST_MS, Math.min(LAST_MS, millis))) * 1_000n;
 }
 
-/** A time or a length of time cut to whole multiples of a unit, towards the past, also before 1970; both in microseconds. */
+/** Rounds a time or duration down to a multiple of `unit`, also for negative values. Both are in microseconds. */
 export function floorMicros(micros: bigint, unit: bigint): bigint {
   return micros - (((micros % unit) + unit) % unit);
 }

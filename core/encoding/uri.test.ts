@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { isUri, isUriReference } from "./uri.ts";
 
-// The examples of RFC 3986 § 1.1.2 and of CloudEvents' source.
+// Examples from RFC 3986 § 1.1.2 and from the CloudEvents `source` attribute.
 const ABSOLUTE = [
   "ftp://ftp.is.co.za/rfc/rfc1808.txt",
   "http://www.ietf.org/rfc/rfc2396.txt",
@@ -40,7 +40,7 @@ test.each(ABSOLUTE)("RFC 3986 § 3: %s is a URI", (text) => {
   expect(isUriReference(text)).toBe(true);
 });
 
-test.each(RELATIVE)("RFC 3986 § 4.2: %j is a relative reference, and no URI", (text) => {
+test.each(RELATIVE)("RFC 3986 § 4.2: %j is a relative reference, not a URI", (text) => {
   expect(isUri(text)).toBe(false);
   expect(isUriReference(text)).toBe(true);
 });
@@ -76,12 +76,12 @@ test.each([
   "a_b:c",
   "a%41:b",
   "a\u0000",
-])("RFC 3986: %j is no URI-reference", (text) => {
+])("RFC 3986: %j is not a URI-reference", (text) => {
   expect(isUriReference(text)).toBe(false);
   expect(isUri(text)).toBe(false);
 });
 
-test("what the platform's own parser writes is a URI", () => {
+test("any generated web URL is a URI", () => {
   fc.assert(
     fc.property(fc.webUrl({ withFragments: true, withQueryParameters: true }), (text) => {
       expect(isUri(text)).toBe(true);
@@ -89,7 +89,7 @@ test("what the platform's own parser writes is a URI", () => {
   );
 });
 
-test("a text of a million characters takes linear time and no stack", () => {
+test("a text of a million characters does not overflow the stack", () => {
   expect(isUriReference(`/${"%41a".repeat(250_000)}`)).toBe(true);
   expect(isUriReference(`${"/".repeat(1_000_000)} `)).toBe(false);
 });

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { concatBytes, decodeUtf8, decodeUtf8All, encodeUtf8, utf8Length } from "./utf8.ts";
 
-test("text is read back as the same, a byte order mark too", () => {
+test("text round-trips, including a byte order mark", () => {
   fc.assert(
     fc.property(fc.string({ unit: "binary" }), (text) => {
       expect(decodeUtf8(encodeUtf8(text))).toBe(text);
@@ -11,7 +11,7 @@ test("text is read back as the same, a byte order mark too", () => {
   expect(decodeUtf8(encodeUtf8("\ufeffa"))).toBe("\ufeffa");
 });
 
-test("a text of any length is encoded alike", () => {
+test("the short, medium and long encoding paths agree", () => {
   const ends: [string, number[]][] = [
     ["", []],
     ["é", [0xc3, 0xa9]],
@@ -27,7 +27,7 @@ test("a text of any length is encoded alike", () => {
   }
 });
 
-test("many texts are decoded as each by itself", () => {
+test("decoding many texts together matches decoding each one", () => {
   const part = fc.oneof(
     fc.uint8Array({ maxLength: 8 }),
     fc.string({ maxLength: 8 }).map(encodeUtf8),
@@ -45,14 +45,14 @@ test("many texts are decoded as each by itself", () => {
     texts: ["a", " ~"],
     arePrintable: true,
   });
-  // Halves of a character are none, though they are one together.
+  // Each half of a character is invalid, although the two are valid when joined.
   expect(decodeUtf8All([new Uint8Array([0xc3]), new Uint8Array([0xa9])]).texts).toEqual([
     undefined,
     undefined,
   ]);
 });
 
-test("the length is that of the encoding, lone surrogates too", () => {
+test("utf8Length matches the encoded length, also for lone surrogates", () => {
   const unit = fc.constantFrom(
     "a",
     "\u007f",

@@ -1,5 +1,4 @@
-// Globals of every engine that Weir runs on (Node 20 and later, browsers), yet in none of the type libraries that
-// core is checked with.
+// These globals exist in Node.js 20+ and browsers, but not in the type libraries that core is compiled with.
 declare const TextEncoder: new () => {
   encode(text: string): Uint8Array;
   encodeInto(text: string, into: Uint8Array): { readonly read: number; readonly written: number };
@@ -12,20 +11,20 @@ declare const TextDecoder: new (
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The UTF-8 bytes of a text. A lone surrogate, which has none, becomes U+FFFD: check `isWellFormed` where it matters. */
+/** Encodes text as UTF-8. A lone surrogate becomes U+FFFD, so check `isWellFormed` first if that matters. */
 export function encodeUtf8(text: string): Uint8Array {
   return (text.length <= MEDIUM ? encodeAscii(text) : undefined) ?? encoder.encode(text);
 }
 
-// Nearly all text here is ASCII. The engine's `encode` costs 400 ns on the shortest text, `encodeInto` 60 ns, and a loop
-// less still on short ones; an event has a dozen of them.
+// Most text here is short ASCII, about a dozen strings per event. `encode` has a high fixed cost, `encodeInto` a lower
+// one, and a plain loop is fastest on the shortest strings.
 const SHORT = 32;
 const MEDIUM = 4_096;
 
 function encodeAscii(text: string): Uint8Array | undefined {
   const bytes = new Uint8Array(text.length);
   if (text.length > SHORT) {
-    // Nothing but ASCII fits into as many bytes as the text has units.
+    // Only ASCII fits in one byte per code unit.
     return encoder.encodeInto(text, bytes).read === text.length ? bytes : undefined;
   }
   for (let at = 0; at < text.length; at += 1) {
@@ -36,7 +35,7 @@ function encodeAscii(text: string): Uint8Array | undefined {
   return bytes;
 }
 
-/** Writes `encodeUtf8` of a text into bytes from `start` on, where it has room, and gives the offset after it. */
+/** Writes text as UTF-8 at `start` and returns the offset after it. The buffer must have enough room. */
 export function writeUtf8(text: string, into: Uint8Array, start: number): number {
   if (text.length > SHORT) return start + encoder.encodeInto(text, into.subarray(start)).written;
   for (let at = 0; at < text.length; at += 1) {
@@ -47,7 +46,7 @@ export function writeUtf8(text: string, into: Uint8Array, start: number): number
   return start + text.length;
 }
 
-/** The text of UTF-8 bytes, a byte order mark kept; undefined where they are not UTF-8 (RFC 3629). */
+/** Decodes UTF-8, keeping a byte order mark. Returns undefined if the bytes are invalid (RFC 3629). */
 export function decodeUtf8(bytes: Uint8Array): string | undefined {
   try {
     return decoder.decode(bytes);
@@ -56,7 +55,7 @@ export function decodeUtf8(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** `decodeUtf8` of a part of the bytes. */
+/** Like `decodeUtf8`, for a range of the bytes. */
 export function decodeUtf8At(bytes: Uint8Array, start: number, end: number): string | undefined {
   if (end - start > SHORT) return decodeUtf8(bytes.subarray(start, end));
   const codes: number[] = [];
@@ -68,15 +67,15 @@ export function decodeUtf8At(bytes: Uint8Array, start: number, end: number): str
   return String.fromCharCode(...codes);
 }
 
-/** The texts of many byte strings, and whether all their characters are known to be of U+0020 to U+007E. */
+/** Decoded strings, and whether all of them are known to be printable ASCII. */
 export interface TextsRead {
   readonly texts: readonly (string | undefined)[];
   readonly arePrintable: boolean;
 }
 
 /**
- * `decodeUtf8` of each. Short ones that are ASCII are decoded and looked at together: a call into the engine costs 90 ns, as
- * much as copying a hundred bytes, and a Kafka record has a dozen headers.
+ * Applies `decodeUtf8` to each part. Short ASCII parts, such as a record's headers, are decoded in one call, because
+ * each decoder call costs as much as copying about 100 bytes.
  */
 export function decodeUtf8All(parts: readonly Uint8Array[]): TextsRead {
   let length = 0;
@@ -98,14 +97,14 @@ function eachDecoded(parts: readonly Uint8Array[]): TextsRead {
   return { texts: parts.map(decodeUtf8), arePrintable: false };
 }
 
-/** How many bytes `encodeUtf8` would give, without making them. */
+/** Returns the UTF-8 length of the text without encoding it. */
 export function utf8Length(text: string): number {
   let length = text.length;
   for (let at = 0; at < text.length; at += 1) {
     const unit = text.charCodeAt(at);
     if (unit < 0x80) continue;
     if (unit < 0x800) length += 1;
-    // A pair is two units and four bytes, anything else of this size one unit and three bytes.
+    // A surrogate pair is two code units and four bytes. Anything else here is one unit and three bytes.
     else if (unit >= 0xd800 && unit < 0xdc00 && (text.charCodeAt(at + 1) & 0xfc00) === 0xdc00) {
       length += 2;
       at += 1;
@@ -114,7 +113,7 @@ export function utf8Length(text: string): number {
   return length;
 }
 
-/** The byte strings one after another. */
+/** Concatenates byte arrays. */
 export function concatBytes(parts: readonly Uint8Array[]): Uint8Array {
   const whole = new Uint8Array(parts.reduce((length, part) => length + part.length, 0));
   let at = 0;

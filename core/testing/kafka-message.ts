@@ -1,12 +1,12 @@
 import { type KafkaHeader } from "../cloudevents/kafka-binary.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
 
-/** What was written of a record: text stands for its UTF-8. */
+/** An outgoing record. String header values are written as UTF-8. */
 interface WrittenRecord {
   readonly headers: readonly (readonly [name: string, value: Uint8Array | string | null])[];
 }
 
-/** For the tests: a record as it is read from the log that it was written to. */
+/** Converts an outgoing record to the form in which a consumer would receive it. */
 export function onLog<R extends WrittenRecord>(
   record: R,
 ): Omit<R, "headers"> & { readonly headers: readonly KafkaHeader[] } {

@@ -4,8 +4,7 @@ import { type CloudEvent, type EventData } from "#core/event.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 
-// Lengths around the steps of a varint matter most. Four events in ten have one at the second step: with more of them a case
-// takes milliseconds, and thousands a test's whole time.
+// Lengths near varint size boundaries matter most. The 16 KiB boundary has a low weight because those cases are slow.
 const length = fc.oneof(
   { weight: 8, arbitrary: fc.nat(20) },
   { weight: 8, arbitrary: fc.integer({ min: 110, max: 135 }) },
@@ -44,7 +43,7 @@ const attributes = fc.record(
 );
 const extensions = fc.dictionary(fc.stringMatching(/^ext[a-z0-9]{0,20}$/), text, { maxKeys: 4 });
 
-/** Any event whose time is in UTC, as a protobuf timestamp has it. */
+/** An arbitrary event with a UTC time, as in a protobuf timestamp. */
 export const events: fc.Arbitrary<CloudEvent> = fc
   .tuple(attributes, extensions, data)
   .map(([core, more, payload]) => {

@@ -13,17 +13,17 @@ import { messageSize } from "../../server/rpc/message-size.ts";
 import { fromCloudEventMessage, readValidEvents, toCloudEventMessage } from "../../server/rpc/mappers.ts";
 import { events } from "./events.ts";
 
-// Core's own protobuf codec against protobuf-es, on messages that generated code writes and on the same bytes broken.
+// Compares core's protobuf codec with protobuf-es, on generated messages and on corrupted copies of them.
 
 type Init = Exclude<MessageInitShape<typeof CloudEventSchema>, { $typeName: string }>;
 type Attr = NonNullable<NonNullable<Init["attributes"]>[string]["attr"]>;
 
-/** What core makes of the bytes. */
+/** Decodes with core. */
 function coreRead(bytes: Uint8Array): Decoded {
   return inOrder(decodeStructuredProtobuf(bytes));
 }
 
-/** What protobuf-es makes of the bytes: undefined where it finds no message. */
+/** Decodes with protobuf-es. Returns undefined if the message is malformed. */
 function peerRead(bytes: Uint8Array): Decoded | undefined {
   try {
     return inOrder(fromCloudEventMessage(fromBinary(CloudEventSchema, bytes)));
@@ -32,7 +32,7 @@ function peerRead(bytes: Uint8Array): Decoded | undefined {
   }
 }
 
-/** A JavaScript object puts names that are numbers first, so the order of faults is not compared. */
+/** Sorts violations, because JavaScript objects reorder numeric keys. */
 function inOrder(decoded: Decoded): Decoded {
   if (decoded.ok) return decoded;
   const [first, ...rest] = decoded.violations.toSorted((a, b) =>
@@ -73,7 +73,7 @@ const data: fc.Arbitrary<NonNullable<Init["data"]>> = fc.oneof(
   fc.record({ case: fc.constant("protoData" as const), value: any }),
   fc.constant({ case: undefined }),
 );
-/** Any message, most of which are no event. */
+/** Arbitrary messages, most of which are not valid events. */
 const messages = fc
   .record({
     id: text,
@@ -85,18 +85,18 @@ const messages = fc
   })
   .map((init) => toBinary(CloudEventSchema, create(CloudEventSchema, init as Init)));
 
-describe("what protobuf-es writes", () => {
-  test("of any message, core reads as the message's own event or with its own faults", () => {
+describe("core decodes protobuf-es output", () => {
+  test("any message yields the same event or violations as with protobuf-es", () => {
     fc.assert(
       fc.property(messages, (bytes) => {
-        // A text with a lone surrogate is written as U+FFFD, so every message can be read.
+        // A lone surrogate is written as U+FFFD, so every message is readable.
         expect(coreRead(bytes)).toEqual(peerRead(bytes));
       }),
       { numRuns: 3_000 },
     );
   });
 
-  test("of an event, core reads as the event", () => {
+  test("an event decodes to the same event", () => {
     fc.assert(
       fc.property(events, (event) => {
         const bytes = toBinary(CloudEventSchema, toCloudEventMessage(event, event.data));
@@ -106,7 +106,7 @@ describe("what protobuf-es writes", () => {
     );
   });
 
-  test("of a batch, core reads as its events", () => {
+  test("a batch decodes to the same events", () => {
     fc.assert(
       fc.property(fc.array(events, { maxLength: 3 }), (many) => {
         const batch = { events: many.map((event) => toCloudEventMessage(event, event.data)) };
@@ -121,8 +121,8 @@ describe("what protobuf-es writes", () => {
   });
 });
 
-describe("what core writes", () => {
-  test("of an event, protobuf-es reads as the message that the server makes of it, and writes alike", () => {
+describe("protobuf-es decodes core output", () => {
+  test("an event decodes to the server's message and re-encodes to the same size", () => {
     fc.assert(
       fc.property(events, (event) => {
         const bytes = encodeStructuredProtobuf(event);
@@ -134,7 +134,7 @@ describe("what core writes", () => {
     );
   });
 
-  test("of a batch, protobuf-es reads as its messages", () => {
+  test("a batch decodes to the server's messages", () => {
     fc.assert(
       fc.property(fc.array(events, { maxLength: 3 }), (many) => {
         const { events: read } = fromBinary(CloudEventBatchSchema, encodeBatchProtobuf(many));
@@ -158,7 +158,7 @@ function fieldsOf(bytes: Uint8Array): Uint8Array[] {
   return fields;
 }
 
-/** Fields that nobody knows, of every wire type. */
+/** Unknown fields of every wire type. */
 const unknown = fc
   .tuple(fc.integer({ min: 16, max: 536_870_911 }), fc.constantFrom("varint", "fixed", "bytes", "group"))
   .map(([number, kind]) => {
@@ -174,7 +174,7 @@ const unknown = fc
     return writer.finish();
   });
 
-/** Cut anywhere, or with a byte changed. */
+/** Truncates the input or changes one byte. */
 function broken(whole: fc.Arbitrary<Uint8Array>): fc.Arbitrary<Uint8Array> {
   return fc.tuple(whole, fc.nat(), fc.option(fc.nat(255))).map(([bytes, place, byte]) => {
     const at = place % (bytes.length + 1);
@@ -184,8 +184,8 @@ function broken(whole: fc.Arbitrary<Uint8Array>): fc.Arbitrary<Uint8Array> {
   });
 }
 
-describe("both read alike", () => {
-  test("two messages one after another: the last of each field, entries by name, oneofs merged", () => {
+describe("both decoders agree on", () => {
+  test("concatenated messages: the last field wins, map entries are keyed by name, and oneofs are merged", () => {
     fc.assert(
       fc.property(fc.array(messages, { minLength: 2, maxLength: 3 }), (parts) => {
         const bytes = concatBytes(parts);
@@ -195,7 +195,7 @@ describe("both read alike", () => {
     );
   });
 
-  test("fields in any order, with unknown ones between", () => {
+  test("fields in any order, mixed with unknown ones", () => {
     const shuffled = fc.tuple(messages, fc.array(unknown, { maxLength: 3 })).chain(([bytes, more]) => {
       const fields = [...fieldsOf(bytes), ...more];
       return fc.shuffledSubarray(fields, { minLength: fields.length });
@@ -209,12 +209,12 @@ describe("both read alike", () => {
     );
   });
 
-  test("a message cut anywhere, or with a byte changed: what core takes, protobuf-es takes for the same", () => {
+  test("every truncated or corrupted message that core accepts", () => {
     let taken = 0;
     fc.assert(
       fc.property(broken(fc.oneof(messages, events.map(encodeStructuredProtobuf))), (bytes) => {
         const read = coreRead(bytes);
-        // Core refuses more as no message: a known field of another wire type, a varint of more than 64 bits.
+        // Core is stricter: it rejects a known field with the wrong wire type and a varint over 64 bits.
         if (!read.ok && read.violations[0].reason === "MALFORMED") return;
         taken += 1;
         expect(peerRead(bytes)).toEqual(read);
@@ -225,7 +225,7 @@ describe("both read alike", () => {
   });
 });
 
-/** Small events with values of every type, which come in great numbers. */
+/** Small valid events with values of every type, cheap enough to generate in bulk. */
 const soundMessages = fc
   .record({
     id: fc.constantFrom("1", "é"),
@@ -246,7 +246,7 @@ const soundMessages = fc
   .map((init) => ({ source: "/s", specVersion: "1.0", type: "t", ...init }) as Init)
   .map((init) => toBinary(CloudEventSchema, create(CloudEventSchema, init)));
 
-/** A request of so many events at most, with what else may stand in it. */
+/** A request with up to `maxLength` events, sometimes with other fields or corrupted. */
 function requests(maxLength: number): fc.Arbitrary<Uint8Array> {
   const event = fc
     .oneof({ weight: 20, arbitrary: soundMessages }, { weight: 1, arbitrary: messages })
@@ -259,7 +259,7 @@ function requests(maxLength: number): fc.Arbitrary<Uint8Array> {
   return fc.oneof(whole, broken(whole));
 }
 
-describe("a request whose events core reads without its message has just these events in its message", () => {
+describe("the fast path reads the same events from a request as protobuf-es", () => {
   test("BatchCreateEvents", () => {
     let taken = 0;
     fc.assert(

@@ -5,10 +5,10 @@ import { type CloudEvent } from "#core/event.ts";
 
 import { type PeerData, type PeerEvent } from "./peer.ts";
 
-/** Where all of them come from. */
+/** The source of all sample events. */
 export const SOURCE = "/test/interop";
 
-/** What `sampleEvents` has. */
+/** The kinds of sample event. */
 export const KINDS = [
   "text",
   "JSON",
@@ -25,7 +25,7 @@ export type Kind = (typeof KINDS)[number];
 /** An event of each kind. */
 export type Samples = Readonly<Record<Kind, PeerEvent>>;
 
-/** Events of every kind of payload and attribute; new ids with each call. */
+/** Returns events that cover every kind of payload and attribute, with new ids on each call. */
 export function sampleEvents(): Samples {
   const json = { z: 1.5, a: [true, null, "ü"], nested: { "": "€ 😀" } };
   const bytes = Buffer.from(Array.from({ length: 256 }, (_, index) => index));
@@ -60,7 +60,7 @@ function event(attributes: PeerEvent["attributes"], data: PeerData | null = null
   return { attributes: { ...required, time: time(), ...attributes }, data };
 }
 
-/** Now, with an offset and microseconds, which not every SDK keeps. */
+/** The current time with a UTC offset and microseconds, which not every SDK preserves. */
 function time(): string {
   return new Date(Date.now() + 3_600_000).toISOString().replace(/\.\d+Z$/, ".123456+01:00");
 }
@@ -77,7 +77,7 @@ export function fromAttributes(
   return Object.fromEntries(Array.from(attributes, ([name, value]) => [name, String(value)]));
 }
 
-/** The event as Weir has it. */
+/** Converts to Weir's canonical form. */
 export function toCore({ attributes, data }: PeerEvent): CloudEvent {
   const bytes = data && toBytes(data);
   const built = buildEvent({
@@ -93,7 +93,7 @@ function toBytes(data: PeerData): Uint8Array {
   return Buffer.from("text" in data ? data.text : JSON.stringify(data.json));
 }
 
-/** Data in the same form as others, where they are the same payload; else as they are. JSON is told by its value. */
+/** Converts `data` to the same representation as `other` for comparison. JSON is compared by value. */
 export function inFormOf(other: PeerData | null, data: PeerData | null): PeerData | null {
   if (data === null || other === null || "json" in data) return data;
   const bytes = Buffer.from(toBytes(data));

@@ -4,17 +4,17 @@ import { fromAttributes, type Kind } from "./events.ts";
 import { type Mode, type PeerEvent } from "./peer.ts";
 
 /**
- * What comes of an event between Weir and an SDK: the event, its attributes as text, but where the SDK says less than it
- * was told or does not keep to the specification.
+ * The expected result of exchanging an event with an SDK. That is the same event with string attributes, except when
+ * the SDK loses information or deviates from the specification.
  */
 export interface Expectations {
-  /** What Weir has of an event that the SDK sent. */
+  /** What Weir stores for an event that the SDK sent. */
   sent(mode: Mode, kind: Kind, event: PeerEvent): unknown;
-  /** What the SDK reads in a message of Weir's, which on Kafka has a key. */
+  /** What the SDK reads from a message that Weir wrote. Kafka messages have a key. */
   read(mode: Mode, event: PeerEvent, key: string | undefined): unknown;
 }
 
-/** Of npm's cloudevents, which makes a Date of every time but those in a batch that it reads. */
+/** npm's cloudevents converts every time to a Date, except when reading a batch. */
 export const OF_JAVASCRIPT: Expectations = {
   sent: (mode, kind, event) => {
     const expected = withTime(event, inMilliseconds);
@@ -22,7 +22,8 @@ export const OF_JAVASCRIPT: Expectations = {
       case "HTTP binary":
         // httpTransport writes undefined into the request.
         if (kind === "no data") return expect.stringContaining("ERR_INVALID_ARG_TYPE");
-        // It does not percent-encode (HTTP binding § 3.1.3.2): Node.js refuses the one, and Weir decodes the other.
+        // It does not percent-encode (HTTP binding § 3.1.3.2), so Node.js rejects non-ASCII and Weir decodes percent
+        // signs.
         if (kind === "text beyond ASCII") return expect.stringContaining("ERR_INVALID_CHAR");
         return kind === "percent signs" ? withAttributes(expected, { subject: "a/b" }) : expected;
       case "Kafka binary":
@@ -34,44 +35,44 @@ export const OF_JAVASCRIPT: Expectations = {
   read: (mode, event, key) => {
     if (mode === "HTTP batch JSON") return asText(event);
     if (mode === "HTTP binary") return withTime(percentEncoded(event), inMilliseconds);
-    // A record without a value is an event without data; it wants a value.
+    // It requires a value, although a record without one is a valid event without data.
     if (mode === "Kafka binary" && event.data === null) return "TypeError: Value is null or undefined";
     return withKey(withTime(event, inMilliseconds), key);
   },
 };
 
-/** Of Python's cloudevents, which makes a datetime of every time. */
+/** Python's cloudevents converts every time to a datetime. */
 export const OF_PYTHON: Expectations = {
   sent: (mode, kind, event) => {
     const expected = withTime(event, inMicroseconds);
     if (mode === "HTTP binary" || mode === "Kafka binary") {
-      // It writes booleans as Python does; CloudEvents has "true" (CloudEvents 1.0.2, Type System).
+      // It writes Python's "True" instead of "true" (CloudEvents 1.0.2, Type System).
       if (kind === "every attribute") return withAttributes(expected, { flag: "True" });
     }
-    // It knows no record without a value.
+    // It cannot write a record without a value.
     if (mode === "Kafka binary" && event.data === null) return { ...expected, data: NOTHING };
     return expected;
   },
   read: (_mode, event, key) => withKey(withTime(event, inMicroseconds), key),
 };
 
-/** Of Go's sdk-go, which has every time in UTC. */
+/** Go's sdk-go converts every time to UTC. */
 export const OF_GO: Expectations = {
   sent: (mode, kind, event) => {
     const expected = withTime(event, inUtc);
     if (mode === "HTTP binary") {
-      // It does not percent-encode (HTTP binding § 3.1.3.2): what is not ASCII is refused, and Weir decodes the rest.
-      if (kind === "text beyond ASCII") return "refused: INVALID_ATTRIBUTES";
+      // It does not percent-encode (HTTP binding § 3.1.3.2), so Weir rejects non-ASCII and decodes percent signs.
+      if (kind === "text beyond ASCII") return "rejected: INVALID_ATTRIBUTES";
       if (kind === "percent signs") return withAttributes(expected, { subject: "a/b" });
     }
-    // It writes binary_data without a byte.
+    // It writes empty binary_data.
     if (mode.endsWith("protobuf") && event.data === null) return { ...expected, data: NOTHING };
     return expected;
   },
   read: (mode, event) => {
     if (mode === "HTTP binary") return withTime(percentEncoded(event), inUtc);
     const expected = withTime(event, inUtc);
-    // It takes text_data of a JSON type for a string that is yet to become JSON.
+    // It treats text_data with a JSON type as a string that still needs JSON encoding.
     if (mode === "HTTP structured protobuf" && event.data !== null && "json" in event.data)
       return { ...expected, data: { json: JSON.stringify(event.data.json) } };
     return expected;
@@ -88,7 +89,10 @@ function withAttributes({ attributes, data }: PeerEvent, others: PeerEvent["attr
   return { attributes: { ...attributes, ...others }, data };
 }
 
-/** As an SDK reads ce- headers that does not decode them: spaces, quotes, % and all beyond ASCII (HTTP binding § 3.1.3.2). */
+/**
+ * What an SDK sees if it does not decode ce- headers: spaces, quotes, % and non-ASCII stay encoded (HTTP binding §
+ * 3.1.3.2).
+ */
 function percentEncoded({ attributes, data }: PeerEvent): PeerEvent {
   const encoded = Object.entries(attributes).map(([name, value]) => [
     name,
@@ -97,7 +101,7 @@ function percentEncoded({ attributes, data }: PeerEvent): PeerEvent {
   return { attributes: Object.fromEntries(encoded) as PeerEvent["attributes"], data };
 }
 
-/** As an SDK does that takes the key of any record for a partitionkey; the binding maps it the other way (§ 3.1). */
+/** Some SDKs copy the record key into partitionkey, although the binding only maps the other way (§ 3.1). */
 function withKey(event: PeerEvent, key: string | undefined): PeerEvent {
   return key === undefined ? event : withAttributes(event, { partitionkey: key });
 }
@@ -110,14 +114,14 @@ function inMilliseconds(time: string): string {
   return new Date(time).toISOString();
 }
 
-/** With six digits or none. */
+/** Formats with six fractional digits or none. */
 function inMicroseconds(time: string): string {
   return time.replace(/\.(\d+)/, (_, digits: string) =>
     /[1-9]/.test(digits) ? `.${digits.padEnd(6, "0")}` : "",
   );
 }
 
-/** With as many digits as there must be. */
+/** Formats in UTC without trailing zeros. */
 function inUtc(time: string): string {
   const digits = /\.(\d*[1-9])/.exec(time)?.[1];
   const fraction = digits === undefined ? "" : `.${digits}`;

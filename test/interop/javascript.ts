@@ -21,7 +21,7 @@ import {
   type Sent,
 } from "./peer.ts";
 
-/** npm's `cloudevents`. It has a binding for MQTT too, which Weir does not speak. */
+/** npm's `cloudevents`. Its MQTT binding is not tested because Weir does not support MQTT. */
 export const javascript: Peer = {
   send: (sendings, destination) => inOrder(sendings, (sending) => send(sending, destination)),
   read: (messages) => inOrder(messages, read),
@@ -52,7 +52,7 @@ async function send({ mode, events }: Sending, { baseUrl, token }: Destination):
     case "HTTP structured JSON":
       return posted(await emitterFor(httpTransport(url), { mode: SdkMode.STRUCTURED })(event, { headers }));
     case "HTTP batch JSON": {
-      // The package reads batches and writes none but as the JSON of its events.
+      // The package can read batches but not write them, so serialize its events directly.
       const type = { "content-type": "application/cloudevents-batch+json" };
       const body = JSON.stringify([event, ...others]);
       const response = await fetch(`${url}:batchCreate`, {
@@ -67,11 +67,11 @@ async function send({ mode, events }: Sending, { baseUrl, token }: Destination):
     case "Kafka structured JSON":
       return { record: toRecord(Kafka.structured(event)) };
     default:
-      return { error: `The package has no ${mode}.` };
+      return { error: `The package does not support ${mode}.` };
   }
 }
 
-/** httpTransport tells of no status; a refusal has a code. */
+/** httpTransport does not expose the status, so detect a rejection by the error code in the body. */
 function posted(answer: unknown): Sent {
   const { body } = answer as { readonly body: string };
   const { code } = JSON.parse(body) as { readonly code?: string };
@@ -87,7 +87,7 @@ function toValue(data: PeerData): unknown {
   return "json" in data ? data.json : new Uint8Array(Buffer.from(data.base64, "base64"));
 }
 
-/** As it has to be made for kafkajs, which takes no header without a value, no number and no boolean. */
+/** Adapts the message for kafkajs, which does not accept undefined, numeric or boolean header values. */
 function toRecord({
   headers,
   key,
@@ -101,7 +101,7 @@ function toRecord({
   };
 }
 
-/** What goes as it is to a Kafka client, which takes text and bytes; objects are the caller's to serialize. */
+/** Kafka clients accept text and bytes, so the caller must serialize objects. */
 function toBytes(value: unknown): Uint8Array | null {
   if (value === undefined || value === null) return null;
   if (value instanceof Uint8Array) return value;
@@ -117,7 +117,7 @@ function read({ binding, headers, key, body }: Message): Read {
   const content = isText ? bytes?.toString() : bytes;
   const found =
     binding === "http"
-      ? // As servers do, which have no body where none was sent.
+      ? // Like an HTTP server, pass no body if none was sent.
         HTTP.toEvent({ headers: texts, body: bytes?.length === 0 ? undefined : content })
       : Kafka.toEvent(toKafkaMessage(texts, key, content));
   return { events: [found].flat().map(seen) };

@@ -1,6 +1,6 @@
 import { type KafkaMessage } from "#core/cloudevents/kafka-binary.ts";
 
-/** A way in which events travel. Not every SDK knows every one. */
+/** A binding and content mode. Not every SDK supports all of them. */
 export type Mode =
   | "HTTP binary"
   | "HTTP structured JSON"
@@ -10,48 +10,48 @@ export type Mode =
   | "Kafka structured JSON"
   | "Kafka structured protobuf";
 
-/** A payload, as a program has it in hand. */
+/** A payload as an application would hold it. */
 export type PeerData =
   | { readonly text: string }
   | { readonly json: Readonly<Record<string, unknown>> }
   | { readonly base64: string };
 
 /**
- * An event as it goes into an SDK. Where the SDK has types for them, the extensions bytes, link, reference and instant
- * are given as bytes, a URI, a URI reference and a time, of which each is the canonical text.
+ * An event to pass to an SDK. The extensions bytes, link, reference and instant hold canonical strings. An SDK with
+ * typed extensions receives them as bytes, a URI, a URI-reference and a time.
  */
 export interface PeerEvent {
   readonly attributes: Readonly<Record<string, string | number | boolean>>;
-  /** null: none. */
+  /** null means no data. */
   readonly data: PeerData | null;
 }
 
-/** Events to send by one message: several where the mode is a batch. */
+/** The events of one message: several for a batch, otherwise one. */
 export interface Sending {
   readonly mode: Mode;
   readonly events: readonly PeerEvent[];
 }
 
-/** What became of a message: the answer to a request, a record that is to be published, or why the SDK made neither. */
+/** The result of sending: an HTTP response, a record to publish, or the SDK's error. */
 export type Sent =
   | { readonly status: number; readonly body: string }
   | { readonly record: KafkaMessage & { readonly key: Uint8Array | null } }
   | { readonly error: string };
 
-/** A message with an event or a batch of them. A header's value is the bytes of its text over HTTP, too. */
+/** A message with one event or a batch. Header values are bytes, also for HTTP. */
 export interface Message {
   readonly binding: "http" | "kafka";
   readonly headers: KafkaMessage["headers"];
   /** null over HTTP. */
   readonly key: Uint8Array | null;
-  /** null on Kafka: a tombstone. */
+  /** On Kafka, null is a tombstone. */
   readonly body: Uint8Array | null;
 }
 
-/** What an SDK read from a message, its attributes as text; or why it could not. */
+/** The events that an SDK read from a message, with string attributes, or its error. */
 export type Read = { readonly events: readonly PeerEvent[] } | { readonly error: string };
 
-/** Where to send to. */
+/** The server to send to. */
 export interface Destination {
   readonly baseUrl: string;
   readonly token: string;
@@ -59,8 +59,8 @@ export interface Destination {
 
 /** Another project's CloudEvents SDK. */
 export interface Peer {
-  /** Sends each, one after the other, and answers in their order. What goes to Kafka comes back as records. */
+  /** Sends the messages in order and returns a result for each. Kafka messages are returned as records to publish. */
   send(sendings: readonly Sending[], destination: Destination): Promise<readonly Sent[]>;
-  /** Reads each, and answers in their order. */
+  /** Reads the messages and returns a result for each, in order. */
   read(messages: readonly Message[]): Promise<readonly Read[]>;
 }

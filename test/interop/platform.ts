@@ -38,24 +38,24 @@ import {
 } from "./events.ts";
 import { type Destination, type Message, type Mode, type PeerEvent, type Sent } from "./peer.ts";
 
-/** What became of an event that was sent: as it is stored, or in a few words why it is not. */
+/** The stored event, or a short reason why it was not stored. */
 export type Outcome = PeerEvent | string;
 
-/** A Weir with workers, and everything that the tests ask of it. */
+/** A running Weir with workers, plus the operations that the tests need. */
 export interface Platform extends AsyncDisposable {
   readonly destination: Destination;
-  /** Publishes what is a record, waits until everything that was sent is accounted for, and tells what became of it. */
+  /** Publishes any Kafka records, waits until every event is accounted for, and returns the outcomes. */
   outcomes(sent: readonly Sent[], events: readonly PeerEvent[]): Promise<readonly Outcome[]>;
-  /** Sample events, and the messages that Weir makes of them: one for each of KINDS, or one batch. */
+  /** The sample events and Weir's messages for them: one per kind, or one batch. */
   written(mode: Mode): { readonly events: Samples; readonly messages: readonly Message[] };
-  /** A record that Weir could not read, as it keeps it, and the letter as an event. */
+  /** Publishes an unreadable record and returns its dead letter, both as a message and as an event. */
   deadLetter(): Promise<{ readonly message: Message; readonly event: PeerEvent }>;
 }
 
-/** Events are stored within this time, in milliseconds. */
+/** How long to wait for an event to be stored, in milliseconds. */
 const PATIENCE_MS = 20_000;
 
-/** Starts it and gives it the sample events. */
+/** Starts Weir and publishes the sample events. */
 export async function openPlatform(): Promise<Platform> {
   await using stack = new AsyncDisposableStack();
   const weir = stack.use(await startWeir({ workers: true }));
@@ -68,7 +68,7 @@ export async function openPlatform(): Promise<Platform> {
   stack.defer(() => producer.disconnect());
 
   const publish = (record: RecordToPublish): Promise<string> => publishTo(producer, weir.topic, record);
-  /** Records of a partition are worked off in order, so all those before this one are accounted for when it is stored. */
+  /** A partition is processed in order, so once this marker event is stored, all earlier records are accounted for. */
   const accountedFor = async (): Promise<void> => {
     const event = toCore(sampleEvents()["no data"]);
     await publish({ ...onLog(encodeKafkaBinary(event)), key: null });
@@ -159,7 +159,7 @@ function toMessage(mode: Mode, { core, record }: Sample): Message {
     case "HTTP structured protobuf":
       return overHttp([["content-type", "application/cloudevents+protobuf"]], encodeStructuredProtobuf(core));
     default:
-      throw new Error(`Weir writes no ${mode}.`);
+      throw new Error(`Weir does not write ${mode}.`);
   }
 }
 
@@ -179,15 +179,15 @@ function overHttp(headers: readonly (readonly [name: string, value: string])[], 
 
 type RecordToPublish = Extract<Sent, { record: unknown }>["record"];
 
-/** Answers where it stands. */
+/** Returns the record's position as "partition/offset". */
 async function publishTo(producer: Producer, topic: string, record: RecordToPublish): Promise<string> {
-  // kafka/kafkajs/library.ts takes headers as the list that they are on the wire.
+  // kafka/kafkajs/library.ts patches kafkajs to take headers as a list.
   const message = { ...record, partition: 0 } as unknown as ProducerMessage;
   const [answer] = await producer.send({ topic, messages: [message] });
   return `0/${answer!.baseOffset}`;
 }
 
-/** The event once it is stored, or now where it need not be there. */
+/** Returns the stored event. Polls for it if `isAwaited`, and otherwise checks once. */
 async function stored(client: WeirClient, id: string, isAwaited: boolean): Promise<Event | undefined> {
   const deadline = Date.now() + PATIENCE_MS;
   const name = formatEventName(SOURCE, id);
@@ -218,10 +218,10 @@ async function refusalIn(sent: Sent): Promise<string | undefined> {
   if ("error" in sent) return sent.error;
   if ("record" in sent || sent.status === 200) return undefined;
   const { reason } = await httpRejectionOf(new Response(sent.body, { status: sent.status }));
-  return `refused: ${reason}`;
+  return `rejected: ${reason}`;
 }
 
-/** Why records are dead letters, by where they stand. */
+/** Maps the position of each dead-lettered record to the reason. */
 async function lettersByPosition(weir: Weir): Promise<ReadonlyMap<string, string>> {
   const letters = await readTopic(weir.brokers, weir.deadLetterTopic);
   return new Map(

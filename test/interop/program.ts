@@ -5,12 +5,9 @@ import { join } from "node:path";
 
 import { type Message, type Peer, type Read, type Sent } from "./peer.ts";
 
-/**
- * Installers and compilers may take this long each, in milliseconds: Go's client builds in 41 s on two free cores, and in
- * more than 120 s beside other tests on them.
- */
+/** The time limit for each install or build, in milliseconds. The Go build can take minutes on a busy machine. */
 const INSTALL_MS = 300_000;
-/** Peers may take this long to answer. */
+/** The time limit for a peer's response. */
 const ANSWER_MS = 25_000;
 
 /** This machine cannot run a peer. The message says why. */
@@ -18,12 +15,12 @@ export class CannotRun extends Error {
   override readonly name = "CannotRun";
 }
 
-/** A peer, or why this machine cannot run it. */
+/** A peer, or the reason why this machine cannot run it. */
 export type Offer = { readonly peer: Peer } | { readonly missing: string };
 
 /**
- * Makes a peer ready. Where the machine cannot run it, its tests are to be skipped, and the run says so on stderr; with
- * WEIR_TEST_INTEROP=required that is an error instead.
+ * Prepares a peer. If the machine cannot run it, prints a notice so that its tests can be skipped. With
+ * WEIR_TEST_INTEROP=required, throws instead.
  */
 export async function offer(name: string, prepare: () => Promise<Peer>): Promise<Offer> {
   try {
@@ -31,33 +28,37 @@ export async function offer(name: string, prepare: () => Promise<Peer>): Promise
   } catch (error) {
     if (!(error instanceof CannotRun) || process.env["WEIR_TEST_INTEROP"] === "required") throw error;
     const missing = error.message;
-    const note = "WEIR_TEST_INTEROP=required makes that a failure.";
+    const note = "Set WEIR_TEST_INTEROP=required to make this a failure.";
     process.stderr.write(`\nSKIPPED: the tests with ${name}. ${missing}\n${note}\n\n`);
     return { missing };
   }
 }
 
-/** Python's `cloudevents`, installed for this run from the package index that pip is set up for. */
+/** Python's `cloudevents`, installed for this run from pip's configured index. */
 export async function preparePython(): Promise<Peer> {
   const folder = join(import.meta.dirname, "python");
   const packages = mkdtempSync(join(tmpdir(), "weir-python-"));
   const isNewEnough = "import sys; sys.exit(sys.version_info < (3, 10))";
-  await need("python3", ["-c", isNewEnough], "python3, of version 3.10 or newer");
+  await need("python3", ["-c", isNewEnough], "Python 3.10 or newer");
   const install = ["-m", "pip", "install", "--quiet", "--no-input", "--disable-pip-version-check"];
   const bounds = ["--retries", "1", "--timeout", "20"];
   const what = ["--target", packages, "--requirement", join(folder, "requirements.txt")];
-  await need("python3", [...install, ...bounds, ...what], "what test/interop/python/requirements.txt lists");
+  await need(
+    "python3",
+    [...install, ...bounds, ...what],
+    "the packages in test/interop/python/requirements.txt",
+  );
   return createPeer("python3", [join(folder, "peer.py")], { PYTHONPATH: packages, PYTHONUTF8: "1" });
 }
 
-/** Go's `sdk-go`, built for this run with the modules of the machine's cache or of its module proxy. */
+/** Go's `sdk-go`, built for this run from the module cache or the configured proxy. */
 export async function prepareGo(): Promise<Peer> {
   const cwd = join(import.meta.dirname, "go");
   const program = join(mkdtempSync(join(tmpdir(), "weir-go-")), "peer");
-  // Go would fetch another version of itself where go.mod asks for a newer one.
+  // Keeps Go from downloading another toolchain if go.mod requires a newer one.
   const env = { GOTOOLCHAIN: "local" };
   await need("go", ["mod", "download"], "the modules of test/interop/go/go.mod", { cwd, env });
-  // It would ask git about the checkout, which may belong to another user.
+  // VCS stamping runs git, which fails if the checkout belongs to another user.
   const built = await run("go", ["build", "-buildvcs=false", "-o", program, "."], { cwd, env });
   if (built.code === undefined) throw new CannotRun(`go build ${built.output}`);
   if (built.code !== 0) throw new Error(`test/interop/go does not compile:\n${built.output}`);
@@ -72,10 +73,10 @@ interface Options {
 }
 
 interface Ending {
-  /** undefined where the program was not there, or was ended for its slowness. */
+  /** Undefined if the program was not found or timed out. */
   readonly code: number | undefined;
   readonly stdout: string;
-  /** All that it wrote; without a code what happened. */
+  /** The combined stdout and stderr. If there is no exit code, also the reason. */
   readonly output: string;
 }
 
@@ -100,10 +101,10 @@ function run(
   child.once("error", ({ message }) => resolve({ code: undefined, stdout: "", output: message }));
   child.once("close", (code, signal) => {
     const output = Buffer.concat(all).toString().trim();
-    const ended = code === null ? `was ended by ${signal} within ${timeout} ms. ${output}` : output;
+    const ended = code === null ? `was killed by ${signal} (time limit ${timeout} ms). ${output}` : output;
     resolve({ code: code ?? undefined, stdout: Buffer.concat(stdout).toString(), output: ended });
   });
-  // A program that ends early does not read it all, and its code says the rest.
+  // A program that exits early does not read all its input, and its exit code reports the failure.
   child.stdin.on("error", () => {});
   child.stdin.end(input);
   return promise;
@@ -117,10 +118,10 @@ async function need(
 ): Promise<void> {
   const { code, output } = await run(command, args, options);
   if (code !== 0)
-    throw new CannotRun(`They need ${what}, which is not to be had here: ${output.slice(-500)}`);
+    throw new CannotRun(`They need ${what}, which could not be found or installed: ${output.slice(-500)}`);
 }
 
-/** A peer that is a program: a request in JSON on its standard input, the answer on its standard output. */
+/** A peer that runs as a subprocess, with a JSON request on stdin and a JSON response on stdout. */
 function createPeer(
   command: string,
   args: readonly string[],

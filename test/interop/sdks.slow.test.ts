@@ -7,7 +7,7 @@ import { type Mode, type PeerEvent, type Read } from "./peer.ts";
 import { openPlatform, type Platform } from "./platform.ts";
 import { type Offer, offer, prepareGo, preparePython } from "./program.ts";
 
-/** An SDK, the modes that it sends and reads, and what comes of it. */
+/** An SDK, the modes that it can send and read, and the expected results. */
 interface Sdk {
   readonly name: string;
   readonly offer: Offer;
@@ -95,12 +95,12 @@ function byKind(value: (kind: (typeof KINDS)[number], index: number) => unknown)
   return Object.fromEntries(KINDS.map((kind, index) => [kind, value(kind, index)]));
 }
 
-/** The events of a message, each as if it were alone. */
+/** Splits a batch result into one result per event. */
 function singly(result: Read): readonly Read[] {
   return "error" in result ? [result] : result.events.map((event) => ({ events: [event] }));
 }
 
-/** The event that was read, its data in the form that the event has in its sender's hand. */
+/** Returns the event that was read, with its data in the sender's representation. */
 function seenIn(result: Read | undefined, { data }: PeerEvent): unknown {
   if (result === undefined || "error" in result) return result?.error;
   const [event, ...more] = result.events;

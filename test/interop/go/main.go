@@ -1,4 +1,4 @@
-// Sends and reads events with Go's sdk-go; test/interop/peer.ts says what comes in and goes out.
+// Sends and reads events with Go's sdk-go; test/interop/peer.ts defines the input and output.
 package main
 
 import (

@@ -1,4 +1,4 @@
-"""Sends and reads events with Python's cloudevents; test/interop/peer.ts says what comes in and goes out."""
+"""Sends and reads events with Python's cloudevents; test/interop/peer.ts defines the input and output."""
 
 import base64
 import json
@@ -25,7 +25,7 @@ def to_event(given):
 
 
 def post(message, request):
-    # urllib would make up a content-type.
+    # urllib would add a default content-type.
     call = HTTPConnection(urlsplit(request["baseUrl"]).netloc, timeout=TIMEOUT_SECONDS)
     headers = {**message.headers, "authorization": f"Bearer {request['token']}"}
     call.request("POST", "/v1/events", body=message.body, headers=headers)
@@ -93,7 +93,7 @@ def decode(text):
 def tried(work, *args):
     try:
         return work(*args)
-    except Exception as error:  # The SDK's own refusals have no class in common.
+    except Exception as error:  # The SDK's errors have no common base class.
         return {"error": f"{type(error).__name__}: {error}"}
 
 
