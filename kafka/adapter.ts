@@ -5,7 +5,7 @@ import { type Fetched } from "./consumer/partition-reader.ts";
 import { type Admin, type OutgoingRecord, type TopicPartition } from "./ports.ts";
 import { type Topic } from "./admin/topics.ts";
 
-/** What a client library has to bring; everything else is the same whichever it is. */
+/** The part that each client library implements. All other Kafka code is shared between the libraries. */
 export interface Adapter {
   openProduceSession(options: ProduceSessionOptions): ProduceSession;
   openMember(options: MemberOptions): Member;
@@ -15,7 +15,7 @@ export interface Adapter {
 /** How record batches are compressed. */
 export type Compression = "none" | "gzip" | "zstd";
 
-/** What a produce session needs. */
+/** Options for a produce session. */
 export interface ProduceSessionOptions {
   readonly connection: ConnectionOptions;
   readonly topic: string;
@@ -24,44 +24,46 @@ export interface ProduceSessionOptions {
 }
 
 /**
- * An idempotent producer of one topic, with an id and sequence numbers of its own. It is used for one batch at a time, and
- * a batch whose `send` rejected is sent again, exactly as it was, before any other.
+ * An idempotent producer for one topic, with its own producer id and sequence numbers. Send one batch at a time. If
+ * `send` rejects, resend exactly that batch before any other.
  */
 export interface ProduceSession {
-  /** Connects and gets a producer id. To be called once, before anything is sent. */
+  /** Connects and obtains a producer id. Call it once, before sending. */
   connect(): Promise<void>;
-  /** How many Produce requests have been handed to a socket. What was not handed over was certainly not published. */
+  /**
+   * The number of Produce requests written to a socket. A request that was never written was definitely not published.
+   */
   readonly produceRequests: number;
   /**
-   * Publishes records with acks=all, in their order, and answers what the broker said of each partition. Rejects where it
-   * has not answered for every one; with a TopicMissing where the topic or a partition is not there.
+   * Publishes records in order with acks=all and returns the result for each partition. Rejects if a broker does not
+   * respond, and with a TopicMissingError if the topic or a partition does not exist.
    */
   send(records: readonly OutgoingRecord[]): Promise<ProduceResponse>;
-  /** Closes every socket, and lets none be opened: from now on nothing is sent, whatever is still under way. */
+  /** Closes all sockets and blocks new ones, so that operations still in progress cannot send anything. */
   destroy(): void;
 }
 
-/** What the brokers said of a batch. */
+/** The brokers' response to a batch. */
 export interface ProduceResponse {
-  /** A partition can be missing. */
+  /** May omit a partition. */
   readonly partitions: readonly PartitionResponse[];
-  /** It was sent more than once: what is said is about the last time only. */
+  /** The batch was sent more than once, and the response describes only the last attempt. */
   readonly wasRetried: boolean;
 }
 
-/** What a broker said of one partition's records. */
+/** The broker's response for one partition. */
 export interface PartitionResponse {
   readonly partition: number;
-  /** As in Kafka's protocol; 0: they were appended. */
+  /** The Kafka protocol error code. 0 means the records were appended. */
   readonly errorCode: number;
-  /** The offset of the first; negative where the broker does not know it any more. */
+  /** The offset of the first record, or negative if the broker no longer knows it. */
   readonly baseOffset: bigint;
 }
 
-/** The topic does not exist, or has fewer partitions than we count on. */
+/** The topic does not exist, or has fewer partitions than expected. */
 export class TopicMissingError extends Error {
-  override readonly name = "TopicMissing";
-  /** The partition that is not there; undefined: none is. */
+  override readonly name = "TopicMissingError";
+  /** The missing partition, or undefined if the whole topic is missing. */
   readonly partition: number | undefined;
 
   constructor(topic: string, partition?: number) {
@@ -74,28 +76,31 @@ export class TopicMissingError extends Error {
   }
 }
 
-/** What a membership needs. */
+/** Options for a consumer group member. */
 export interface MemberOptions {
   readonly connection: ConnectionOptions;
   readonly group: string;
   readonly topic: Pick<Topic, "name" | "maxMessageBytes">;
   readonly log: Logger;
-  /** How long the client may show no sign of life before the membership has failed, in milliseconds. */
+  /** How long the client may be unresponsive before the membership fails, in milliseconds. */
   readonly stuckMs: number;
   /**
-   * These partitions are now ours, and no others. Nothing of them is fetched before `seek` and `resume`. The brokers know the
-   * member by this id.
+   * Called with the complete new assignment and the broker-assigned member id. A partition is not fetched until `seek`
+   * and `resume` are called for it.
    */
   readonly onAssigned: (partitions: readonly number[], memberId: string) => void;
-  /** No partition is ours for now. */
+  /** Called when the member loses all its partitions. */
   readonly onLost: () => void;
-  /** A fetch brought this; answers whether to fetch on after it. */
+  /** Called with each fetch result. Return true to advance the fetch position past it. */
   readonly onFetched: (partition: number, fetched: Fetched) => boolean;
 }
 
 /** One membership of a consumer group. Disposing leaves the group. */
 export interface Member extends AsyncDisposable {
-  /** Joins and consumes: resolves when the signal is raised, still a member; rejects when the membership has failed. */
+  /**
+   * Joins the group and consumes. Resolves, without leaving the group, when the signal is aborted. Rejects if the
+   * membership fails.
+   */
   consume(signal: AbortSignal): Promise<void>;
   seek(partition: number, offset: bigint): void;
   pause(partition: number): void;
@@ -104,67 +109,73 @@ export interface Member extends AsyncDisposable {
   commit(offsets: ReadonlyMap<number, bigint>): Promise<void>;
 }
 
-/** Where the copies of a topic are, by the ids of brokers. */
+/** The replica assignment of a topic, as broker ids. */
 export interface TopicReplicas {
   readonly name: string;
   readonly partitions: readonly {
-    /** Below 0 where there is none. */
+    /** Negative if there is no leader. */
     readonly leader: number;
     readonly replicas: readonly number[];
-    /** Those of the replicas that have all of the log. */
+    /** The in-sync replicas. */
     readonly isr: readonly number[];
   }[];
 }
 
-/** What an admin session needs. */
+/** Options for an admin session. */
 export interface AdminSessionOptions {
   readonly connection: ConnectionOptions;
   readonly log: Logger;
 }
 
-/** An admin's connections; they are made at the first question. It answers in its own time, and is given up by `destroy`. */
+/**
+ * An admin's connections, opened on the first request. Requests have no overall deadline, so abandon them with
+ * `destroy`.
+ */
 export interface AdminSession extends Omit<
   Admin,
   "probe" | "hasTopic" | "readAt" | "findByKey" | "moveOffsets" | typeof Symbol.asyncDispose
 > {
-  /** Commits offsets for a group as nobody's member, which the brokers take while it has none; false: it has some. */
+  /**
+   * Commits offsets without being a group member. Returns false if the group has members, because brokers accept such
+   * commits only for empty groups.
+   */
   commitOffsets(group: string, topic: string, offsets: ReadonlyMap<number, bigint>): Promise<boolean>;
   /**
-   * What one fetch brings of a partition from an offset on: whole record batches of up to `maxBytes` together, at the least
-   * one; undefined where the log holds nothing from there on, or the offset is not on it.
+   * Fetches once from an offset: whole record batches up to `maxBytes` in total, but at least one. Returns undefined if
+   * there is nothing to read or the offset is out of range.
    */
   readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<Fetched | undefined>;
-  /** The copies of topics; rejects with a TopicMissing where one of these does not exist. */
+  /** Returns the replicas of the topics. Rejects with a TopicMissingError if one does not exist. */
   describeReplicas(topics: readonly string[]): Promise<readonly TopicReplicas[]>;
-  /** Whether the connection failed, before or after the request: no broker has said anything. */
+  /** Whether the error is a connection failure rather than a broker response. The request may have been sent. */
   isConnectionError(error: unknown): boolean;
   destroy(): void;
 }
 
-/** How groups are joined: what all members must agree on, and when they are taken for dead. Times in milliseconds. */
+/** Consumer group settings shared by all adapters. Times are in milliseconds. */
 export const MEMBERSHIP = {
   /**
-   * The name by which a member says how partitions are shared out. It is kafkajs' own, and every adapter uses it with the
-   * same encoding, so that members of a group may run different clients, as they do while a fleet is switched over.
+   * The partition assignor name. It is the kafkajs default, and every adapter uses the same name and encoding so that
+   * one group can mix clients during a rolling switch.
    */
   assignor: "RoundRobinAssigner",
-  /** A member that has died is noticed after this; heartbeats go on while handlers work, so it may be short. */
+  /** The time it takes to detect a dead member. It can be short because heartbeats continue while handlers run. */
   sessionMs: 10_000,
   heartbeatMs: 2_000,
   /** How long a rebalance waits for members, which rejoin at their next heartbeat. */
   rebalanceMs: 30_000,
-  /** How long a fetch waits for records, and at most a partition that was resumed for its first fetch. */
+  /** How long a fetch waits for records. This also limits how long a resumed partition waits for its first fetch. */
   maxWaitMs: 500,
   fetchBytes: 16_777_216,
   leaveMs: 5_000,
-  /** How often a request is tried again, 0.1 to 1 s apart. */
+  /** How many times a request is retried, 0.1 to 1 s apart. */
   retries: 5,
 } as const;
 
-/** Why a group cannot be joined that has members of another kind. */
+/** The error message for a group whose members use a different assignor. */
 export function inconsistentGroup(group: string): string {
   return (
-    `group ${group} has members that do not share partitions out by ${MEMBERSHIP.assignor}: they are not Weir's workers. ` +
-    "Stop them, or give the workers a group of their own (WEIR_PERSIST_GROUP)"
+    `group ${group} has members that do not use ${MEMBERSHIP.assignor}, so they are not Weir workers. ` +
+    "Stop them, or give the workers their own group (WEIR_PERSIST_GROUP)"
   );
 }

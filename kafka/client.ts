@@ -4,7 +4,7 @@ import { createConsumer, type ConsumerOptions } from "./consumer/consumer.ts";
 import { type Admin, type Consumer, type Producer } from "./ports.ts";
 import { createProducer, type ProducerOptions } from "./producer/producer.ts";
 
-/** Every client library that Weir can speak to Kafka with, by its name in WEIR_KAFKA_CLIENT. Only the chosen one is loaded. */
+/** The supported client libraries, keyed by their WEIR_KAFKA_CLIENT value. Only the selected one is loaded. */
 const ADAPTERS: Readonly<Record<KafkaClientName, () => Promise<Adapter>>> = {
   kafkajs: async () => (await import("./kafkajs/adapter.ts")).adapter,
   platformatic: async () => (await import("./platformatic/adapter.ts")).adapter,
@@ -13,7 +13,7 @@ const ADAPTERS: Readonly<Record<KafkaClientName, () => Promise<Adapter>>> = {
 /** The name of a client library. */
 export type KafkaClientName = "kafkajs" | "platformatic";
 
-/** What a process does with Kafka, by the client library that it runs. */
+/** Creates producers, consumers and admin clients backed by one client library. */
 export interface KafkaClient {
   createProducer(options: ProducerOptions): Producer;
   createConsumer(options: ConsumerOptions): Consumer;

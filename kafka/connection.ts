@@ -1,10 +1,10 @@
 /** How to reach the brokers. Durations are milliseconds. */
 export interface ConnectionOptions {
-  /** The brokers to begin with, `host:port`; the others are learnt from them. */
+  /** Bootstrap brokers as `host:port`. */
   readonly brokers: readonly string[];
-  /** What the brokers call us in their logs and quotas. */
+  /** Identifies this client in broker logs and quotas. */
   readonly clientId: string;
-  /** Speak TLS and verify the brokers' certificates, by the given authority (PEM) or the public ones. */
+  /** Enables TLS. Broker certificates are verified against the given CA (PEM), or else the public CAs. */
   readonly tls: { readonly ca: string | undefined } | undefined;
   readonly sasl:
     | {
@@ -14,6 +14,6 @@ export interface ConnectionOptions {
       }
     | undefined;
   readonly connectTimeoutMs: number;
-  /** How long a broker may take over one request. */
+  /** How long a broker may take to respond to one request. */
   readonly requestTimeoutMs: number;
 }

@@ -10,7 +10,7 @@ function bootstrapError(...ports: readonly number[]): Error {
   return new AggregateError(ports.map(connectionError), "Cannot connect to any broker.");
 }
 
-test("the text of a fault says each cause once, and the same whatever order brokers were tried in", () => {
+test("errorText lists each cause once, regardless of the order in which brokers were tried", () => {
   const text = errorText(
     new AggregateError([bootstrapError(1, 2), bootstrapError(2, 1)], "metadata failed 2 times."),
   );

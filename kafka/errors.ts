@@ -1,4 +1,4 @@
-/** The error that an error of a client library was made of, through all its wrappers. */
+/** Unwraps an error down to its innermost cause. */
 export function rootCause(error: unknown): unknown {
   let cause = error;
   while (cause instanceof Error && cause.cause instanceof Error) cause = cause.cause;
@@ -6,11 +6,11 @@ export function rootCause(error: unknown): unknown {
 }
 
 /**
- * What went wrong, as one line for a log, a `fault` or a result. The same for the same fault, though the brokers are tried
- * in any order.
+ * Formats an error as one line for logs, health reports and results. The text does not depend on the order in which
+ * brokers were tried.
  */
 export function errorText(error: unknown): string {
-  // Every try of the same fails the same.
+  // Retries repeat the same messages.
   return [...new Set(messagesOf(error))].join(": ");
 }
 

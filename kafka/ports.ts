@@ -3,10 +3,10 @@ import { type LogPosition } from "#core/event.ts";
 /** A record header; Kafka allows repeated names and null values, so headers are a list. */
 export type RecordHeader = readonly [name: string, value: Uint8Array | null];
 
-/** A header to be written. Text stands for its UTF-8, of which no bytes are made before those of the whole batch. */
+/** A header to write. A string value is encoded as UTF-8 directly into the batch, which saves an allocation. */
 export type OutgoingHeader = readonly [name: string, value: Uint8Array | string | null];
 
-/** What a record holds, whichever way it goes. */
+/** The fields shared by outgoing and received records. */
 export interface RecordContent {
   readonly key: Uint8Array | null;
   /** null is a tombstone, and differs from an empty value. */
@@ -16,7 +16,7 @@ export interface RecordContent {
   readonly timestamp: number;
 }
 
-/** A record to publish. Its partition is chosen by us (core/partition-key.ts), never by the client library. */
+/** A record to publish. Weir chooses the partition (core/partition-key.ts), never the client library. */
 export interface OutgoingRecord extends RecordContent {
   readonly topic: string;
   readonly partition: number;
@@ -27,16 +27,17 @@ export interface ReceivedRecord extends RecordContent, LogPosition {
   readonly headers: readonly RecordHeader[];
 }
 
-/** What became of a record that was to be published. */
+/** The outcome of publishing a record. */
 export type PublishResult =
   | { readonly outcome: "acknowledged"; readonly position: LogPosition }
   | PublishRejection
-  /** It was sent and no acknowledgement was seen: it may be on the log. A repeat is absorbed by deduplication. */
+  /** Sent but not acknowledged, so it may be in the log. Deduplication makes a retry safe. */
   | { readonly outcome: "unknown"; readonly detail: string };
 
 /**
- * Certain: nothing was published. `QUEUE_FULL` and `BROKER_AWAY` pass by themselves, `CLOSED` and `CANCELLED` are this
- * process's own doing, the others (`REJECTED`: the broker does not take the record, or not from us) need a change.
+ * The record was definitely not published. `QUEUE_FULL` and `BROKER_AWAY` are transient. `CLOSED` and `CANCELLED` come
+ * from this process. The other causes persist until something changes; `REJECTED` means the broker does not accept this
+ * record or this client.
  */
 export interface PublishRejection {
   readonly outcome: "refused";
@@ -48,7 +49,7 @@ export interface PublishRejection {
     | "REJECTED"
     | "CLOSED"
     | "CANCELLED";
-  /** It is for this record's own sake, whatever becomes of others: of `TOO_LARGE` always, of `REJECTED` sometimes. */
+  /** Whether this record itself is the problem. Always true for `TOO_LARGE`, sometimes for `REJECTED`. */
   readonly isRecordSpecific: boolean;
   readonly detail: string;
 }
@@ -56,28 +57,27 @@ export interface PublishRejection {
 /** Publishes records with acks=all from an idempotent producer, in order per partition. */
 export interface Producer extends AsyncDisposable {
   /**
-   * Publishes one record; gathered with others of the moment into few produce requests. Never rejects. The signal ends
-   * the wait, not the publishing: a record already sent is then "unknown", one still queued is "refused".
+   * Publishes one record, batched with concurrent ones. Never rejects. Aborting the signal ends the wait but cannot
+   * recall the record: the outcome is "unknown" if it was already sent and "refused" if it was still queued.
    */
   publish(record: OutgoingRecord, signal?: AbortSignal): Promise<PublishResult>;
   /**
-   * Publishes one record as `publish` does, and says at once where it cannot even be queued: then the answer is no
-   * promise, and the record is not counted. So whoever has several records of one key can hold those back that follow
-   * one without a place, or wait for `room`.
+   * Like `publish`, but returns the rejection synchronously, without counting it in metrics, if the record cannot be
+   * queued. This lets a caller hold back later records with the same key, or call `waitForCapacity`.
    */
   offer(record: OutgoingRecord, signal?: AbortSignal): Promise<PublishResult> | PublishRejection;
-  /** Resolves when a record next leaves the queue: what was refused for QUEUE_FULL may be offered again. Never rejects. */
+  /** Resolves when the next record leaves the queue, so a QUEUE_FULL record can be offered again. Never rejects. */
   waitForCapacity(): Promise<void>;
-  /** Settles at the first connection with a producer id, however long that takes; never rejects. */
+  /** Resolves once connected with a producer id, however long that takes. Never rejects. */
   readonly ready: Promise<void>;
   /**
-   * Why the producer cannot publish at the moment, or the broker takes nothing of what it sends (since its last rejection
-   * of a record for what is not the record's own fault, for 30 s at most); undefined while it can.
+   * Why the producer cannot publish right now, or undefined if it can. Also set for up to 30 s after the broker rejects
+   * a record for a reason that applies to all records.
    */
   readonly unhealthyReason: string | undefined;
   /** Records and bytes waiting or in flight. */
   readonly queued: { readonly records: number; readonly bytes: number };
-  /** Stops taking records, waits for those in flight until the deadline (milliseconds), then settles the rest. */
+  /** Stops accepting records, waits up to the deadline (milliseconds) for queued ones, then fails the rest. */
   close(deadlineMs: number): Promise<void>;
 }
 
@@ -87,143 +87,151 @@ export interface TopicPartition {
   readonly partition: number;
 }
 
-/** The effects of consuming, which the owner of a consumer gives. Calls for one partition never overlap. */
+/** The callbacks that process consumed records. Calls for one partition never overlap. */
 export interface ConsumerHandler {
   /**
-   * A partition was assigned to this member, or it is to be read anew after a failure. Answers the offset to read from
-   * (it takes the partition over in the database, so a former owner is fenced), within `log.start` to `log.end`. A throw,
-   * or an offset outside the log, keeps the partition unread and is tried again with back-off; `fault` says why.
+   * Called when a partition is assigned, and again after a failure. Claims the partition in the database, which fences
+   * the previous owner, and returns the offset to read from, between `log.start` and `log.end`. If it throws or the
+   * offset is out of range, the partition stays unread and the call is retried with backoff; see
+   * `Consumer.unhealthyReason`.
    */
   assigned(partition: TopicPartition, log: LogRange): Promise<bigint>;
   /**
-   * The next records of a partition, in order, without gaps but those of the log itself. When it resolves, the effects
-   * are durable and the adapter commits the offset after the last record. A throw stops the partition: after a back-off
-   * (1–30 s, jitter) `assigned` is asked again and reading goes on from its answer, so the same records come again;
-   * other partitions go on meanwhile. The signal is raised when the member must let go: finish or give up soon.
+   * Processes the next records of a partition, in order and with no gaps other than the log's own. Resolve only when
+   * the effects are durable, because the offset is committed next.
+   *
+   * If it throws, the partition backs off (1–30 s with jitter) and resumes from the offset that `assigned` returns, so
+   * the records are redelivered. Other partitions continue. When the signal is aborted, finish or give up promptly.
    */
   records(partition: TopicPartition, records: readonly ReceivedRecord[], signal: AbortSignal): Promise<void>;
   /**
-   * Up to this offset the log holds nothing more to hand over: control records, aborted transactions, what compaction took.
-   * As `records` in everything else: when it resolves, that is accounted for, and the adapter commits the offset.
+   * Called when there are no records to deliver before this offset, because of control records, aborted transactions or
+   * compaction. As with `records`, resolve only when the progress is durable, because the offset is committed next.
    */
   skipped(partition: TopicPartition, nextOffset: bigint): Promise<void>;
-  /** The partition is no longer this member's; no call for it is under way. `assigned` follows where it comes back. */
+  /** Called when the partition is revoked and no call for it is running. `assigned` is called if it comes back. */
   revoked(partition: TopicPartition): void;
 }
 
-/** What the broker says of a partition when it is assigned. */
+/** A partition's offsets at the time it is assigned. */
 export interface LogRange {
-  /** The first offset still on the log. */
+  /** The log start offset. */
   readonly start: bigint;
-  /** One past the last. */
+  /** The log end offset: one past the last record. */
   readonly end: bigint;
-  /** Where what is committed ends: below `end` where a transaction is open, which holds back all that comes after its first record. */
+  /** The last stable offset. It is less than `end` while an open transaction blocks the records after its first one. */
   readonly stable: bigint;
-  /** The group's committed offset, where there is one. */
+  /** The group's committed offset, if any. */
   readonly committed: bigint | undefined;
-  /**
-   * The id that the brokers gave the topic when it was made: one made anew by the same name has another. undefined where
-   * they give none (Kafka before 2.8).
-   */
+  /** The broker-assigned topic id, which changes if the topic is recreated. Undefined before Kafka 2.8. */
   readonly topicId: string | undefined;
 }
 
 /** A member of a consumer group. */
 export interface Consumer {
   /**
-   * Consumes until the signal is raised; then finishes what is in flight, commits, leaves the group and resolves. Brokers
-   * that are away, a missing topic and a refused login are waited for (`fault` says so). To be called once.
+   * Consumes until the signal is aborted, then drains, commits, leaves the group and resolves. Keeps retrying through
+   * unavailable brokers, a missing topic and failed logins (see `unhealthyReason`). Call it once.
    */
   run(signal: AbortSignal): Promise<void>;
-  /** Why records are not consumed at the moment; undefined while they are. */
+  /** Why records are not being consumed right now, or undefined if they are. */
   readonly unhealthyReason: string | undefined;
-  /** Whether it is in the group, with partitions or without. */
+  /** Whether it is a member of the group, even one with no partitions. */
   readonly isJoined: boolean;
   /** What this member owns now. */
   readonly assignment: readonly TopicPartition[];
-  /** By what id the brokers know it, or knew it last; undefined before it has joined. See `groupMembers` of an admin. */
+  /** The most recent broker-assigned member id, as listed by `Admin.groupMembers`. Undefined before the first join. */
   readonly memberId: string | undefined;
 }
 
-/** Questions to the brokers. Each answers within the connection's request timeout, or rejects with a KafkaError. */
+/** Administrative requests. Each completes within the connection's request timeout or rejects with a KafkaError. */
 export interface Admin extends AsyncDisposable {
-  /** What the brokers say of every partition of a topic. */
+  /** Returns the offset range of every partition of a topic. */
   logRanges(topic: string): Promise<ReadonlyMap<number, Omit<LogRange, "committed">>>;
   /** The offsets that a group has committed; a partition without one is absent. */
   committedOffsets(group: string, topic: string): Promise<ReadonlyMap<number, bigint>>;
-  /** Who is in a group at the moment, whichever protocol it speaks; nobody where it does not exist. */
+  /** Returns a group's current members, for either group protocol. Empty if the group does not exist. */
   groupMembers(group: string): Promise<readonly GroupMember[]>;
   /**
-   * Moves the committed offsets of a group without members, and reads them back; partitions that are not given keep theirs.
-   * false: nothing was moved, for somebody is in the group.
+   * Sets the committed offsets of an empty group and verifies them by reading them back. Other partitions keep their
+   * offsets. Returns false and changes nothing if the group has members.
    */
   moveOffsets(group: string, topic: string, offsets: ReadonlyMap<number, bigint>): Promise<boolean>;
   /**
-   * The offset of a partition's first record that is not older than a time (milliseconds since 1970, by the records'
-   * timestamps); undefined where there is none.
+   * Returns the offset of the first record with a timestamp at or after the given one (milliseconds since 1970), if
+   * any.
    */
   offsetAt(partition: TopicPartition, timestamp: number): Promise<bigint | undefined>;
-  /** Whether a topic exists; rejects where the brokers do not say. */
+  /** Whether a topic exists. Rejects if the brokers do not respond. */
   hasTopic(name: string): Promise<boolean>;
   /** Topics by name; one that does not exist is absent. */
   describeTopics(names: readonly string[]): Promise<ReadonlyMap<string, TopicDescription>>;
-  /** The record at an offset, with whatever is in the record batch that it stands in read and left; undefined where the log has none there. Rejects where an open transaction holds it back. */
+  /**
+   * Returns the record at an offset, or undefined if there is none. Fetches the record's whole batch. Rejects if an
+   * open transaction blocks the record.
+   */
   readAt(partition: TopicPartition, offset: bigint): Promise<ReceivedRecord | undefined>;
   /**
-   * The first record of a key among those written from a time on (milliseconds since 1970, by the records' timestamps), of
-   * which it looks at `maxRecords`, or as many as it reads within the request timeout; undefined where none has it.
+   * Returns the first record with the key, scanning from timestamp `since` (milliseconds since 1970). Gives up and
+   * returns undefined after about `maxRecords` records or half the request timeout.
    */
   findByKey(
     partition: TopicPartition,
     key: Uint8Array,
-    among: { readonly since: number; readonly maxRecords: number },
+    range: { readonly since: number; readonly maxRecords: number },
   ): Promise<ReceivedRecord | undefined>;
   /**
-   * The records of a partition from an offset on, as many as one fetch brings: of up to `maxBytes` together, at the least one
-   * record batch. undefined where the log holds nothing from there on, or the offset is not on it.
+   * Fetches once from an offset: up to `maxBytes`, but at least one record batch. Returns undefined if there is nothing
+   * to read or the offset is out of range.
    */
   readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<FetchedRecords | undefined>;
-  /** How many brokers the cluster has at the moment. */
+  /** The current number of brokers in the cluster. */
   brokerCount(): Promise<number>;
-  /** Makes a topic; one that exists by now is left as it is. */
+  /** Creates a topic. Does nothing if it already exists. */
   createTopic(topic: NewTopic): Promise<void>;
-  /** Sets some of a topic's own settings and keeps its others. */
+  /**
+   * Sets the given topic configs and keeps the others. Resolves when the controller has committed the change; brokers
+   * apply it shortly afterwards.
+   */
   changeTopic(name: string, config: Readonly<Record<string, string>>): Promise<void>;
-  /** For /readyz: undefined where the brokers answer and each partition of the topics has a leader and enough copies in sync to take records, else the reason. Within 2 s. */
+  /**
+   * The readiness check, limited to 2 s. Returns undefined if the brokers respond and every partition has a leader and
+   * enough in-sync replicas to accept writes. Otherwise returns the reason.
+   */
   probe(topics: readonly string[]): Promise<string | undefined>;
 }
 
-/** Somebody in a consumer group, as the brokers know them. */
+/** A consumer group member, as reported by the brokers. */
 export interface GroupMember {
-  /** Given by the brokers at each joining. */
+  /** Assigned by the brokers on each join. */
   readonly id: string;
-  /** What the client calls itself. */
+  /** Chosen by the client. */
   readonly clientId: string;
   /** Where it connects from. */
   readonly host: string;
 }
 
-/** What one fetch brings. */
+/** The result of one fetch. */
 export interface FetchedRecords {
-  /** Without control records and aborted transactions: possibly none. */
+  /** Excludes control records and aborted transactions, so it may be empty. */
   readonly records: readonly ReceivedRecord[];
   /** The offset to read from next. */
   readonly next: bigint;
 }
 
-/** A topic as it is. */
+/** The current state of a topic. */
 export interface TopicDescription {
   readonly name: string;
   readonly partitions: number;
-  /** The copies of the partition that has the fewest, those that are still being made among them. */
+  /** The smallest replica count of any partition, including replicas that are still catching up. */
   readonly replication: number;
-  /** The copies that have all of the log, of the partition that has the fewest. */
+  /** The smallest in-sync replica count of any partition. */
   readonly inSync: number;
-  /** Every setting by name, those left at the broker's default included. */
+  /** All configs by name, including broker defaults. */
   readonly config: ReadonlyMap<string, string>;
 }
 
-/** A topic to be made. */
+/** A topic to create. */
 export interface NewTopic {
   readonly name: string;
   readonly partitions: number;
@@ -231,7 +239,7 @@ export interface NewTopic {
   readonly config: Readonly<Record<string, string>>;
 }
 
-/** A request to Kafka failed; the message says what was asked, of whom, and what came back. */
+/** A request to Kafka failed. The message names the request, the brokers and the cause. */
 export class KafkaError extends Error {
   override readonly name = "KafkaError";
 }

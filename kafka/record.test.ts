@@ -39,8 +39,8 @@ function received(record: Partial<ReceivedRecord>): ReceivedRecord {
   };
 }
 
-describe("the record of an event", () => {
-  test("is keyed by its partition key, timed by its accept time, and carries what Weir knows in headers", () => {
+describe("an event's record", () => {
+  test("uses the partition key and the accept time, and carries Weir's metadata in headers", () => {
     const record = onLog(encodeRecord(accepted, "t", 12));
     expect(text(record.key)).toBe("/orders#order 7");
     expect(record).toMatchObject({ topic: "t", timestamp: 1_793_530_800_123 });
@@ -57,8 +57,8 @@ describe("the record of an event", () => {
     expect(text(record.value)).toBe('{"total": 1.10}');
   });
 
-  test("goes where Java's client puts the same key", () => {
-    // By org.apache.kafka.clients.producer.internals.BuiltInPartitioner.partitionForKey.
+  test("goes to the same partition that the Java client would choose", () => {
+    // Expected values are from org.apache.kafka.clients.producer.internals.BuiltInPartitioner.partitionForKey.
     const { event } = accepted;
     const keyed = (key: string): AcceptedEvent => ({
       ...accepted,
@@ -69,7 +69,7 @@ describe("the record of an event", () => {
     ]);
   });
 
-  test("has the key's own attribute as well, and no attribute that the event has not", () => {
+  test("keeps the partitionkey attribute and adds no others", () => {
     const extensions = new Map([["partitionkey", "tenant 1"]]);
     const record = encodeRecord({ ...accepted, event: { ...accepted.event, extensions } }, "t", 12);
     expect(text(record.key)).toBe("tenant 1");
@@ -78,7 +78,7 @@ describe("the record of an event", () => {
     expect(names).toEqual([...core, "partitionkey"].map((name) => `ce_${name}`));
   });
 
-  test("gives the event back, with its place", () => {
+  test("decodes to the same event with its log position", () => {
     const { timestamp: _timestamp, ...record } = onLog(encodeRecord(accepted, "t", 12));
     expect(decodeRecord(received({ ...record, offset: 5n }))).toEqual({
       ok: true,
@@ -86,7 +86,7 @@ describe("the record of an event", () => {
     });
   });
 
-  test("of another producer has no principal, and was accepted when the record was made", () => {
+  test("from another producer has no principal and uses the record timestamp as its accept time", () => {
     const headers: RecordHeader[] = [
       ["ce_specversion", Buffer.from("1.0")],
       ["ce_id", Buffer.from("1")],
@@ -106,9 +106,9 @@ describe("the record of an event", () => {
     ["a NUL in its principal", "weir-principal", "al\0ice"],
     ["a line break in its principal", "weir-principal", "alice\nbob"],
     ["a NUL in its traceparent", "traceparent", `${accepted.traceParent ?? ""}\0`],
-    ["a traceparent that is none", "traceparent", "yesterday"],
+    ["an invalid traceparent", "traceparent", "yesterday"],
     ["a NUL in its tracestate", "tracestate", "vendor=\0"],
-  ])("of another producer with %s is taken without it", (_, name, value) => {
+  ])("from another producer with %s is decoded without that header", (_, name, value) => {
     const { headers, ...record } = onLog(encodeRecord(accepted, "t", 12));
     const others = headers.filter(([other]) => other !== name);
     const decoded = decodeRecord(received({ ...record, headers: [...others, [name, Buffer.from(value)]] }));
@@ -120,17 +120,17 @@ describe("the record of an event", () => {
     expect(decoded).toMatchObject({ ok: true, value: lost[name as keyof typeof lost] });
   });
 
-  test("is refused where it is no event, and where the decoder itself fails", () => {
+  test("is rejected if it is not an event or the decoder throws", () => {
     expect(decodeRecord(received({}))).toMatchObject({ ok: false, violations: [{ reason: "UNKNOWN_MODE" }] });
     const throwing = received({});
     Object.defineProperty(throwing, "headers", {
       get() {
-        throw new Error("a fault of our own");
+        throw new Error("a decoder bug");
       },
     });
     expect(decodeRecord(throwing)).toMatchObject({
       ok: false,
-      violations: [{ reason: "DECODER_FAULT", description: "The decoder failed: a fault of our own" }],
+      violations: [{ reason: "DECODER_FAULT", description: "The decoder failed: a decoder bug" }],
     });
   });
 });

@@ -19,8 +19,8 @@ const TRACE_PARENT = "traceparent";
 const TRACE_STATE = "tracestate";
 
 /**
- * The record of an accepted event: binary mode (CloudEvents Kafka binding), its key and partition by core/partition-key.ts,
- * its timestamp the accept time. What Weir knows of the event stands in headers of its own (design § 3).
+ * Encodes an accepted event in binary mode (CloudEvents Kafka binding). The key and partition come from
+ * core/partition-key.ts, the timestamp is the accept time, and Weir's metadata goes in extra headers.
  */
 export function encodeRecord(accepted: AcceptedEvent, topic: string, partitions: number): OutgoingRecord {
   const { event, acceptTime, principal, traceParent, traceState } = accepted;
@@ -43,8 +43,8 @@ export function encodeRecord(accepted: AcceptedEvent, topic: string, partitions:
 }
 
 /**
- * The event of a record, whoever wrote it; never throws. A record without Weir's own headers came by another way: its
- * principal is "" and its accept time the record's timestamp. The payload may share memory with the record.
+ * Decodes a record from any producer. Never throws. Without Weir's headers, the principal is "" and the accept time is
+ * the record's timestamp. The payload may share memory with the record.
  */
 export function decodeRecord(record: ReceivedRecord): Result<StoredEvent> {
   try {
@@ -60,7 +60,7 @@ export function decodeRecord(record: ReceivedRecord): Result<StoredEvent> {
     };
     return { ok: true, value };
   } catch (error) {
-    // A codec that throws has a fault of its own, which must not stop the partition.
+    // A throw is a codec bug, and it must not block the partition.
     return reject(
       "",
       "DECODER_FAULT",
@@ -69,7 +69,7 @@ export function decodeRecord(record: ReceivedRecord): Result<StoredEvent> {
   }
 }
 
-/** The record with this trace context in place of its own. */
+/** Returns a copy of the record with its trace context replaced. */
 export function withTraceContext(record: OutgoingRecord, context: TraceContext): OutgoingRecord {
   const others = record.headers.filter(([name]) => name !== TRACE_PARENT && name !== TRACE_STATE);
   const { traceParent, traceState } = context;
@@ -77,14 +77,14 @@ export function withTraceContext(record: OutgoingRecord, context: TraceContext):
   return { ...record, headers };
 }
 
-/** The trace context of a record, whoever wrote it; without a traceparent where there is none that conforms. */
+/** Returns a record's trace context. An invalid traceparent is treated as absent. */
 export function traceContextOfRecord({ headers }: RecordContent): TraceContext {
   return traceContextOf((name) => text(headers, name));
 }
 
 /**
- * Who sent a record by way of Weir, whether it holds an event or not: the token's subject; undefined where it does not say,
- * or says what no token's subject may be (a control character). That costs no event: PostgreSQL could not store a NUL.
+ * Returns the token subject of whoever sent the record through Weir, even if it is not a valid event. A value with
+ * control characters is treated as absent: no subject has them, and a NUL would keep PostgreSQL from storing the event.
  */
 export function principalOf({ headers }: RecordContent): string | undefined {
   const principal = text(headers, PRINCIPAL);

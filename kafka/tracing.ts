@@ -10,12 +10,12 @@ import {
 } from "./ports.ts";
 import { traceContextOfRecord, withTraceContext } from "./record.ts";
 
-// Spans are made here, around the ports: they are the same whichever client is behind them.
+// Tracing wraps the ports, so spans are the same for every client library.
 
 /**
- * The producer with a PRODUCER span for every record that is sampled, from the call to its result. The span is a child of
- * the record's trace context, or of the span within which `publish` is called where the record has none; the span's own
- * then stands on the record. Without a tracer it is the producer itself, and a record keeps its trace context.
+ * Adds a PRODUCER span for each sampled record, from the call to its result. The parent is the record's trace context,
+ * or else the active span, and the record then carries the new span's context. Without a tracer, returns the producer
+ * unchanged.
  */
 export function traceProducer(producer: Producer, tracer: Tracer | undefined): Producer {
   if (tracer === undefined) return producer;
@@ -51,7 +51,7 @@ export function traceProducer(producer: Producer, tracer: Tracer | undefined): P
       const span = start(record);
       if (span === undefined) return producer.offer(record, signal);
       const offered = producer.offer(withTraceContext(record, span.context), signal);
-      // Without a place there was no publishing to be told of: a span that does not end is not sent.
+      // If the record was not queued, the span is never ended and therefore never exported.
       return offered instanceof Promise ? finish(span, offered) : offered;
     },
     waitForCapacity: () => producer.waitForCapacity(),
@@ -75,8 +75,8 @@ function errorOf(result: PublishResult): string | undefined {
 }
 
 /**
- * The handler with a CONSUMER span for every batch that has a record whose span is recorded, within which it runs; with a
- * link to each of those. Without a tracer it is the handler itself.
+ * Runs the handler in a CONSUMER span for each batch that contains sampled records, with a link to each of them.
+ * Without a tracer, returns the handler unchanged.
  */
 export function traceHandler(
   handler: ConsumerHandler,
@@ -118,7 +118,7 @@ export function traceHandler(
   };
 }
 
-/** The span that a batch belongs below: the first record's, where all the records are of one trace. */
+/** Returns the first record's span as the batch's parent if all records belong to one trace. */
 function commonParent(
   contexts: readonly TraceContext[],
   records: readonly ReceivedRecord[],

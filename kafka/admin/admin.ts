@@ -6,15 +6,14 @@ import { within } from "../waiting.ts";
 
 interface OpenSession {
   readonly session: AdminSession;
-  /** How many are under way. */
   inFlight: number;
 }
 
 const PROBE_MS = 2_000;
-/** What a fetch brings while a key is searched for. */
+/** The fetch size when searching for a key. */
 const SEARCH_BYTES = 1_048_576;
 
-/** An admin; it connects at the first question, and anew after one that failed. */
+/** Creates an admin client. It connects on the first request and reconnects after a failed one. */
 export function createAdmin(
   adapter: Pick<Adapter, "openAdminSession">,
   { connection, log: parent }: AdminSessionOptions,
@@ -22,7 +21,9 @@ export function createAdmin(
   const log = parent.scope("kafka.admin");
   let open: OpenSession | undefined;
 
-  /** Asks, a second time where the connection turns out to be gone: it may have been so since long before. */
+  /**
+   * Retries once if a reused connection turns out to be closed, since it may have been dead long before this request.
+   */
   async function request<T>(
     what: string,
     operation: (session: AdminSession) => Promise<T>,
@@ -51,7 +52,7 @@ export function createAdmin(
     try {
       return await within(limitMs, what, operation(current.session));
     } catch (error) {
-      // What the session knows of the cluster may be the reason; a fresh one costs little.
+      // The session's cached metadata may be the cause, and a new session is cheap.
       if (open === current) open = undefined;
       const brokers = connection.brokers.join(", ");
       throw new KafkaError(`${what} failed at Kafka ${brokers}: ${errorText(error)}`, { cause: error });
@@ -63,26 +64,24 @@ export function createAdmin(
 
   return {
     logRanges: (topic) =>
-      request(`Asking for the offsets of topic ${topic}`, (session) => session.logRanges(topic)),
+      request(`Listing the offsets of topic ${topic}`, (session) => session.logRanges(topic)),
     committedOffsets: (group, topic) =>
-      request(`Asking for the offsets of group ${group}`, (session) =>
-        session.committedOffsets(group, topic),
-      ),
+      request(`Fetching the offsets of group ${group}`, (session) => session.committedOffsets(group, topic)),
     groupMembers: (group) =>
-      request(`Asking for the members of group ${group}`, (session) => session.groupMembers(group)),
+      request(`Listing the members of group ${group}`, (session) => session.groupMembers(group)),
     moveOffsets: (group, topic, offsets) =>
       request(`Moving the offsets of group ${group}`, (session) =>
         moveOffsets(session, group, topic, offsets),
       ),
     offsetAt: (partition, timestamp) =>
-      request(`Asking for an offset of ${formatPartition(partition)} by its time`, (session) =>
+      request(`Looking up an offset of ${formatPartition(partition)} by timestamp`, (session) =>
         session.offsetAt(partition, timestamp),
       ),
     hasTopic: (name) => request(`Looking for topic ${name}`, (session) => hasTopic(session, name)),
     describeTopics: (names) => request("Describing topics", (session) => session.describeTopics(names)),
     readAt(partition, offset) {
       return request(`Reading ${formatPartition(partition)} at offset ${offset}`, async (session) => {
-        // However small: the batch that has the record comes whole.
+        // Even with a 1-byte limit, the broker returns the whole batch that contains the record.
         const fetched = await session.readFrom(partition, offset, 1);
         if (fetched === undefined) await throwIfBlockedByTransaction(session, partition, offset);
         return fetched?.records.find((record) => record.offset === offset);
@@ -99,7 +98,7 @@ export function createAdmin(
       );
     },
     brokerCount: () => request("Describing the cluster", (session) => session.brokerCount()),
-    createTopic: (topic) => request(`Making topic ${topic.name}`, (session) => session.createTopic(topic)),
+    createTopic: (topic) => request(`Creating topic ${topic.name}`, (session) => session.createTopic(topic)),
     changeTopic: (name, config) =>
       request(`Changing topic ${name}`, (session) => session.changeTopic(name, config)),
     async probe(topics) {
@@ -126,7 +125,7 @@ async function hasTopic(session: AdminSession, name: string): Promise<boolean> {
   }
 }
 
-/** Why one of the topics takes no records. */
+/** Returns the reason why one of the topics cannot accept writes, if any. */
 async function findUnhealthyReason(
   session: AdminSession,
   names: readonly string[],
@@ -142,9 +141,9 @@ async function findUnhealthyReason(
   for (const { name, partitions } of underReplicated) {
     const required = Number(described.get(name)?.config.get("min.insync.replicas"));
     for (const { isr, replicas } of partitions) {
-      // Kafka demands no more than there are.
+      // Kafka caps min.insync.replicas at the replica count.
       if (isr.length < Math.min(required, replicas.length))
-        return `a partition of topic ${name} takes no records: ${isr.length} of its copies are in sync, and ${required} must be`;
+        return `a partition of topic ${name} cannot accept writes: it has ${isr.length} in-sync replicas and needs ${required}`;
     }
   }
   return undefined;
@@ -154,7 +153,7 @@ function formatPartition({ topic, partition }: TopicPartition): string {
   return `${topic} partition ${partition}`;
 }
 
-/** @throws KafkaError where the log has what a fetch did not bring: it is held back, and not gone. */
+/** @throws KafkaError if the offset is in the log but an open transaction keeps it from being fetched. */
 async function throwIfBlockedByTransaction(
   session: AdminSession,
   { topic, partition }: TopicPartition,
@@ -162,10 +161,10 @@ async function throwIfBlockedByTransaction(
 ): Promise<void> {
   const range = (await session.logRanges(topic)).get(partition);
   if (range === undefined || offset < range.start || offset >= range.end) return;
-  // It may have come only now.
+  // The record may have arrived since the first fetch.
   if ((await session.readFrom({ topic, partition }, offset, 1)) === undefined)
     throw new KafkaError(
-      `a transaction is open at or before offset ${offset}, and what comes after it cannot be read until it ends`,
+      `a transaction is open at or before offset ${offset}, and later records cannot be read until it ends`,
     );
 }
 
@@ -180,7 +179,7 @@ async function moveOffsets(
   const wrong = [...offsets].filter(([partition, offset]) => committed.get(partition) !== offset);
   if (wrong.length === 0) return true;
   const found = wrong.map(([partition, offset]) => `${partition}: ${committed.get(partition)} for ${offset}`);
-  throw new KafkaError(`Kafka has other offsets than those that were committed (${found.join(", ")})`);
+  throw new KafkaError(`the offsets read back from Kafka differ from those committed (${found.join(", ")})`);
 }
 
 async function findByKey(

@@ -1,11 +1,11 @@
 import { type Admin, type TopicPartition } from "../ports.ts";
 
-/** How many fetches may find nothing but control records and aborted transactions before it is given up. */
+/** Give up after this many fetches that contain only control records and aborted transactions. */
 const MAX_EMPTY_FETCHES = 5;
 
 /**
- * The timestamp (milliseconds since 1970) of the first record of a partition from an offset on: Infinity where there is none
- * below `end`, undefined where that cannot be said.
+ * Returns the timestamp (milliseconds since 1970) of the first record at or after `from`. Returns Infinity if there is
+ * none before `end`, and undefined if it cannot be determined.
  */
 export async function firstTimestamp(
   admin: Pick<Admin, "readFrom">,
@@ -14,7 +14,7 @@ export async function firstTimestamp(
 ): Promise<number | undefined> {
   let offset = from;
   for (let fetches = 0; offset < end && fetches < MAX_EMPTY_FETCHES; fetches += 1) {
-    // However small: the batch that has the record comes whole.
+    // Even with a 1-byte limit, the broker returns the whole batch that contains the record.
     const fetched = await admin.readFrom(partition, offset, 1);
     if (fetched === undefined) return undefined;
     const record = fetched.records.find((each) => each.offset >= from);

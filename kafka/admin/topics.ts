@@ -2,9 +2,9 @@ import { type Admin, KafkaError, type TopicDescription } from "../ports.ts";
 
 const MIN_IN_SYNC = "min.insync.replicas";
 
-/** What is configurable of the topics. Durations are milliseconds. */
+/** The configurable topic settings. Durations are in milliseconds. */
 export interface TopicSettings {
-  /** The copies of a topic that is made; undefined: three, or as many as there are brokers. */
+  /** The replication factor for new topics. Undefined means 3, or the broker count if that is lower. */
   readonly replication: number | undefined;
   readonly events: string;
   readonly eventsPartitions: number;
@@ -14,38 +14,41 @@ export interface TopicSettings {
   readonly deadLettersRetentionMs: number;
 }
 
-/** One topic of Weir's. */
+/** The definition of one of Weir's topics. */
 export interface Topic {
   readonly name: string;
   readonly partitions: number;
-  /** What a record's key is. */
+  /** What the record key contains. */
   readonly key: "partition key" | "dead letter id";
   /** The CloudEvents content mode of its records. */
   readonly format: "binary" | "structured JSON";
   readonly cleanup: "delete" | "compact,delete";
   readonly retentionMs: number;
-  /** The largest record batch that the broker takes. A record of its own is a batch, too. */
+  /** The largest record batch that the broker accepts. A single record also counts as a batch. */
   readonly maxMessageBytes: number;
 }
 
-/** A topic as it was found or made. */
+/** A topic as it exists on the brokers. */
 export interface FoundTopic extends Topic {
-  /** The copies that it has: 1 means that a lost disk is a lost log. */
+  /** The actual replication factor. With 1, losing a disk loses the log. */
   readonly replication: number;
-  /** The copies that it would be made with now. It has fewer where brokers were away or still starting when it was made. */
+  /**
+   * The replication factor it would be created with now. The actual one is lower if brokers were unavailable at
+   * creation.
+   */
   readonly wantedReplication: number;
-  /** How many of the copies have a record before it is acknowledged, at least. */
+  /** The actual min.insync.replicas. */
   readonly minInSync: number;
-  /** How many should. */
+  /** The desired min.insync.replicas. */
   readonly wantedMinInSync: number;
-  /** The settings that differ from the table; {@link ensureTopics} has put them right. */
+  /** The configs that differed from the definition. {@link ensureTopics} corrects them. */
   readonly drifted: readonly string[];
 }
 
-/** A topic differs from the configuration in what cannot be repaired: the process must not start. */
+/** A topic differs from the configuration in a way that cannot be repaired, so the process must not start. */
 export class TopicMismatchError extends KafkaError {}
 
-/** Every topic there is (design § 3). */
+/** Returns the definitions of all of Weir's topics. */
 export function topicTable(settings: TopicSettings): readonly [events: Topic, deadLetters: Topic] {
   return [
     {
@@ -64,14 +67,15 @@ export function topicTable(settings: TopicSettings): readonly [events: Topic, de
       format: "structured JSON",
       cleanup: "compact,delete",
       retentionMs: settings.deadLettersRetentionMs,
-      // A dead letter holds a record of the events topic whole. As JSON that grows, sixfold at the worst: a header's name
-      // of control characters, or headers of two bytes each. Too small a limit would stop the partition for good.
+      // A dead letter embeds a whole record from the events topic, and JSON can make that six times larger (header
+      // names made of control characters, or many 2-byte headers). A limit that is too low would block the partition
+      // forever.
       maxMessageBytes: 16 * 1024 * 1024,
     },
   ];
 }
 
-/** The topics that are there, as they are. Changes nothing. */
+/** Describes the topics that exist. Changes nothing. */
 export async function findTopics(admin: Admin, settings: TopicSettings): Promise<readonly FoundTopic[]> {
   const topics = topicTable(settings);
   const wantedReplication = await replicationForNewTopics(admin, settings);
@@ -97,12 +101,13 @@ export async function findTopics(admin: Admin, settings: TopicSettings): Promise
 }
 
 /**
- * Makes the topics that are missing, puts right what has drifted in the settings of those that exist, and answers what
- * there is now. Safe to run from several processes at once, and again.
+ * Creates missing topics, corrects drifted configs and returns the resulting state. Idempotent, and safe to run from
+ * several processes at once.
  *
- * @throws TopicMismatchError that names every mismatch which cannot be repaired: a partition count that differs (keys
- *   would move to other partitions, and order would be lost). No setting is changed then.
- * @throws KafkaError where the brokers do not answer, or refuse, or one has not heard of a new topic yet: to try again is for the caller.
+ * @throws TopicMismatchError listing every topic with the wrong partition count. Changing the count would move keys
+ * between partitions and break ordering. No config is changed in that case.
+ * @throws KafkaError if the brokers do not respond, reject a request or do not all know a new topic yet. The caller
+ * should retry.
  */
 export async function ensureTopics(
   admin: Admin,
@@ -124,16 +129,16 @@ export async function ensureTopics(
   for (const { name, partitions } of topics) {
     const actual = found.find((each) => each.name === name);
     if (actual === undefined)
-      throw new KafkaError(`topic ${name} was made, and the brokers do not all know it yet`);
+      throw new KafkaError(`topic ${name} was created, but not all brokers know it yet`);
     if (actual.partitions !== partitions) {
       mismatches.push(
-        `${name} has ${actual.partitions} partitions and ${partitions} are configured: ` +
-          "configure what it has, or name another topic",
+        `${name} has ${actual.partitions} partitions and ${partitions} are configured. ` +
+          "Configure the existing count, or use another topic name",
       );
     }
   }
   if (mismatches.length > 0) {
-    throw new TopicMismatchError(`The topics do not fit the configuration:\n  ${mismatches.join("\n  ")}`);
+    throw new TopicMismatchError(`The topics do not match the configuration:\n  ${mismatches.join("\n  ")}`);
   }
   for (const topic of found) {
     const { name, wantedMinInSync, drifted } = topic;
@@ -151,8 +156,8 @@ async function replicationForNewTopics(admin: Admin, { replication }: TopicSetti
 }
 
 /**
- * How many copies are to have a record before it is acknowledged. Two, once two have all of the log: while copies are being added, the brokers
- * would refuse every record. What an operator demands beyond that stays.
+ * Returns the desired min.insync.replicas. It is raised to 2 only once two replicas are in sync, because the brokers
+ * would otherwise reject every write while replicas are being added. A higher value set by an operator is kept.
  */
 function minInSyncOf({ replication, inSync, config }: TopicDescription): number {
   const configured = Math.min(Number(config.get(MIN_IN_SYNC)), replication);
@@ -163,29 +168,30 @@ function defaultMinInSync(replication: number): number {
   return replication >= 3 ? 2 : 1;
 }
 
-/** Which topics have fewer copies than they would be made with now, or do not wait for them, and what to do; undefined where none has. */
+/** Returns a warning with a remedy if a topic's replication factor or min.insync.replicas is too low. */
 export function describeUnderReplication(topics: readonly FoundTopic[]): string | undefined {
   const problems = topics.flatMap(({ name, replication, wantedReplication, minInSync }) => {
     if (replication < wantedReplication) return [`${name} has ${replication} of ${wantedReplication}`];
-    return minInSync < defaultMinInSync(replication) ? [`${name} waits for one of its ${replication}`] : [];
+    return minInSync < defaultMinInSync(replication)
+      ? [`${name} requires only 1 of its ${replication} to be in sync`]
+      : [];
   });
   if (problems.length === 0) return undefined;
   return (
-    `too few copies: ${problems.join(", ")}. What is acknowledged may be on one broker alone. Add copies with Kafka's ` +
-    "kafka-reassign-partitions.sh, then run `npm run migrate`. Where WEIR_TOPIC_REPLICATION is set, new topics wait for " +
-    "so many brokers"
+    `too few replicas: ${problems.join(", ")}. Acknowledged events may exist on only one broker. Add replicas with ` +
+    "kafka-reassign-partitions.sh, then run `npm run migrate`. Set WEIR_TOPIC_REPLICATION to make new topics wait for " +
+    "that many brokers"
   );
 }
 
-/** A topic's settings at the broker. */
 function topicConfig(topic: Topic, minInSync: number): Readonly<Record<string, string>> {
   return {
     "cleanup.policy": topic.cleanup,
     "retention.ms": String(topic.retentionMs),
     "max.message.bytes": String(topic.maxMessageBytes),
-    // The accept time, which must survive a replay, and not the time of the append.
+    // The timestamp is the accept time, which must survive a replay, so the append time will not do.
     "message.timestamp.type": "CreateTime",
-    // The broker unpacks what producers compress, so that a fetch holds no more than its bytes, whatever is in them.
+    // The broker decompresses batches, so a fetch's byte limit also limits the consumer's memory.
     "compression.type": "uncompressed",
     [MIN_IN_SYNC]: String(minInSync),
     "unclean.leader.election.enable": "false",

@@ -1,25 +1,27 @@
-/** An aborted transaction, as the brokers tell of it beside what they give. */
+/** An aborted transaction, as listed in a Fetch response. */
 export interface AbortedTransaction {
   readonly producerId: bigint;
   readonly firstOffset: bigint;
 }
 
-/** A record batch, or a record of one. */
+/** A record batch, or one record of a batch. */
 interface LogEntry {
   readonly producerId: bigint;
   readonly offset: bigint;
-  /** The key of a control record, which ends a transaction of the producer's. */
+  /** The key of the control record, if this entry ends one of the producer's transactions. */
   readonly marker: Buffer | null | undefined;
 }
 
-/** The type of a control record that ends a transaction without effect (Kafka protocol guide, Control batch). */
+/** The control record type that aborts a transaction (Kafka protocol guide, Control batch). */
 const ABORT = 0;
 
-/** Answers of one place after another, in the order of the log, whether its producer is in a transaction that was aborted. */
+/**
+ * Returns a predicate that reports whether an entry's producer is inside an aborted transaction. Call it in log order.
+ */
 export function createAbortedFilter(
   transactions: readonly AbortedTransaction[],
 ): (entry: LogEntry) => boolean {
-  // The brokers list them by their end.
+  // Brokers list transactions in the order they ended.
   const upcoming = transactions.toSorted((a, b) => Number(a.firstOffset - b.firstOffset));
   const abortedProducers = new Set<bigint>();
   return ({ producerId, offset, marker }) => {

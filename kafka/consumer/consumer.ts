@@ -10,34 +10,37 @@ import { type Topic } from "../admin/topics.ts";
 import { backoff, pause, within } from "../waiting.ts";
 import { createWatchdog, type Watchdog } from "./watchdog.ts";
 
-/** What a consumer needs. Durations are milliseconds. */
+/** Options for a consumer. Durations are in milliseconds. */
 export interface ConsumerOptions {
   readonly connection: ConnectionOptions;
   readonly group: string;
   readonly topic: Pick<Topic, "name" | "maxMessageBytes">;
   readonly handler: ConsumerHandler;
   readonly log: Logger;
-  /** The most records that are handed over at once; 500 by default. */
+  /** The maximum number of records per handler call. Default 500. */
   readonly batchRecords?: number;
-  /** How long fewer are gathered while the log has more; 250 by default. Where it is drained they come at once. */
+  /**
+   * How long to wait for a full batch while the log has more records. There is no wait at the end of the log. Default
+   * 250.
+   */
   readonly batchWaitMs?: number;
-  /** How long a stop waits for what is in flight before it tells the handler to let go; 10 s by default. */
+  /** How long shutdown waits for running handlers before aborting them. Default 10 s. */
   readonly drainMs?: number;
   /**
-   * How long the membership may show no sign of life, or a partition wait for a fetch although its log goes on, before a
-   * fresh member takes its place; 60 s by default. A session that the brokers end is noticed sooner.
+   * How long the member may be unresponsive, or a partition may go unfetched despite lag, before the member is
+   * replaced. An expired session is detected sooner. Default 60 s.
    */
   readonly stuckMs?: number;
 }
 
-/** How long a handler that was told to let go may take at a stop; then the group is left without it. */
+/** How long shutdown waits for an aborted handler before leaving the group anyway. */
 const ABORT_GRACE_MS = 5_000;
-/** A membership that lasted this long says that the next failure is a new one. */
+/** The failure count resets after a membership has lasted this long. */
 const STABLE_MS = 60_000;
 
 /**
- * A member of a consumer group. Partitions are read independently of each other: while the handler is at work for one,
- * or backs off, the others go on and the membership is kept up.
+ * Creates a consumer group member. Partitions are independent: while the handler is busy or backing off for one, the
+ * others continue and so do heartbeats.
  */
 export function createConsumer(
   adapter: Pick<Adapter, "openMember" | "openAdminSession">,
@@ -54,11 +57,11 @@ export function createConsumer(
     stuckMs = 60_000,
   } = options;
   const log = options.log.scope("kafka.consumer", { group, topic: topic.name });
-  /** The present reader of each partition, or the last one. A new one waits for it to end. */
+  /** The most recent reader of each partition. A new reader waits for its predecessor to end. */
   const readers = new Map<number, PartitionReader>();
   let owned: readonly PartitionReader[] = [];
   let memberId: string | undefined;
-  let membershipProblem: string | undefined = `group ${group} is not joined yet`;
+  let membershipProblem: string | undefined = `group ${group} has not been joined yet`;
 
   function loseAll(): void {
     for (const reader of owned) reader.lose();
@@ -94,19 +97,19 @@ export function createConsumer(
     log.info("Partitions assigned", { partitions });
   }
 
-  /** Lets what is in flight finish, within its time. */
+  /** Lets running handlers finish, up to the drain timeout. */
   async function drain(): Promise<void> {
     for (const reader of owned) reader.stop();
     const ended = Promise.all(owned.map((reader) => reader.ended));
     if (await isSettled(ended, drainMs)) return;
     for (const reader of owned) reader.abort();
     if (await isSettled(ended, ABORT_GRACE_MS)) return;
-    log.error("The group is left while a partition is still being worked on", {
+    log.error("Leaving the group while a handler is still running", {
       waitedMs: drainMs + ABORT_GRACE_MS,
     });
   }
 
-  /** One membership: resolves when it ended because it was to, and what was in flight is finished. */
+  /** Runs one membership. Resolves after the signal is aborted and running handlers have drained. */
   async function runMembership(signal: AbortSignal, logRange: LogRanges, watchdog: Watchdog): Promise<void> {
     await using member: Member = adapter.openMember({
       connection,
@@ -124,7 +127,7 @@ export function createConsumer(
     });
     const ended = new AbortController();
     try {
-      // It ends by itself only with what it found.
+      // The watchdog can only win this race by rejecting.
       await Promise.race([member.consume(signal), watchdog.watch(() => owned, ended.signal)]);
     } finally {
       ended.abort();
@@ -146,13 +149,13 @@ export function createConsumer(
         if (signal.aborted) break;
         if (performance.now() - startedAt > STABLE_MS) failures = 0;
         failures += 1;
-        membershipProblem = `group ${group} is not consumed: ${errorText(error)}`;
-        log.warn("Consuming was interrupted and is tried again", { failures, error });
+        membershipProblem = `group ${group} is not consuming: ${errorText(error)}`;
+        log.warn("Consuming was interrupted; retrying", { failures, error });
         await pause(backoff(failures, 500, 10_000), signal);
       }
     }
     owned = [];
-    membershipProblem = `group ${group} was left`;
+    membershipProblem = `the consumer has left group ${group}`;
   }
 
   return {
@@ -175,8 +178,8 @@ export function createConsumer(
 }
 
 /**
- * Commits offsets in one request at a time, for as long as the partitions are ours: what comes meanwhile goes together with the next.
- * Never rejects.
+ * Commits offsets one request at a time while the partitions are still owned. Offsets that arrive during a request are
+ * merged into the next one. Never rejects.
  */
 function createCommitter(
   member: Pick<Member, "commit">,
@@ -190,7 +193,7 @@ function createCommitter(
     const offsets = due;
     due = new Map();
     await member.commit(offsets).catch((error: unknown) => {
-      log.warn("Offsets were not committed; the next ones stand for them", {
+      log.warn("Offset commit failed; the next commit will supersede it", {
         offsets: Object.fromEntries(offsets),
         error,
       });
@@ -203,7 +206,7 @@ function createCommitter(
   };
 }
 
-/** Whether it settles within the time. */
+/** Whether the promise resolves within the timeout. */
 async function isSettled(work: Promise<unknown>, ms: number): Promise<boolean> {
   return within(ms, "Draining", work).then(
     () => true,
@@ -213,7 +216,7 @@ async function isSettled(work: Promise<unknown>, ms: number): Promise<boolean> {
 
 type LogRanges = (partition: number) => Promise<LogRange>;
 
-/** What the broker says of a partition. Partitions that ask at the same time share the answer. */
+/** Looks up a partition's offset range. Concurrent lookups share one request. */
 function createLogRanges(admin: Admin, group: string, topic: string): LogRanges {
   let pending: Promise<[Awaited<ReturnType<Admin["logRanges"]>>, ReadonlyMap<number, bigint>]> | undefined;
   return async (partition) => {
@@ -222,7 +225,7 @@ function createLogRanges(admin: Admin, group: string, topic: string): LogRanges 
     });
     const [ranges, committed] = await pending;
     const range = ranges.get(partition);
-    if (range === undefined) throw new KafkaError(`topic ${topic} has no partition ${partition} any more`);
+    if (range === undefined) throw new KafkaError(`topic ${topic} no longer has partition ${partition}`);
     return { ...range, committed: committed.get(partition) };
   };
 }

@@ -3,86 +3,86 @@ import { type Logger } from "#runtime/log.ts";
 import { type ConsumerHandler, type LogRange, type ReceivedRecord, type TopicPartition } from "../ports.ts";
 import { backoff, pause } from "../waiting.ts";
 
-/** What one fetch brought of a partition. */
+/** The result of one fetch for one partition. */
 export interface Fetched {
-  /** The offset that was asked for. */
+  /** The requested offset. */
   readonly from: bigint;
-  /** The offset to ask for next. */
+  /** The offset to fetch next. */
   readonly next: bigint;
-  /** The end of the log by then. */
+  /** The high watermark at the time of the fetch. */
   readonly end: bigint;
-  /** What is left of it without control records and aborted transactions: possibly nothing. */
+  /** Excludes control records and aborted transactions, so it may be empty. */
   readonly records: readonly ReceivedRecord[];
 }
 
-/** What a reader asks of the consumer that it belongs to. */
+/** The consumer operations that a partition reader uses. */
 export interface Source {
-  /** What the broker says of the partition now. */
+  /** Returns the partition's current offset range. */
   logRange(): Promise<LogRange>;
-  /** Fetch from this offset on. */
+  /** Sets the next offset to fetch. */
   seek(offset: bigint): void;
-  /** Fetch nothing until `resume`. */
+  /** Stops fetching until `resume`. */
   pause(): void;
   resume(): void;
-  /** Commits the offset for the group; a failure is not the reader's concern. */
+  /** Commits the offset for the group. The consumer handles failures. */
   commit(offset: bigint): Promise<void>;
 }
 
-/** What a reader needs. */
+/** Options for a partition reader. */
 export interface ReaderOptions {
   readonly partition: TopicPartition;
   readonly source: Source;
   readonly handler: ConsumerHandler;
-  /** Settles when nobody else works on the partition any more. */
+  /** Resolves when the partition's previous reader has ended. */
   readonly after: Promise<void>;
-  /** The most records that are handed over at once. */
+  /** The maximum number of records per handler call. */
   readonly batchRecords: number;
-  /** How long fewer are gathered, in milliseconds, while the log has more; at once where it is drained. */
+  /** How long to wait for a full batch while the log has more records, in milliseconds. */
   readonly batchWaitMs: number;
-  /** How much may wait, in bytes; one fetch more may come on top. */
+  /** The buffer limit in bytes. One fetch may exceed it. */
   readonly bufferBytes: number;
   readonly log: Logger;
 }
 
-/** One assignment of a partition to this member, from its begin to its end. */
+/** Reads a partition for the duration of one assignment. */
 export interface PartitionReader {
   readonly partition: TopicPartition;
-  /** Why the partition is not read at the moment. */
+  /** Why the partition is not being read right now. */
   readonly unhealthyReason: string | undefined;
-  /** The offset at which it waits for a fetch, and since when by performance.now(); undefined where it wants none. */
+  /** The offset it is waiting to fetch and since when (`performance.now()`). Undefined while paused. */
   readonly waiting: { readonly offset: bigint; readonly since: number } | undefined;
-  /** The id of the topic that it was last opened on; undefined before, and where the brokers give none. */
+  /** The topic id when the partition was last opened. Undefined before that, or if the brokers have no topic ids. */
   readonly topicId: string | undefined;
-  /** Takes what was fetched; answers whether it was what is to come next. */
+  /** Buffers a fetch result. Returns false if it does not start at the expected offset or the reader is not reading. */
   offer(fetched: Fetched): boolean;
-  /** Takes no further records. What is being handled may finish, and is committed. */
+  /** Stops reading. The batch being handled may finish and is committed. */
   stop(): void;
-  /** The partition is no longer ours: as `stop`, the handler is told to let go, and nothing is committed any more. */
+  /** Like `stop`, for a revoked partition: also aborts the handler and commits nothing more. */
   lose(): void;
-  /** Tells the handler to let go. */
+  /** Aborts the handler's signal. */
   abort(): void;
-  /** Settles when the handler was called for the last time and has finished. */
+  /** Resolves when the last handler call has finished. */
   readonly ended: Promise<void>;
 }
 
-/** Reads one partition, one call of the handler at a time, for as long as it is this member's. */
+/** Reads one assigned partition and calls the handler with one batch at a time. */
 export function createPartitionReader(options: ReaderOptions): PartitionReader {
   const { partition, source, handler, batchRecords, batchWaitMs, bufferBytes, log } = options;
   const stopping = new AbortController();
   const abortHandler = new AbortController();
   let isLost = false;
   let wasAssigned = false;
-  let unhealthyReason: string | undefined = "the partition is being taken over";
-  /** The offset that is to be fetched next; undefined while nothing is to be. */
+  let unhealthyReason: string | undefined = "the partition is being claimed";
+  /** The next offset to fetch, or undefined while the partition is closed. */
   let position: bigint | undefined;
-  /** What is below it was handed over. */
+  /** Everything before this offset has been handled. */
   let done = 0n;
   let end = 0n;
   let topicId: string | undefined;
   let buffer: ReceivedRecord[] = [];
   let buffered = 0;
   let isPaused = true;
-  /** When a fetch last moved on, or fetching began, by performance.now(). */
+  /** When fetching last advanced or resumed, by `performance.now()`. */
   let lastProgressAt = 0;
   let arrived = Promise.withResolvers<void>();
 
@@ -99,7 +99,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     wasAssigned = true;
     const offset = await handler.assigned(partition, range);
     if (offset < range.start || offset > range.end) {
-      throw new Error(`offset ${offset} was asked for, and the log holds ${range.start} to ${range.end}`);
+      throw new Error(`start offset ${offset} is outside the log's range of ${range.start} to ${range.end}`);
     }
     end = range.end;
     topicId = range.topicId;
@@ -122,7 +122,10 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     arrived = Promise.withResolvers();
   }
 
-  /** The next records to hand over: none where the log goes on without any, undefined when the reader is to stop. */
+  /**
+   * Returns the next batch. It is empty if the position advanced without records, and undefined if the reader is
+   * stopping.
+   */
   async function take(): Promise<readonly ReceivedRecord[] | undefined> {
     while (buffer.length === 0 && position === done && !stopping.signal.aborted) await arrived.promise;
     if (buffer.length === 0 && !stopping.signal.aborted) return [];
@@ -169,7 +172,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
         unhealthyReason = error instanceof Error ? error.message : String(error);
         if (abortHandler.signal.aborted) break;
         const wait = backoff(failures, 1_250, 30_000);
-        log.warn("A partition cannot be consumed and is tried again", {
+        log.warn("A partition cannot be consumed; retrying", {
           ...partition,
           failures,
           wait,
@@ -213,7 +216,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
       position = next;
       lastProgressAt = performance.now();
       end = logEnd;
-      // One by one: a fetch may bring more small records than a call takes arguments.
+      // No spread: a fetch can return more records than a function call accepts arguments.
       for (const record of records) {
         buffer.push(record);
         buffered += size(record);

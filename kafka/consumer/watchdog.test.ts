@@ -1,30 +1,29 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 
-import { type PartitionReader } from "./partition-reader.ts";
 import { KafkaError } from "../ports.ts";
+import { type PartitionReader } from "./partition-reader.ts";
 import { createWatchdog } from "./watchdog.ts";
 
-const STUCK_MS = 1_000;
+const STUCK_MS = 40;
 
-test("a wait counts from when the log had something to hand out, however long a transaction held it back", async () => {
+test("time spent blocked by an open transaction does not count as a stall", async () => {
+  let checks = 0;
+  // The watchdog checks four times per timeout, and this clock advances only with those checks.
+  using _clock = vi.spyOn(performance, "now").mockImplementation(() => (checks * STUCK_MS) / 4);
   const reader = {
     partition: { topic: "t", partition: 0 },
     topicId: undefined,
-    waiting: { offset: 1n, since: performance.now() - 60_000 },
+    waiting: { offset: 1n, since: -60_000 },
   } as PartitionReader;
-  let checks = 0;
-  let freedAt = 0;
+  const blockedChecks = 2;
   const watchdog = createWatchdog({
     stuckMs: STUCK_MS,
     async logRanges() {
       checks += 1;
-      if (checks === 3) freedAt = performance.now();
-      return new Map([[0, { end: 3n, stable: checks < 3 ? 1n : 3n, topicId: undefined }]]);
+      return new Map([[0, { end: 3n, stable: checks <= blockedChecks ? 1n : 3n, topicId: undefined }]]);
     },
   });
   const { signal } = new AbortController();
   await expect(watchdog.watch(() => [reader], signal)).rejects.toThrow(KafkaError);
-  // The last look that found it held back was a quarter of the bound before.
-  expect(checks).toBeGreaterThan(3);
-  expect(performance.now() - freedAt).toBeGreaterThan(STUCK_MS / 2);
+  expect(checks).toBe(blockedChecks + 4);
 });

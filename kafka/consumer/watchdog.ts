@@ -2,36 +2,39 @@ import { type PartitionReader } from "./partition-reader.ts";
 import { KafkaError, type LogRange } from "../ports.ts";
 import { pause } from "../waiting.ts";
 
-/** What a watchdog needs. */
+/** Options for a watchdog. */
 export interface WatchdogOptions {
-  /** How long a partition may wait for a fetch while its log has more, in milliseconds. */
+  /** How long a partition may wait for a fetch while it has unread records, in milliseconds. */
   readonly stuckMs: number;
-  /** What the brokers say of the partitions' logs. */
+  /** Returns the partitions' current offset ranges. */
   readonly logRanges: () => Promise<ReadonlyMap<number, Pick<LogRange, "end" | "stable" | "topicId">>>;
 }
 
-/** Looks after a consumer's fetching, over all its memberships. */
+/** Detects stalled fetching. One watchdog spans all of a consumer's memberships. */
 export interface Watchdog {
   /**
-   * Rejects with a KafkaError once a reader waits in vain: its fetches have brought nothing for too long, although the log
-   * goes on; or once the topic is not the one that was opened. Resolves when the signal is raised. Brokers that do not answer prove nothing: then heartbeats fail, too.
+   * Rejects with a KafkaError if a reader has fetched nothing for too long despite unread records, or if the topic was
+   * recreated. Resolves when the signal is aborted. Unresponsive brokers are ignored here, because failing heartbeats
+   * detect them.
    */
   watch(readers: () => readonly PartitionReader[], signal: AbortSignal): Promise<void>;
 }
 
-/** How much longer the bound becomes at most, in doublings. */
+/** How many times the timeout may double. */
 const MAX_DOUBLINGS = 5;
 
 /**
- * A watchdog. A membership that did not help makes the bound twice as long for that offset: what holds it back is then
- * none of the member's doing.
+ * Creates a watchdog. If rejoining does not clear a stall, the timeout doubles for that offset, because the member is
+ * evidently not the cause.
  */
 export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdog {
   const strikes = new Map<number, { readonly offset: bigint; readonly count: number }>();
-  /** When the log was last seen to have nothing to hand out at an offset: until then nobody waited in vain. */
+  /**
+   * When each partition last had nothing to deliver at an offset. Waiting up to that time does not count as a stall.
+   */
   const idle = new Map<number, { readonly offset: bigint; readonly at: number }>();
 
-  /** Where a transaction is open, the log goes on and nothing of it is handed out: no member would fare better. */
+  /** Uses the last stable offset, because no member can read past an open transaction. */
   function noteIdle(
     readers: readonly PartitionReader[],
     ranges: ReadonlyMap<number, Pick<LogRange, "stable">> | undefined,
@@ -52,7 +55,7 @@ export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdo
     return performance.now() - since >= stuckMs * 2 ** doublings;
   }
 
-  /** A fetch by name, from an offset that the new log has too, goes on as if nothing had happened. */
+  /** A fetch by topic name would continue silently if the new log also contains the offset. */
   function throwIfRecreated(
     readers: readonly PartitionReader[],
     ranges: ReadonlyMap<number, Pick<LogRange, "topicId">> | undefined,
@@ -60,7 +63,7 @@ export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdo
     for (const { partition, topicId } of readers) {
       const now = ranges?.get(partition.partition)?.topicId;
       if (topicId !== undefined && now !== undefined && now !== topicId)
-        throw new KafkaError(`topic ${partition.topic} was made anew: its offsets are of another log`);
+        throw new KafkaError(`topic ${partition.topic} was recreated, so its old offsets are invalid`);
     }
   }
 
@@ -80,7 +83,7 @@ export function createWatchdog({ stuckMs, logRanges }: WatchdogOptions): Watchdo
           strikes.set(partition, { offset, count: before?.offset === offset ? before.count + 1 : 1 });
           const seconds = Math.round((performance.now() - since) / 1_000);
           throw new KafkaError(
-            `${topic} partition ${partition}: no fetch has brought anything at offset ${offset} in ${seconds} s, and the log goes on`,
+            `${topic} partition ${partition}: nothing fetched at offset ${offset} for ${seconds} s although the log has more records`,
           );
         }
       }

@@ -13,16 +13,17 @@ import {
 import { type Admin, type FetchedRecords, type ReceivedRecord } from "../ports.ts";
 import { type Topic } from "../admin/topics.ts";
 
-/** Reads many letters, each once: about in the order in which they were written, so that few fetches bring them all. */
+/** Reads many dead letters, each once. It needs few fetches if they are read roughly in the order they were written. */
 export interface DeadLetterBulkReader {
   /**
-   * Reads a letter. undefined where the dead-letter topic has it no longer: where the place that is known has left the log,
-   * no other is searched for, since the index names the latest one. Rejects with a KafkaError where the brokers do not answer.
+   * Reads a dead letter, or returns undefined if the topic no longer has it. If the known position has been deleted, no
+   * other copy is searched for, because the index holds the latest position. Rejects with a KafkaError if the brokers
+   * do not respond.
    */
   read(lookup: DeadLetterLookup): Promise<Result<DeadLetter> | undefined>;
 }
 
-/** What a fetch brought: every record of the partition from `from` until before `next`. */
+/** Every record of a partition in the offset range [from, next). */
 interface CachedFetch {
   readonly from: bigint;
   readonly next: bigint;
@@ -31,7 +32,10 @@ interface CachedFetch {
 
 const FETCH_BYTES = 1_048_576;
 
-/** A feed; it holds what the last fetch of each partition brought, about 1 MiB, or a single record batch. */
+/**
+ * Creates a bulk reader. It caches the last fetch of each partition: about 1 MiB, or one record batch if that is
+ * larger.
+ */
 export function createDeadLetterBulkReader(
   admin: Pick<Admin, "readFrom" | "readAt" | "findByKey" | "logRanges" | "hasTopic">,
   topic: Pick<Topic, "name" | "partitions">,
@@ -54,7 +58,7 @@ export function createDeadLetterBulkReader(
           throw error;
         }
         if (fetched === undefined) {
-          // Rejects where it is held back, by an open transaction, and not gone.
+          // Rejects if the record still exists but is blocked by an open transaction.
           await admin.readAt(position, position.offset);
           await isOutOfRange(admin, position, starts);
           return undefined;
@@ -65,7 +69,7 @@ export function createDeadLetterBulkReader(
       }
       const record = cached.records.get(position.offset);
       const key = Buffer.from(encodeUtf8(deadLetterId(lookup.group, lookup)));
-      // Compaction has kept a later copy.
+      // Compaction kept a later copy.
       if (record?.key == null || !key.equals(record.key))
         return readDeadLetter(admin, topic, { ...lookup, letterPosition: undefined });
       return decodeDeadLetter(record.value ?? new Uint8Array());

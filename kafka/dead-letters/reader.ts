@@ -8,31 +8,35 @@ import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { type Admin, type OutgoingRecord, type ReceivedRecord } from "../ports.ts";
 import { type Topic } from "../admin/topics.ts";
 
-/** What is known of a letter that is to be read. */
+/** Identifies a dead letter to read. Topic, partition and offset are those of the failed record. */
 export interface DeadLetterLookup extends LogPosition {
-  /** The group that failed on the record, whose place is topic, partition and offset. */
+  /** The consumer group that failed to process the record. */
   readonly group: string;
-  /** Where the letter is, where that is known. */
+  /** The position in the dead-letter topic, if known. */
   readonly letterPosition: LogPosition | undefined;
-  /** When it was written, about, in milliseconds since 1970. */
+  /** Roughly when it was written, in milliseconds since 1970. */
   readonly writtenAt: number;
 }
 
-/** Where the log of a partition began when a letter was last looked for there in vain: by the topic, which may have had another name, and partition. */
+/**
+ * Caches log start offsets seen on failed lookups. The key includes the topic, because the configured name may have
+ * changed.
+ */
 export type LogStarts = Map<string, bigint>;
 
-/** How long before the time that the index has for a letter its record may have been written, in milliseconds. */
+/** How much older than its indexed time a dead letter's record may be, in milliseconds. */
 const CLOCK_SKEW_MS = 60_000;
-/** How many records are looked at for a letter that is not where it was. */
+/** The maximum number of records to scan when searching by key. */
 const MAX_SEARCHED = 20_000;
 
 /**
- * Reads a letter from the dead-letter topic: where it is, and where it is not there (its place is not known, or compaction
- * has kept a second copy), by its key among the records of its partition from its time on, 20,000 of them at most.
- * undefined where it is not found, or the place that is known has left the log: the index names the latest one. Rejects with a KafkaError
- * where the brokers do not answer.
+ * Reads a dead letter at its known position. If the position is unknown or compaction kept a later copy, searches its
+ * partition by key, scanning at most 20,000 records from its write time.
  *
- * @param starts kept from one call to the next, it spares asking for each of many letters that have left the log.
+ * Returns undefined if it is not found or the known position has been deleted (the index holds the latest position).
+ * Rejects with a KafkaError if the brokers do not respond.
+ *
+ * @param starts Reuse this across calls to avoid one request per deleted dead letter.
  */
 export async function readDeadLetter(
   admin: Pick<Admin, "readAt" | "findByKey" | "logRanges" | "hasTopic">,
@@ -64,19 +68,22 @@ export async function readDeadLetter(
   return found && toDeadLetter(found);
 }
 
-/** Whether a place lies before the start of its log, by what is known. */
+/** Whether a position is before the cached start of its log. */
 export function isBeforeLogStart({ topic, partition, offset }: LogPosition, starts: LogStarts): boolean {
   return offset < (starts.get(`${topic}/${partition}`) ?? 0n);
 }
 
-/** Whether there is no log any more that a place which could not be read was on: nothing there can be read, now or later. Notes it. */
+/**
+ * Whether the position's topic or partition no longer exists, which makes it permanently unreadable. Caches a true
+ * result.
+ */
 export async function isLogGone(
   admin: Pick<Admin, "logRanges" | "hasTopic">,
   topic: Pick<Topic, "name">,
   position: LogPosition,
   starts: LogStarts,
 ): Promise<boolean> {
-  // The topic had another name and was deleted since, or it was made anew with fewer partitions.
+  // Either a previously configured topic was deleted, or the topic was recreated with fewer partitions.
   const isGone =
     (position.topic !== topic.name && !(await admin.hasTopic(position.topic))) ||
     !(await admin.logRanges(position.topic)).has(position.partition);
@@ -84,7 +91,7 @@ export async function isLogGone(
   return isGone;
 }
 
-/** Notes where the log of a place that has no record begins now; answers whether the place is not on it. */
+/** Whether the position is outside its partition's offset range. Caches the log start offset. */
 export async function isOutOfRange(
   admin: Pick<Admin, "logRanges">,
   { topic, partition, offset }: LogPosition,
@@ -101,8 +108,8 @@ function toDeadLetter({ value }: ReceivedRecord): Result<DeadLetter> {
 }
 
 /**
- * The record of a letter, to be published again to the topic of its owner. It keeps its timestamp, unless the log would
- * soon drop it for its age: then half of the topic's retention is left to it. (When its event was accepted, a header says.)
+ * Builds the record that replays a dead letter to its owner's topic. It keeps the original timestamp unless retention
+ * would delete it soon, in which case it gets half the retention period. A header preserves the accept time.
  */
 export function replayRecord(
   deadLetter: DeadLetter,

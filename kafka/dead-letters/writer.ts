@@ -8,28 +8,28 @@ import { decodeUtf8 } from "#core/encoding/utf8.ts";
 import { KafkaError, type Producer, type ReceivedRecord } from "../ports.ts";
 import { type Topic } from "../admin/topics.ts";
 
-/** What writing dead letters needs. */
+/** Options for a dead-letter writer. */
 export interface DeadLetterWriterOptions {
   readonly producer: Producer;
   /** The dead-letter topic. */
   readonly topic: Pick<Topic, "name" | "partitions">;
-  /** The consumer group that fails on records. */
+  /** The consumer group that failed to process the records. */
   readonly group: string;
 }
 
-/** What is known of a dead letter that is durable. */
+/** Describes a dead letter that was written durably. */
 export interface DeadLetterReceipt {
-  /** Where the letter stands in the dead-letter topic. */
+  /** Its position in the dead-letter topic. */
   readonly position: LogPosition;
-  /** The letter's time, in milliseconds since 1970. */
+  /** When it was written, in milliseconds since 1970. */
   readonly time: number;
-  /** Which replay of a record the record was: 0 for one as it first came. */
+  /** The replay attempt of the failed record, or 0 for the original. */
   readonly attempt: number;
 }
 
 /**
- * Sets a record aside: resolves once its dead letter is durable in the dead-letter topic, rejects with a KafkaError where
- * that is not certain (it may then be there twice, under the same key). `detail` says what was wrong, for a person.
+ * Dead-letters a record. Resolves once the dead letter is durable. Rejects with a KafkaError if that is uncertain, in
+ * which case a retry may write a duplicate under the same key. `detail` is a human-readable explanation.
  */
 export type DeadLetterWriter = (
   record: ReceivedRecord,
@@ -38,7 +38,7 @@ export type DeadLetterWriter = (
   signal?: AbortSignal,
 ) => Promise<DeadLetterReceipt>;
 
-/** Writes the dead letters of a consumer group (design § 9). */
+/** Creates the dead-letter writer for a consumer group. */
 export function createDeadLetterWriter({
   producer,
   topic,
@@ -73,7 +73,7 @@ export function createDeadLetterWriter({
     );
     if (result.outcome === "acknowledged") return { position: result.position, time: now, attempt };
     throw new KafkaError(
-      `The dead letter of ${deadLetter.id} is not known to be in ${topic.name}: ${result.detail}`,
+      `Writing dead letter ${deadLetter.id} to ${topic.name} was not acknowledged: ${result.detail}`,
     );
   };
 }

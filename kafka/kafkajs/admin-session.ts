@@ -10,13 +10,13 @@ import { commitOffsets, groupMembers } from "./groups.ts";
 import { kafkajs } from "./library.ts";
 import { connectOnce, createReader } from "./read.ts";
 
-/** Where a topic's setting comes from, when it is the topic's own. */
+/** The config source of a topic-level override. */
 const TOPIC_CONFIG = 1;
 
-/** How long to wait before asking once more whether a new topic has its leaders. */
+/** The polling interval while waiting for a new topic's leaders. */
 const LEADER_CHECK_MS = 20;
 
-/** An admin session by a kafkajs admin. */
+/** Opens an admin session backed by the kafkajs admin client. */
 export function openAdminSession({ connection, log }: AdminSessionOptions): AdminSession {
   const client = createClient(connection, MEMBERSHIP.retries, log);
   const cluster = connectOnce(client.kafka);
@@ -55,7 +55,7 @@ export function openAdminSession({ connection, log }: AdminSessionOptions): Admi
       await admin.createTopics({
         topics: [{ topic, numPartitions: partitions, replicationFactor: replication, configEntries }],
         timeout: connection.requestTimeoutMs,
-        // It gives up where a broker has not heard of the topic yet.
+        // kafkajs' own wait fails if a broker does not know the topic yet.
         waitForLeaders: false,
       });
       while (!client.isDestroyed && !(await hasLeaders(admin, topic))) await sleep(LEADER_CHECK_MS);
@@ -76,7 +76,7 @@ export function openAdminSession({ connection, log }: AdminSessionOptions): Admi
   };
 }
 
-/** Whether the brokers know a topic that was made, with a leader for each partition. */
+/** Whether the brokers know the topic and every partition has a leader. */
 async function hasLeaders(admin: Admin, topic: string): Promise<boolean> {
   try {
     const { topics } = await admin.fetchTopicMetadata({ topics: [topic] });
@@ -117,7 +117,7 @@ async function describe(
   );
 }
 
-/** Kafka's AlterConfigs replaces a topic's settings, so those it has go along. */
+/** AlterConfigs replaces all of a topic's overrides, so the existing ones are sent along. */
 async function change(admin: Admin, name: string, config: Readonly<Record<string, string>>): Promise<void> {
   const resource = { type: kafkajs.ConfigResourceTypes.TOPIC, name };
   const { resources } = await admin.describeConfigs({ includeSynonyms: false, resources: [resource] });

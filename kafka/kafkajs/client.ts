@@ -9,19 +9,21 @@ import { type ConnectionOptions } from "../connection.ts";
 import { countProduceRequests } from "../producer/request-counter.ts";
 import { kafkajs } from "./library.ts";
 
-/** A kafkajs client with sockets of its own, which can be taken from it. */
+/** A kafkajs client whose sockets can be closed from outside. */
 export interface Client {
   readonly kafka: Kafka;
-  /** How many Produce requests have been handed to a socket. What was not handed over was certainly not published. */
+  /**
+   * The number of Produce requests written to a socket. A request that was never written was definitely not published.
+   */
   readonly produceRequests: number;
   readonly isDestroyed: boolean;
-  /** Closes every socket, and lets none be opened: from now on nothing is sent, whatever kafkajs still has under way. */
+  /** Closes all sockets and blocks new ones, so that operations still in progress cannot send anything. */
   destroy(): void;
 }
 
 /**
- * A client; it connects when it is used. Every line of kafkajs' own log becomes a debug line of ours. `retries`: how often
- * kafkajs itself tries a request again that failed, such as a coordinator that is still loading (0.1 to 1 s apart).
+ * Creates a client that connects on first use. `retries` is how many times kafkajs retries a failed request (0.1 to 1 s
+ * apart), for example while a coordinator is loading.
  */
 export function createClient(options: ConnectionOptions, retries: number, log: Logger): Client {
   const sockets = new Set<Socket>();
@@ -29,7 +31,7 @@ export function createClient(options: ConnectionOptions, retries: number, log: L
   let destroyed = false;
 
   const socketFactory: ISocketFactory = ({ host, port, ssl, onConnect }) => {
-    if (destroyed) throw new Error("this client was given up");
+    if (destroyed) throw new Error("the client was closed");
     const target = { host, port };
     const name = isIP(host) === 0 ? { servername: host } : {};
     const socket = options.tls
@@ -66,12 +68,14 @@ export function createClient(options: ConnectionOptions, retries: number, log: L
     },
     destroy() {
       destroyed = true;
-      for (const socket of sockets) socket.destroy(new Error("this client was given up"));
+      for (const socket of sockets) socket.destroy(new Error("the client was closed"));
     },
   };
 }
 
-/** kafkajs calls an error what it then retries; what matters comes back to the adapters, and they log it. */
+/**
+ * Logs at debug level: kafkajs logs errors that it then retries, and real failures reach the adapters, which log them.
+ */
 function logEntry(log: Logger, { namespace, label, log: line }: LogEntry): void {
   log.debug(line.message, { kafkajs: { ...line, namespace, level: label } });
 }

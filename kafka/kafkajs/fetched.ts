@@ -3,11 +3,11 @@ import type { Batch, KafkaMessage } from "kafkajs";
 import { type Fetched } from "../consumer/partition-reader.ts";
 import { type ReceivedRecord, type RecordHeader } from "../ports.ts";
 
-/** What a fetch brought of a partition, without control records and aborted transactions. */
+/** Converts a kafkajs batch, which excludes control records and aborted transactions. */
 export function toFetched(batch: Batch): Fetched {
   const { topic, partition } = batch;
   return {
-    // It is there, though not in kafkajs' types.
+    // `fetchedOffset` exists at runtime but is missing from the kafkajs types.
     from: BigInt((batch as Batch & { readonly fetchedOffset: string }).fetchedOffset),
     next: BigInt(batch.lastOffset()) + 1n,
     end: BigInt(batch.highWatermark),

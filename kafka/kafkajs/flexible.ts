@@ -1,6 +1,6 @@
-/** The newer encoding of Kafka's protocol (KIP-482), which kafkajs does not speak: as far as its requests here need it. */
+/** The parts of Kafka's flexible encoding (KIP-482) that Weir's own requests need. kafkajs does not support it. */
 
-/** A string: its length and one more, then its bytes. */
+/** Encodes a compact string: its length plus one, then its bytes. */
 export function compactString(text: string): Buffer {
   const bytes = Buffer.from(text);
   return Buffer.concat([unsignedVarint(bytes.length + 1), bytes]);
@@ -13,19 +13,19 @@ function unsignedVarint(value: number): Buffer {
   return Buffer.from([...bytes, left]);
 }
 
-/** Reads an answer from its beginning on. */
+/** Reads a response sequentially. */
 export interface FlexibleReader {
   readonly int16: () => number;
   readonly int32: () => number;
   readonly bytes: (count: number) => Buffer;
-  /** "" for null. */
+  /** Returns "" for null. */
   readonly string: () => string;
-  /** Nothing for null. */
+  /** Returns an empty array for null. */
   readonly array: <T>(read: () => T) => T[];
   readonly skipTags: () => void;
 }
 
-/** Reads what comes after the correlation id. */
+/** Creates a reader for the bytes that follow the correlation id. */
 export function createFlexibleReader(payload: Buffer): FlexibleReader {
   let at = 0;
   const take = (bytes: number): number => {

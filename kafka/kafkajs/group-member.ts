@@ -7,7 +7,7 @@ import { createClient } from "./client.ts";
 import { protocolError } from "./errors.ts";
 import { toFetched } from "./fetched.ts";
 
-/** A membership by a kafkajs consumer, not joined yet. */
+/** Creates a group member backed by a kafkajs consumer. It joins when `consume` is called. */
 export function openMember(options: MemberOptions): Member {
   const { connection, group, topic, stuckMs, onAssigned, onLost, onFetched } = options;
   const client = createClient(connection, MEMBERSHIP.retries, options.log);
@@ -23,7 +23,7 @@ export function openMember(options: MemberOptions): Member {
     retry: { retries: MEMBERSHIP.retries, restartOnFailure: () => Promise.resolve(false) },
   });
   const failed = Promise.withResolvers<never>();
-  /** Settles when the group was joined, or cannot be. */
+  /** Settles when the join succeeds or fails. */
   let joining: Promise<unknown> = Promise.resolve();
   let commitOffsets: EachBatchPayload["commitOffsetsIfNecessary"] | undefined;
 
@@ -38,7 +38,7 @@ export function openMember(options: MemberOptions): Member {
     consumer.on(REBALANCING, onLost);
     consumer.on(GROUP_JOIN, ({ payload }) => {
       const partitions = payload.memberAssignment[topic.name] ?? [];
-      // kafkajs fetches as soon as this returns, from an offset of its own choice.
+      // Otherwise kafkajs starts fetching from an offset of its own choice as soon as this returns.
       for (const partition of partitions) pause(partition);
       onAssigned(partitions, payload.memberId);
     });
@@ -55,7 +55,7 @@ export function openMember(options: MemberOptions): Member {
     failed.promise.catch(() => {});
     watch();
     using _watchdog = createWatchdog(consumer, stuckMs, () => {
-      failed.reject(new KafkaError(`no sign of life from the consumer in ${stuckMs} ms`));
+      failed.reject(new KafkaError(`the consumer has been unresponsive for ${stuckMs} ms`));
     });
     await within(limit, "Connecting to Kafka", consumer.connect(), signal);
     const subscription = { topics: [topic.name], fromBeginning: true };
@@ -69,7 +69,10 @@ export function openMember(options: MemberOptions): Member {
     await Promise.race([failed.promise, aborted]);
   }
 
-  /** Who leaves while it joins is not known by an id yet, and the brokers would wait for it until its session is over. */
+  /**
+   * Waits for the join first: without a member id we cannot leave, and the brokers would wait for the session to
+   * expire.
+   */
   async function leave(): Promise<void> {
     await joining;
     await consumer.disconnect();
@@ -91,7 +94,8 @@ export function openMember(options: MemberOptions): Member {
         partition,
         offset: String(offset),
       }));
-      // The function of a payload, for consumer.commitOffsets answers without a commit once kafkajs is stopping.
+      // Uses the batch payload's function, because consumer.commitOffsets silently does nothing once kafkajs is
+      // stopping.
       const committed = commitOffsets?.({ topics: [{ topic: topic.name, partitions }] }) ?? Promise.resolve();
       await within(connection.requestTimeoutMs, "Committing an offset", committed);
     },
@@ -102,7 +106,7 @@ export function openMember(options: MemberOptions): Member {
   };
 }
 
-/** kafkajs throws where it has left the group, by itself or not: there is nothing to be done then. */
+/** Ignores the error that kafkajs throws once it has left the group, since there is nothing left to do. */
 function whileJoined(action: () => void): void {
   try {
     action();
@@ -111,7 +115,7 @@ function whileJoined(action: () => void): void {
   }
 }
 
-/** kafkajs can hang without a word (kafkajs #659, #1441). Calls `stuck` where it neither fetches nor joins for too long. */
+/** kafkajs can hang silently (kafkajs #659, #1441). Calls `stuck` if it neither fetches nor joins for too long. */
 function createWatchdog(consumer: KafkaConsumer, stuckMs: number, stuck: () => void): Disposable {
   const { CONNECT, FETCH, GROUP_JOIN, HEARTBEAT, REBALANCING } = consumer.events;
   const timer = setTimeout(stuck, stuckMs);

@@ -4,31 +4,31 @@ import { compactString, createFlexibleReader } from "./flexible.ts";
 import { type Broker, type Cluster, framed } from "./library.ts";
 import { type RetryPolicy, withRetries } from "./retry.ts";
 
-/** Kafka's ConsumerGroupDescribe, for groups of the newer protocol (KIP-848), of which kafkajs knows nothing. */
+/** The API that describes groups using the KIP-848 consumer protocol. kafkajs does not support it. */
 const CONSUMER_GROUP_DESCRIBE = { apiKey: 69, apiName: "ConsumerGroupDescribe", apiVersion: 0 } as const;
 const GROUP_ID_NOT_FOUND = 69;
 const UUID_BYTES = 16;
-/** Who commits as nobody's member says so. */
+/** The generation id for a commit by a non-member. */
 const NO_GENERATION = -1;
-/** What passes once the coordinator is known again, and has read its log (Kafka protocol guide, Error codes). */
+/** Errors that clear once the coordinator is found and has loaded its state (Kafka protocol guide, Error codes). */
 const RETRY_POLICY: RetryPolicy = {
   errors: new Set(["GROUP_LOAD_IN_PROGRESS", "GROUP_COORDINATOR_NOT_AVAILABLE", "NOT_COORDINATOR_FOR_GROUP"]),
   initialMs: 100,
   maxMs: 1_000,
 };
 
-/** As `groupMembers` of an admin. */
+/** Implements `Admin.groupMembers`. */
 export function groupMembers(cluster: Cluster, group: string): Promise<readonly GroupMember[]> {
   return withCoordinator(cluster, group, async (coordinator) => {
     const { groups } = await coordinator.describeGroups({ groupIds: [group] });
     const members = groups.flatMap((described) => described.members);
-    // A group of the newer protocol is told of as one without members.
+    // DescribeGroups reports a KIP-848 group as having no members.
     if (members.length === 0) return consumerProtocolMembers(coordinator, group);
     return members.map(({ memberId: id, clientId, clientHost: host }) => ({ id, clientId, host }));
   });
 }
 
-/** As `commitOffsets` of an admin session. */
+/** Implements `AdminSession.commitOffsets`. */
 export async function commitOffsets(
   cluster: Cluster,
   groupId: string,
@@ -73,18 +73,21 @@ async function consumerProtocolMembers(broker: Broker, group: string): Promise<r
   });
 }
 
-/** ConsumerGroupDescribe request v0 after a request header v2, whose tagged fields come first (Kafka protocol guide). */
+/**
+ * Encodes a ConsumerGroupDescribe v0 request, preceded by the tagged fields of request header v2 (Kafka protocol
+ * guide).
+ */
 function encodeRequest(group: string): Buffer {
   return Buffer.concat([
     Buffer.from([0]), // the header's tagged fields
     Buffer.from([2]), // one group
     compactString(group),
-    Buffer.from([0]), // not what is allowed
+    Buffer.from([0]), // include_authorized_operations
     Buffer.from([0]), // tagged fields
   ]);
 }
 
-/** The members of the one group of a ConsumerGroupDescribe response v0, after a response header v1. */
+/** Decodes the members from a single-group ConsumerGroupDescribe v0 response (response header v1). */
 function decodeResponse(payload: Buffer): readonly GroupMember[] {
   const reader = createFlexibleReader(payload);
   const { int32, string, array, skipTags } = reader;
@@ -103,11 +106,11 @@ function decodeResponse(payload: Buffer): readonly GroupMember[] {
     const errorCode = reader.int16();
     const message = string();
     if (errorCode !== 0 && errorCode !== GROUP_ID_NOT_FOUND)
-      throw new Error(`Kafka does not describe the group (error ${errorCode}): ${message}`);
+      throw new Error(`Kafka could not describe the group (error ${errorCode}): ${message}`);
     string(); // group
     string(); // state
     int32(); // epoch
-    int32(); // of the assignment
+    int32(); // assignment epoch
     string(); // assignor
     const members = array(() => {
       const id = string();
@@ -117,13 +120,13 @@ function decodeResponse(payload: Buffer): readonly GroupMember[] {
       const clientId = string();
       const host = string();
       array(string); // topics
-      string(); // their expression
+      string(); // topic regex
       skipAssignment();
-      skipAssignment(); // the one that it is to have
+      skipAssignment(); // target assignment
       skipTags();
       return { id, clientId, host };
     });
-    int32(); // what is allowed
+    int32(); // authorized operations
     skipTags();
     return members;
   }).flat();

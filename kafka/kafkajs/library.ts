@@ -14,9 +14,9 @@ const compressZstd = promisify(zstdCompress);
 const decompressZstd = promisify(zstdDecompress);
 
 /**
- * kafkajs 2.2.4 as Weir uses it: with the changes below, each of which closes a hole that cannot be closed from outside
- * (read in its source and seen on a real broker). Nothing else may load kafkajs, for the changes must come first; its
- * types come by `import type`, since `import { type … }` loads the module.
+ * kafkajs 2.2.4 with the patches below, each of which fixes a defect that its public API cannot work around. The
+ * patches must be applied before kafkajs loads, so import it only from here. For its types use `import type`, because
+ * `import { type … }` loads the module.
  */
 export const kafkajs: typeof import("kafkajs") = loadPatched();
 
@@ -24,13 +24,13 @@ function loadPatched(): typeof import("kafkajs") {
   const { version } = require("kafkajs/package.json") as { version: string };
   if (version !== VERSION) {
     throw new Error(
-      `kafka/kafkajs/library.ts changes kafkajs ${VERSION} and found ${version}: check every change against it.`,
+      `kafka/kafkajs/library.ts patches kafkajs ${VERSION} but found ${version}. Check every patch against that version.`,
     );
   }
   const queue = load<PatchedClass<RequestQueue>>("network/requestQueue/index.js");
   if (!queue[PATCHED]) {
     if (require.cache[require.resolve("kafkajs")]) {
-      throw new Error("kafkajs was loaded before kafka/kafkajs/library.ts: import it from there alone.");
+      throw new Error("kafkajs was loaded before kafka/kafkajs/library.ts. Import it only from that file.");
     }
     queue.prototype.scheduleCheckPendingRequests = scheduleCheckPendingRequests;
     replace("protocol/recordBatch/record/v0/index.js", encodeRecord);
@@ -47,18 +47,20 @@ function loadPatched(): typeof import("kafkajs") {
   return library;
 }
 
-/** kafkajs has gzip alone. Snappy and LZ4, which Node has not either, are refused by name where they are met. */
+/**
+ * kafkajs only includes gzip. Node.js has no Snappy or LZ4, so those batches fail with an error that names the codec.
+ */
 const zstd = {
   compress: (encoder: { readonly buffer: Buffer }): Promise<Buffer> => compressZstd(encoder.buffer),
   decompress: (buffer: Buffer): Promise<Buffer> => decompressZstd(buffer),
 };
 
-/** What kafkajs itself reads with: it offers no way to read a partition but as a member of a group. */
+/** The internal kafkajs cluster. The public API can only read a partition as a group member. */
 export interface Cluster {
   connect(): Promise<void>;
   addTargetTopic(topic: string): Promise<void>;
   refreshMetadata(): Promise<void>;
-  /** By the leader's node id. */
+  /** Groups the partitions by their leader's node id. */
   findLeaderForPartitions(
     topic: string,
     partitions: readonly number[],
@@ -75,7 +77,7 @@ export interface Broker {
   listOffsets(request: unknown): Promise<ListedOffsets>;
   describeGroups(request: { readonly groupIds: readonly string[] }): Promise<DescribedGroups>;
   offsetCommit(request: unknown): Promise<unknown>;
-  /** What the broker speaks, by the key of each request; null before it is connected. */
+  /** The supported versions by API key, or null until connected. */
   readonly versions: Readonly<Record<number, { readonly maxVersion: number }>> | null;
   readonly connectionPool: { send<T>(request: ProtocolRequest<T>): Promise<T> };
 }
@@ -96,17 +98,17 @@ interface DescribedGroups {
   }[];
 }
 
-/** A request that kafkajs does not know by itself. */
+/** A request that kafkajs does not implement. */
 export interface ProtocolRequest<T> {
   readonly request: {
     readonly apiKey: number;
     readonly apiName: string;
     readonly apiVersion: number;
-    /** What comes after the request's header v1. */
+    /** Encodes the bytes that follow request header v1. */
     encode(): Promise<Frame>;
   };
   readonly response: {
-    /** Of what comes after the correlation id. */
+    /** Decodes the bytes that follow the correlation id. */
     decode(payload: Buffer): Promise<T>;
     parse(response: T): Promise<T>;
   };
@@ -117,7 +119,7 @@ export interface Frame {
   readonly buffer: Buffer;
 }
 
-/** See {@link Frame}. */
+/** Wraps bytes in a {@link Frame}. */
 export function framed(bytes: Buffer): Frame {
   const EncoderClass =
     load<new (size: number) => { writeBuffer(bytes: Buffer): Frame }>("protocol/encoder.js");
@@ -128,7 +130,7 @@ interface FetchResponse {
   readonly responses: readonly { readonly partitions: readonly unknown[] }[];
 }
 
-/** The connections of a client to a cluster, as its consumers make them. */
+/** Creates the same kind of cluster connection that kafkajs consumers use. */
 export function createCluster(kafka: Kafka): Cluster {
   const create = Object.getOwnPropertySymbols(kafka).find(
     ({ description }) => description === "private:Kafka:createCluster",
@@ -137,7 +139,7 @@ export function createCluster(kafka: Kafka): Cluster {
   return clusters[create]!({ metadataMaxAge: 300_000, allowAutoTopicCreation: false });
 }
 
-/** What was fetched of a partition, with what kafkajs leaves out of it for its consumers. */
+/** Wraps one partition of a Fetch response in a kafkajs batch, which applies the consumer's record filtering. */
 export function toBatch(topic: string, fetchedOffset: string, partition: unknown): Batch {
   const BatchClass =
     load<new (topic: string, fetchedOffset: string, partition: unknown) => Batch>("consumer/batch.js");
@@ -150,7 +152,7 @@ function load<T>(path: string): T {
   return require(`kafkajs/src/${path}`) as T;
 }
 
-/** Who has required the module already keeps the original. */
+/** Modules that have already required this one keep the original. */
 function replace(path: string, exports: unknown): void {
   load(path);
   require.cache[require.resolve(`kafkajs/src/${path}`)]!.exports = exports;
@@ -165,8 +167,8 @@ interface RequestQueue {
 }
 
 /**
- * The original keeps a 1 ms timer running on every connection, with nothing to do (kafkajs #1556, #1704), and asks for
- * negative delays (#1751).
+ * Upstream keeps an idle 1 ms timer running on every connection (kafkajs #1556, #1704) and sets negative delays
+ * (#1751).
  */
 function scheduleCheckPendingRequests(this: RequestQueue): void {
   if (this.pending.length === 0 || this.throttleCheckTimeoutId !== null) return;
@@ -199,8 +201,8 @@ interface EncodableRecord {
 }
 
 /**
- * Headers are a list. The original takes an object: it cannot write a null value (it throws), nor keep the order of
- * repeated names. It also writes a Uint8Array that is no Buffer as its decimal text. (Kafka protocol guide, Record.)
+ * Takes headers as a list. Upstream takes an object, so it throws on a null value and loses the order of repeated
+ * names. It also writes a plain Uint8Array as decimal text. (Kafka protocol guide, Record.)
  */
 function encodeRecord(record: EncodableRecord): Encoder {
   const EncoderClass = load<new (size: number) => Encoder>("protocol/encoder.js");
@@ -237,7 +239,7 @@ interface BatchContext {
 
 const LOG_APPEND_TIME = 1;
 
-/** Headers are a list here too: the original loses the order of repeated names, and adds a function to one named "constructor". */
+/** Returns headers as a list. Upstream loses the order of repeated names and corrupts a header named "constructor". */
 function decodeRecord(decoder: Decoder, batchContext: BatchContext): unknown {
   const attributes = decoder.readInt8();
   const timestampDelta = BigInt(decoder.readVarLong().toString());
@@ -262,8 +264,8 @@ interface DecodedBatch extends BatchContext {
 }
 
 /**
- * The original passes the records of a batch as the arguments of a call, which throws from some 126,000 on: the partition
- * would stand still for good. Here it gets each batch's as one, and they are taken apart at the end.
+ * Upstream spreads a batch's records into function arguments, which throws above about 126,000 records and would block
+ * the partition forever. This patch wraps each batch's records in one array and flattens them afterwards.
  */
 function decodeBatchesOfAnyLength(): void {
   const batch = "protocol/recordBatch/v0/decoder.js";
@@ -277,7 +279,9 @@ function decodeBatchesOfAnyLength(): void {
   replace(fetched, async (decoder: unknown) => (await decodeFetched(decoder)).flat());
 }
 
-/** Stands for a batch that compaction has emptied, which the original leaves out: who reads on would not get past it. */
+/**
+ * A placeholder for a batch emptied by compaction. Upstream drops such a batch, so a reader could never get past it.
+ */
 function placeholderFor(batch: DecodedBatch): DecodedRecord {
   const offset = String(BigInt(batch.firstOffset) + BigInt(batch.lastOffsetDelta));
   return { offset, key: null, isControlRecord: true, batchContext: batch };
@@ -296,8 +300,8 @@ interface FetchedRecords {
 }
 
 /**
- * The original expects the aborted transactions in the order of their beginning, and one at a time: of those that overlap
- * it hands records over. It also takes a record with the key of a marker for one.
+ * Upstream assumes that aborted transactions are sorted by first offset and never overlap, and delivers aborted records
+ * if they do. It also mistakes an ordinary record for a marker if its key looks like one.
  */
 function filterAborted({ messages, abortedTransactions }: FetchedRecords): readonly DecodedRecord[] {
   if (abortedTransactions.length === 0) return messages;
@@ -315,8 +319,8 @@ function filterAborted({ messages, abortedTransactions }: FetchedRecords): reado
 }
 
 /**
- * The original throws the first partition's error and with it what became of the others, some of which were written.
- * Without it `sendBatch` answers each partition's own `errorCode`.
+ * Upstream throws the first partition's error and discards the other results, although some of those partitions were
+ * written. With this patch `sendBatch` returns each partition's `errorCode`.
  */
 function keepProduceErrors(): void {
   for (const version of [3, 4, 5, 6, 7]) {
@@ -333,8 +337,8 @@ interface ConsumerGroup {
 }
 
 /**
- * The original commits "latest" or "earliest" for the group and reads on from there: a silent loss. Here the consumer
- * stops with the error, unless a seek is about to correct the offset.
+ * Upstream commits "latest" or "earliest" for the group and continues from there, silently losing records. With this
+ * patch the consumer fails, unless a pending seek is about to correct the offset.
  */
 function keepOffsetOutOfRange(): void {
   const group = load<{ prototype: ConsumerGroup }>("consumer/consumerGroup.js");
@@ -350,8 +354,8 @@ interface FetchedBatch {
 }
 
 /**
- * The original passes over a batch of which nothing is left (control records, aborted transactions) without telling,
- * so that its reading position moves by itself. Here `eachBatch` gets such a batch, with no messages.
+ * Upstream skips a batch that is empty after filtering (control records, aborted transactions) and silently advances
+ * its position. With this patch `eachBatch` receives the batch with no messages.
  */
 function deliverFilteredBatches(): void {
   const { prototype } = load<{ prototype: FetchedBatch }>("consumer/batch.js");

@@ -12,23 +12,22 @@ import { type Client, createClient } from "./client.ts";
 import { protocolError } from "./errors.ts";
 import { kafkajs } from "./library.ts";
 
-/** What kafkajs does with the batch under way. */
+/** Counts how many times kafkajs sends the current batch. */
 interface SendState {
-  /** A message of the batch, which kafkajs looks at once each time that it begins to send the batch. */
+  /** kafkajs passes this message to the partitioner once per attempt. */
   firstMessage: Message | undefined;
-  /** How often it has begun. */
   attempts: number;
 }
 
-/** A produce session by a kafkajs producer. */
+/** Opens a produce session backed by a kafkajs producer. */
 export function openProduceSession(options: ProduceSessionOptions): ProduceSession {
   const { connection, topic, compression, log } = options;
-  // It is the lane that tries again, since it knows what may be sent twice and says what is wrong.
+  // The topic queue handles retries, because it knows what is safe to resend and reports the failure.
   const client = createClient(connection, 1, log);
   const sending: SendState = { firstMessage: undefined, attempts: 0 };
   const producer = createProducer(client, sending);
   return {
-    // It includes InitProducerId: without it kafkajs would send, and not idempotently.
+    // This includes InitProducerId. Without it kafkajs would still send, but not idempotently.
     connect: () => producer.connect(),
     get produceRequests() {
       return client.produceRequests;
@@ -88,7 +87,7 @@ function createProducer({ kafka }: Client, sending: SendState): Producer {
 }
 
 function toMessage({ partition, key, value, headers, timestamp }: OutgoingRecord): Message {
-  // library.ts makes kafkajs take any bytes, and headers as a list.
+  // library.ts patches kafkajs to accept any Uint8Array, and headers as a list.
   const parts = { key, value, headers } as unknown as Pick<Message, "key" | "value" | "headers">;
   return { ...parts, partition, timestamp: String(timestamp) };
 }

@@ -9,23 +9,23 @@ import { type Broker, type Cluster, createCluster, toBatch } from "./library.ts"
 import { type RetryPolicy, withRetries } from "./retry.ts";
 import { fetchTopicId } from "./topic-id.ts";
 
-/** Reads partitions from any offset, for nobody's group. */
+/** Reads partitions at any offset without joining a group. */
 export interface Reader {
-  /** As `readFrom` of an admin session. */
+  /** Implements `AdminSession.readFrom`. */
   readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<Fetched | undefined>;
-  /** As `logRanges` of an admin. */
+  /** Implements `Admin.logRanges`. */
   logRanges(topic: string): Promise<ReadonlyMap<number, Omit<LogRange, "committed">>>;
-  /** As `offsetAt` of an admin. */
+  /** Implements `Admin.offsetAt`. */
   offsetAt(partition: TopicPartition, timestamp: number): Promise<bigint | undefined>;
 }
 
-/** What counts: all records, or those up to the first open transaction, which are all that consumers are given. */
+/** Isolation levels. Consumers use READ_COMMITTED, which stops at the first open transaction. */
 const READ_UNCOMMITTED = 0;
 const READ_COMMITTED = 1;
-/** What ListOffsets takes in place of a time (Kafka protocol guide). */
+/** Special ListOffsets timestamps (Kafka protocol guide). */
 const LATEST = -1;
 const EARLIEST = -2;
-/** Errors that pass once the partition's leader is known again (Kafka protocol guide, Error codes). */
+/** Errors that clear once the partition's leader is known again (Kafka protocol guide, Error codes). */
 const RETRY_POLICY: RetryPolicy = {
   errors: new Set([
     "UNKNOWN_TOPIC_OR_PARTITION",
@@ -41,7 +41,7 @@ const RETRY_POLICY: RetryPolicy = {
   maxMs: 200,
 };
 
-/** Connects what kafkajs' consumers read with, at the first call. */
+/** Returns a function that connects the internal kafkajs cluster on its first call. */
 export function connectOnce(kafka: Kafka): () => Promise<Cluster> {
   let connecting: Promise<Cluster> | undefined;
   return () => {
@@ -53,9 +53,8 @@ export function connectOnce(kafka: Kafka): () => Promise<Cluster> {
   };
 }
 
-/** A reader by what kafkajs' consumers read with. */
+/** Creates a reader backed by the internal kafkajs cluster. */
 export function createReader(connected: () => Promise<Cluster>): Reader {
-  /** The broker that leads a partition. */
   async function leaderOf({ topic, partition }: TopicPartition): Promise<Broker> {
     const cluster = await connected();
     await cluster.addTargetTopic(topic);
@@ -82,11 +81,11 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
     return batch.isEmpty() ? undefined : toFetched(batch);
   }
 
-  /** Asks again where the leaders have moved. */
+  /** Retries when partition leadership has moved. */
   const retrying = async <T>(request: () => Promise<T>): Promise<T> =>
     withRetries(await connected(), RETRY_POLICY, request);
 
-  /** The first offset from a time on in each partition, -1 where there is none. */
+  /** Returns each partition's first offset at or after the timestamp, or -1 if there is none. */
   function listOffsets(
     topic: string,
     timestamp: number,
@@ -116,7 +115,7 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
   return {
     async logRanges(topic) {
       const topicId = await fetchTopicId(await leaderOf({ topic, partition: 0 }), topic);
-      // One after another, so that none lies before the former.
+      // Sequential, so that start <= stable <= end.
       const starts = await listOffsets(topic, EARLIEST);
       const stables = await listOffsets(topic, LATEST, READ_COMMITTED);
       const ends = await listOffsets(topic, LATEST);

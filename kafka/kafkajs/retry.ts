@@ -5,14 +5,14 @@ import { backoff } from "../waiting.ts";
 import { protocolError } from "./errors.ts";
 import { type Cluster } from "./library.ts";
 
-/** Errors that pass by themselves, by kafkajs' names, and the pauses until then in milliseconds: they double from the first to the most. */
+/** The transient errors to retry (by kafkajs name) and the range of the exponential backoff. */
 export interface RetryPolicy {
   readonly errors: ReadonlySet<string | undefined>;
   readonly initialMs: number;
   readonly maxMs: number;
 }
 
-/** Asks the cluster again, a few times, where the answer is an error that passes; each time it is learned anew who leads what. */
+/** Retries a request a few times on transient errors, refreshing cluster metadata before each retry. */
 export async function withRetries<T>(
   cluster: Cluster,
   { errors, initialMs, maxMs }: RetryPolicy,

@@ -17,21 +17,21 @@ import { isConnectionError, isProtocolError, unknownTopic } from "./errors.ts";
 import { METADATA_RETRIES, describeTopic, getApi, topicIdOf } from "./library.ts";
 import { createReader } from "./read.ts";
 
-/** What ListOffsets takes for a time (Kafka protocol guide): the end of the log, and its start. */
+/** Special ListOffsets timestamps for the end and start of the log (Kafka protocol guide). */
 const END = -1n;
 const START = -2n;
-/** What it answers for a time that no record comes after. */
+/** The offset that ListOffsets returns if no record is at or after the timestamp. */
 const NONE = -1n;
-/** Few, for the library repeats a refused login, too, and a question is to be answered with the reason. */
+/** Kept low because the library also retries failed logins, and the real error must surface before the deadline. */
 const RETRIES = 2;
-/** How long to wait before asking once more whether a new topic has its leaders. */
+/** The polling interval while waiting for a new topic's leaders. */
 const LEADER_CHECK_MS = 20;
 const { TOPIC } = ConfigResourceTypes;
 const { GROUP } = FindCoordinatorKeyTypes;
 const { READ_UNCOMMITTED, READ_COMMITTED } = FetchIsolationLevels;
 const { SET } = IncrementalAlterConfigOperationTypes;
 
-/** An admin session by the library's Admin. */
+/** Opens an admin session backed by the library's Admin. */
 export function openAdminSession({ connection }: AdminSessionOptions): AdminSession {
   const admin = new Admin(clientOptions(connection, RETRIES));
   const sockets = ownSockets(admin);
@@ -39,7 +39,7 @@ export function openAdminSession({ connection }: AdminSessionOptions): AdminSess
   return {
     async logRanges(topic) {
       const { topic: described } = await describeTopic(admin, topic, true);
-      // A request tells of one time for each partition, by one level of isolation.
+      // One ListOffsets request covers one timestamp per partition and one isolation level.
       const queries = [
         [START, READ_UNCOMMITTED],
         [END, READ_UNCOMMITTED],
@@ -67,7 +67,7 @@ export function openAdminSession({ connection }: AdminSessionOptions): AdminSess
     readFrom: (partition, offset, maxBytes) => reader.readFrom(partition, offset, maxBytes),
     async offsetAt({ topic, partition: partitionIndex }, timestamp) {
       const partitions = [{ partitionIndex, timestamp: BigInt(timestamp) }];
-      // By the other level none would be there while a transaction before it is open.
+      // READ_COMMITTED would find nothing behind an open transaction.
       const isolationLevel = READ_UNCOMMITTED;
       const [listed] = await admin.listOffsets({ topics: [{ name: topic, partitions }], isolationLevel });
       const offset = listed?.partitions[0]?.offset ?? NONE;
@@ -134,7 +134,7 @@ export function openAdminSession({ connection }: AdminSessionOptions): AdminSess
   };
 }
 
-/** Waits until the brokers know a topic that was made, with a leader for each partition; its caller ends it. */
+/** Waits until every partition of a new topic has a leader. The caller enforces the deadline by closing the admin. */
 async function waitForLeaders(admin: Admin, topic: string): Promise<void> {
   while (!admin.closed) {
     try {
@@ -155,7 +155,7 @@ async function groupMembers(admin: Admin, group: string): Promise<readonly Group
       clientId,
       host: clientHost,
     }));
-  // A group of the newer protocol (KIP-848) is told of as one without members.
+  // DescribeGroups reports a KIP-848 group as having no members.
   const [coordinator] = await admin.findCoordinator({ keyType: GROUP, keys: [group] });
   if (coordinator === undefined) throw new KafkaError(`group ${group} has no coordinator`);
   try {

@@ -13,19 +13,21 @@ import { type ConnectionOptions } from "../connection.ts";
 import { countProduceRequests } from "../producer/request-counter.ts";
 import { isProtocolError } from "./errors.ts";
 
-/** The sockets of a client, which can be taken from it. */
+/** A handle for closing a client's sockets from outside. */
 export interface Sockets {
-  /** How many Produce requests have been handed to a socket. What was not handed over was certainly not published. */
+  /**
+   * The number of Produce requests written to a socket. A request that was never written was definitely not published.
+   */
   readonly produceRequests: number;
-  /** Closes every socket, and lets none be opened: from now on nothing is sent, whatever is still under way. */
+  /** Closes all sockets and blocks new ones, so that operations still in progress cannot send anything. */
   destroy(): void;
 }
 
-/** What a client is made with. `retries`: how often it tries a request again that failed, 0.1 to 1 s apart. */
+/** Builds the library's client options. `retries` is how many times a failed request is retried, 0.1 to 1 s apart. */
 export function clientOptions(options: ConnectionOptions, retries: number): BaseOptions {
   const { brokers, clientId, tls, sasl, connectTimeoutMs, requestTimeoutMs } = options;
   return {
-    // The library begins with the first, every time: where that one is ill, the next client begins with another.
+    // The library always tries the first broker first. Shuffling keeps one unhealthy broker from blocking every client.
     bootstrapBrokers: shuffled(brokers),
     clientId,
     connectTimeout: connectTimeoutMs,
@@ -35,7 +37,7 @@ export function clientOptions(options: ConnectionOptions, retries: number): Base
     retryDelay,
     ...(tls && {
       tls: tls.ca === undefined ? {} : { ca: tls.ca },
-      // The name goes along in the handshake, where it is one.
+      // SNI takes host names only, not IP addresses.
       tlsServerName: brokers.every((broker) => isIP(hostOf(broker)) === 0),
     }),
     ...(sasl && {
@@ -49,17 +51,19 @@ export function clientOptions(options: ConnectionOptions, retries: number): Base
 }
 
 function retryDelay(_client: object, _what: string, attempt: number, _retries: number, error: Error): number {
-  // Another broker may know the topic; whoever asks waits by itself where none does.
+  // Another broker may know the topic. If none does, the caller backs off.
   if (isProtocolError(error, "UNKNOWN_TOPIC_OR_PARTITION")) return 0;
   return Math.min(100 * 2 ** (attempt - 1), 1_000);
 }
 
-/** The sockets of a client that has not been used yet. */
+/** Tracks a client's sockets. Call it before the client is used. */
 export function ownSockets(client: Base): Sockets {
   return watchPool(client.connections);
 }
 
-/** Further connections, for requests that wait at the broker, behind which others would have to wait too. */
+/**
+ * Opens a separate connection pool for long-polling requests, which would block other requests on a shared connection.
+ */
 export function openPool(options: BaseOptions): Sockets & { get(broker: Broker): Promise<Connection> } {
   const pool = new ConnectionPool(options.clientId, options);
   const sockets = watchPool(pool);
@@ -72,7 +76,7 @@ function watchPool(pool: ConnectionPool): Sockets {
   pool.on("connecting", ({ connection }) => {
     connections.add(connection);
     connection.once("close", () => connections.delete(connection));
-    // Requests and their callers learn of it; without a listener the process would end.
+    // Callers see the error through their requests. Without a listener it would crash the process.
     connection.on("error", () => {});
     connection.once("connect", () => {
       connection.socket.setKeepAlive(true, 60_000);
@@ -84,20 +88,20 @@ function watchPool(pool: ConnectionPool): Sockets {
       return produceRequests;
     },
     destroy() {
-      // It gives out no connection any more, and would let those that it has write what they hold.
+      // Closing the pool blocks new connections, but existing ones would still flush pending writes.
       pool.close().catch(() => {});
       for (const { socket } of connections) {
-        // Where even its making failed, as by certificates that cannot be read, there is none.
-        (socket as Socket | undefined)?.destroy(new Error("this client was given up"));
+        // There is no socket if creating it failed, for example because of unreadable certificates.
+        (socket as Socket | undefined)?.destroy(new Error("the client was closed"));
       }
     },
   };
 }
 
-/** The items in an order of chance. */
+/** Returns the items in random order. */
 export function shuffled<T>(items: Iterable<T>): T[] {
-  return Array.from(items, (item) => ({ item, place: Math.random() }))
-    .toSorted((a, b) => a.place - b.place)
+  return Array.from(items, (item) => ({ item, rank: Math.random() }))
+    .toSorted((a, b) => a.rank - b.rank)
     .map(({ item }) => item);
 }
 

@@ -1,16 +1,16 @@
 import { findErrorBy, NetworkError } from "@platformatic/kafka";
 
-/** Whether the error, or one that it is made of, is the protocol's error of this name, such as "UNKNOWN_MEMBER_ID". */
+/** Whether the error or a nested one is the named protocol error, such as "UNKNOWN_MEMBER_ID". */
 export function isProtocolError(error: unknown, name: string): boolean {
   return error instanceof Error && Boolean(findErrorBy(error, "apiId", name));
 }
 
-/** Whether the connection failed, before or after the request: no broker has said anything. */
+/** Whether the error is a connection failure rather than a broker response. The request may have been sent. */
 export function isConnectionError(error: unknown): boolean {
   return error instanceof Error && Boolean(findErrorBy(error, "code", NetworkError.code));
 }
 
-/** The topic that the brokers do not know, where that was the error: the library has no other sign of it. */
+/** Returns the topic name of an unknown-topic error. The library identifies this error only by its message. */
 export function unknownTopic(error: unknown): string | undefined {
   return error instanceof Error ? /^Unknown topic (.*)\.$/.exec(error.message)?.[1] : undefined;
 }

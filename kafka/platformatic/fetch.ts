@@ -5,12 +5,12 @@ import {
   ResponseError,
 } from "@platformatic/kafka";
 
-/** Kafka's Fetch, as the library calls it. */
+/** The library's Fetch API. */
 export type FetchApi = typeof fetchV17.api;
-/** What it answers. */
+/** A decoded Fetch response. */
 export type FetchResponse = fetchV17.FetchResponse;
 
-/** Errors of a partition that pass once its leader is known again (Kafka protocol guide, Error codes). */
+/** Partition errors that clear once the leader is known again (Kafka protocol guide, Error codes). */
 export const TRANSIENT_ERRORS: ReadonlySet<number> = new Set([
   3, // UNKNOWN_TOPIC_OR_PARTITION
   5, // LEADER_NOT_AVAILABLE
@@ -22,7 +22,7 @@ export const TRANSIENT_ERRORS: ReadonlySet<number> = new Set([
   78, // OFFSET_NOT_AVAILABLE
   100, // UNKNOWN_TOPIC_ID
 ]);
-/** The error of a partition whose log has not the offset that was asked for. */
+/** The error code for an offset outside the partition's log. */
 export const OFFSET_OUT_OF_RANGE = 1;
 
 const READ_COMMITTED = 1;
@@ -35,14 +35,14 @@ export interface FetchRequest {
   readonly topic: string;
   /** By partition. */
   readonly offsets: ReadonlyMap<number, bigint>;
-  /** How long the broker waits where there is nothing, in milliseconds. */
+  /** How long the broker waits for records, in milliseconds. */
   readonly maxWaitMs: number;
   readonly maxBytes: number;
-  /** The first record batch comes whole, however large it is. */
+  /** The first record batch is returned whole even if it exceeds this. */
   readonly partitionMaxBytes: number;
 }
 
-/** Fetches committed records of partitions from the broker that leads them; each partition has its own error code. */
+/** Fetches committed records from the partitions' leader. Each partition has its own error code. */
 export async function fetchFrom(
   api: FetchApi,
   connection: Connection,
@@ -70,7 +70,7 @@ export async function fetchFrom(
       "",
     );
   } catch (error) {
-    // An error of one partition: what the others brought is there, too.
+    // The library throws if any partition failed, but the response still holds the other partitions' records.
     if (error instanceof ResponseError)
       return (error as ResponseError & { response: FetchResponse }).response;
     throw error;

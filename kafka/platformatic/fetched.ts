@@ -12,8 +12,8 @@ const TRANSACTIONAL = 1 << 4;
 const CONTROL = 1 << 5;
 
 /**
- * What a fetch brought of a partition that begins at `from`, without control records and aborted transactions; undefined
- * where it brought nothing. The library's own filter lets an aborted transaction pass whose end is not in the same fetch.
+ * Converts one partition of a Fetch response, dropping control records and aborted transactions. Returns undefined if
+ * it has no batches. The library's own filter misses an aborted transaction whose marker is in a later fetch.
  */
 export function toFetched(
   of: TopicPartition,
@@ -33,7 +33,7 @@ export function toFetched(
       marker,
     });
     if (!isControl && !(batch.attributes & TRANSACTIONAL && inAbortedTransaction)) {
-      // A batch may begin before the offset that was asked for.
+      // A batch may start before the requested offset.
       for (const record of batch.records) {
         if (batch.firstOffset + BigInt(record.offsetDelta) >= from) records.push(toRecord(of, batch, record));
       }

@@ -14,17 +14,17 @@ import {
 import { toFetched } from "./fetched.ts";
 import { type Described, describeTopic, getApi, topicIdOf } from "./library.ts";
 
-/** What a fetcher needs. */
+/** Options for a fetcher. */
 export interface FetcherOptions extends Pick<MemberOptions, "connection" | "topic" | "onFetched"> {
-  /** What knows the cluster. */
+  /** Provides cluster metadata. */
   readonly client: Base;
-  /** Fetching has come to its end. */
+  /** Called when fetching fails permanently. */
   readonly onFailed: (error: unknown) => void;
 }
 
-/** Fetches partitions, each from an offset of its own, from their leaders. */
+/** Fetches partitions from their leaders, tracking an offset for each. */
 export interface Fetcher {
-  /** These partitions from now on, none of which is fetched yet. */
+  /** Replaces the assignment. All partitions start paused. */
   assign(partitions: readonly number[]): void;
   seek(partition: number, offset: bigint): void;
   pause(partition: number): void;
@@ -38,8 +38,8 @@ interface FetchState {
 }
 
 /**
- * A fetcher by the library's Fetch API. Its stream of messages would not do: it gives aborted records out, stops as a
- * whole where one partition fails, and knows no partition that is paused alone.
+ * Creates a fetcher on the library's Fetch API. The library's message stream is unsuitable: it delivers aborted
+ * records, stops entirely if one partition fails, and cannot pause a single partition.
  */
 export function createFetcher(options: FetcherOptions): Fetcher {
   const { client, topic, connection, onFetched, onFailed } = options;
@@ -47,18 +47,18 @@ export function createFetcher(options: FetcherOptions): Fetcher {
   const pool = openPool(clientOptions({ ...connection, requestTimeoutMs }, 0));
   const ended = new AbortController();
   let states = new Map<number, FetchState>();
-  /** The brokers that a request is under way to; undefined: it is being found out which ones lead. */
+  /** The brokers with a fetch in flight. Contains undefined while a metadata lookup is in flight. */
   const busy = new Set<number | undefined>();
   let isStale = false;
   let failures = 0;
-  /** The topic that is fetched; another one by its name is another log. */
+  /** Detects a topic that was recreated under the same name. */
   let topicId: string | undefined;
 
   function wanted(): number[] {
     return [...states].filter(([, state]) => !state.isPaused).map(([partition]) => partition);
   }
 
-  /** Sees to it that every leader of a wanted partition is being asked. */
+  /** Ensures that a fetch is in flight to the leader of every unpaused partition. */
   async function pump(): Promise<void> {
     if (busy.has(undefined) || wanted().length === 0 || ended.signal.aborted) return;
     busy.add(undefined);
@@ -67,7 +67,7 @@ export function createFetcher(options: FetcherOptions): Fetcher {
       isStale = false;
       const found = topicIdOf(described.topic);
       if (topicId !== undefined && found !== topicId)
-        return onFailed(new KafkaError(`topic ${topic.name} was made anew: its offsets are of another log`));
+        return onFailed(new KafkaError(`topic ${topic.name} was recreated, so its old offsets are invalid`));
       topicId = found;
       const fetchApi = await getApi<FetchApi>(client, "Fetch");
       const leaders = Map.groupBy(
@@ -114,14 +114,14 @@ export function createFetcher(options: FetcherOptions): Fetcher {
 
   async function deliver(response: FetchResponse, requested: ReadonlyMap<number, bigint>): Promise<void> {
     if (response.errorCode !== 0)
-      throw new KafkaError(`fetching failed with Kafka's error code ${response.errorCode}`);
+      throw new KafkaError(`fetch failed with Kafka error code ${response.errorCode}`);
     let transientCode: number | undefined;
     for (const { partitions } of response.responses) {
       for (const found of partitions) {
         const { partitionIndex: partition, errorCode } = found;
         const from = requested.get(partition);
         const state = states.get(partition);
-        // Moved, or not ours any more, while it was being fetched.
+        // The partition was repositioned or revoked during the fetch.
         if (from === undefined || state === undefined || state.offset !== from) continue;
         if (TRANSIENT_ERRORS.has(errorCode)) transientCode = errorCode;
         else if (errorCode !== 0) return onFailed(fetchError(partition, from, errorCode));
@@ -130,18 +130,18 @@ export function createFetcher(options: FetcherOptions): Fetcher {
       }
     }
     if (transientCode !== undefined)
-      throw new Error(`a partition is not fetched: Kafka's error code ${transientCode}`);
+      throw new Error(`fetching a partition failed with Kafka error code ${transientCode}`);
     failures = 0;
   }
 
   function fetchError(partition: number, offset: bigint, errorCode: number): KafkaError {
     const where = `${topic.name} partition ${partition}, offset ${offset}`;
     return errorCode === OFFSET_OUT_OF_RANGE
-      ? new KafkaError(`${where}: the offset is not on the log any more`)
-      : new KafkaError(`${where}: it cannot be fetched (Kafka's error code ${errorCode})`);
+      ? new KafkaError(`${where}: the offset is no longer in the log`)
+      : new KafkaError(`${where}: fetch failed with Kafka error code ${errorCode}`);
   }
 
-  /** Waits before the next try; gives up where too many have failed. */
+  /** Backs off before the next attempt, or fails after too many. */
   async function retryLater(error: unknown): Promise<void> {
     if (ended.signal.aborted) return;
     isStale = true;

@@ -14,14 +14,17 @@ import { isProtocolError, unknownTopic } from "./errors.ts";
 import { createFetcher } from "./fetcher.ts";
 import { describeTopic, getApi } from "./library.ts";
 
-/** In whose time as a leader the last record was written: the offset alone says where to go on. */
+/** Commits omit the leader epoch, because the offset alone determines where to resume. */
 const UNKNOWN_EPOCH = -1;
 
-/** A membership by the library's Consumer, which joins and sends heartbeats; what it fetches is ours. Not joined yet. */
+/**
+ * Creates a group member that joins when `consume` is called. The library's Consumer handles joins and heartbeats, and
+ * `createFetcher` handles fetching.
+ */
 export function openMember(options: MemberOptions): Member {
   const { connection, group, topic, onAssigned, onLost, onFetched, log } = options;
   const { sessionMs, heartbeatMs, rebalanceMs, assignor, retries } = MEMBERSHIP;
-  // A broker answers a join when the others have joined, too.
+  // A broker responds to a join only after the other members have joined too.
   const requestTimeoutMs = Math.max(connection.requestTimeoutMs, 2 * rebalanceMs);
   const consumer = new Consumer({
     ...clientOptions({ ...connection, requestTimeoutMs }, retries),
@@ -35,9 +38,9 @@ export function openMember(options: MemberOptions): Member {
   const sockets = ownSockets(consumer);
   const failed = Promise.withResolvers<never>();
   const fetcher = createFetcher({ client: consumer, connection, topic, onFetched, onFailed: fail });
-  /** The membership that the present assignment came with; a commit of a former one must fail. */
+  /** The generation of the current assignment. A commit from an earlier generation must fail. */
   let joined: { readonly memberId: string; readonly generationId: number } | undefined;
-  /** Settles when the group was joined, or cannot be. */
+  /** Settles when the join succeeds or fails. */
   let joining: Promise<unknown> = Promise.resolve();
 
   function fail(error: unknown): void {
@@ -63,20 +66,20 @@ export function openMember(options: MemberOptions): Member {
       onAssigned(partitions, memberId);
     });
     consumer.on("consumer:heartbeat:stalled", ({ stalledFor, lastError }) => {
-      failed.reject(new KafkaError(`no heartbeat got through in ${stalledFor} ms`, { cause: lastError }));
+      failed.reject(new KafkaError(`no heartbeat has succeeded for ${stalledFor} ms`, { cause: lastError }));
     });
     consumer.on("consumer:heartbeat:error", ({ error }) => log.debug("A heartbeat failed", { error }));
   }
 
   async function commit(offsets: ReadonlyMap<number, bigint>): Promise<void> {
-    if (joined === undefined) throw new KafkaError(`group ${group} is not joined`);
+    if (joined === undefined) throw new KafkaError(`group ${group} has not been joined`);
     const { memberId, generationId } = joined;
     const coordinator = await consumer.findGroupCoordinator();
     const { cluster } = await describeTopic(consumer, topic.name, false);
     const broker = cluster.brokers.get(coordinator);
     if (broker === undefined) throw new KafkaError(`group ${group} has no coordinator`);
     const offsetCommit = await getApi<typeof offsetCommitV9.api>(consumer, "OffsetCommit");
-    // Not the library's own commit, which would join anew and commit for whoever has the partition by then.
+    // Avoids the library's commit, which would rejoin and commit for a partition that may have a new owner.
     await offsetCommit.async(await consumer.connections.get(broker), group, generationId, memberId, null, [
       {
         name: topic.name,
@@ -90,7 +93,10 @@ export function openMember(options: MemberOptions): Member {
     ]);
   }
 
-  /** Who leaves while it joins is not known by an id yet, and the brokers would wait for it until its session is over. */
+  /**
+   * Waits for the join first: without a member id we cannot leave, and the brokers would wait for the session to
+   * expire.
+   */
   async function leave(): Promise<void> {
     await joining;
     await Promise.resolve(consumer.leaveGroup());

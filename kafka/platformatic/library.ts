@@ -14,12 +14,12 @@ const VERSION = "2.12.1";
 
 if (clientSoftwareVersion !== VERSION) {
   throw new Error(
-    `kafka/platformatic was written against @platformatic/kafka ${VERSION} and found ${clientSoftwareVersion}: ` +
-      "check what it takes from the library, and what it leaves unused, against it.",
+    `kafka/platformatic requires @platformatic/kafka ${VERSION} but found ${clientSoftwareVersion}. ` +
+      "Check the library features that it uses and avoids against that version.",
   );
 }
 
-/** How an API of Kafka's protocol is called on a connection, in the newest version that both brokers and library speak. */
+/** Returns the newest version of a protocol API that both the brokers and the library support. */
 export function getApi<A extends API<never, unknown>>(client: Base, name: string): Promise<A> {
   return new Promise((resolve, reject) => {
     client[kGetApi](name, (error, found) => {
@@ -29,27 +29,27 @@ export function getApi<A extends API<never, unknown>>(client: Base, name: string
   });
 }
 
-/** How often to ask again what the cluster looks like: from a broker that is ill the library turns to another only so. */
+/** The library only moves on from an unhealthy broker by retrying the metadata request. */
 export const METADATA_RETRIES = 2;
 
-/** What stands for the id of a topic that brokers before Kafka 2.8 have none for. */
+/** The placeholder topic id from brokers older than Kafka 2.8. */
 const NO_ID = "00000000-0000-0000-0000-000000000000";
 
-/** The id that the brokers gave a topic when it was made; undefined where they give none. */
+/** Returns the topic's id, or undefined if the brokers have no topic ids. */
 export function topicIdOf({ id }: Pick<ClusterTopicMetadata, "id">): string | undefined {
   return id === NO_ID ? undefined : id;
 }
 
-/** A topic as the brokers describe it, with the cluster. */
+/** Topic metadata together with its cluster metadata. */
 export interface Described {
   readonly cluster: ClusterMetadata;
   readonly topic: ClusterTopicMetadata;
 }
 
 /**
- * What the brokers say of a topic: now, or in the last seconds.
+ * Returns a topic's metadata, which may be a few seconds old unless `forceRefresh` is set.
  *
- * @throws TopicMissing where they say that it does not exist.
+ * @throws TopicMissingError if the topic does not exist.
  */
 export async function describeTopic(client: Base, name: string, forceRefresh: boolean): Promise<Described> {
   try {

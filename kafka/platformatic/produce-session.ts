@@ -24,7 +24,7 @@ import { isProtocolError } from "./errors.ts";
 import { METADATA_RETRIES, type Described, describeTopic, getApi } from "./library.ts";
 import { encodeRecordBatch } from "./record-batch.ts";
 
-/** The versions of the Produce API whose requests are alike, as calls with a request that is written. */
+/** The Produce API versions that share one request format, adapted to take a pre-encoded request. */
 const PRODUCE = [produceV11, produceV10, produceV9].map(({ api: { key, version }, parseResponse }) =>
   createAPI<[request: Writer], produceV11.ProduceResponse>(
     key,
@@ -34,16 +34,16 @@ const PRODUCE = [produceV11, produceV10, produceV9].map(({ api: { key, version }
   ),
 );
 
-/** Sequence numbers begin anew after the largest int32 (Kafka protocol guide, Record batch). */
+/** Sequence numbers wrap around after the largest int32 (Kafka protocol guide, Record batch). */
 const SEQUENCES = 2 ** 31;
 const LOADING_MS = 100;
-/** A producer without transactions has no use for it. */
+/** Required by InitProducerId, but unused without transactions. */
 const TRANSACTION_TIMEOUT_MS = 60_000;
 
 /**
- * A produce session by the library's Produce API. Its Producer would not do: it publishes to another partition where the
- * one that was named does not exist, takes a new producer id in the midst of a batch, and forgets what some partitions
- * answered where another one failed.
+ * Opens a produce session on the library's Produce API. The library's Producer is unsuitable: it picks another
+ * partition if the requested one does not exist, changes producer id in the middle of a batch, and discards the results
+ * of successful partitions if one fails.
  */
 export function openProduceSession({
   connection,
@@ -56,7 +56,7 @@ export function openProduceSession({
   const sequences = new Map<number, number>();
   let produce: (typeof PRODUCE)[number];
   let id: { readonly producerId: bigint; readonly producerEpoch: number } | undefined;
-  /** The partitions of the batch under way that have been appended. */
+  /** The partitions of the current batch that have already been appended. */
   const appended = new Map<number, PartitionResponse>();
   let isStale = false;
 
@@ -74,7 +74,7 @@ export function openProduceSession({
         );
         id = { producerId, producerEpoch };
       } catch (error) {
-        // A broker that has just started says so once, until it has fetched ids to give.
+        // A broker that has just started returns this until it has allocated a block of producer ids.
         if (!isProtocolError(error, "COORDINATOR_LOAD_IN_PROGRESS")) throw error;
         await sleep(LOADING_MS);
       }
@@ -86,13 +86,16 @@ export function openProduceSession({
     const chosen = PRODUCE.find((each) => each.version === version);
     if (chosen === undefined) {
       throw new Error(
-        `the broker's Produce API is of version ${version} and must be of 9 or later: take a newer Kafka, or WEIR_KAFKA_CLIENT=kafkajs`,
+        `the broker supports Produce API version ${version}, but 9 or later is required. Upgrade Kafka or set WEIR_KAFKA_CLIENT=kafkajs`,
       );
     }
     return chosen;
   }
 
-  /** The topic with all these partitions. What is known may be some seconds old, unless that did not do. */
+  /**
+   * Returns topic metadata that includes all these partitions. Refreshes the cache if one is missing or the last send
+   * failed.
+   */
   async function describe(partitions: readonly number[]): Promise<Described> {
     const missing = ({ topic: { partitions: known } }: Described): number | undefined =>
       partitions.find((partition) => known[partition] === undefined);
@@ -120,7 +123,7 @@ export function openProduceSession({
     const response = await produce
       .async(to, produceRequest(topic, connection.requestTimeoutMs, encoded))
       .catch((error: unknown) => {
-        // An error of one partition: the others' answers are there, too.
+        // The library throws if any partition failed, but the response still holds the other partitions' results.
         if (error instanceof ResponseError)
           return (error as ResponseError & { response: produceV11.ProduceResponse }).response;
         throw error;

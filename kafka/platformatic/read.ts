@@ -9,20 +9,20 @@ import { type FetchApi, fetchFrom, OFFSET_OUT_OF_RANGE, TRANSIENT_ERRORS } from 
 import { toFetched } from "./fetched.ts";
 import { describeTopic, getApi } from "./library.ts";
 
-/** Reads partitions from any offset, for nobody's group. */
+/** Reads partitions at any offset without joining a group. */
 export interface Reader {
-  /** As `readFrom` of an admin session. */
+  /** Implements `AdminSession.readFrom`. */
   readFrom(partition: TopicPartition, offset: bigint, maxBytes: number): Promise<Fetched | undefined>;
   destroy(): void;
 }
 
-/** A reader by the library's Fetch API; `client` knows the cluster. */
+/** Creates a reader on the library's Fetch API. `client` provides cluster metadata. */
 export function createReader(client: Base, connection: ConnectionOptions): Reader {
   const pool = openPool(clientOptions(connection, 0));
   return {
     async readFrom(of, offset, maxBytes) {
       for (let attempt = 1; ; attempt += 1) {
-        // A leader that has moved is known after the first try.
+        // Refresh metadata on retries, in case the leader has moved.
         const { cluster, topic } = await describeTopic(client, of.topic, attempt > 1);
         const broker = cluster.brokers.get(topic.partitions[of.partition]?.leader ?? -1);
         if (broker === undefined) throw new KafkaError(`partition ${of.partition} has no leader`);
@@ -43,7 +43,7 @@ export function createReader(client: Base, connection: ConnectionOptions): Reade
         if (errorCode === OFFSET_OUT_OF_RANGE) return undefined;
         if (errorCode === 0 && found !== undefined) return toFetched(of, offset, found);
         if (!TRANSIENT_ERRORS.has(errorCode) || attempt > MEMBERSHIP.retries)
-          throw new KafkaError(`it cannot be fetched (Kafka's error code ${errorCode})`);
+          throw new KafkaError(`fetch failed with Kafka error code ${errorCode}`);
       }
     },
     destroy: () => pool.destroy(),

@@ -7,7 +7,7 @@ import { BATCH_OVERHEAD, recordSize, SHARED_OVERHEAD } from "#core/record-size.t
 
 import { encodeRecordBatch } from "./record-batch.ts";
 
-// Whether brokers and the other client take them shows in test/kafka; here, what the library reads out of the bytes.
+// These tests decode batches with the library. test/kafka checks that brokers and the other client accept them.
 
 const bytes = fc.uint8Array({ maxLength: 200 });
 const maybe = fc.option(bytes);
@@ -26,7 +26,7 @@ const state = { producerId: 4_000_000_000n, producerEpoch: 7, sequence: 2 ** 31 
 const plain = (part: Uint8Array | null): number[] | null => part && [...part];
 
 test.each(["none", "gzip", "zstd"] as const)(
-  "a record batch holds its records, compressed by %s",
+  "a record batch round-trips with %s compression",
   async (compression) => {
     await fc.assert(
       fc.asyncProperty(records, async (given) => {
@@ -63,7 +63,7 @@ test.each(["none", "gzip", "zstd"] as const)(
   },
 );
 
-test("a record takes what it was reckoned to, and with others little more", async () => {
+test("a record's size is exact on its own and within the shared overhead in a larger batch", async () => {
   await fc.assert(
     fc.asyncProperty(records, async (given) => {
       const alone = await encodeRecordBatch(given.slice(0, 1), state, "none");

@@ -9,14 +9,14 @@ import { utf8Length, writeUtf8 } from "#core/encoding/utf8.ts";
 import { type Compression } from "../adapter.ts";
 import { type OutgoingRecord } from "../ports.ts";
 
-// Record batches in bytes (Kafka protocol guide, Record batch). The library makes a buffer of every length and every name,
-// some fifty for a record, and joins them twice: a quarter of what an event of a batch cost the server.
+// Encodes record batches (Kafka protocol guide, Record batch). The library's encoder is too slow for ingest: it
+// allocates about fifty buffers per record and concatenates them twice.
 
-/** How a batch stands in the order of its producer's. */
+/** The idempotence fields of a batch. */
 export interface ProducerState {
   readonly producerId: bigint;
   readonly producerEpoch: number;
-  /** The number of the batch's first record within the partition. */
+  /** The sequence number of the batch's first record in its partition. */
   readonly sequence: number;
 }
 
@@ -26,7 +26,7 @@ const CODECS = {
   zstd: { bits: 4, compress: promisify(zstdCompress) as (bytes: Buffer) => Promise<Buffer> },
 } as const;
 
-/** The record batch of one partition's records, of which there is at least one. */
+/** Encodes one partition's records as a record batch. There must be at least one. */
 export async function encodeRecordBatch(
   records: readonly OutgoingRecord[],
   { producerId, producerEpoch, sequence }: ProducerState,
@@ -38,7 +38,7 @@ export async function encodeRecordBatch(
   const content = await compress(encodeRecords(records, firstTime));
 
   const batch = Buffer.allocUnsafe(BATCH_OVERHEAD + content.length);
-  // The broker gives it its offset.
+  // The broker assigns the base offset.
   batch.writeBigInt64BE(0n, 0);
   batch.writeInt32BE(batch.length - LENGTH_PREFIX_BYTES, 8);
   batch.writeInt32BE(0, 12);
@@ -57,12 +57,12 @@ export async function encodeRecordBatch(
 }
 
 const MAGIC = 2;
-/** The batch's own length does not count the offset and itself. */
+/** The batch length excludes the base offset and the length field itself. */
 const LENGTH_PREFIX_BYTES = 12;
-/** Where the part begins that the checksum is of. */
+/** The first byte covered by the checksum. */
 const CRC_START = 21;
 
-/** Sizes first, so that all is written once, into one piece of memory. */
+/** Computes sizes first, so that everything is written once into a single buffer. */
 function encodeRecords(records: readonly OutgoingRecord[], firstTime: number): Buffer {
   const sizes = records.map(
     (record, index) => 1 + varintSize(record.timestamp - firstTime) + varintSize(index) + contentSize(record),

@@ -1,11 +1,11 @@
-/** Items that are cancelled when the signal is raised that each depends on. */
+/** Tracks items to cancel when their abort signal fires. */
 export interface CancellationRegistry<T> {
   add(signal: AbortSignal, item: T): void;
-  /** Lets go of an item that is done; nothing happens where it was never added. */
+  /** Stops tracking an item. Does nothing if the item was never added. */
   remove(signal: AbortSignal, item: T): void;
 }
 
-/** One listener for a signal, however many items depend on it: a signal compares a new one with each that it has. */
+/** Uses one listener per signal, because `addEventListener` scans all existing listeners and would be quadratic. */
 export function createCancellationRegistry<T>(cancel: (item: T) => void): CancellationRegistry<T> {
   const groups = new Map<AbortSignal, { readonly items: Set<T>; readonly onAbort: () => void }>();
   return {

@@ -24,7 +24,7 @@ function pendingRecord(
 }
 
 describe("the next batch", () => {
-  test("takes of each partition the first that wait, in order, within the topic's limit", () => {
+  test("takes each partition's oldest records, in order, within the topic's size limit", () => {
     const waiting = fc.array(
       fc.record({ partition: fc.nat(3), bytes: fc.integer({ min: 1, max: 500 }), alone: fc.boolean() }),
       { maxLength: 60 },
@@ -53,7 +53,7 @@ describe("the next batch", () => {
   });
 });
 
-test("a publication that is given up is unknown where it may be on the log, else refused", () => {
+test("a failed record is unknown if it may be in the log, and refused otherwise", () => {
   const [fresh, sent] = [pendingRecord(0, 1), pendingRecord(0, 1, false, true)];
   for (const each of [fresh, sent]) settleAsFailed(each, "BROKER_AWAY", "why");
   expect(fresh.result).toEqual({

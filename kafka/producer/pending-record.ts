@@ -2,23 +2,23 @@ import { BATCH_OVERHEAD } from "#core/record-size.ts";
 
 import { type OutgoingRecord, type PublishResult } from "../ports.ts";
 
-/** A record on its way, from `publish` to its result. */
+/** A record between `publish` and its result. */
 export interface PendingRecord {
   readonly record: OutgoingRecord;
-  /** The most that the record takes in a batch. */
+  /** An upper limit on the record's size within a batch. */
   readonly bytes: number;
-  /** When it was handed in, by `performance.now()`. */
+  /** When it was queued, by `performance.now()`. */
   readonly since: number;
-  /** Whether it may be on the log. */
+  /** Whether it may be in the log. */
   sent: boolean;
-  /** Send it in a batch of its own: one with others was refused, for the fault of one of them. */
+  /** Send it in its own batch, to find out which record caused a shared batch to be rejected. */
   alone: boolean;
   settled: boolean;
-  /** Gives the result; the first one counts. */
+  /** Sets the result. Only the first call has an effect. */
   settle(result: PublishResult): void;
 }
 
-/** What a publication that cannot go on comes to: unknown where it may be on the log, else refused, for its own sake or not. */
+/** Fails a record: the outcome is "unknown" if it may be in the log, and "refused" otherwise. */
 export function settleAsFailed(
   pending: PendingRecord,
   cause: Extract<PublishResult, { outcome: "refused" }>["cause"],
@@ -30,15 +30,15 @@ export function settleAsFailed(
   );
 }
 
-/** What goes into one produce request: publications by partition, in order. */
+/** The contents of one produce request: records by partition, in order. */
 export type Batch = ReadonlyMap<number, readonly PendingRecord[]>;
 
 const MAX_RECORDS = 500;
 const MAX_BYTES = 8 * 1024 * 1024;
 
 /**
- * The next batch of what waits. A partition's publications stay in order: where one does not fit, none after it is
- * taken.
+ * Selects the next batch. To preserve partition order, once a record does not fit, no later record of that partition is
+ * included.
  */
 export function nextBatch(waiting: Iterable<PendingRecord>, maxBatchBytes: number): Batch {
   const batch = new Map<number, PendingRecord[]>();

@@ -1,20 +1,20 @@
 /** What a partition's error code in a Produce response means for its records. */
 export interface ProduceError {
-  /** The protocol's name, for people. */
+  /** The error's name in the Kafka protocol. */
   readonly name: string;
-  /** "no": certainly not written. "maybe": it may be on the log. */
+  /** "no": definitely not written. "maybe": possibly in the log. */
   readonly written: "no" | "maybe";
-  /** The record is refused for good and for this reason; undefined: the error passes, send again. */
+  /** The cause of a permanent rejection, or undefined if the error is transient and the records should be resent. */
   readonly rejection: "TOO_LARGE" | "REJECTED" | undefined;
-  /** It may be the fault of one record of the batch, and the others are fine. */
+  /** A single record may have caused the error for the whole batch. */
   readonly isRecordSpecific: boolean;
-  /** The topic, or the partition, is not there (yet). */
+  /** The topic or partition does not exist (yet). */
   readonly missing: boolean;
 }
 
 /**
- * The errors that a Produce response can carry (Kafka protocol guide, Error codes; what each says of the append was read
- * in Kafka's ReplicaManager and UnifiedLog). A code that is not here may mean anything.
+ * The errors that a Produce response can carry (Kafka protocol guide, Error codes). Whether each implies an append
+ * follows Kafka's ReplicaManager and UnifiedLog. An unlisted code is treated as possibly written.
  */
 const ERRORS: ReadonlyMap<number, ProduceError> = new Map([
   [2, transient("CORRUPT_MESSAGE")],
@@ -39,7 +39,7 @@ const ERRORS: ReadonlyMap<number, ProduceError> = new Map([
   [90, transient("PRODUCER_FENCED")],
 ]);
 
-/** What an error code other than 0 means. */
+/** Classifies a non-zero error code. */
 export function produceError(code: number): ProduceError {
   return ERRORS.get(code) ?? maybeWritten(`error code ${code}`);
 }

@@ -10,27 +10,27 @@ import { type OutgoingRecord, type Producer, type PublishRejection, type Publish
 import { settleAsFailed, type PendingRecord } from "./pending-record.ts";
 import { type Topic } from "../admin/topics.ts";
 
-/** What a producer needs. Durations are milliseconds, sizes bytes. */
+/** Options for a producer. Durations are in milliseconds and sizes in bytes. */
 export interface ProducerOptions {
   readonly connection: ConnectionOptions;
-  /** The topics to publish to; each has a connection and a queue position of its own, so none waits for another. */
+  /** The topics to publish to. Each has its own connection and queue, so one cannot block another. */
   readonly topics: readonly Pick<Topic, "name" | "maxMessageBytes">[];
   readonly log: Logger;
   readonly telemetry: Pick<Telemetry, "count" | "record" | "observe">;
-  /** How many records may wait or be in flight; 8,192 by default. */
+  /** The maximum number of records queued or in flight. Default 8,192. */
   readonly queueRecords?: number;
-  /** How much they may hold together; 64 MiB by default. */
+  /** Their maximum total size. Default 64 MiB. */
   readonly queueBytes?: number;
-  /** How long a record may take from the queue to its result; 10 s by default. */
+  /** The time limit from queueing a record to its result. Default 10 s. */
   readonly publishTimeoutMs?: number;
-  /** How batches are compressed; "none" by default. */
+  /** The batch compression codec. Default "none". */
   readonly compression?: Compression;
 }
 
-/** Used where a producer is disposed of and not closed. */
+/** The close deadline when a producer is disposed without calling `close`. */
 const CLOSE_MS = 5_000;
 
-/** A producer; it connects at once and stays connected until it is closed. */
+/** Creates a producer that connects immediately and stays connected until it is closed. */
 export function createProducer(
   adapter: Pick<Adapter, "openProduceSession">,
   options: ProducerOptions,
@@ -45,11 +45,11 @@ export function createProducer(
   } = options;
   const log = options.log.scope("kafka.producer");
   const queued = { records: 0, bytes: 0 };
-  /** What has no result yet, as it was handed in, and so in the order of its deadlines. */
+  /** Unsettled records in insertion order, which is also deadline order. */
   const open = new Set<PendingRecord>();
   let timer: NodeJS.Timeout | undefined;
   const cancellations = createCancellationRegistry<PendingRecord>((pending) => {
-    end(pending, "CANCELLED", "the request was given up before the record was acknowledged");
+    end(pending, "CANCELLED", "the request was cancelled before the record was acknowledged");
   });
   let closing: Promise<void> | undefined;
   let drained = Promise.withResolvers<void>();
@@ -87,7 +87,7 @@ export function createProducer(
     freed = undefined;
   }
 
-  /** Why a record cannot even be queued. */
+  /** Returns a rejection if the record cannot be queued. */
   function checkAdmission(
     record: OutgoingRecord,
     bytes: number,
@@ -97,21 +97,21 @@ export function createProducer(
     const limit = limits.get(record.topic) ?? 0;
     if (closing !== undefined) return rejected("CLOSED", "the producer is closed");
     if (signal?.aborted)
-      return rejected("CANCELLED", "the request was given up before its record was queued");
+      return rejected("CANCELLED", "the request was cancelled before its record was queued");
     if (queue === undefined)
-      return rejected("TOPIC_MISSING", `this producer was not made for topic ${record.topic}`);
+      return rejected("TOPIC_MISSING", `this producer is not configured for topic ${record.topic}`);
     if (!Number.isSafeInteger(record.timestamp))
       return rejected("REJECTED", "the record's timestamp is not an integer", true);
     const alone = bytes - SHARED_OVERHEAD + BATCH_OVERHEAD;
     if (alone > limit) {
-      const detail = `the record takes ${alone} bytes and topic ${record.topic} takes ${limit}`;
+      const detail = `the record is ${alone} bytes, but the limit for topic ${record.topic} is ${limit}`;
       return rejected("TOO_LARGE", detail, true);
     }
     if (queued.records >= queueRecords) {
-      return rejected("QUEUE_FULL", `${queueRecords} records are waiting to be published`);
+      return rejected("QUEUE_FULL", `the publish queue is full (${queueRecords} records)`);
     }
     if (queued.bytes + bytes > queueBytes) {
-      return rejected("QUEUE_FULL", `the records waiting to be published hold ${queueBytes} bytes`);
+      return rejected("QUEUE_FULL", `the publish queue is full (${queueBytes} bytes)`);
     }
     if (queue.failsFast && queue.failure) return rejected(queue.failure.cause, queue.failure.detail);
     return undefined;

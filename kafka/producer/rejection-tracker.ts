@@ -3,29 +3,29 @@ import { type Logger } from "#runtime/log.ts";
 import { type ProduceError } from "./produce-errors.ts";
 import { type PendingRecord } from "./pending-record.ts";
 
-/** What is known of a broker that answers and takes no record: an outage that nothing else shows. */
+/** Detects a broker that responds but rejects every record, an outage that no other health check sees. */
 export interface RejectionTracker {
-  /** The broker has rejected a record for good. Answers why, in words for whoever sent it, and whether for its own sake. */
+  /** Records a permanent rejection. Returns the message for the sender and whether the record itself is the problem. */
   add(
     error: ProduceError,
     pending: PendingRecord,
     detail: string,
   ): { readonly message: string; readonly isRecordSpecific: boolean };
-  /** The broker has taken a record. */
+  /** Call when the broker accepts a record. */
   clear(): void;
-  /** Why the broker takes no records: none was taken since one was rejected for what is not its own fault; undefined otherwise. */
+  /** The latest rejection that applies to all records, unless a record has been accepted since. */
   readonly unhealthyReason: string | undefined;
 }
 
-/** A record's time is our clock's where it is no further from it; others come with what is sent again. */
+/** A timestamp this close to now came from this server's clock. Replayed records have older ones. */
 const CLOCK_MS = 60_000;
 /**
- * Whoever is told of the fault may send no more records, and none would show that it is over: after so long without a
- * further rejection it is taken to be.
+ * The unhealthy state expires after this long. Otherwise an unready server would get no traffic, and no record could
+ * ever show that the broker has recovered.
  */
 const HOLD_MS = 30_000;
 
-/** Watches what a topic's lane is told, and logs each turn. */
+/** Creates a tracker for one topic that logs when rejections start and stop. */
 export function createRejectionTracker(topic: string, log: Logger): RejectionTracker {
   let rejected: { readonly detail: string; readonly at: number } | undefined;
   return {
@@ -34,14 +34,14 @@ export function createRejectionTracker(topic: string, log: Logger): RejectionTra
         error.name === "INVALID_TIMESTAMP" && Math.abs(record.timestamp - Date.now()) < CLOCK_MS;
       if (error.isRecordSpecific && !isClockSkew) return { message: detail, isRecordSpecific: true };
       const message = isClockSkew
-        ? `${detail}: its clock and that of this server (${new Date().toISOString()}) are too far apart, and one must be set right`
+        ? `${detail}: the broker's clock and this server's clock (${new Date().toISOString()}) are too far apart. Synchronize them`
         : detail;
-      if (rejected === undefined) log.warn("Kafka rejects every record", { topic, reason: message });
+      if (rejected === undefined) log.warn("Kafka is rejecting every record", { topic, reason: message });
       rejected = { detail: message, at: performance.now() };
       return { message, isRecordSpecific: false };
     },
     clear() {
-      if (rejected !== undefined) log.info("Kafka takes records again", { topic });
+      if (rejected !== undefined) log.info("Kafka is accepting records again", { topic });
       rejected = undefined;
     },
     get unhealthyReason() {

@@ -16,54 +16,54 @@ import { type Batch, settleAsFailed, nextBatch, type PendingRecord } from "./pen
 import { createRejectionTracker } from "./rejection-tracker.ts";
 import { backoff, pause, within } from "../waiting.ts";
 
-/** What a lane needs. */
+/** Options for a topic queue. */
 export interface TopicQueueOptions extends ProduceSessionOptions {
   readonly adapter: Pick<Adapter, "openProduceSession">;
-  /** The largest record batch that the topic takes. */
+  /** The largest record batch that the topic accepts. */
   readonly maxBatchBytes: number;
-  /** The longest that one produce request may take with all its retries. */
+  /** The time limit for one produce request, including its retries. */
   readonly publishTimeoutMs: number;
   readonly telemetry: Pick<Telemetry, "record">;
-  /** A publication has left the lane, settled: what it held is free. */
+  /** Called when a settled record leaves the queue and frees its capacity. */
   readonly onRemoved: (pending: PendingRecord) => void;
 }
 
-/** The way of one topic's records to the log. */
+/** Queues the records of one topic and sends them in batches. */
 export interface TopicQueue {
-  /** Puts a publication at the end of the queue. */
+  /** Appends a record to the queue. */
   add(pending: PendingRecord): void;
-  /** Takes a settled publication out of the queue; one that is being sent stays until that ends. */
+  /** Removes a settled record. A record that is in flight stays until its request ends. */
   remove(pending: PendingRecord): void;
-  /** Settles at the first connection. */
+  /** Resolves on the first connection. */
   readonly ready: Promise<void>;
-  /** Why records are not published at the moment, or not yet. */
+  /** Why records cannot be published right now, including before the first connection. */
   readonly failure: QueueFailure | undefined;
-  /** Why the broker takes no records though it answers (`Rejections.fault`); they are sent all the same. */
+  /** Why a reachable broker is rejecting every record (see `RejectionTracker`). Records are still sent. */
   readonly rejection: string | undefined;
-  /** Whether a further record had better be refused for the fault. A failure may also be a blip, which is waited for. */
+  /** Whether new records should be rejected immediately because of `failure`. Brief failures are waited out. */
   readonly failsFast: boolean;
-  /** Ends the lane at once: nothing more is sent. What it holds is given up. */
+  /** Stops sending immediately and fails all queued records. */
   close(): Promise<void>;
 }
 
-/** Why a lane does not publish. */
+/** Why a queue cannot publish. */
 export interface QueueFailure {
   readonly cause: "BROKER_AWAY" | "TOPIC_MISSING";
   readonly detail: string;
 }
 
-/** How long a topic may be missing before its records are refused. */
+/** How long a topic may be missing before its records are rejected. */
 const TOPIC_MISSING_MS = 3_000;
-/** A failure that is over sooner is not worth refusing records for. */
+/** Failures shorter than this do not cause new records to be rejected. */
 const FAIL_FAST_AFTER_MS = 1_000;
 
 /**
- * A lane sends one batch after another by a produce session of its own and never two at once: a client's sequence numbers
- * may not survive that (docs/decisions/kafka-client.md).
+ * Creates a queue with its own produce session. It sends one batch at a time, because concurrent batches can corrupt a
+ * client's sequence numbers (docs/decisions/kafka-client.md).
  *
- * What makes it safe to send again: a session whose request may have reached the broker gets exactly the same batch once
- * more, which the broker then recognises by its sequence numbers. Wherever that cannot be kept up, the session is
- * replaced by a fresh one; a record may then be on the log twice, which deduplication absorbs, and none is lost.
+ * If a request may have reached the broker, the same session resends exactly the same batch, and the broker
+ * deduplicates it by sequence number. If that is not possible, the session is replaced. A record may then be written
+ * twice, which downstream deduplication absorbs, but no record is lost.
  */
 export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   const { adapter, topic, connection, publishTimeoutMs, log } = options;
@@ -73,10 +73,10 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   let waiting = new Set<PendingRecord>();
   let wake = Promise.withResolvers<void>();
   let session: ProduceSession | undefined;
-  /** A batch that may have reached the broker through the present session, which must send it again as it is. */
+  /** A batch that may have reached the broker. The current session must resend it unchanged. */
   let retryBatch: Batch | undefined;
   let isUnreachable = false;
-  /** Why publishing fails, by what the log was told; undefined where it was told that it works again. */
+  /** The failure cause that was last logged, or undefined once recovery has been logged. */
   let reported: QueueFailure["cause"] | undefined;
   const rejections = createRejectionTracker(topic, log);
   let failure: (QueueFailure & { readonly since: number; readonly failures: number }) | undefined = {
@@ -88,7 +88,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
 
   function fail(cause: QueueFailure["cause"], detail: string): void {
     if (stop.signal.aborted) return;
-    if (reported !== cause) log.warn("Publishing fails and is tried again", { topic, reason: detail });
+    if (reported !== cause) log.warn("Publishing failed; retrying", { topic, reason: detail });
     reported = cause;
     const isFirst = failure === undefined || failure.failures === 0;
     failure = {
@@ -100,7 +100,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   }
 
   function recover(): void {
-    if (reported !== undefined) log.info("Publishing works again", { topic });
+    if (reported !== undefined) log.info("Publishing recovered", { topic });
     reported = undefined;
     failure = undefined;
   }
@@ -133,12 +133,12 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
         continue;
       }
       if (retryBatch === undefined && waiting.size === 0) {
-        // Nothing to try it with: whether the fault is over shows at the next record, and until then by an admin's probe.
+        // With nothing to send, recovery cannot be observed. The admin probe reports health until the next record.
         failure = undefined;
         await wake.promise;
         continue;
       }
-      // What comes in within this turn of the event loop shares the request: often those whom the last answer freed.
+      // Yield so that records added in this event loop turn, often by callers just acknowledged, share the request.
       await turn();
       const batch = retryBatch ?? takeBatch();
       retryBatch = undefined;
@@ -157,7 +157,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
     const before = current.produceRequests;
     const records = [...batch.values()].flat();
     const fresh = new Set(records.filter(({ sent }) => !sent));
-    // From now on a publication that is given up may be on the log, until the opposite is certain.
+    // From here on, assume that these records may be in the log unless proven otherwise.
     for (const each of records) each.sent = true;
     options.telemetry.record("weir.publish.batch.size", { topic }, records.length);
     try {
@@ -165,8 +165,8 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       const response = await within(publishTimeoutMs, "Publishing", sent, stop.signal);
       handleResponses(batch, response.partitions, response.wasRetried ? new Set() : fresh);
     } catch (error) {
-      // An attempt that was given up goes on by itself, and one that failed may still have a request to write. It must
-      // not be able to, and only then is the count final. What was sent before may be sent again at any time.
+      // A timed-out attempt keeps running, and a failed one may still have a request to write. Discard the session to
+      // stop that, because only then is the request count final. A batch that was sent before is always safe to resend.
       const isRetry = fresh.size === 0;
       if (error instanceof KafkaError || (!isRetry && current.produceRequests === before)) discardSession();
       if (current.produceRequests === before) for (const each of fresh) each.sent = false;
@@ -174,7 +174,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
     }
   }
 
-  /** The broker answered: each partition has its own outcome. `fresh`: what no request before may have brought there. */
+  /** Applies each partition's result. `fresh` holds the records that no earlier request can have written. */
   function handleResponses(
     batch: Batch,
     responses: readonly PartitionResponse[],
@@ -192,10 +192,11 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
         acknowledge(records, partition, response.baseOffset);
         continue;
       }
-      // kafkajs leaves a partition out where its leader moves, during a retry, to a broker that has answered already.
+      // kafkajs omits a partition if, during a retry, its leadership moves to a broker that has already responded.
       const error = response === undefined ? undefined : produceError(response.errorCode);
-      const detail = `Kafka refuses records for ${topic} partition ${partition}: ${error?.name ?? "no answer for it"}`;
-      // With an offset it was appended, whatever the error: a leader that gives way while it waits for its followers says that it is none.
+      const detail = `Kafka rejected records for ${topic} partition ${partition}: ${error?.name ?? "partition missing from the response"}`;
+      // An offset means the records were appended despite the error. A leader that is replaced while waiting for its
+      // followers responds with NOT_LEADER_OR_FOLLOWER.
       const isNotWritten = error?.written === "no" && response!.baseOffset < 0n;
       for (const each of records) {
         if (isNotWritten && fresh.has(each)) each.sent = false;
@@ -214,7 +215,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
     if (problem !== undefined) fail(problem.cause, problem.detail);
     else if (anyAcknowledged) recover();
     else failure = undefined;
-    // Its sequence numbers have moved past what was not written.
+    // The session's sequence numbers have advanced past records that were not written.
     if (toRequeue.length > 0) discardSession();
     requeue(toRequeue);
   }
@@ -226,19 +227,19 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       else
         each.settle({
           outcome: "unknown",
-          detail: "Kafka took the record for a repeat and did not say where it is",
+          detail: "Kafka treated the record as a duplicate and did not return its offset",
         });
       options.onRemoved(each);
     }
   }
 
-  /** There was no answer. */
+  /** Handles a send that got no response. */
   function handleSendError(batch: Batch, error: unknown): void {
     const records = [...batch.values()].flat();
     const missing = error instanceof TopicMissingError ? error : undefined;
     const detail = missing
-      ? `topic ${topic} cannot be published to: ${errorText(error)}`
-      : `Kafka does not take records for ${topic}: ${errorText(error)}`;
+      ? `cannot publish to topic ${topic}: ${errorText(error)}`
+      : `Kafka is not accepting records for ${topic}: ${errorText(error)}`;
     fail(missing ? "TOPIC_MISSING" : "BROKER_AWAY", detail);
     if (session !== undefined && records.some(({ settled }) => !settled)) {
       retryBatch = batch;
@@ -260,7 +261,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       settleAsFailed(pending, "TOPIC_MISSING", detail);
   }
 
-  /** Before all that waits, so that a partition's order stays. */
+  /** Requeues at the front to preserve partition order. */
   function requeue(records: readonly PendingRecord[]): void {
     for (const each of records) if (each.settled) options.onRemoved(each);
     waiting = new Set([...records.filter(({ settled }) => !settled), ...waiting]);

@@ -10,15 +10,15 @@ import { type Admin, type OutgoingRecord } from "#kafka/ports.ts";
 import { type Logger } from "#runtime/log.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 
-/** Both adapters keep the one contract: its suites run for each. */
+/** Both adapters implement the same contract, so its suites run once for each. */
 export const CLIENTS: readonly KafkaClientName[] = ["kafkajs", "platformatic"];
 
-/** A log that is kept, so that a test can look at it, and not shown. */
+/** A logger that records its lines for assertions instead of printing them. */
 export interface RecordingLogger extends Logger {
   readonly lines: readonly (readonly [level: string, message: string, fields: unknown])[];
 }
 
-/** A log that keeps its lines. */
+/** Creates a recording logger. */
 export function createRecordingLogger(): RecordingLogger {
   const lines: [string, string, unknown][] = [];
   const log: RecordingLogger = {
@@ -32,7 +32,7 @@ export function createRecordingLogger(): RecordingLogger {
   return log;
 }
 
-/** The run's broker, with short timeouts. */
+/** Connection options for the test run's broker, with short timeouts. */
 export function brokerConnection(brokers: string = inject("kafkaBrokers")): ConnectionOptions {
   return {
     brokers: brokers.split(","),
@@ -44,7 +44,7 @@ export function brokerConnection(brokers: string = inject("kafkaBrokers")): Conn
   };
 }
 
-/** What a suite needs of the run's broker; topics that it made are deleted at the end. */
+/** Test helpers for a broker. Topics created through it are deleted on disposal. */
 export interface Broker extends AsyncDisposable {
   readonly connection: ConnectionOptions;
   /** The client under test. */
@@ -52,25 +52,25 @@ export interface Broker extends AsyncDisposable {
   readonly admin: Admin;
   readonly log: RecordingLogger;
   readonly telemetry: Telemetry;
-  /** A new topic, and its name. */
+  /** Creates a topic and returns its name. */
   topic(partitions: number, config?: Readonly<Record<string, string>>, name?: string): Promise<string>;
-  /** Deletes a topic and makes it anew by the same name: another log. */
+  /** Deletes a topic and creates it again under the same name. */
   recreateTopic(topic: string, partitions: number): Promise<void>;
-  /** Deletes topics that the code under test has made, at the end. */
+  /** Returns a disposable that deletes topics created by the code under test. */
   owning(...topics: readonly string[]): AsyncDisposable;
-  /** A name that no other test has. */
+  /** Returns a unique name. */
   name(what: string): string;
-  /** Writes transactions, one after another, each of one text, as a transactional producer of somebody else's would. */
+  /** Writes one single-record transaction per entry, in order, as a third-party transactional producer would. */
   transactions(
     topic: string,
     texts: readonly (readonly [end: "commit" | "abort", text: string])[],
   ): Promise<void>;
-  /** Begins a transaction and writes a text in it. */
+  /** Begins a transaction and writes one record in it. */
   openTransaction(
     topic: string,
     text: string,
   ): Promise<Readonly<Record<"commit" | "abort", () => Promise<void>>>>;
-  /** Writes texts compressed, as a producer of somebody else's may. */
+  /** Writes gzip-compressed records, as a third-party producer might. */
   gzip(topic: string, texts: readonly string[]): Promise<void>;
   /** How many members a group has. */
   members(group: string): Promise<number>;
@@ -78,7 +78,7 @@ export interface Broker extends AsyncDisposable {
   deleteRecords(topic: string, partition: number, before: bigint): Promise<void>;
 }
 
-/** Opens a broker for a suite: the run's, or one of its own. */
+/** Connects to the test run's broker, or to the given one. */
 export async function openBroker(
   connection: ConnectionOptions = brokerConnection(),
   clientName: KafkaClientName = "kafkajs",
@@ -92,7 +92,10 @@ export async function openBroker(
   await kafkaAdmin.connect();
   const created = new Set<string>();
   const name = (what: string): string => `test.${what}.${randomUUID().slice(0, 8)}`;
-  /** A broker agrees to the end of a transaction before readers see it; the next producer of that name is let in when they do. */
+  /**
+   * A broker acknowledges the end of a transaction before readers can see it. A new producer with the same
+   * transactional id connects only once they can.
+   */
   const untilEnded = async (settings: ProducerConfig): Promise<void> => {
     const next = kafka.producer(settings);
     await next.connect();
@@ -108,7 +111,7 @@ export async function openBroker(
     async topic(partitions, config = {}, topic = name("topic")) {
       await admin.createTopic({ name: topic, partitions, replication: 1, config });
       created.add(topic);
-      // Brokers tell of a leader some moments before it takes records: this asks until it does.
+      // Metadata names a leader shortly before it accepts records. This request retries until it is ready.
       await admin.logRanges(topic);
       return topic;
     },
@@ -137,7 +140,7 @@ export async function openBroker(
       const producer = kafka.producer(settings);
       await producer.connect();
       const transaction = await producer.transaction();
-      // With a key: a topic that is compacted takes none without.
+      // A compacted topic requires a key.
       await expectAccepted(
         transaction.send({ topic, messages: [{ ...message(text), key: Buffer.from(text) }] }),
       );
@@ -172,23 +175,22 @@ export async function openBroker(
   };
 }
 
-/** kafkajs as Weir uses it takes headers as a list. */
-/** kafkajs as Weir uses it leaves it to the caller to look at what became of each partition. */
+/** The patched kafkajs returns each partition's error code instead of throwing. */
 async function expectAccepted(sending: Promise<readonly RecordMetadata[]>): Promise<void> {
   for (const { topicName, errorCode } of await sending)
-    if (errorCode !== 0) throw new Error(`Kafka did not take a record for ${topicName}: error ${errorCode}`);
+    if (errorCode !== 0) throw new Error(`Kafka rejected a record for ${topicName}: error ${errorCode}`);
 }
 
 function message(text: string): { key: null; value: Buffer; headers: never } {
   return { key: null, value: Buffer.from(text), headers: [] as never };
 }
 
-/** A record with a text for its value. */
+/** Builds a record with a text value. */
 export function textRecord(topic: string, partition: number, value: string): OutgoingRecord {
   return { topic, partition, key: null, value: Buffer.from(value), headers: [], timestamp: Date.now() };
 }
 
-/** Everything on a partition, read by kafkajs as anybody would. */
+/** Reads all values of a topic, by partition, with an ordinary kafkajs consumer. */
 export async function readAll(
   broker: Broker,
   topic: string,

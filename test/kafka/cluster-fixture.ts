@@ -12,25 +12,28 @@ import { isProtocolError } from "#kafka/platformatic/errors.ts";
 import { type OwnBroker } from "./own-broker.ts";
 import { type Publisher } from "./publishers.ts";
 
-/** What a suite asks of a cluster of its own, and does to it. */
+/** Test helpers for a dedicated cluster. */
 export interface Cluster extends AsyncDisposable {
-  /** The brokers, by their ids less one. */
+  /** The brokers. Broker id N is at index N - 1. */
   readonly nodes: readonly OwnBroker[];
-  /** Makes a topic whose partitions are on these brokers by id, the leader first, and the next leader second. */
+  /** Creates a topic with the given broker ids for each partition, in order of leader preference. */
   topic(name: string, replicas: readonly (readonly number[])[]): Promise<void>;
   /** The partition's leader. */
   leader(topic: string, partition: number): Promise<OwnBroker>;
-  /** Resolves when a partition's log has come to an offset; asks its leader alone. */
+  /** Resolves when the leader reports that the partition has reached the offset. */
   untilEnd(topic: string, partition: number, offset: bigint): Promise<void>;
-  /** Resolves when every partition of the topic has a leader and all its copies are in step. */
+  /** Resolves when every partition of the topic has a leader and all replicas are in sync. */
   untilInSync(topic: string): Promise<void>;
-  /** Resolves when every broker knows the topic, with these settings: each hears of a change by itself, after it was acknowledged. */
+  /**
+   * Resolves when every broker reports the topic with these configs. Brokers learn of a change only after it is
+   * acknowledged.
+   */
   untilKnown(topic: string, config: Readonly<Record<string, string>>): Promise<void>;
 }
 
 const POLL_MS = 100;
 
-/** The cluster of these brokers; asked past the proxies that faults happen to. */
+/** Connects to the cluster, bootstrapping directly instead of through the fault-injecting proxies. */
 export function openCluster(nodes: readonly OwnBroker[]): Cluster {
   const admin = new Admin({
     clientId: "test",
@@ -44,7 +47,7 @@ export function openCluster(nodes: readonly OwnBroker[]): Cluster {
     return topics.get(topic)!.partitions;
   }
 
-  /** undefined where this broker does not know the topic. */
+  /** Returns undefined if this broker does not know the topic. */
   async function configAt(
     { port }: OwnBroker,
     resourceName: string,
@@ -101,12 +104,12 @@ export function openCluster(nodes: readonly OwnBroker[]): Cluster {
 }
 
 interface Load {
-  /** How many have been acknowledged so far. */
+  /** The number of records acknowledged so far. */
   readonly acknowledged: number;
   stop(): Promise<void>;
 }
 
-/** Keeps some records of each partition under way until it is stopped, which waits for their outcomes. */
+/** Keeps several records in flight per partition. Stopping waits for their outcomes. */
 function createLoad(publisher: Publisher, partitions: number, atOnce = 8): Load {
   let isStopped = false;
   let acknowledged = 0;
@@ -115,7 +118,7 @@ function createLoad(publisher: Publisher, partitions: number, atOnce = 8): Load 
       const before = publisher.attempts.length;
       await publisher.publish([[partition, `${partition}.${worker}.${index}`]]);
       if (publisher.attempts[before]?.outcome === "acknowledged") acknowledged += 1;
-      // A refusal comes at once.
+      // A rejection is immediate, so avoid a busy loop.
       else await sleep(POLL_MS);
     }
   }
@@ -133,7 +136,7 @@ function createLoad(publisher: Publisher, partitions: number, atOnce = 8): Load 
   };
 }
 
-/** Kills one leader after another under load, with an answer to each target under way, and starts it again. */
+/** Kills and restarts one leader after another under load, each time with a response to every target in flight. */
 export async function killLeaders({
   cluster,
   targets,
@@ -141,7 +144,7 @@ export async function killLeaders({
   rounds,
 }: {
   readonly cluster: Cluster;
-  /** Each with a topic of its own, whose partitions have the same leaders. */
+  /** Each target has its own topic, and all topics have the same leaders. */
   readonly targets: readonly { readonly publisher: Publisher; readonly topic: string }[];
   readonly partitions: number;
   readonly rounds: number;
@@ -154,7 +157,7 @@ export async function killLeaders({
     await withheld;
     await victim.kill();
     victim.proxy.mode = "pass";
-    // The others take over before it is back.
+    // Wait for the other brokers to take over before restarting it.
     const goals = loads.map((load) => [load, load.acknowledged + 100] as const);
     while (goals.some(([load, goal]) => load.acknowledged < goal)) {
       await sleep(POLL_MS);

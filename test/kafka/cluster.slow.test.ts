@@ -13,9 +13,8 @@ import { type Cluster, killLeaders, openCluster } from "./cluster-fixture.ts";
 import { startOwnCluster } from "./own-broker.ts";
 import { judge, openPublisher, type Publisher, type PublisherName, type Verdict } from "./publishers.ts";
 
-// As silent-loss.test.ts, on a cluster whose leaders move.
+// Like silent-loss.slow.test.ts, but on a cluster whose leaders move.
 
-/** Given back last in, first out, whatever else fails. */
 const resources = new AsyncDisposableStack();
 let cluster: Cluster;
 const brokers = new Map<PublisherName, Broker>();
@@ -40,7 +39,7 @@ interface Experiment {
 
 const PUBLISHERS: readonly PublisherName[] = ["plain kafkajs", ...CLIENTS];
 
-/** Everybody publishes to a topic of their own on these brokers, while the same happens to all, and is judged. */
+/** Runs one scenario with every publisher, each on its own topic, and checks the results against the log. */
 async function experiment(
   replicas: readonly (readonly number[])[],
   run: (all: readonly Experiment[]) => Promise<void>,
@@ -71,7 +70,7 @@ const settingsFor = (broker: Broker): TopicSettings => ({
   deadLettersRetentionMs: 86_400_000,
 });
 
-/** An admin whose changes are known to whichever broker is asked next. Weir's processes try again instead. */
+/** An admin that waits until every broker knows each change. Weir's processes retry instead. */
 const settling = (admin: Admin): Admin => ({
   ...admin,
   async createTopic(topic) {
@@ -84,7 +83,7 @@ const settling = (admin: Admin): Admin => ({
   },
 });
 
-test.each(CLIENTS)("topics that were made with too few brokers are told by %s", async (name) => {
+test.each(CLIENTS)("%s reports topics that were created with too few replicas", async (name) => {
   const broker = brokers.get(name)!;
   const admin = settling(broker.admin);
   const settings = settingsFor(broker);
@@ -95,10 +94,10 @@ test.each(CLIENTS)("topics that were made with too few brokers are told by %s", 
     { replication: 2, wantedReplication: 3 },
     { replication: 3, wantedReplication: 3 },
   ]);
-  expect(describeUnderReplication(found)).toMatch(`too few copies: ${events} has 2 of 3. `);
+  expect(describeUnderReplication(found)).toMatch(`too few replicas: ${events} has 2 of 3. `);
 });
 
-test.each(CLIENTS)("two copies in sync are demanded by %s once there are two", async (name) => {
+test.each(CLIENTS)("%s raises min.insync.replicas to 2 once two replicas are in sync", async (name) => {
   const broker = brokers.get(name)!;
   const admin = settling(broker.admin);
   const settings = settingsFor(broker);
@@ -116,12 +115,12 @@ test.each(CLIENTS)("two copies in sync are demanded by %s once there are two", a
   const [copied] = await ensureTopics(admin, settings);
   expect(copied).toMatchObject({ minInSync: 2, drifted: ["min.insync.replicas"] });
   expect((await findTopics(admin, settings))[0]).toMatchObject({ minInSync: 2, drifted: [] });
-  // Nor are they given up while brokers are away, nor what an operator demands beyond them.
+  // The value is not lowered while brokers are unavailable, even if an operator set it higher.
   await admin.changeTopic(settings.events, { "min.insync.replicas": "3" });
   expect((await ensureTopics(whileCopying, settings))[0]!.drifted).toEqual([]);
 });
 
-describe("where a leader moves to the broker that has acknowledged another partition", () => {
+describe("when leadership moves to a broker that has already acknowledged another partition", () => {
   let verdicts: ReadonlyMap<PublisherName, Verdict>;
   beforeAll(async () => {
     const replicas = [
@@ -155,16 +154,16 @@ describe("where a leader moves to the broker that has acknowledged another parti
     });
   }, 120_000);
 
-  test("plain kafkajs leaves the record out and resolves", () => {
+  test("plain kafkajs drops the record and reports success", () => {
     expect(verdicts.get("plain kafkajs")).toMatchObject({ lost: ["moved"], acknowledged: 4 });
   });
 
-  test.each(CLIENTS)("Weir by %s publishes both", (name) => {
+  test.each(CLIENTS)("Weir with %s publishes both records", (name) => {
     expect(verdicts.get(name)).toEqual({ lost: [], published: [], overtaken: [], acknowledged: 4 });
   });
 });
 
-describe("where a leader is killed under load", () => {
+describe("when a leader is killed under load", () => {
   let verdicts: ReadonlyMap<PublisherName, Verdict>;
   beforeAll(async () => {
     const replicas = [
@@ -177,19 +176,19 @@ describe("where a leader is killed under load", () => {
     );
   }, 120_000);
 
-  test("plain kafkajs loses records, or lets later ones overtake", () => {
+  test("plain kafkajs loses or reorders records", () => {
     const { lost, overtaken } = verdicts.get("plain kafkajs")!;
     expect([...lost, ...overtaken]).not.toEqual([]);
   });
 
-  test.each(CLIENTS)("Weir by %s loses none, and keeps the order", (name) => {
+  test.each(CLIENTS)("Weir with %s loses nothing and preserves order", (name) => {
     const verdict = verdicts.get(name);
     expect(verdict).toMatchObject({ lost: [], published: [], overtaken: [] });
     expect(verdict?.acknowledged).toBeGreaterThan(100);
   });
 });
 
-test("a topic that takes no records for want of copies in sync is told until it does, though nothing is published", async () => {
+test("the probe reports too few in-sync replicas until they recover, even with no traffic", async () => {
   const broker = brokers.get("kafkajs")!;
   const topic = broker.name("few");
   await cluster.topic(topic, [[1, 2, 3]]);
@@ -198,7 +197,8 @@ test("a topic that takes no records for want of copies in sync is told until it 
   await victim.kill();
   const seconds = { timeout: 60_000 };
   const probes = CLIENTS.map((client) => () => brokers.get(client)!.admin.probe([topic]));
-  for (const probe of probes) await expect.poll(probe, seconds).toMatch(/takes no records: 2 .* 3 must be/);
+  for (const probe of probes)
+    await expect.poll(probe, seconds).toMatch(/cannot accept writes: it has 2 in-sync replicas and needs 3/);
   await victim.start();
   for (const probe of probes) await expect.poll(probe, seconds).toBeUndefined();
 }, 120_000);

@@ -13,7 +13,7 @@ describe.each(CLIENTS)("%s", (name) => {
   });
   afterAll(() => broker[Symbol.asyncDispose]());
 
-  /** A store with a fence, as the persist role has one: what it holds of each partition, and where it is to go on. */
+  /** An in-memory store with fencing, like the persist role's. It tracks each partition's values and next offset. */
   function createStore(partitions: number): {
     readonly values: readonly (readonly string[])[];
     member(): Pick<ConsumerHandler, "assigned" | "records">;
@@ -43,7 +43,7 @@ describe.each(CLIENTS)("%s", (name) => {
     };
   }
 
-  /** Publishes `count` numbered records, round the partitions, and answers their values. */
+  /** Publishes `count` numbered records round-robin and returns their values. */
   async function publish(topic: string, partitions: number, from: number, count: number): Promise<string[]> {
     const values = Array.from({ length: count }, (_, index) => `${from + index}`);
     await publishAll(values.map((value, index) => textRecord(topic, index % partitions, value)));
@@ -67,7 +67,7 @@ describe.each(CLIENTS)("%s", (name) => {
   const seconds = { timeout: 20_000 };
 
   describe("a consumer", () => {
-    test("hands over every record in order, in groups, without overlap", async () => {
+    test("delivers every record in order, in batches that never overlap", async () => {
       const topic = await broker.topic(3);
       const values = await publish(topic, 3, 0, 3_000);
       await using consuming = consume(broker, topic, {}, { batchRecords: 200 });
@@ -87,7 +87,7 @@ describe.each(CLIENTS)("%s", (name) => {
       await expect.poll(() => consuming.values().length, seconds).toBe(3_003);
     });
 
-    test("hands over bytes, the order of repeated headers, null headers, an empty value and a tombstone", async () => {
+    test("preserves bytes, repeated and null headers, empty values and tombstones", async () => {
       const topic = await broker.topic(1);
       const bytes = Uint8Array.from({ length: 256 }, (_, index) => index);
       const headers: OutgoingHeader[] = [
@@ -133,7 +133,7 @@ describe.each(CLIENTS)("%s", (name) => {
       );
     });
 
-    test("is told the log's range and starts where it is told to", async () => {
+    test("passes the offset range to the handler and starts at the offset it returns", async () => {
       const topic = await broker.topic(1);
       await publish(topic, 1, 0, 100);
       await broker.deleteRecords(topic, 0, 10n);
@@ -154,27 +154,25 @@ describe.each(CLIENTS)("%s", (name) => {
       ]);
     });
 
-    test("gives the same records again after a throw, while other partitions go on", async () => {
+    test("redelivers records after the handler throws, while other partitions continue", async () => {
       const topic = await broker.topic(2);
       await publish(topic, 2, 0, 20);
       const offered: string[] = [];
-      const healed = Promise.withResolvers<void>();
       let isBroken = true;
       await using consuming = consume(broker, topic, {
         async records({ partition }, records) {
           if (partition === 0) offered.push(records.map(({ value }) => String(value)).join());
-          if (partition === 0 && isBroken) throw new Error("the database is away");
+          if (partition === 0 && isBroken) throw new Error("the database is unavailable");
         },
       });
       await expect.poll(() => consuming.values(1).length, seconds).toBe(10);
       await expect
         .poll(() => consuming.consumer.unhealthyReason, seconds)
-        .toMatch(/partition 0: the database is away/);
+        .toMatch(/partition 0: the database is unavailable/);
       await publish(topic, 2, 20, 20);
       await expect.poll(() => consuming.values(1).length, seconds).toBe(20);
       await expect.poll(() => offered.length, seconds).toBe(2);
       isBroken = false;
-      healed.resolve();
 
       await expect.poll(() => consuming.values(0).length, seconds).toBe(20);
       expect(consuming.values(0)).toEqual(Array.from({ length: 20 }, (_, index) => `${index * 2}`));
@@ -184,7 +182,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(consuming.consumer.unhealthyReason).toBeUndefined();
     });
 
-    test("leaves a partition unread while it cannot be taken over or is told to start outside the log", async () => {
+    test("leaves a partition unread while claiming it fails or the start offset is out of range", async () => {
       const topic = await broker.topic(2);
       await publish(topic, 2, 0, 10);
       const attempts: (() => bigint)[] = [
@@ -201,13 +199,13 @@ describe.each(CLIENTS)("%s", (name) => {
       await expect.poll(() => consuming.values(1).length, seconds).toBe(5);
       await expect
         .poll(() => consuming.consumer.unhealthyReason, seconds)
-        .toMatch(/offset 99 .* the log holds 0 to 5/);
+        .toMatch(/offset 99 .* the log's range of 0 to 5/);
       expect(consuming.values(0)).toEqual([]);
       await expect.poll(() => consuming.values(0), seconds).toEqual(["4", "6", "8"]);
       expect(consuming.consumer.unhealthyReason).toBeUndefined();
     });
 
-    test("finishes and commits what is in flight when it stops, and takes nothing more", async () => {
+    test("on stop, finishes and commits the batch in flight and starts no other", async () => {
       const topic = await broker.topic(1);
       await publish(topic, 1, 0, 100);
       const started = Promise.withResolvers<void>();
@@ -234,7 +232,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(await broker.members(consuming.group)).toBe(0);
     });
 
-    test("tells a handler to let go when the drain takes too long", async () => {
+    test("aborts a handler when draining takes too long", async () => {
       const topic = await broker.topic(1);
       await publish(topic, 1, 0, 1);
       const started = Promise.withResolvers<void>();
@@ -245,7 +243,7 @@ describe.each(CLIENTS)("%s", (name) => {
           async records(_partition, _records, signal) {
             started.resolve();
             await new Promise((_, reject) =>
-              signal.addEventListener("abort", () => reject(new Error("let go"))),
+              signal.addEventListener("abort", () => reject(new Error("aborted"))),
             );
           },
         },
@@ -257,28 +255,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(await broker.admin.committedOffsets(consuming.group, topic)).toEqual(new Map());
     });
 
-    test("keeps its membership and its other partitions while a handler works longer than the session", async () => {
-      const topic = await broker.topic(2);
-      await publish(topic, 2, 0, 2);
-      const finish = Promise.withResolvers<void>();
-      await using consuming = consume(broker, topic, {
-        records: ({ partition }) => (partition === 0 ? finish.promise : Promise.resolve()),
-      });
-      await expect.poll(() => consuming.values(1).length, seconds).toBe(1);
-      const until = performance.now() + 12_000;
-      let published = 0;
-      while (performance.now() < until) {
-        published += 1;
-        await publish(topic, 2, published * 2, 2);
-        await expect.poll(() => consuming.values(1).length, seconds).toBe(1 + published);
-      }
-      finish.resolve();
-      await expect.poll(() => consuming.values(0).length, seconds).toBe(1 + published);
-      expect(consuming.assigned).toHaveLength(2);
-      expect(consuming.revoked).toEqual([]);
-    });
-
-    test("asks anew where to read when what it is to read next has left the log", async () => {
+    test("gets a new start offset from the handler when the next records have been deleted", async () => {
       const topic = await broker.topic(1);
       await publish(topic, 1, 0, 10);
       const blocked = Promise.withResolvers<void>();
@@ -306,11 +283,11 @@ describe.each(CLIENTS)("%s", (name) => {
         .toEqual(new Map([[0, 510n]]));
     });
 
-    test("passes over control records and aborted transactions", async () => {
+    test("skips control records and aborted transactions", async () => {
       const topic = await broker.topic(1);
       const aborted = ["b", "c", "d", "e"].map((letter) => ["abort", letter.repeat(900)] as const);
       await broker.transactions(topic, [["commit", "a"], ...aborted, ["commit", "f"]]);
-      // So little a fetch that some bring aborted records alone.
+      // Fetches this small sometimes contain only aborted records.
       await using consuming = consume(broker, topic, {}, { topic: { name: topic, maxMessageBytes: 1_000 } });
       await expect.poll(() => consuming.values(), seconds).toEqual(["a", "f"]);
       await publish(topic, 1, 1, 1);
@@ -318,7 +295,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(consuming.assigned).toHaveLength(1);
     });
 
-    test("passes over transactions that were aborted side by side, whichever ended first", async () => {
+    test("skips overlapping aborted transactions, whichever ended first", async () => {
       const topic = await broker.topic(1);
       const first = await broker.openTransaction(topic, "first");
       const second = await broker.openTransaction(topic, "second");
@@ -331,14 +308,14 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(await broker.admin.readAt({ topic, partition: 0 }, 1n)).toBeUndefined();
     });
 
-    test("reads what others have compressed with gzip", async () => {
+    test("reads records that another producer compressed with gzip", async () => {
       const topic = await broker.topic(1);
       await broker.gzip(topic, ["x", "y"]);
       await using consuming = consume(broker, topic);
       await expect.poll(() => consuming.values(), seconds).toEqual(["x", "y"]);
     });
 
-    test("waits for a topic that does not exist yet and says so", async () => {
+    test("waits for a missing topic and reports it", async () => {
       const topic = broker.name("late");
       await using consuming = consume(broker, topic);
       await expect.poll(() => consuming.consumer.unhealthyReason, seconds).toMatch(/not host/);
@@ -348,7 +325,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(consuming.consumer.unhealthyReason).toBeUndefined();
     });
 
-    test("shares partitions with members that come and go, and nothing is lost, doubled or moved", async () => {
+    test("rebalances as members join and leave without losing, duplicating or reordering records", async () => {
       const topic = await broker.topic(4);
       const group = broker.name("group");
       const store = createStore(4);

@@ -10,22 +10,22 @@ import {
 
 import { type Broker } from "./broker.ts";
 
-/** What a consumer under test has been told and has handed over. */
+/** A running consumer under test, with a record of its handler calls. */
 export interface Consuming extends AsyncDisposable {
   readonly consumer: Consumer;
   readonly group: string;
   /** The partition's log range at each `assigned`. */
   readonly assigned: readonly (readonly [partition: number, log: LogRange])[];
   readonly revoked: readonly number[];
-  /** What was handed over, call by call. */
+  /** The delivered records, one entry per handler call. */
   readonly batches: readonly (readonly ReceivedRecord[])[];
-  /** The values handed over of one partition, as text. */
+  /** The delivered values as text, optionally for one partition. */
   values(partition?: number): readonly string[];
   /** Stops the consumer and waits for it. */
   stop(): Promise<void>;
 }
 
-/** Consumes a topic; `handler` may take over some of the effects. From the committed offset, else the log's start. */
+/** Consumes a topic from the committed offset, or else from the start. `handler` overrides individual callbacks. */
 export function consume(
   broker: Broker,
   topic: string,
@@ -39,7 +39,7 @@ export function consume(
   const busy = new Set<number>();
   const overlaps: string[] = [];
 
-  /** Watches that calls for one partition never overlap. */
+  /** Checks that calls for one partition never overlap. */
   async function alone<T>({ partition }: TopicPartition, call: () => Promise<T>): Promise<T> {
     if (busy.has(partition)) overlaps.push(`partition ${partition}`);
     busy.add(partition);

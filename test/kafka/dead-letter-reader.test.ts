@@ -10,7 +10,7 @@ import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts"
 
 const GROUP = "group";
 
-/** The letter of a record of partition 0, of so many bytes. */
+/** Builds the dead letter for a record of partition 0 with a value of the given size. */
 function deadLetterRecord(topic: string, offset: bigint, bytes = 10): OutgoingRecord {
   const deadLetter = encodeDeadLetter({
     reason: "MALFORMED",
@@ -27,7 +27,7 @@ function deadLetterRecord(topic: string, offset: bigint, bytes = 10): OutgoingRe
   return { topic, partition: 0, ...deadLetter, timestamp: Date.now() };
 }
 
-describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
+describe.each(CLIENTS)("dead letters read in bulk with %s", (clientName) => {
   let broker: Broker;
   beforeAll(async () => {
     broker = await openBroker(brokerConnection(), clientName);
@@ -45,7 +45,7 @@ describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
 
   /** An admin that counts its fetches. */
   function counting(): Pick<Admin, "readFrom" | "readAt" | "findByKey" | "logRanges" | "hasTopic"> & {
-    /** By the name of the method. */
+    /** The call count of a method. */
     readonly calls: (name: keyof Admin) => number;
   } {
     const names: string[] = [];
@@ -78,7 +78,7 @@ describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
     writtenAt: Date.now() - 10_000,
   });
 
-  test("come by few fetches, each what it is", async () => {
+  test("are read correctly in a few fetches", async () => {
     const offsets = Array.from({ length: 60 }, (_, index) => BigInt(index));
     const topic = await topicWith((name) => offsets.map((offset) => deadLetterRecord(name, offset, 60_000)));
     const admin = counting();
@@ -87,11 +87,11 @@ describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
       const deadLetter = await reader.read(lookup(topic, offset, offset));
       expect(deadLetter).toMatchObject({ ok: true, value: { position: { offset } } });
     }
-    // 80 kB each, a megabyte a fetch.
+    // Each is 80 kB, and a fetch returns 1 MiB.
     expect(admin.calls("readFrom")).toBeLessThan(10);
   });
 
-  test("are found by their key where they are not where they were, and where that is not known", async () => {
+  test("are found by key if their position is stale or unknown", async () => {
     const topic = await topicWith((name) => [
       deadLetterRecord(name, 1n),
       deadLetterRecord(name, 2n),
@@ -105,7 +105,7 @@ describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
       });
   });
 
-  test("are undefined where their topic has them no longer, and a record under their key that is none a refusal", async () => {
+  test("are undefined if deleted, and rejected if the record under their key is invalid", async () => {
     const topic = await topicWith((name) => [
       deadLetterRecord(name, 1n),
       { ...deadLetterRecord(name, 2n), value: Buffer.from("{}") },
@@ -119,7 +119,7 @@ describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
     expect(await reader.read(lookup(topic, 3n, 2n))).toMatchObject({ ok: true });
   });
 
-  test("that have left their topic, many of them, are looked for once", async () => {
+  test("need only one lookup when many have been deleted", async () => {
     const offsets = Array.from({ length: 50 }, (_, index) => BigInt(index));
     const topic = await topicWith((name) => offsets.map((offset) => deadLetterRecord(name, offset)));
     await broker.deleteRecords(topic, 0, 49n);
@@ -137,13 +137,13 @@ describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
       expect(await read(lookup(topic, 49n, 49n))).toMatchObject({ ok: true });
     }
     expect([admin.calls("findByKey"), admin.calls("readFrom"), admin.calls("readAt")]).toEqual([0, 2, 3]);
-    // A topic that they had before, and that is gone, is no reason to try again.
+    // A former dead-letter topic that has been deleted is not an error to retry.
     for (const each of [
       reader.read(lookup("weir.gone", 0n, 0n)),
       readDeadLetter(admin, of, lookup("weir.gone", 0n, 0n)),
     ])
       expect(await each).toBeUndefined();
-    // Of a topic that the letters had before or have since, that says nothing.
+    // The cached start offset does not apply to another topic.
     const other = await topicWith((name) => [deadLetterRecord(name, 0n)]);
     const there = lookup(other, 0n, 0n);
     expect(await readDeadLetter(admin, { name: other, partitions: 1 }, there, starts)).toMatchObject({
@@ -151,10 +151,10 @@ describe.each(CLIENTS)("letters read in bulk by %s", (clientName) => {
     });
   });
 
-  test("of a partition that their topic has no longer are gone, and looked for once", async () => {
+  test("are undefined after one lookup if their partition no longer exists", async () => {
     const topic = await broker.topic(2);
     const admin = counting();
-    // It knows both partitions.
+    // Cache metadata that includes both partitions.
     await admin.logRanges(topic);
     await broker.recreateTopic(topic, 1);
     const of = { name: topic, partitions: 1 };

@@ -6,11 +6,11 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Broker, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";
 
-// Looking at somebody's group and moving its offsets: every client keeps the same contract.
+// The contract for describing groups and moving their offsets, run for each client.
 
 const soon = { timeout: 20_000, interval: 50 };
 
-describe.each(CLIENTS)("by %s", (clientName) => {
+describe.each(CLIENTS)("with %s", (clientName) => {
   let broker: Broker;
   beforeAll(async () => {
     broker = await openBroker(undefined, clientName);
@@ -27,7 +27,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
       ).toMatchObject({ outcome: "acknowledged" });
   }
 
-  test("the offsets of a group are moved, also of one that never was, and those of other partitions stay", async () => {
+  test("offsets can be moved, even for a new group, and other partitions keep theirs", async () => {
     const topic = await broker.topic(3);
     const group = broker.name("group");
     expect(await broker.admin.groupMembers(group)).toEqual([]);
@@ -42,7 +42,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
     expect(await broker.admin.groupMembers(group)).toEqual([]);
   });
 
-  test("they are not moved while it has a member, which is named", async () => {
+  test("offsets are not moved while the group has a member, and the member is listed", async () => {
     const topic = await broker.topic(1);
     await using consuming = consume(broker, topic);
     const { group, consumer } = consuming;
@@ -57,19 +57,19 @@ describe.each(CLIENTS)("by %s", (clientName) => {
     expect(await broker.admin.moveOffsets(group, topic, new Map([[0, 0n]]))).toBe(true);
   });
 
-  test("whoever leaves it while it is joining leaves nobody behind, at whatever moment", async () => {
+  test("a consumer that stops at any point while joining leaves no member behind", async () => {
     const topic = await broker.topic(1);
     const group = broker.name("group");
     for (let ms = 0; ms <= 80; ms += 10) {
       const members = [1, 2, 3].map(() => consume(broker, topic, {}, { group }));
       await sleep(ms);
       await Promise.all(members.map((member) => member.stop()));
-      // Who is left behind stays for the 10 s of its session.
+      // A leftover member would stay until its 10 s session expires.
       await expect.poll(() => broker.admin.groupMembers(group), { timeout: 3_000 }).toEqual([]);
     }
   });
 
-  test("the same of a member that speaks the newer protocol of groups", async () => {
+  test("a member using the KIP-848 protocol is listed and blocks moving offsets", async () => {
     const topic = await broker.topic(2);
     const group = broker.name("group");
     const foreign = new ForeignConsumer({
@@ -92,7 +92,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
     expect(await broker.admin.moveOffsets(group, topic, new Map([[1, 0n]]))).toBe(true);
   });
 
-  test("an offset is found by its time, also behind an open transaction; there is none after the last", async () => {
+  test("offsets are found by timestamp, even behind an open transaction, but not after the last record", async () => {
     const topic = await broker.topic(2);
     const [first, second] = [1_700_000_000_000, 1_700_000_001_000];
     await publish(topic, 1, [first, second]);

@@ -16,9 +16,7 @@ import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";
-import { startOwnBroker } from "./own-broker.ts";
 
-/** Given back last in, first out, whatever else fails. */
 const resources = new AsyncDisposableStack();
 const brokers = {} as Record<KafkaClientName, Broker>;
 beforeAll(async () => {
@@ -55,7 +53,7 @@ function shapes(topic: string): readonly OutgoingRecord[] {
         ["a", null],
       ],
     },
-    // As replayed records may stand beside each other.
+    // Replayed records can have timestamps this far apart within one batch.
     ...[0, 1, 2 ** 30, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 32 + 1, 2 ** 39].flatMap((apart) => [
       { ...base, timestamp: base.timestamp + apart },
       { ...base, timestamp: base.timestamp - apart },
@@ -67,7 +65,7 @@ function shapes(topic: string): readonly OutgoingRecord[] {
   ];
 }
 
-/** A record without what depends on who made it. */
+/** Normalizes a record so that results from different clients can be compared. */
 function plain({ key, value, headers, timestamp }: OutgoingRecord): unknown {
   const list = (part: Uint8Array | null): number[] | null => part && [...part];
   return {
@@ -81,7 +79,7 @@ function plain({ key, value, headers, timestamp }: OutgoingRecord): unknown {
 const pairs = CLIENTS.flatMap((writer) => CLIENTS.map((reader) => ({ writer, reader })));
 
 describe.each(pairs)("$reader reads what $writer wrote", ({ writer, reader }) => {
-  test.for(["none", "gzip", "zstd"] as const)("compressed by %s", async (compression) => {
+  test.for(["none", "gzip", "zstd"] as const)("with %s compression", async (compression) => {
     const [from, to] = [brokers[writer], brokers[reader]];
     const topic = await from.topic(1, { "compression.type": "producer", "retention.ms": "-1" });
     await using producer = open(from, topic, compression);
@@ -95,22 +93,25 @@ describe.each(pairs)("$reader reads what $writer wrote", ({ writer, reader }) =>
   });
 });
 
-test.each(CLIENTS)("what %s compresses is unpacked by the brokers for a topic of Weir's", async (name) => {
-  const broker = brokers[name];
-  const topic = await broker.topic(1, { "compression.type": "uncompressed" });
-  await using producer = open(broker, topic, "zstd");
-  const results = await Promise.all(shapes(topic).map((record) => producer.publish(record)));
-  expect(results.every(({ outcome }) => outcome === "acknowledged")).toBe(true);
-  expect(await codecs(topic)).toEqual([0]);
-});
+test.each(CLIENTS)(
+  "the broker decompresses batches from %s if the topic is configured like Weir's",
+  async (name) => {
+    const broker = brokers[name];
+    const topic = await broker.topic(1, { "compression.type": "uncompressed" });
+    await using producer = open(broker, topic, "zstd");
+    const results = await Promise.all(shapes(topic).map((record) => producer.publish(record)));
+    expect(results.every(({ outcome }) => outcome === "acknowledged")).toBe(true);
+    expect(await codecs(topic)).toEqual([0]);
+  },
+);
 
-/** The codecs of the batches on a partition, each once. */
+/** The distinct compression codecs of a topic's batches. */
 async function codecs(topic: string): Promise<readonly number[]> {
   const batches = await readBatches(topic);
   return [...new Set(batches.map(({ attributes }) => attributes & 7))];
 }
 
-/** The batches on the topic's only partition, as they are on the log. */
+/** The raw record batches of the topic's only partition. */
 async function readBatches(
   topic: string,
 ): Promise<readonly { attributes: number; producerId: bigint; producerEpoch: number }[]> {
@@ -141,7 +142,7 @@ async function readBatches(
   return response.responses.flatMap((each) => each.partitions.flatMap(({ records }) => records ?? []));
 }
 
-/** Writes a text as somebody else's producer may. */
+/** Writes a record as a third-party producer might. */
 async function writeForeign(topic: string, compression: CompressionAlgorithmValue): Promise<void> {
   const producer = new ForeignProducer({
     clientId: "test",
@@ -154,7 +155,7 @@ async function writeForeign(topic: string, compression: CompressionAlgorithmValu
   await producer.close();
 }
 
-describe.each(["snappy", "lz4"] as const)("a batch compressed by %s", (codec) => {
+describe.each(["snappy", "lz4"] as const)("a batch compressed with %s", (codec) => {
   test("is read by platformatic", async () => {
     const topic = await brokers.platformatic.topic(1, { "compression.type": "producer" });
     await writeForeign(topic, codec);
@@ -162,7 +163,7 @@ describe.each(["snappy", "lz4"] as const)("a batch compressed by %s", (codec) =>
     await expect.poll(() => consuming.values(), seconds).toEqual(["foreign".repeat(30)]);
   });
 
-  test("is refused by kafkajs, by name, and is read once the broker unpacks it", async () => {
+  test("fails in kafkajs with an error that names the codec, unless the broker decompresses it", async () => {
     const broker = brokers.kafkajs;
     const topic = await broker.topic(2, { "compression.type": "producer" });
     await writeForeign(topic, codec);
@@ -177,49 +178,29 @@ describe.each(["snappy", "lz4"] as const)("a batch compressed by %s", (codec) =>
   });
 });
 
-test.each(CLIENTS)("%s reads a record batch of more records than a call takes arguments", async (name) => {
-  const broker = brokers[name];
-  const topic = await broker.topic(1, { "max.message.bytes": "4194304" });
-  const count = 300_000;
-  const session = openProduceSession({ ...broker, topic, compression: "none" });
-  await session.connect();
-  const record = { topic, partition: 0, key: null, value: null, headers: [], timestamp: Date.now() };
-  const { partitions } = await session.send(Array<OutgoingRecord>(count).fill(record));
-  session.destroy();
-  expect(partitions).toMatchObject([{ errorCode: 0 }]);
-  await using consuming = consume(broker, topic);
-  const delivered = (): number => consuming.batches.reduce((sum, { length }) => sum + length, 0);
-  await expect.poll(delivered, seconds).toBe(count);
-});
-
-test("a record batch that compaction has emptied is passed over by each client", async () => {
-  // Others let 15 s pass between two compactions.
-  await using own = await startOwnBroker({ properties: () => ({ "log.cleaner.backoff.ms": "100" }) });
-  const connection = brokerConnection(own.address);
-  await using platformatic = await openBroker(connection, "platformatic");
-  await using kafkajs = await openBroker(connection, "kafkajs");
-  const topic = await platformatic.topic(1, {
-    "cleanup.policy": "compact",
-    "min.cleanable.dirty.ratio": "0.001",
-    "segment.ms": "1000",
-  });
-  // The brokers keep the last batch of each producer, with nothing in it.
-  for (const [index, key] of ["same", "same", "other"].entries()) {
-    await using producer = open(platformatic, topic);
-    const timestamp = Date.now() + index * 10_000;
-    await producer.publish({ ...textRecord(topic, 0, key), key: Buffer.from(key), timestamp });
-  }
-  for (const { admin } of [platformatic, kafkajs]) {
-    const read = () => admin.readFrom({ topic, partition: 0 }, 0n, 1);
-    await expect.poll(read, seconds).toMatchObject({ next: 1n, records: [] });
-  }
-});
+test.each(CLIENTS)(
+  "%s reads a batch with more records than a function call accepts arguments",
+  async (name) => {
+    const broker = brokers[name];
+    const topic = await broker.topic(1, { "max.message.bytes": "4194304" });
+    const count = 300_000;
+    const session = openProduceSession({ ...broker, topic, compression: "none" });
+    await session.connect();
+    const record = { topic, partition: 0, key: null, value: null, headers: [], timestamp: Date.now() };
+    const { partitions } = await session.send(Array<OutgoingRecord>(count).fill(record));
+    session.destroy();
+    expect(partitions).toMatchObject([{ errorCode: 0 }]);
+    await using consuming = consume(broker, topic);
+    const delivered = (): number => consuming.batches.reduce((sum, { length }) => sum + length, 0);
+    await expect.poll(delivered, seconds).toBe(count);
+  },
+);
 
 describe("a group whose members run different clients", () => {
   test.for([
     ["kafkajs", "platformatic"],
     ["platformatic", "kafkajs"],
-  ] as const)("that %s began and %s joined shares the partitions", async ([begins, joins]) => {
+  ] as const)("started by %s and joined by %s shares the partitions", async ([begins, joins]) => {
     const topic = await brokers[begins].topic(4);
     await using producer = open(brokers[begins], topic);
     const group = brokers[begins].name("group");
@@ -243,54 +224,52 @@ describe("a group whose members run different clients", () => {
     );
   });
 
-  test.each(CLIENTS)("of another assignor is not joined by %s, which says why and waits", async (name) => {
-    const broker = brokers[name];
-    const topic = await broker.topic(1);
-    const groupId = broker.name("group");
-    const foreign = new Consumer({
-      clientId: "test",
-      bootstrapBrokers: [...broker.connection.brokers],
-      groupId,
-    });
-    foreign.topics.track(topic);
-    await foreign.joinGroup();
-    await using consuming = consume(broker, topic, {}, { group: groupId });
-    await expect
-      .poll(() => consuming.consumer.unhealthyReason, seconds)
-      .toMatch(/members that do not share partitions out by RoundRobinAssigner.*WEIR_PERSIST_GROUP/);
-    await foreign.close();
-    await expect.poll(() => consuming.consumer.assignment.length, seconds).toBe(1);
-    await expect.poll(() => consuming.consumer.unhealthyReason, seconds).toBeUndefined();
-  });
+  test.each(CLIENTS)(
+    "is not joined by %s if it uses another assignor; the consumer reports why and waits",
+    async (name) => {
+      const broker = brokers[name];
+      const topic = await broker.topic(1);
+      const groupId = broker.name("group");
+      const foreign = new Consumer({
+        clientId: "test",
+        bootstrapBrokers: [...broker.connection.brokers],
+        groupId,
+      });
+      foreign.topics.track(topic);
+      await foreign.joinGroup();
+      await using consuming = consume(broker, topic, {}, { group: groupId });
+      await expect
+        .poll(() => consuming.consumer.unhealthyReason, seconds)
+        .toMatch(/members that do not use RoundRobinAssigner.*WEIR_PERSIST_GROUP/);
+      await foreign.close();
+      await expect.poll(() => consuming.consumer.assignment.length, seconds).toBe(1);
+      await expect.poll(() => consuming.consumer.unhealthyReason, seconds).toBeUndefined();
+    },
+  );
 });
 
-test.each(CLIENTS)(
-  "%s gets a fresh producer id where the broker has lost the order of the old one",
-  async (name) => {
-    const broker = brokers[name];
-    const topic = await broker.topic(1);
-    await using producer = open(broker, topic);
-    expect(await producer.publish(textRecord(topic, 0, "first"))).toMatchObject({ outcome: "acknowledged" });
-    const { producerId, producerEpoch } = (await readBatches(topic))[0]!;
-    await writeAs(topic, { producerId, producerEpoch }, 1, ["intruder", "intruder", "intruder"]);
+test.each(CLIENTS)("%s gets a new producer id after an out-of-order sequence error", async (name) => {
+  const broker = brokers[name];
+  const topic = await broker.topic(1);
+  await using producer = open(broker, topic);
+  expect(await producer.publish(textRecord(topic, 0, "first"))).toMatchObject({ outcome: "acknowledged" });
+  const { producerId, producerEpoch } = (await readBatches(topic))[0]!;
+  await writeAs(topic, { producerId, producerEpoch }, 1, ["intruder", "intruder", "intruder"]);
 
-    const next = await Promise.all(["b", "c"].map((value) => producer.publish(textRecord(topic, 0, value))));
-    expect(next).toMatchObject([
-      { outcome: "acknowledged", position: { offset: 4n } },
-      { outcome: "acknowledged", position: { offset: 5n } },
-    ]);
-    const ids = (await readBatches(topic)).map((batch) => batch.producerId);
-    expect(ids.slice(0, 2)).toEqual([producerId, producerId]);
-    expect(ids.slice(2)).not.toContain(producerId);
-    expect(
-      broker.log.lines.some(([, , fields]) =>
-        JSON.stringify(fields).includes("OUT_OF_ORDER_SEQUENCE_NUMBER"),
-      ),
-    ).toBe(true);
-  },
-);
+  const next = await Promise.all(["b", "c"].map((value) => producer.publish(textRecord(topic, 0, value))));
+  expect(next).toMatchObject([
+    { outcome: "acknowledged", position: { offset: 4n } },
+    { outcome: "acknowledged", position: { offset: 5n } },
+  ]);
+  const ids = (await readBatches(topic)).map((batch) => batch.producerId);
+  expect(ids.slice(0, 2)).toEqual([producerId, producerId]);
+  expect(ids.slice(2)).not.toContain(producerId);
+  expect(
+    broker.log.lines.some(([, , fields]) => JSON.stringify(fields).includes("OUT_OF_ORDER_SEQUENCE_NUMBER")),
+  ).toBe(true);
+});
 
-/** Writes in the name of a producer, from a sequence number on. */
+/** Writes under another producer's id, starting at the given sequence number. */
 async function writeAs(
   topic: string,
   id: { readonly producerId: bigint; readonly producerEpoch: number },

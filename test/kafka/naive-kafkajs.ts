@@ -2,16 +2,17 @@ import { parentPort, workerData } from "node:worker_threads";
 
 import kafkajs from "kafkajs";
 
-// Publishes by kafkajs alone, as its documentation shows it: an idempotent producer, one request in flight. A thread of
-// its own has a kafkajs of its own, without Weir's changes. Each message is a batch to send; the answer says what came of it.
+// Publishes with plain kafkajs as its documentation recommends: idempotent, with one request in flight. It runs in a
+// worker thread to get a copy of kafkajs without Weir's patches. Each message is a batch to send, and the reply is its
+// outcome.
 
-/** What the thread is asked. */
+/** A batch for the thread to send. */
 export interface NaiveRequest {
   readonly id: number;
   readonly records: readonly { readonly partition: number; readonly value: string }[];
 }
 
-/** What it answers. */
+/** The outcome of a batch. */
 export interface NaiveResponse {
   readonly id: number;
   readonly isAcknowledged: boolean;

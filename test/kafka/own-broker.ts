@@ -10,24 +10,24 @@ import { freePort } from "../../dev/process/ports.ts";
 import { runTool } from "../../dev/process/tool.ts";
 import { type Proxy, startProxy } from "./proxy.ts";
 
-/** A broker that a suite may do anything to, behind a proxy that is the only way to it. */
+/** A broker dedicated to one suite, which clients reach through a fault-injecting proxy. */
 export interface OwnBroker extends AsyncDisposable {
   /** Where clients connect, `host:port`: the proxy. */
   readonly address: string;
   readonly proxy: Proxy;
-  /** Ends the broker by force, and resolves when it has ended. */
+  /** Kills the broker and resolves when it has exited. */
   kill(): Promise<void>;
-  /** Starts it again, on the same data. */
+  /** Restarts it with the same data. */
   start(): Promise<void>;
-  /** The broker's own port, past the proxy. */
+  /** The broker's own port, bypassing the proxy. */
   readonly port: number;
 }
 
-/** What differs from the plainest broker. */
+/** Changes to the default broker. */
 export interface OwnBrokerOptions {
-  /** What adds to its configuration, or takes the place of it. */
+  /** Returns properties that extend or override the defaults. */
   readonly properties?: (plain: Readonly<Record<string, string>>) => Readonly<Record<string, string>>;
-  /** Further arguments for the formatting of its log. */
+  /** Extra arguments for formatting its storage. */
   readonly format?: readonly string[];
 }
 
@@ -39,8 +39,8 @@ export async function startOwnBroker(options: OwnBrokerOptions = {}): Promise<Ow
 }
 
 /**
- * Starts a cluster of three brokers, each behind a proxy of its own that its clients come through; the brokers reach each
- * other past the proxies. Topics have three copies, of which two must have what is acknowledged.
+ * Starts three brokers, each behind its own proxy. Inter-broker traffic bypasses the proxies. Topics default to three
+ * replicas with min.insync.replicas=2.
  */
 export async function startOwnCluster(): Promise<readonly OwnBroker[] & AsyncDisposable> {
   const ids = [1, 2, 3];
@@ -64,7 +64,7 @@ export async function startOwnCluster(): Promise<readonly OwnBroker[] & AsyncDis
       "default.replication.factor": "3",
       "min.insync.replicas": "2",
       "offsets.topic.replication.factor": "3",
-      // A leader that was killed comes back as a follower; nothing moves by itself in the midst of a test.
+      // A killed leader returns as a follower, so leadership never moves unexpectedly during a test.
       "auto.leader.rebalance.enable": "false",
     });
     nodes.push(await prepareNode(client, controller, { properties }));
@@ -77,7 +77,7 @@ export async function startOwnCluster(): Promise<readonly OwnBroker[] & AsyncDis
   });
 }
 
-/** A broker that is ready to be started for the first time. */
+/** Configures and formats a broker without starting it. */
 async function prepareNode(
   port: number,
   controllerPort: number,

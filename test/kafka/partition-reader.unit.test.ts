@@ -4,7 +4,7 @@ import { silentLogger } from "../support/logger.ts";
 import { createPartitionReader } from "#kafka/consumer/partition-reader.ts";
 import { type ReceivedRecord } from "#kafka/ports.ts";
 
-test("a fetch of more small records than a call takes arguments is handed over whole", async () => {
+test("a fetch with more records than a function call accepts arguments is delivered in full", async () => {
   const partition = { topic: "t", partition: 0 };
   const count = 300_000;
   let delivered = 0;

@@ -22,7 +22,7 @@ describe.each(CLIENTS)("%s", (name) => {
     });
   }
 
-  /** The telemetry, with a look at each batch that is about to be sent. */
+  /** Wraps the telemetry to observe each batch just before it is sent. */
   function watchBatches(look: (records: number) => void): ProducerOptions["telemetry"] {
     return {
       ...broker.telemetry,
@@ -63,13 +63,13 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(producer.queued).toEqual({ records: 0, bytes: 0 });
     });
 
-    test("gathers records of the moment into few requests", async () => {
+    test("batches concurrent records into few requests", async () => {
       const topic = await broker.topic(3);
       const sizes: number[] = [];
       await using producer = open(topic, {
         telemetry: watchBatches((size) => sizes.push(size)),
       });
-      // A broker may refuse the first batch of a topic that was just made, and a batch that is sent again counts twice.
+      // A broker may reject the first batch for a new topic, and a resent batch would be counted twice.
       for (const partition of [0, 1, 2]) await producer.publish(textRecord(topic, partition, "first"));
       sizes.length = 0;
       await Promise.all(
@@ -79,7 +79,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(sizes.length).toBeLessThanOrEqual(3);
     });
 
-    test("refuses while no broker has been reached, and says which", async () => {
+    test("rejects records while no broker is reachable, and names the broker", async () => {
       await using producer = open("anything", {
         connection: brokerConnection("127.0.0.1:1"),
         publishTimeoutMs: 3_000,
@@ -87,30 +87,28 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(producer.unhealthyReason).toMatch("127.0.0.1:1");
       const waited = await producer.publish(textRecord("anything", 0, "first"));
       expect(waited).toMatchObject({ outcome: "refused", cause: "BROKER_AWAY" });
-      const began = performance.now();
-      const result = await producer.publish(textRecord("anything", 0, "second"));
+      // A synchronous result shows that the record was never queued.
+      const result = producer.offer(textRecord("anything", 0, "second"));
       expect(result).toMatchObject({ outcome: "refused", cause: "BROKER_AWAY" });
       expect(result).toHaveProperty("detail", expect.stringMatching(/ECONNREFUSED/));
-      expect(performance.now() - began).toBeLessThan(500);
     });
 
-    test("refuses a record for a topic that does not exist within five seconds, and takes it once it does", async () => {
+    test("rejects a record for a missing topic before the publish timeout, and recovers once the topic exists", async () => {
       const topic = broker.name("missing");
-      await using producer = open(topic);
+      // Longer than the test may run, so the rejection cannot come from this timeout.
+      await using producer = open(topic, { publishTimeoutMs: 600_000 });
       await producer.ready;
-      const began = performance.now();
       const result = await producer.publish(textRecord(topic, 0, "early"));
       expect(result).toMatchObject({ outcome: "refused", cause: "TOPIC_MISSING" });
-      expect(performance.now() - began).toBeLessThan(5_000);
 
       await broker.topic(1, {}, topic);
-      // It looks again after a back-off of up to a second.
+      // It retries after a backoff of up to one second.
       await expect.poll(() => producer.unhealthyReason, { timeout: 10_000 }).toBeUndefined();
       expect(offsetOf(await producer.publish(textRecord(topic, 0, "late")))).toBe(0n);
       expect(await readAll(broker, topic)).toEqual(new Map([[0, ["late"]]]));
     });
 
-    test("refuses a partition that the topic does not have, and publishes to the others", async () => {
+    test("rejects a record for a missing partition and publishes to the others", async () => {
       const topic = await broker.topic(1);
       await using producer = open(topic);
       const [wrong, right] = await Promise.all([
@@ -121,7 +119,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(offsetOf(right)).toBe(0n);
     });
 
-    test("is bounded in records and in bytes", async () => {
+    test("limits its queue by record count and by size", async () => {
       const topic = await broker.topic(1);
       await using few = open(topic, { queueRecords: 10 });
       await using small = open(topic, { queueBytes: 5_000 });
@@ -138,7 +136,7 @@ describe.each(CLIENTS)("%s", (name) => {
       }
     });
 
-    test("refuses what is too large alone, by its own count and by the broker's word", async () => {
+    test("rejects only the oversized records, by its own limit and by the broker's", async () => {
       const topic = await broker.topic(2, { "max.message.bytes": "10000" });
       await using producer = open(topic, { topics: [{ name: topic, maxMessageBytes: 20_000 }] });
       const [huge, ...results] = await Promise.all(
@@ -158,7 +156,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(log.get(0)?.map((value) => value[0])).toEqual(["1", "2", "4", "5"]);
     });
 
-    test("refuses the one record that the broker rejects, and publishes those beside it", async () => {
+    test("fails only the record that the broker rejects and publishes the rest of its batch", async () => {
       const topic = await broker.topic(1);
       await using producer = open(topic);
       const later = { ...textRecord(topic, 0, "later"), timestamp: Date.now() + 2 * 3_600_000 };
@@ -173,7 +171,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect((await readAll(broker, topic)).get(0)).toEqual(["before", "after"]);
     });
 
-    test("says that the broker takes no record at all, why, and that it takes them again", async () => {
+    test("reports when and why the broker rejects every record, and when it recovers", async () => {
       const topic = await broker.topic(1, { "message.timestamp.before.max.ms": "100" });
       await using producer = open(topic);
       const publish = (): Promise<PublishResult> =>
@@ -186,25 +184,32 @@ describe.each(CLIENTS)("%s", (name) => {
       for (const _ of [1, 2]) {
         const rejected = await publish();
         expect(rejected).toMatchObject({ outcome: "refused", cause: "REJECTED" });
-        expect(rejected).toHaveProperty("detail", expect.stringMatching(/INVALID_TIMESTAMP: its clock/));
+        expect(rejected).toHaveProperty(
+          "detail",
+          expect.stringMatching(/INVALID_TIMESTAMP: the broker's clock/),
+        );
         expect(producer.unhealthyReason).toMatch(
-          /INVALID_TIMESTAMP: its clock and that of this server \(.+Z\)/,
+          /INVALID_TIMESTAMP: the broker's clock and this server's clock \(.+Z\)/,
         );
       }
       expect(linesOf("warn")).toEqual([
-        ["warn", "Kafka rejects every record", { topic, reason: expect.stringMatching("clock") as string }],
+        [
+          "warn",
+          "Kafka is rejecting every record",
+          { topic, reason: expect.stringMatching("clock") as string },
+        ],
       ]);
-      // One whose own time is at fault says nothing of the others.
+      // A record with a bad timestamp of its own says nothing about the broker's health.
       await broker.admin.changeTopic(topic, { "message.timestamp.before.max.ms": "3600000" });
       await expect.poll(publish).toMatchObject({ outcome: "acknowledged" });
       const old = { ...textRecord(topic, 0, "old"), timestamp: Date.now() - 2 * 3_600_000 };
       expect(await producer.publish(old)).toMatchObject({ outcome: "refused", cause: "REJECTED" });
       expect(producer.unhealthyReason).toBeUndefined();
-      expect(linesOf("info")).toContainEqual(["info", "Kafka takes records again", { topic }]);
+      expect(linesOf("info")).toContainEqual(["info", "Kafka is accepting records again", { topic }]);
       expect(linesOf("warn")).toHaveLength(1);
     });
 
-    test("gives up a record when its request is given up, and says whether it may be on the log", async () => {
+    test("cancels a record when its signal is aborted, and reports whether it may be in the log", async () => {
       const topic = await broker.topic(1);
       await using producer = open(topic);
       await producer.ready;
@@ -229,7 +234,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect((await readAll(broker, topic)).get(0)).toEqual(["sent", "next"]);
     });
 
-    test("closes after what is in flight, and refuses from then on", async () => {
+    test("finishes records in flight on close and rejects new ones", async () => {
       const topic = await broker.topic(1);
       const producer = open(topic);
       await producer.ready;
@@ -246,7 +251,7 @@ describe.each(CLIENTS)("%s", (name) => {
       });
     });
 
-    test("closes at its deadline and settles what is left", async () => {
+    test("closes at its deadline and fails the remaining records", async () => {
       const producer = open("anything", { connection: brokerConnection("127.0.0.1:1") });
       const results = Array.from({ length: 3 }, (_, index) =>
         producer.publish(textRecord("anything", 0, `${index}`)),

@@ -1,25 +1,28 @@
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 
-/** A TCP proxy whose faults can be chosen. It begins without any. */
+/** A TCP proxy that injects faults. It starts in "pass" mode. */
 export interface Proxy extends AsyncDisposable {
   readonly address: string;
   /**
-   * "pass": everything goes through. "swallow": answers are lost. "sever": what the client sends still goes through, and
-   * its connection ends at once. "stall": nothing goes through, either way. "refuse": no new connection. Connections that
-   * are open stay so.
+   * Changing the mode does not close existing connections.
+   * - "pass": forwards everything.
+   * - "swallow": drops responses.
+   * - "sever": forwards a request, then closes the client's connection immediately.
+   * - "stall": drops traffic in both directions.
+   * - "refuse": closes new connections.
    */
   mode: "pass" | "swallow" | "sever" | "stall" | "refuse";
-  /** Ends every connection. */
+  /** Closes every connection. */
   cut(): void;
-  /** What is behind it is down, or up again: nobody listens meanwhile. */
+  /** Stops listening, as if the target were down, until `up` is called. */
   down(): Promise<void>;
   up(): Promise<void>;
-  /** Resolves when so much has been withheld from now on: answers, or in "stall" and "sever" requests. */
+  /** Resolves once `count` more responses have been withheld, or requests in "stall" and "sever" mode. */
   withheld(count?: number): Promise<void>;
 }
 
-/** Starts a proxy before a port of this machine. */
+/** Starts a proxy in front of a loopback port. */
 export async function startProxy(target: number): Promise<Proxy> {
   const connections = new Set<Socket>();
   let held = Promise.withResolvers<void>();

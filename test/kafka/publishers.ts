@@ -5,28 +5,28 @@ import { type KafkaClientName } from "#kafka/client.ts";
 import { type PublishResult } from "#kafka/ports.ts";
 
 import { type Broker, readAll, textRecord } from "./broker.ts";
-// Not with `type` inside the braces, which would run the thread here.
+// Must be `import type`: an inline `type` would still run the worker module here.
 import type { NaiveResponse, NaiveRequest } from "./naive-kafkajs.ts";
 
-/** A record of an experiment, and what its publisher was told. */
+/** A published record and the outcome that its publisher reported. */
 export interface Attempt {
   readonly partition: number;
   readonly value: string;
   outcome: PublishResult["outcome"] | undefined;
 }
 
-/** One who publishes: Weir's producer by either client, or kafkajs as anybody would use it. */
+/** Weir's producer with either client, or plain kafkajs. */
 export interface Publisher extends AsyncDisposable {
-  /** Everything that was published so far, in order. */
+  /** Every record published so far, in order. */
   readonly attempts: readonly Attempt[];
-  /** Publishes records in one go; settles when the outcome of each is known. */
+  /** Publishes records together and resolves when every outcome is known. */
   publish(records: readonly (readonly [partition: number, value: string])[]): Promise<void>;
 }
 
-/** The publishers that lose nothing, and the one that does. */
+/** Weir's two clients, which lose nothing, and plain kafkajs, which does. */
 export type PublisherName = KafkaClientName | "plain kafkajs";
 
-/** Opens a publisher, connected. */
+/** Opens a publisher and waits until it is connected. */
 export function openPublisher(name: PublisherName, broker: Broker, topic: string): Promise<Publisher> {
   return name === "plain kafkajs" ? openNaive(broker, topic) : openOurs(broker, topic);
 }
@@ -77,18 +77,21 @@ async function openNaive({ connection: { brokers } }: Broker, topic: string): Pr
   };
 }
 
-/** What became of what was published. */
+/** How the reported outcomes compare with the log. */
 export interface Verdict {
-  /** Acknowledged, and not on the log. */
+  /** Acknowledged but not in the log. */
   readonly lost: readonly string[];
-  /** Refused, and on the log all the same. */
+  /** Reported as refused but in the log. */
   readonly published: readonly string[];
-  /** On the log before one of its partition that was published earlier. */
+  /** In the log ahead of an earlier record of the same partition. */
   readonly overtaken: readonly string[];
   readonly acknowledged: number;
 }
 
-/** Judges a publisher by the log. A record that stands there twice is judged by the first time: consumers drop the other. */
+/**
+ * Checks a publisher's outcomes against the log. Only the first copy of a duplicate counts, because consumers drop the
+ * rest.
+ */
 export async function judge(broker: Broker, topic: string, { attempts }: Publisher): Promise<Verdict> {
   const log = await readAll(broker, topic);
   const at = ({ partition, value }: Attempt): number => log.get(partition)?.indexOf(value) ?? -1;

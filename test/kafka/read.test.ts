@@ -6,9 +6,9 @@ import { KafkaError, type OutgoingRecord, type Producer } from "#kafka/ports.ts"
 
 import { type Broker, CLIENTS, openBroker, textRecord } from "./broker.ts";
 
-// Reading single records, for nobody's group: every client keeps the same contract.
+// The contract for reading single records without a group, run for each client.
 
-describe.each(CLIENTS)("by %s", (clientName) => {
+describe.each(CLIENTS)("with %s", (clientName) => {
   let broker: Broker;
   beforeAll(async () => {
     broker = await openBroker(undefined, clientName);
@@ -23,7 +23,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
     expect(results.map(({ outcome }) => outcome)).toEqual(records.map(() => "acknowledged"));
   }
 
-  test("a record is read at its offset, whole, whatever stands beside it in its batch", async () => {
+  test("a record is read intact at its offset, regardless of the rest of its batch", async () => {
     const topic = await broker.topic(2, { "max.message.bytes": "4194304" });
     const whole: OutgoingRecord = {
       topic,
@@ -52,7 +52,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
     expect(String((await broker.admin.readAt(at, 21n))?.value)).toBe("after");
   });
 
-  test("where there is no record there is none: beyond the end, below the start, of an aborted transaction", async () => {
+  test("there is no record past the end, before the start or in an aborted transaction", async () => {
     const topic = await broker.topic(1);
     const at = { topic, partition: 0 };
     expect(await broker.admin.readAt(at, 0n)).toBeUndefined();
@@ -71,7 +71,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
     expect(await broker.admin.readAt(at, 1_000_000n)).toBeUndefined();
   });
 
-  test("what an open transaction holds back is an error until it ends, and not gone", async () => {
+  test("reading behind an open transaction is an error until it ends, not a missing record", async () => {
     const topic = await broker.topic(1);
     await publish(topic, textRecord(topic, 0, "before"));
     const transaction = await broker.openTransaction(topic, "within");
@@ -87,7 +87,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
     expect(await broker.admin.readAt(at, 4n)).toBeUndefined();
   });
 
-  test("a topic or partition that is not there is an error, and the next question is answered all the same", async () => {
+  test("a missing topic or partition is an error, and the next request still works", async () => {
     const topic = await broker.topic(1);
     await publish(topic, textRecord(topic, 0, "here"));
     const missing = broker.admin.readAt({ topic: broker.name("missing"), partition: 0 }, 0n);
@@ -96,7 +96,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
     expect(String((await broker.admin.readAt({ topic, partition: 0 }, 0n))?.value)).toBe("here");
   });
 
-  test("a key is searched for from a time on, among so many records", async () => {
+  test("a key search starts at a timestamp and scans a limited number of records", async () => {
     const topic = await broker.topic(1);
     const at = { topic, partition: 0 };
     const records = Array.from({ length: 3_000 }, (_, n) => ({
@@ -109,12 +109,12 @@ describe.each(CLIENTS)("by %s", (clientName) => {
       (await broker.admin.findByKey(at, Buffer.from(key), { since, maxRecords }))?.offset;
     expect(await find("key 500", 0)).toBe(500n);
     expect(await find("key 1999", 1_700_000_000_000)).toBe(1_999n);
-    // After the first of that key: the second.
+    // Starting after the key's first record finds its second.
     expect(await find("key 500", 1_700_000_005_001)).toBe(2_500n);
     expect(await find("key 1500", 1_700_000_015_001)).toBeUndefined();
     expect(await find("no key", 0)).toBeUndefined();
     expect(await find("key 0", 1_800_000_000_000)).toBeUndefined();
-    // The log is read a mebibyte at a time, and not for long.
+    // The search stops after the first 1 MiB fetch, because that exceeds the record limit.
     expect(await find("key 1999", 0, 10)).toBeUndefined();
   });
 });

@@ -4,10 +4,9 @@ import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts"
 import { type OwnBroker, startOwnBroker } from "./own-broker.ts";
 import { judge, openPublisher, type Publisher, type PublisherName, type Verdict } from "./publishers.ts";
 
-// The ways in which a Kafka client loses records without an error (docs/decisions/kafka-client.md), each on a real broker
-// behind a proxy. Plain kafkajs must fall for every one of them, or the experiment shows nothing.
+// Reproduces the ways in which a Kafka client silently loses records (docs/decisions/kafka-client.md), on a real broker
+// behind a proxy. Plain kafkajs is the control: it must lose records in every scenario, or the scenario proves nothing.
 
-/** Given back last in, first out, whatever else fails. */
 const resources = new AsyncDisposableStack();
 let own: OwnBroker;
 const brokers = new Map<PublisherName, Broker>();
@@ -25,7 +24,7 @@ afterEach(() => {
 
 const PUBLISHERS: readonly PublisherName[] = ["plain kafkajs", ...CLIENTS];
 
-/** Everybody publishes while something happens to the acknowledgements of their first batches, and is judged. */
+/** Runs every publisher while a fault hits its acknowledgements, then checks the results against the log. */
 async function experiment(fault: () => Promise<void>): Promise<ReadonlyMap<PublisherName, Verdict>> {
   await using stack = new AsyncDisposableStack();
   const all = await Promise.all(
@@ -38,7 +37,7 @@ async function experiment(fault: () => Promise<void>): Promise<ReadonlyMap<Publi
     }),
   );
   const happening = fault();
-  // Two at once, so that for plain kafkajs the second one waits for the first.
+  // Two concurrent batches, so that plain kafkajs queues the second behind the first.
   const early = all.flatMap(({ publisher }) => [
     publisher.publish([[0, "a"]]),
     publisher.publish([[0, "b"]]),
@@ -59,7 +58,7 @@ const FAULTS: Readonly<Record<string, () => Promise<void>>> = {
     own.proxy.mode = "pass";
     own.proxy.cut();
   },
-  async "the connection is cut behind a request"() {
+  async "the connection is cut right after a request"() {
     own.proxy.mode = "sever";
     await own.proxy.withheld(PUBLISHERS.length);
     own.proxy.mode = "pass";
@@ -73,7 +72,7 @@ const FAULTS: Readonly<Record<string, () => Promise<void>>> = {
   },
 };
 
-describe.each(Object.entries(FAULTS))("where %s", (_what, fault) => {
+describe.each(Object.entries(FAULTS))("when %s", (_what, fault) => {
   let verdicts: ReadonlyMap<PublisherName, Verdict>;
   beforeAll(async () => {
     verdicts = await experiment(fault);
@@ -81,17 +80,17 @@ describe.each(Object.entries(FAULTS))("where %s", (_what, fault) => {
 
   test("plain kafkajs loses a record that it has acknowledged", async () => {
     let verdict = verdicts.get("plain kafkajs")!;
-    // Which of two requests is in flight at the fault is chance, so it may take a second or a third one.
+    // Which of the two requests is in flight during the fault is random, so this may take several attempts.
     for (let again = 0; again < 4 && verdict.lost.length === 0; again += 1)
       verdict = (await experiment(fault)).get("plain kafkajs")!;
     expect(verdict.acknowledged).toBeGreaterThan(0);
     expect(verdict.lost).not.toEqual([]);
   });
 
-  test.each(CLIENTS)("Weir by %s loses none, and keeps the order", (name) => {
+  test.each(CLIENTS)("Weir with %s loses nothing and preserves order", (name) => {
     const verdict = verdicts.get(name)!;
     expect(verdict).toMatchObject({ lost: [], published: [], overtaken: [] });
-    // All but the last but one, which may be refused while the broker is away.
+    // All except "c", which may be rejected while the broker is unavailable.
     expect(verdict.acknowledged).toBeGreaterThanOrEqual(4);
   });
 });

@@ -10,7 +10,6 @@ import { type OwnBroker, startOwnBroker } from "./own-broker.ts";
 
 const { certificate, key } = createCertificate();
 const jaas = "org.apache.kafka.common.security";
-/** Given back last in, first out, whatever else fails. */
 const resources = new AsyncDisposableStack();
 let own: OwnBroker;
 let connection: ConnectionOptions;
@@ -51,8 +50,8 @@ describe.each(CLIENTS)("%s", (name) => {
   });
   afterAll(() => broker[Symbol.asyncDispose]());
 
-  describe("a broker with TLS and a login", () => {
-    test("is published to and consumed from", async () => {
+  describe("a broker with TLS and SASL", () => {
+    test("supports publishing and consuming", async () => {
       const topic = await broker.topic(1);
       const { log, telemetry } = broker;
       const topics = [{ name: topic, maxMessageBytes: 1_048_576 }];
@@ -63,7 +62,7 @@ describe.each(CLIENTS)("%s", (name) => {
     });
 
     test.for(["plain", "scram-sha-256", "scram-sha-512"] as const)(
-      "takes a login by %s, and no wrong one",
+      "accepts a %s login and rejects a wrong password",
       async (mechanism) => {
         const { log } = broker;
         const login = (password: string): ConnectionOptions => ({
@@ -77,7 +76,7 @@ describe.each(CLIENTS)("%s", (name) => {
       },
     );
 
-    test("is refused where its certificate is not known, and the producer says why", async () => {
+    test("is rejected if its certificate is untrusted, and the producer reports why", async () => {
       const { log, telemetry } = broker;
       const topics = [{ name: "anything", maxMessageBytes: 1_048_576 }];
       for (const tls of [{ ca: undefined }, { ca: createCertificate().certificate }]) {

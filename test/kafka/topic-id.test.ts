@@ -3,12 +3,12 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Broker, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";
 
-// What tells a topic from one that was made anew by its name: every client keeps the same contract.
+// The contract for detecting a recreated topic, run for each client.
 
 const soon = { timeout: 20_000, interval: 50 };
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
-describe.each(CLIENTS)("by %s", (clientName) => {
+describe.each(CLIENTS)("with %s", (clientName) => {
   let broker: Broker;
   beforeAll(async () => {
     broker = await openBroker(undefined, clientName);
@@ -28,7 +28,7 @@ describe.each(CLIENTS)("by %s", (clientName) => {
   const idOf = async (topic: string, of: Broker = broker): Promise<string | undefined> =>
     (await of.admin.logRanges(topic)).get(0)?.topicId;
 
-  test("a topic has an id, the same by every client, and one made anew has another", async () => {
+  test("every client reports the same topic id, and a recreated topic has a new one", async () => {
     const topic = await broker.topic(2);
     const id = await idOf(topic);
     expect(id).toMatch(UUID);
@@ -42,16 +42,16 @@ describe.each(CLIENTS)("by %s", (clientName) => {
     expect(await idOf(topic)).not.toBe(id);
   });
 
-  test("a question waits until the leader of a new partition is up to it", async () => {
-    // Brokers tell of a leader some moments before it answers as one.
+  test("a request waits until the leader of a new partition is ready", async () => {
+    // Metadata names a leader shortly before it starts serving requests.
     for (let made = 0; made < 20; made += 1) expect(await idOf(await broker.topic(1))).toMatch(UUID);
   });
 
-  test("a topic that does not exist has none: the question fails", async () => {
+  test("the request fails for a missing topic", async () => {
     await expect(broker.admin.logRanges(broker.name("missing"))).rejects.toThrow(/missing/);
   });
 
-  test("a topic made anew while it is consumed, with a log that is longer already, is opened anew", async () => {
+  test("a consumer reopens a recreated topic, even if the new log is already longer", async () => {
     const topic = await broker.topic(1);
     await publish(topic, 5);
     await using consuming = consume(broker, topic, {}, { stuckMs: 2_000 });

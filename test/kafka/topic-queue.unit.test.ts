@@ -31,12 +31,12 @@ function openProducer(session: ProduceSession, options: Partial<ProducerOptions>
   );
 }
 
-// No broker gives way at will between appending and answering.
+// A real broker cannot be made to lose leadership exactly between appending and responding.
 test.each([
-  ["had appended it", 41n, "unknown"],
-  ["had not", -1n, "refused"],
+  ["was appended", 41n, "unknown"],
+  ["was not appended", -1n, "refused"],
 ] as const)(
-  "a record that a leader gave back when it gave way is on the log for all one knows if it %s",
+  "after a leader change, the outcome of a record reflects that it %s",
   async (_, baseOffset, outcome) => {
     const responded = Promise.withResolvers<void>();
     const session: ProduceSession = {
@@ -52,13 +52,13 @@ test.each([
     const caller = new AbortController();
     const result = producer.publish(RECORD, caller.signal);
     await responded.promise;
-    // What was answered is taken in first.
+    // Let the producer process the response first.
     setImmediate(() => caller.abort());
     expect(await result).toMatchObject({ outcome });
   },
 );
 
-test("publishing works again once a record is acknowledged, and not where none is left to try it with", async () => {
+test("recovery is logged when a record is acknowledged, not when the queue merely empties", async () => {
   let errorCode = NOT_ENOUGH_REPLICAS;
   const session: ProduceSession = {
     connect: async () => {},
@@ -71,7 +71,7 @@ test("publishing works again once a record is acknowledged, and not where none i
   };
   const log = createRecordingLogger();
   await using producer = openProducer(session, { log, publishTimeoutMs: 200 });
-  const fails = ["warn", "Publishing fails and is tried again"];
+  const fails = ["warn", "Publishing failed; retrying"];
   const logged = (): unknown[] => log.lines.map(([level, message]) => [level, message]);
   for (let tried = 0; tried < 2; tried += 1) {
     expect(await producer.publish(RECORD)).toMatchObject({ outcome: "refused", cause: "BROKER_AWAY" });
@@ -80,5 +80,5 @@ test("publishing works again once a record is acknowledged, and not where none i
   }
   errorCode = 0;
   expect(await producer.publish(RECORD)).toMatchObject({ outcome: "acknowledged" });
-  expect(logged()).toEqual([fails, ["info", "Publishing works again"]]);
+  expect(logged()).toEqual([fails, ["info", "Publishing recovered"]]);
 });

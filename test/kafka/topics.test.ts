@@ -25,7 +25,7 @@ describe.each(CLIENTS)("%s", (name) => {
   }
 
   describe("the topics", () => {
-    test("are made as the table says, and a second time nothing changes", async () => {
+    test("are created as defined, and a second run changes nothing", async () => {
       const wanted = settings();
       await using _topics = broker.owning(wanted.events, wanted.deadLetters);
       const created = await ensureTopics(broker.admin, wanted);
@@ -54,29 +54,32 @@ describe.each(CLIENTS)("%s", (name) => {
       );
     });
 
-    test("may be made by several processes at once", async () => {
+    test("can be created by several processes at once", async () => {
       const wanted = settings();
       await using _topics = broker.owning(wanted.events, wanted.deadLetters);
       const results = await Promise.all([1, 2, 3].map(() => ensureTopics(broker.admin, wanted)));
       for (const result of results) expect(result.map(({ partitions }) => partitions)).toEqual([4, 2]);
     });
 
-    test("have their drifted settings put right, and keep those of the operator", async () => {
+    test("have drifted configs corrected and keep the operator's other configs", async () => {
       const wanted = settings();
       await using _topics = broker.owning(wanted.events, wanted.deadLetters);
       await ensureTopics(broker.admin, wanted);
       await broker.admin.changeTopic(wanted.events, { "retention.ms": "1000", "segment.ms": "3600000" });
+      // The broker applies a config change shortly after the controller acknowledges it.
+      const configOf = async (key: string): Promise<string | undefined> =>
+        (await broker.admin.describeTopics([wanted.events])).get(wanted.events)?.config.get(key);
+      await expect.poll(() => configOf("retention.ms")).toBe("1000");
 
       const [events, deadLetters] = await ensureTopics(broker.admin, wanted);
       expect(events?.drifted).toEqual(["retention.ms"]);
       expect(deadLetters?.drifted).toEqual([]);
-      const config = (await broker.admin.describeTopics([wanted.events])).get(wanted.events)?.config;
-      expect(config?.get("retention.ms")).toBe("604800000");
-      expect(config?.get("segment.ms")).toBe("3600000");
+      await expect.poll(() => configOf("retention.ms")).toBe("604800000");
+      expect(await configOf("segment.ms")).toBe("3600000");
       expect((await ensureTopics(broker.admin, wanted))[0]?.drifted).toEqual([]);
     });
 
-    test("refuse every mismatch at once where it cannot be repaired, and change nothing", async () => {
+    test("report all unrepairable mismatches together and stay unchanged", async () => {
       const wanted = settings();
       await broker.topic(3, { "retention.ms": "1000" }, wanted.events);
       await broker.topic(5, {}, wanted.deadLetters);
@@ -87,7 +90,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(found.get(wanted.events)?.config.get("retention.ms")).toBe("1000");
     });
 
-    test("cannot have more copies than there are brokers, and the error says so", async () => {
+    test("cannot have more replicas than there are brokers, and the error says so", async () => {
       await expect(ensureTopics(broker.admin, { ...settings(), replication: 3 })).rejects.toThrow(
         /replication/i,
       );
@@ -95,7 +98,7 @@ describe.each(CLIENTS)("%s", (name) => {
   });
 
   describe("the probe", () => {
-    test("says nothing where all is well, and why where it is not", async () => {
+    test("returns undefined when healthy, and otherwise the reason", async () => {
       const topic = await broker.topic(1);
       expect(await broker.admin.probe([topic])).toBeUndefined();
       expect(await broker.admin.probe([topic, broker.name("missing")])).toMatch(/not host/);

@@ -7,8 +7,8 @@ import { killLeaders, openCluster } from "./cluster-fixture.ts";
 import { startOwnCluster } from "./own-broker.ts";
 import { judge, openPublisher } from "./publishers.ts";
 
-// `npm run torture:kafka -- --rounds 20 --client platformatic`: the long version of cluster.test.ts. Kills one leader after
-// another under load, on a cluster of three, and judges the publisher by the log.
+// `npm run torture:kafka -- --rounds 20 --client platformatic` is the long version of cluster.slow.test.ts. It kills
+// one leader after another under load on a three-broker cluster and checks the publisher's outcomes against the log.
 
 const { values } = parseArgs({
   options: { rounds: { type: "string", default: "10" }, client: { type: "string" } },
@@ -36,7 +36,7 @@ async function torture(name: KafkaClientName, rounds: number): Promise<boolean> 
   say(
     `${name}: ${rounds} leaders killed in ${((performance.now() - began) / 1_000).toFixed(0)} s; ` +
       `${acknowledged} acknowledged, ${refused} refused, ${unknown} unknown; ` +
-      `${lost.length} lost, ${overtaken.length} overtaken, ${published.length} refused and there all the same`,
+      `${lost.length} lost, ${overtaken.length} overtaken, ${published.length} refused but in the log`,
   );
   return lost.length + published.length + overtaken.length === 0;
 }

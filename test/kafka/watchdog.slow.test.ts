@@ -37,7 +37,32 @@ describe.each([
       expect((await producer.publish(textRecord(topic, 0, value))).outcome).toBe("acknowledged");
   }
 
-  /** How often a membership was given up for a reason. */
+  /** Returns a client, and a function that waits for its watchdog to make three timeouts' worth of checks. */
+  function observeWatchdog(): { readonly client: KafkaClient; readonly untilChecked: () => Promise<void> } {
+    let checks = 0;
+    const counting: Adapter = {
+      ...adapter,
+      openAdminSession(options) {
+        const session = adapter.openAdminSession(options);
+        return {
+          ...session,
+          logRanges(topic) {
+            checks += 1;
+            return session.logRanges(topic);
+          },
+        };
+      },
+    };
+    return {
+      client: { ...broker.client, createConsumer: (options) => createConsumer(counting, options) },
+      async untilChecked() {
+        const target = checks + 12;
+        await expect.poll(() => checks, soon).toBeGreaterThan(target);
+      },
+    };
+  }
+
+  /** Counts the memberships that ended for the given reason. */
   const interruptions = (reason: RegExp): number =>
     broker.log.lines.filter(
       ([, message, fields]) =>
@@ -45,11 +70,11 @@ describe.each([
         reason.test(String((fields as { error: Error }).error)),
     ).length;
 
-  test("since it fetches no more, though its heartbeats go through, is replaced while the log goes on", async () => {
+  test("is replaced if it stops fetching while heartbeats succeed and the log has more records", async () => {
     const topic = await broker.topic(1);
     let members = 0;
     let stuck = 0;
-    // The real client, but for the fetching of one member: it begins, and from some moment on does nothing that it is told.
+    // The real client, except that one chosen member stops delivering what it fetches.
     const hanging: Adapter = {
       ...adapter,
       openMember(options) {
@@ -71,44 +96,41 @@ describe.each([
       createConsumer: (options) => createConsumer(hanging, options),
     };
     await publish(topic, "before");
-    const began = performance.now();
     await using consuming = consume(broker, topic, {}, { client, stuckMs: 2_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["before"]);
-    // With nothing to fetch, waiting is no fault.
+    // Waiting is not a stall while there is nothing to fetch.
     stuck = members;
     await publish(topic, "then");
     await expect.poll(() => consuming.values(), soon).toEqual(["before", "then"]);
-    expect(performance.now() - began).toBeGreaterThan(2_000);
     expect(members).toBe(stuck + 1);
-    expect(interruptions(/no fetch has brought anything at offset 1 in \d s/)).toBe(1);
+    expect(interruptions(/nothing fetched at offset 1 for ([2-9]|\d{2,}) s/)).toBe(1);
     await publish(topic, "and on");
     await expect.poll(() => consuming.values(), soon).toEqual(["before", "then", "and on"]);
     expect(await broker.members(consuming.group)).toBe(1);
   }, 60_000);
 
-  test("is not taken for stuck while the log has nothing more", async () => {
+  test("is not reported while the log has no more records", async () => {
     const topic = await broker.topic(1);
     await publish(topic, "only");
-    await using consuming = consume(broker, topic, {}, { stuckMs: 1_000 });
+    const { client, untilChecked } = observeWatchdog();
+    await using consuming = consume(broker, topic, {}, { client, stuckMs: 1_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["only"]);
     const before = broker.log.lines.length;
-    // Three times the bound.
-    const until = performance.now() + 3_000;
-    await expect.poll(() => performance.now(), { timeout: 10_000 }).toBeGreaterThan(until);
+    await untilChecked();
     const lines = broker.log.lines.slice(before).filter(([level]) => level === "warn");
     expect(lines).toEqual([]);
     expect(consuming.assigned).toHaveLength(1);
   }, 60_000);
 
-  test("is not taken for stuck while somebody's open transaction holds the log back", async () => {
+  test("is not reported while an open transaction blocks the log", async () => {
     const topic = await broker.topic(1);
     await publish(topic, "before");
-    await using consuming = consume(broker, topic, {}, { stuckMs: 1_000 });
+    const { client, untilChecked } = observeWatchdog();
+    await using consuming = consume(broker, topic, {}, { client, stuckMs: 1_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["before"]);
     const open = await broker.openTransaction(topic, "held");
     await publish(topic, "after");
-    const until = performance.now() + 3_000;
-    await expect.poll(() => performance.now(), { timeout: 10_000 }).toBeGreaterThan(until);
+    await untilChecked();
     expect(consuming.assigned).toHaveLength(1);
     const range = (await broker.admin.logRanges(topic)).get(0);
     expect(range).toMatchObject({ stable: 1n, end: 3n });
@@ -117,14 +139,14 @@ describe.each([
     expect(consuming.assigned).toHaveLength(1);
   }, 60_000);
 
-  test("since answers are lost on their way, heartbeats' among them, is replaced and loses nothing", async () => {
+  test("is replaced without losing records if all responses, including heartbeats, are dropped", async () => {
     const topic = await broker.topic(1);
     await publish(topic, "before");
     await using consuming = consume(broker, topic, {}, { stuckMs: 3_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["before"]);
     own.proxy.mode = "swallow";
     await expect
-      .poll(() => interruptions(/no heartbeat got through|no sign of life/), soon)
+      .poll(() => interruptions(/no heartbeat has succeeded|has been unresponsive/), soon)
       .toBeGreaterThan(0);
     own.proxy.mode = "pass";
     own.proxy.cut();
