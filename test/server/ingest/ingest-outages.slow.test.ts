@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Code } from "@connectrpc/connect";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
 import { migrate } from "#postgres/schema/migrate.ts";
 
@@ -146,29 +146,38 @@ describe("without a broker", () => {
   });
 });
 
-test("what the broker itself refuses is told as what it is", async () => {
+test("a broker's rejection is reported with its specific reason", async () => {
   await using broker = await openBroker();
-  await using weir = await startWeir({ env: { WEIR_PUBLISH_TIMEOUT: "2s" } });
+  await using weir = await startWeir();
   const token = await weir.token();
   const { ingest } = createClients(weir.baseUrl, token);
   const large = sketch({ datacontenttype: "application/json" }, JSON.stringify("x".repeat(20_000)));
+  // Kafka acknowledges a config change or a topic deletion once the controller has committed it. The broker applies it
+  // later and accepts records until then, so each step below retries until the change has taken effect.
+  const untilApplied = { timeout: 20_000 };
 
   await broker.admin.changeTopic(weir.topic, { "max.message.bytes": "10000" });
   const tooLarge = { code: Code.InvalidArgument, reason: "TOO_LARGE", retryAfterMs: undefined };
-  const call = await rejectionOf(ingest.createEvent({ event: toMessage(large) }));
+  const call = await vi.waitFor(
+    () => rejectionOf(ingest.createEvent({ event: toMessage(large) })),
+    untilApplied,
+  );
   expect(call).toMatchObject(tooLarge);
   expect(call.violations.map(({ field }) => field)).toEqual(["event"]);
   expect(await httpRejectionOf(await post(weir, token, large))).toMatchObject({ ...tooLarge, status: 413 });
   await ingest.createEvent({ event: toMessage(sketch()) });
 
   await deleteTopics(weir.brokers, [weir.topic]);
-  const missing = await rejectionOf(ingest.createEvent({ event: toMessage(sketch()) }));
+  const missing = await vi.waitFor(async () => {
+    const rejection = await rejectionOf(ingest.createEvent({ event: toMessage(sketch()) }));
+    expect(rejection.metadata).toEqual({ cause: "TOPIC_MISSING" });
+    return rejection;
+  }, untilApplied);
   expect(missing).toMatchObject({
     code: Code.Unavailable,
     reason: "PRODUCER_UNAVAILABLE",
     retryAfterMs: 1_000,
   });
-  expect(missing.metadata).toEqual({ cause: "TOPIC_MISSING" });
 });
 
 test("a broker that takes no record at all is seen in the readiness of ingest, until it takes one", async () => {
@@ -185,7 +194,9 @@ test("a broker that takes no record at all is seen in the readiness of ingest, u
   await untilReady(weir.server, async () => !(await isIngestReady()), { timeoutMs: 10_000 });
   const report = await fetch(`${weir.baseUrl}/readyz?service=weir.v1.IngestService`);
   expect(await report.json()).toMatchObject({
-    reasons: [expect.stringMatching(/^kafka: .*INVALID_TIMESTAMP: its clock and that of this server/)],
+    reasons: [
+      expect.stringMatching(/^kafka: .*INVALID_TIMESTAMP: the broker's clock and this server's clock/),
+    ],
   });
 
   await broker.admin.changeTopic(weir.topic, { [setting]: "3600000" });
