@@ -63,7 +63,7 @@ async function after(
 test("brokers that came after the topics were made are counted, and the note says what to do", async () => {
   const { note } = await after([2, 2], [2, 2], [2, 3]);
   expect(note).toMatch(
-    /^too few copies: events has 2 of 3, .*kafka-reassign-partitions.*WEIR_TOPIC_REPLICATION/,
+    /^too few replicas: events has 2 of 3, .*kafka-reassign-partitions.*WEIR_TOPIC_REPLICATION/,
   );
   const warnings = warn.mock.calls.filter(([message]) => message === "Topics lack copies");
   expect(warnings).toEqual([["Topics lack copies", { reason: note }]]);
@@ -75,7 +75,7 @@ test("the note stays while brokers are away, and goes once an operator has added
 });
 
 test("copies that were added and are not waited for yet are told", async () => {
-  expect((await after([2, 3], [3, 3, "1"])).note).toMatch("events waits for one of its 3");
+  expect((await after([2, 3], [3, 3, "1"])).note).toMatch("events requires only 1 of its 3");
 });
 
 test("one copy on a single broker is told as that", async () => {

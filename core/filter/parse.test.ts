@@ -184,7 +184,7 @@ describe("an invalid filter is reported with the error's position", () => {
     ["time > now - 15m", "7: A relative time cannot contain spaces. Did you mean now-15m?"],
     ["time > now-1y", '7: Unknown time unit "y".'],
     ["time > now-5217w", "7: A relative time must be within 100 years of now."],
-    ["time > 2026-02-30T00:00:00Z", '7: The time "2026-02-30T00:00:00Z" has no such day.'],
+    ["time > 2026-02-30T00:00:00Z", '7: The time "2026-02-30T00:00:00Z" has an invalid day.'],
     ["a OR", "2: Missing condition after OR."],
     ["AND a", "0: Missing condition before AND."],
     ["a AND OR b", "6: Missing condition before OR."],

@@ -8,7 +8,7 @@ import { accepted, type Bench, eventRecord, eventRecords, openBench, type Worker
 
 const soon = { timeout: 20_000, interval: 50 };
 
-/** Lets PostgreSQL raise a SQLSTATE for every row with this id. */
+/** Makes PostgreSQL raise a SQLSTATE for every row with this id. */
 async function raiseFor(bench: Bench, id: string, sqlstate: string): Promise<void> {
   await bench.db.pool.query(`
     create or replace function public.refuse() returns trigger language plpgsql as $$
@@ -21,7 +21,7 @@ async function raiseFor(bench: Bench, id: string, sqlstate: string): Promise<voi
 
 const cure = (bench: Bench): Promise<unknown> => bench.db.pool.query("drop function public.refuse cascade");
 
-/** The offsets of the records that are in the dead-letter topic, with their reasons. */
+/** The offsets and reasons of the records in the dead-letter topic. */
 async function letters(bench: Bench): Promise<string[]> {
   const records = await readTopic(bench.broker.connection.brokers.join(","), bench.deadLetters);
   return records.map(({ value }) => {
@@ -30,7 +30,7 @@ async function letters(bench: Bench): Promise<string[]> {
   });
 }
 
-/** The same, of their index. */
+/** The offsets and reasons in the dead-letter index. */
 async function indexed(bench: Bench): Promise<string[]> {
   const { rows } = await bench.db.pool.query<{ what: string }>(
     `select "offset" || ' ' || reason as what from consumer.dead_letter order by "offset"`,
@@ -53,7 +53,7 @@ const poison = (bench: Bench, partition = 0): OutgoingRecord =>
 const failed = (worker: Worker): Promise<number> =>
   worker.metric('weir_persist_batches_total{outcome="failed"}');
 
-/** Each class of PostgreSQL's errors (appendix A of its manual) of which more than one fate is thinkable. */
+/** SQLSTATEs (appendix A of the PostgreSQL manual) that count as data errors. */
 const DATA: readonly (readonly [sqlstate: string, what: string])[] = [
   ["22000", "data exception"],
   ["22003", "numeric value out of range"],
@@ -64,30 +64,33 @@ const DATA: readonly (readonly [sqlstate: string, what: string])[] = [
   ["54001", "statement too complex"],
 ];
 
-test.each(DATA)("%s (%s): the record alone is a dead letter, its neighbours are rows", async (sqlstate) => {
-  await using bench = await openBench();
-  await raiseFor(bench, POISON, sqlstate);
-  await bench.publish(...eventRecords(bench, 5), poison(bench), ...eventRecords(bench, 4));
-  await using worker = bench.work();
-  await expect.poll(() => bench.committed(0), soon).toBe(10n);
-  expect(await bench.checkpoint(0)).toBe(10n);
-  expect(await rowsOf(bench, 0)).toEqual([0, 1, 2, 3, 4, 6, 7, 8, 9]);
-  expect(await letters(bench)).toEqual(["5 UNPERSISTABLE"]);
-  expect(await indexed(bench)).toEqual(["5 UNPERSISTABLE"]);
-  // It was never tried again as it was: what was refused was found, and the rest is one batch.
-  expect(await failed(worker)).toBe(1);
-  expect(worker.role.unhealthyReason).toBeUndefined();
-});
+test.each(DATA)(
+  "%s (%s): only the record is dead-lettered, and its neighbours are stored",
+  async (sqlstate) => {
+    await using bench = await openBench();
+    await raiseFor(bench, POISON, sqlstate);
+    await bench.publish(...eventRecords(bench, 5), poison(bench), ...eventRecords(bench, 4));
+    await using worker = bench.work();
+    await expect.poll(() => bench.committed(0), soon).toBe(10n);
+    expect(await bench.checkpoint(0)).toBe(10n);
+    expect(await rowsOf(bench, 0)).toEqual([0, 1, 2, 3, 4, 6, 7, 8, 9]);
+    expect(await letters(bench)).toEqual(["5 UNPERSISTABLE"]);
+    expect(await indexed(bench)).toEqual(["5 UNPERSISTABLE"]);
+    // The failed batch is not retried unchanged: the rejected record is removed and the rest is one batch.
+    expect(await failed(worker)).toBe(1);
+    expect(worker.role.unhealthyReason).toBeUndefined();
+  },
+);
 
 const OTHER: readonly (readonly [sqlstate: string, what: string])[] = [
   ["08006", "connection failure"],
   ["22004", "null value not allowed"],
   ["22P03", "invalid binary representation"],
   ["23000", "integrity constraint violation"],
-  ["23502", "not null violation, as of a schema that is newer"],
+  ["23502", "not null violation, as from a newer schema"],
   ["23503", "foreign key violation"],
-  ["23505", "unique violation, which is a duplicate"],
-  ["23514", "check violation, which is how a missing partition shows"],
+  ["23505", "unique violation"],
+  ["23514", "check violation, as from a missing table partition"],
   ["23P01", "exclusion violation"],
   ["25006", "read-only transaction"],
   ["40001", "serialization failure"],
@@ -107,7 +110,7 @@ const OTHER: readonly (readonly [sqlstate: string, what: string])[] = [
 ];
 
 test.each(OTHER)(
-  "%s (%s): three tries, then the partition stops and nothing of it is skipped, until it is cured",
+  "%s (%s): after three attempts the partition stops without skipping anything, until the error is fixed",
   async (sqlstate) => {
     await using bench = await openBench(2);
     await raiseFor(bench, POISON, sqlstate);
@@ -123,11 +126,11 @@ test.each(OTHER)(
     );
     const tries = tried();
     expect(tries.slice(0, 3).map(([, message]) => message)).toEqual([
-      "A batch could not be stored and is tried again",
-      "A batch could not be stored and is tried again",
-      "A partition cannot be consumed and is tried again",
+      "Could not store a batch; retrying",
+      "Could not store a batch; retrying",
+      "A partition cannot be consumed; retrying",
     ]);
-    // The first back-off is a second and up to a quarter more.
+    // The first backoff is one second plus up to 25 % jitter.
     expect(tries[2]![2]).toMatchObject({ partition: 0, failures: 1 });
     const { wait } = tries[2]![2] as { wait: number };
     expect(wait).toBeGreaterThanOrEqual(1_000);
@@ -144,7 +147,7 @@ test.each(OTHER)(
   },
 );
 
-test("a good record behind a thousand that cannot be stored does not wait for a transaction of each", async () => {
+test("a thousand rejected records do not need one transaction each", async () => {
   await using bench = await openBench();
   await raiseFor(bench, POISON, "22000");
   const many = Array.from({ length: 1_000 }, (_, index) =>
@@ -153,14 +156,13 @@ test("a good record behind a thousand that cannot be stored does not wait for a 
   await bench.publish(...many, ...eventRecords(bench, 1));
   await using worker = bench.work();
   await expect.poll(() => bench.checkpoint(0), { timeout: 60_000, interval: 50 }).toBe(1_001n);
-  // A transaction for each batch, and one that found out: none for each record.
   expect(await worker.metric('weir_persist_batches_total{outcome="stored"}')).toBeLessThan(10);
   expect(await rowsOf(bench, 0)).toEqual([1_000]);
   expect(await letters(bench)).toHaveLength(1_000);
   expect(await indexed(bench)).toHaveLength(1_000);
 }, 90_000);
 
-test("a batch that cannot be stored as one, though each of its records can, is stored in parts", async () => {
+test("a batch that fails as a whole, although each record is valid, is stored in parts", async () => {
   await using bench = await openBench();
   await bench.db.pool.query(`
     create function public.refuse() returns trigger language plpgsql as $$
@@ -177,7 +179,7 @@ test("a batch that cannot be stored as one, though each of its records can, is s
   expect(await indexed(bench)).toEqual([]);
 });
 
-test("poison is found at every position of a batch, whatever is beside it", async () => {
+test("poison records are found at every position in a batch", async () => {
   const size = 7;
   await using bench = await openBench(size);
   await raiseFor(bench, POISON, "22000");
@@ -189,7 +191,7 @@ test("poison is found at every position of a batch, whatever is beside it", asyn
     headers: [],
     timestamp: Date.now(),
   });
-  // On partition p the record that cannot be stored stands at p, and one that cannot be read at its mirror.
+  // Partition p has a rejected record at offset p and an undecodable one at the mirrored offset.
   const records = Array.from({ length: size }, (_, partition) =>
     Array.from({ length: size }, (_unused, offset) => {
       if (offset === partition)
@@ -217,7 +219,7 @@ test("poison is found at every position of a batch, whatever is beside it", asyn
   }
 });
 
-test("holes of the log among records are skips, whatever of the batch is refused", async () => {
+test("gaps between records are recorded as skips, even if part of the batch is rejected", async () => {
   await using bench = await openBench();
   await raiseFor(bench, POISON, "22000");
   const abort = (...texts: string[]): Promise<void> =>
@@ -225,7 +227,7 @@ test("holes of the log among records are skips, whatever of the batch is refused
       bench.events,
       texts.map((text) => ["abort", text]),
     );
-  // Each is a record that is given up, and a mark of it that comes by the time of the next one.
+  // Each aborted transaction takes two offsets: the record and the abort marker.
   await abort("a");
   await bench.publish(...eventRecords(bench, 2), poison(bench));
   await abort("b", "c");
@@ -250,7 +252,7 @@ test("holes of the log among records are skips, whatever of the batch is refused
   expect(await worker.metric('weir_persist_skipped_total{kind="NO_RECORD"}')).toBe(8);
 });
 
-test("a batch of nothing but poison of both kinds is all dead letters, and passed", async () => {
+test("a batch of only undecodable and rejected records is dead-lettered completely", async () => {
   await using bench = await openBench();
   await raiseFor(bench, POISON, "22000");
   const records = Array.from({ length: 6 }, (_, index): OutgoingRecord => {
@@ -267,7 +269,7 @@ test("a batch of nothing but poison of both kinds is all dead letters, and passe
   expect((await letters(bench)).toSorted()).toEqual(expected);
 });
 
-test("a batch that fails for another reason is tried again without new letters of its records", async () => {
+test("retrying a batch does not dead-letter its records again", async () => {
   await using bench = await openBench();
   await raiseFor(bench, POISON, "22000");
   await bench.db.pool.query("alter table consumer.dead_letter add constraint closed check (false) not valid");
@@ -288,7 +290,7 @@ test("a batch that fails for another reason is tried again without new letters o
   expect(await worker.metric('weir_dead_letters_total{reason="UNPERSISTABLE"}')).toBe(1);
 });
 
-test("a record that PostgreSQL refuses waits for the dead-letter topic, and its partition with it", async () => {
+test("a rejected record blocks its partition while the dead-letter topic is unavailable", async () => {
   await using bench = await openBench(2);
   const missing = bench.broker.name("missing");
   await raiseFor(bench, POISON, "22000");
@@ -298,7 +300,7 @@ test("a record that PostgreSQL refuses waits for the dead-letter topic, and its 
   await expect.poll(() => bench.committed(1), soon).toBe(3n);
   await expect.poll(() => worker.role.unhealthyReason, soon).toContain(missing);
   expect(await indexed(bench)).toEqual([]);
-  // What stands before it may be stored by now; nothing after it is.
+  // Earlier records may be stored by now, but no later ones.
   expect((await rowsOf(bench, 0)).every((offset) => offset < 2)).toBe(true);
   expect((await bench.checkpoint(0)) ?? 0n).toBeLessThanOrEqual(2n);
 

@@ -18,7 +18,7 @@ import {
   upTo,
 } from "./redriving.ts";
 
-test("replays every letter once, in order, and marks it; a later letter is left for the next", async () => {
+test("replays and marks every dead letter once and in order, except those created after it started", async () => {
   await using bench = await openBench();
   await letters(bench, 1_200);
   const insert = (offset: number, attempt: number, topic: string) =>
@@ -42,14 +42,14 @@ test("replays every letter once, in order, and marks it; a later letter is left 
   expect(await running.metric('weir_redrive_letters_total{outcome="replayed"}')).toBe(1_200);
 });
 
-test("tells by PostgreSQL's clock what was set aside before it, whatever those of the workers say", async () => {
+test("uses PostgreSQL's clock, not the workers', to decide which dead letters existed at its start", async () => {
   await using bench = await openBench();
   await letters(bench, 4);
   await bench.db.pool.query(
     `update consumer.dead_letter set time = now() + interval '1 hour' where "offset" = 3`,
   );
   const redrive = await start(bench);
-  // As if it came only now, from a worker that is behind.
+  // Simulate a dead letter written just now by a worker whose clock is behind.
   await bench.db.pool.query(
     `update consumer.dead_letter set time = time - interval '1 hour', recorded_at = now() where "offset" = 0`,
   );
@@ -58,7 +58,7 @@ test("tells by PostgreSQL's clock what was set aside before it, whatever those o
   expect(await replayedIds(bench)).toEqual([1, 2, 3]);
 });
 
-test("takes letters of one reason alone", async () => {
+test("replays only dead letters with the given reason", async () => {
   await using bench = await openBench();
   await letters(bench, 10);
   await bench.db.pool.query(`update consumer.dead_letter set reason = 'MALFORMED' where "offset" % 2 = 0`);
@@ -68,14 +68,14 @@ test("takes letters of one reason alone", async () => {
   expect(await replayedIds(bench)).toEqual([0, 2, 4, 6, 8]);
 });
 
-test("takes letters that match its filter alone, whose times count from its start", async () => {
+test("replays only dead letters that match its filter, with `now` as its start time", async () => {
   await using bench = await openBench();
   await letters(bench, 10);
   await bench.db.pool.query(
     `update consumer.dead_letter set time = now() - interval '2 hours' where "offset" % 2 = 0`,
   );
   const redrive = await start(bench, { filter: "offset >= 4 AND time < now-1h" });
-  // However long it waits to be run.
+  // Simulate a redrive that waited 90 minutes for a worker.
   await bench.db.pool.query("update admin.redrive set snapshot_time = snapshot_time - interval '90 minutes'");
   await bench.db.pool.query(
     "update consumer.dead_letter set recorded_at = recorded_at - interval '90 minutes'",
@@ -88,7 +88,7 @@ test("takes letters that match its filter alone, whose times count from its star
   expect(await replayedIds(bench)).toEqual([6, 8]);
 });
 
-test("ends though the dead-letter topic has fewer partitions than when the letters were written", async () => {
+test("completes even if the dead-letter topic now has fewer partitions", async () => {
   await using bench = await openBench();
   await letters(bench, 4);
   await bench.db.pool.query(`update consumer.dead_letter set letter_partition = 5 where "offset" % 2 = 0`);
@@ -98,7 +98,7 @@ test("ends though the dead-letter topic has fewer partitions than when the lette
   expect((await seen(bench, redrive)).counts).toEqual({ REPLAYED: 2, UNDECODABLE: 2 });
 });
 
-test("is one at a time for a group, and the second is told of the first", async () => {
+test("allows one open redrive per group, and returns its id to a second attempt", async () => {
   await using bench = await openBench();
   const first = await start(bench);
   expect(await startRedrive(bench.db, order(bench))).toEqual({ begun: undefined, open: first.id });
@@ -107,19 +107,19 @@ test("is one at a time for a group, and the second is told of the first", async 
   await start(bench);
 });
 
-test("keeps to its rate", async () => {
+test("respects its rate limit", async () => {
   await using bench = await openBench();
   await letters(bench, 150);
   const redrive = await start(bench, { maxPerSecond: 50 });
   await using _running = run(bench);
   await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
   const { startedAt, endedAt } = await seen(bench, redrive);
-  // The third 50 come two seconds after the first.
+  // The third chunk of 50 is due two seconds after the first.
   expect(Number(endedAt! - startedAt) / 1e6).toBeGreaterThan(1.9);
   expect(await unreplayed(bench)).toBe(0);
 });
 
-test("pauses, resumes and is cancelled within a chunk", async () => {
+test("pausing, resuming and cancelling take effect within one chunk", async () => {
   await using bench = await openBench();
   await letters(bench, 200);
   const redrive = await start(bench, { maxPerSecond: 10 });
@@ -135,7 +135,7 @@ test("pauses, resumes and is cancelled within a chunk", async () => {
   await controlRedrive(bench.db, bench.group, redrive.id, "RUNNING");
   await expect.poll(replayed, soon).toBeGreaterThan(paused);
   const cancelled = await controlRedrive(bench.db, bench.group, redrive.id, "CANCELLED");
-  // One that begins then shows that nobody is at work on the former.
+  // A new redrive can only complete once the worker has stopped running the old one.
   const next = await start(bench);
   await expect.poll(async () => (await seen(bench, next)).state, soon).toBe("COMPLETED");
   const end = await seen(bench, redrive);
@@ -146,7 +146,7 @@ test("pauses, resumes and is cancelled within a chunk", async () => {
   expect(new Set(await replayedIds(bench))).toEqual(new Set(upTo(200)));
 });
 
-test("stops after the chunk in which it is paused or cancelled, however fast it is", async () => {
+test("stops after the current chunk when paused or cancelled, even at full speed", async () => {
   for (const to of ["PAUSED", "CANCELLED"] as const) {
     await using bench = await openBench();
     await letters(bench, 1_300);
@@ -159,7 +159,7 @@ test("stops after the chunk in which it is paused or cancelled, however fast it 
       return producer.publish(record, signal);
     };
     await using running = run(bench, { producer: { publish } });
-    await expect.poll(() => running.lines(), soon).toContain("A redrive is let go");
+    await expect.poll(() => running.lines(), soon).toContain("Stopped running a redrive");
     const { state, counts, owner, cursor } = await seen(bench, redrive);
     expect({ state, counts, published }).toEqual({
       state: to,
@@ -171,7 +171,7 @@ test("stops after the chunk in which it is paused or cancelled, however fast it 
   }
 });
 
-test("of two workers one runs it, and one whose claim is lost publishes and writes nothing more", async () => {
+test("only one of two workers runs it, and a worker that loses its lease stops", async () => {
   await using bench = await openBench();
   await letters(bench, 300);
   const redrive = await start(bench, { maxPerSecond: 50 });
@@ -188,7 +188,7 @@ test("of two workers one runs it, and one whose claim is lost publishes and writ
   expect(ids.length).toBeLessThanOrEqual(350);
 });
 
-test("where Kafka takes nothing it waits, names the letter and the reason, and goes on without a gap", async () => {
+test("waits while Kafka accepts nothing, reports the dead letter and the reason, and resumes without a gap", async () => {
   await using bench = await openBench();
   await letters(bench, 40);
   const redrive = await start(bench, { maxPerSecond: 10 });
@@ -196,7 +196,7 @@ test("where Kafka takes nothing it waits, names the letter and the reason, and g
   await using producer = createProducer(bench, bench.events);
   await using _running = run(bench, {
     producer: {
-      // From the middle of a chunk on its topic is not there.
+      // From the middle of a chunk, publish to a topic that does not exist.
       publish: (record, signal) =>
         producer.publish(
           isAway && idOf(record).endsWith("5") ? { ...record, topic: "not-there" } : record,
@@ -209,7 +209,7 @@ test("where Kafka takes nothing it waits, names the letter and the reason, and g
   await expect
     .poll(async () => (await seen(bench, redrive)).error, soon)
     .toMatch(
-      /^Kafka did not take the record of deadLetters\/.*5: this producer was not made for topic not-there$/,
+      /^Kafka did not accept the record of deadLetters\/.*5: this producer is not configured for topic not-there$/,
     );
   const { state, cursor, failures } = await seen(bench, redrive);
   expect(state).toBe("RUNNING");
@@ -221,17 +221,17 @@ test("where Kafka takes nothing it waits, names the letter and the reason, and g
   expect(new Set(await replayedIds(bench))).toEqual(new Set(upTo(40)));
 });
 
-test("a record that is refused for its own sake is counted and passed over, and so is one too large to be sent", async () => {
+test("counts and skips records that Kafka rejects or that are too large to replay", async () => {
   await using bench = await openBench();
   await letters(bench, 40, (record, index) =>
-    // The topic has taken it, and not with the headers of a replay.
+    // This fits in the topic, but not with the replay headers.
     index === 7 ? { ...record, value: new Uint8Array(2 * 1024 * 1024 - 61 - 200) } : record,
   );
   const redrive = await start(bench);
   await using producer = createProducer(bench, bench.events, 16 * 1024 * 1024);
   await using running = run(bench, {
     producer: {
-      // The broker itself refuses them, each in a batch with others.
+      // The broker rejects these, each in a batch with other records.
       publish: (record, signal) =>
         producer.publish(
           idOf(record).endsWith("5") ? { ...record, value: new Uint8Array(3_000_000) } : record,
@@ -254,10 +254,10 @@ test("a record that is refused for its own sake is counted and passed over, and 
   expect(rows.map(({ offset }) => Number(offset))).toEqual(left);
   expect(await running.metric('weir_redrive_letters_total{outcome="too_large"}')).toBe(1);
   expect(await running.metric('weir_redrive_letters_total{outcome="refused"}')).toBe(4);
-  expect(running.lines().filter((line) => line.includes("which a redrive passes over"))).toHaveLength(4);
+  expect(running.lines().filter((line) => line.includes("the redrive skips it"))).toHaveLength(4);
 });
 
-test("killed midway it is taken up by another worker, and every record is a row exactly once", async () => {
+test("another worker resumes a redrive after a kill, and every event is stored once", async () => {
   await using bench = await openBench();
   await letters(bench, 3_000);
   const redrive = await start(bench, { maxPerSecond: 1_000 });
@@ -272,7 +272,7 @@ test("killed midway it is taken up by another worker, and every record is a row 
   }
   const before = await seen(bench, redrive);
   expect(before).toMatchObject({ state: "RUNNING" });
-  // Its lease is what keeps others away; that it ends is the database's clock, which no test waits for.
+  // Expire the lease instead of waiting for it.
   await bench.db.pool.query("update admin.redrive set lease_until = now()");
   await using _other = await startWorkerProcess(bench, { WEIR_WORKER_ROLES: "redrive" });
   await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
