@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 
 import { type AcceptedEvent } from "#core/event.ts";
-import { onLog } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/kafka-message.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
 import { type ReceivedRecord, type RecordHeader } from "./ports.ts";
@@ -41,7 +41,7 @@ function received(record: Partial<ReceivedRecord>): ReceivedRecord {
 
 describe("an event's record", () => {
   test("uses the partition key and the accept time, and carries Weir's metadata in headers", () => {
-    const record = onLog(encodeRecord(accepted, "t", 12));
+    const record = asReceived(encodeRecord(accepted, "t", 12));
     expect(text(record.key)).toBe("/orders#order 7");
     expect(record).toMatchObject({ topic: "t", timestamp: 1_793_530_800_123 });
     const headers = Object.fromEntries(record.headers.map(([name, value]) => [name, text(value)]));
@@ -79,7 +79,7 @@ describe("an event's record", () => {
   });
 
   test("decodes to the same event with its log position", () => {
-    const { timestamp: _timestamp, ...record } = onLog(encodeRecord(accepted, "t", 12));
+    const { timestamp: _timestamp, ...record } = asReceived(encodeRecord(accepted, "t", 12));
     expect(decodeRecord(received({ ...record, offset: 5n }))).toEqual({
       ok: true,
       value: { ...accepted, position: { topic: "t", partition: record.partition, offset: 5n } },
@@ -109,7 +109,7 @@ describe("an event's record", () => {
     ["an invalid traceparent", "traceparent", "yesterday"],
     ["a NUL in its tracestate", "tracestate", "vendor=\0"],
   ])("from another producer with %s is decoded without that header", (_, name, value) => {
-    const { headers, ...record } = onLog(encodeRecord(accepted, "t", 12));
+    const { headers, ...record } = asReceived(encodeRecord(accepted, "t", 12));
     const others = headers.filter(([other]) => other !== name);
     const decoded = decodeRecord(received({ ...record, headers: [...others, [name, Buffer.from(value)]] }));
     const lost = {

@@ -6,7 +6,7 @@ import { type Violation } from "../reason.ts";
 
 const REQUIRED = { specversion: "1.0", id: "1", source: "/s", type: "t" };
 
-function faults(attributes: Readonly<Record<string, string>>): readonly Violation[] {
+function violationsOf(attributes: Readonly<Record<string, string>>): readonly Violation[] {
   const result = buildEvent({ attributes: Object.entries({ ...REQUIRED, ...attributes }), data: undefined });
   return result.ok ? [] : result.violations;
 }
@@ -19,19 +19,19 @@ function event(attributes: Readonly<Record<string, string>> = {}): CloudEvent {
 
 describe("CloudEvents, naming conventions", () => {
   test("names are lower-case ASCII letters and digits", () => {
-    expect(faults({ abc0: "", a: "", "0": "", constructor: "", tostring: "" })).toEqual([]);
+    expect(violationsOf({ abc0: "", a: "", "0": "", constructor: "", tostring: "" })).toEqual([]);
     for (const name of ["", "A", "`", "{", "/", ":", "a-b", "a_b", "a b", "ä", "a\u0000", "\ud800"]) {
-      expect(faults({ [name]: "x" })).toMatchObject([
+      expect(violationsOf({ [name]: "x" })).toMatchObject([
         { field: name.toWellFormed().replace("\u0000", "\ufffd"), reason: "INVALID_ATTRIBUTES" },
       ]);
     }
-    expect(faults({ __PROTO__: "x" })[0]?.description).toBe(
+    expect(violationsOf({ __PROTO__: "x" })[0]?.description).toBe(
       'the attribute name "__PROTO__" may only contain lower-case letters a–z and digits.',
     );
   });
 
   test('the name "data" is reserved', () => {
-    expect(faults({ data: "x" })).toMatchObject([{ field: "data", reason: "INVALID_ATTRIBUTES" }]);
+    expect(violationsOf({ data: "x" })).toMatchObject([{ field: "data", reason: "INVALID_ATTRIBUTES" }]);
   });
 
   test("an attribute appears at most once", () => {
@@ -43,9 +43,9 @@ describe("CloudEvents, naming conventions", () => {
   });
 
   test("many invalid extension names do not crowd out violations of core attributes", () => {
-    const flood = Array.from({ length: 1_000 }, (_, at): [string, string] => [`X${at}`, "1"]);
+    const manyInvalid = Array.from({ length: 1_000 }, (_, at): [string, string] => [`X${at}`, "1"]);
     const result = buildEvent({
-      attributes: [...flood, ...Object.entries({ ...REQUIRED, id: "", type: "\u0001" })],
+      attributes: [...manyInvalid, ...Object.entries({ ...REQUIRED, id: "", type: "\u0001" })],
       data: undefined,
     });
     expect(result.ok ? [] : result.violations.slice(0, 3).map(({ field }) => field)).toEqual([
@@ -56,10 +56,10 @@ describe("CloudEvents, naming conventions", () => {
   });
 
   test("a long name is truncated in messages without splitting a character", () => {
-    const [fault] = faults({ [`${"a".repeat(59)}😀${"b".repeat(10_000)}`]: "x" });
-    expect(fault?.field.length).toBeLessThan(70);
-    expect(fault?.field.isWellFormed()).toBe(true);
-    expect(fault?.description.length).toBeLessThan(200);
+    const [violation] = violationsOf({ [`${"a".repeat(59)}😀${"b".repeat(10_000)}`]: "x" });
+    expect(violation?.field.length).toBeLessThan(70);
+    expect(violation?.field.isWellFormed()).toBe(true);
+    expect(violation?.description.length).toBeLessThan(200);
   });
 });
 
@@ -82,7 +82,7 @@ describe("CloudEvents, type system: String", () => {
     "\u{10fffe}",
   ])("%j is rejected in any attribute", (character) => {
     for (const name of ["id", "type", "subject", "ext"]) {
-      expect(faults({ [name]: `a${character}b` })).toMatchObject([
+      expect(violationsOf({ [name]: `a${character}b` })).toMatchObject([
         { field: name, reason: "INVALID_ATTRIBUTES" },
       ]);
     }
@@ -101,19 +101,21 @@ describe("CloudEvents, required attributes", () => {
       ok: false,
       violations: [{ field: name, reason: "INVALID_ATTRIBUTES", description: `${name} is required.` }],
     });
-    expect(faults({ [name]: "" })).toEqual([
+    expect(violationsOf({ [name]: "" })).toEqual([
       { field: name, reason: "INVALID_ATTRIBUTES", description: `${name} may not be empty.` },
     ]);
   });
 
   test.each(["0.3", "1", "1.0.2", "2.0", " 1.0"])("specversion %j is rejected", (specversion) => {
-    expect(faults({ specversion })).toEqual([
+    expect(violationsOf({ specversion })).toEqual([
       { field: "specversion", reason: "INVALID_ATTRIBUTES", description: 'specversion must be "1.0".' },
     ]);
   });
 
   test("source is a URI-reference", () => {
-    expect(faults({ source: "a b" })).toMatchObject([{ field: "source", reason: "INVALID_ATTRIBUTES" }]);
+    expect(violationsOf({ source: "a b" })).toMatchObject([
+      { field: "source", reason: "INVALID_ATTRIBUTES" },
+    ]);
   });
 });
 
@@ -122,7 +124,7 @@ describe("CloudEvents, optional attributes", () => {
     "%s may be absent, but not empty",
     (name) => {
       expect(event()).toMatchObject({ [name]: undefined });
-      expect(faults({ [name]: "" })).toEqual([
+      expect(violationsOf({ [name]: "" })).toEqual([
         {
           field: name,
           reason: "INVALID_ATTRIBUTES",
@@ -138,11 +140,11 @@ describe("CloudEvents, optional attributes", () => {
     ["datacontenttype", "json"],
     ["dataschema", "/relative"],
   ])("%s %j is rejected", (name, value) => {
-    expect(faults({ [name]: value })).toMatchObject([{ field: name, reason: "INVALID_ATTRIBUTES" }]);
+    expect(violationsOf({ [name]: value })).toMatchObject([{ field: name, reason: "INVALID_ATTRIBUTES" }]);
   });
 
   test("a leap second is rejected with a specific message", () => {
-    expect(faults({ time: "2016-12-31T23:59:60Z" })[0]?.description).toBe(
+    expect(violationsOf({ time: "2016-12-31T23:59:60Z" })[0]?.description).toBe(
       "time is a leap second (:60), which cannot be stored; use :59 or the next second.",
     );
   });
@@ -186,15 +188,15 @@ test("attributesOf returns the attributes that the event was built from", () => 
 });
 
 test("a decoder's violations are reported with the others, along with a draft of what could be read", () => {
-  const faults = createViolationCollector();
-  faults.add("id", "INVALID_ATTRIBUTES", "It could not be read.");
+  const violationsOf = createViolationCollector();
+  violationsOf.add("id", "INVALID_ATTRIBUTES", "It could not be read.");
   const attributes = Object.entries({
     ...REQUIRED,
     id: undefined,
     source: "a b",
     time: "2026-11-01T10:00:00Z",
   });
-  expect(decodedFrom({ attributes, data: undefined }, faults)).toMatchObject({
+  expect(decodedFrom({ attributes, data: undefined }, violationsOf)).toMatchObject({
     ok: false,
     violations: [{ field: "id", description: "It could not be read." }, { field: "source" }],
     draft: { id: "", source: "a b", type: "t", time: { text: "2026-11-01T10:00:00Z" } },

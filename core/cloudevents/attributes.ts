@@ -81,27 +81,27 @@ export function attributesOf(event: CloudEvent): [name: string, value: string][]
 
 /** Whether CloudEvents 1.0 itself defines the attribute; every other one is an extension. */
 export function isCoreAttribute(name: string): boolean {
-  return placeOf(name) >= 0;
+  return coreIndexOf(name) >= 0;
 }
 
 interface Rule {
   readonly name: string;
   readonly isRequired: boolean;
   /** Checks a non-empty value. Returns a phrase that follows the attribute name in the message. */
-  readonly fault?: (value: string) => string | undefined;
+  readonly check?: (value: string) => string | undefined;
 }
 
 const CORE: readonly Rule[] = [
   {
     name: "specversion",
     isRequired: true,
-    fault: (value) => (value === "1.0" ? undefined : 'must be "1.0"'),
+    check: (value) => (value === "1.0" ? undefined : 'must be "1.0"'),
   },
   { name: "id", isRequired: true },
   {
     name: "source",
     isRequired: true,
-    fault: (value) => (isUriReference(value) ? undefined : "must be a URI-reference (RFC 3986 § 4.1)"),
+    check: (value) => (isUriReference(value) ? undefined : "must be a URI-reference (RFC 3986 § 4.1)"),
   },
   { name: "type", isRequired: true },
   { name: "subject", isRequired: false },
@@ -109,17 +109,17 @@ const CORE: readonly Rule[] = [
   {
     name: "datacontenttype",
     isRequired: false,
-    fault: (value) =>
+    check: (value) =>
       isMediaType(value) ? undefined : 'must be a media type (RFC 2046), such as "application/json"',
   },
   {
     name: "dataschema",
     isRequired: false,
-    fault: (value) => (isUri(value) ? undefined : "must be a URI with a scheme (RFC 3986 § 3)"),
+    check: (value) => (isUri(value) ? undefined : "must be a URI with a scheme (RFC 3986 § 3)"),
   },
 ];
 /** A core attribute's index in CORE, or -1 for an extension. */
-function placeOf(name: string): number {
+function coreIndexOf(name: string): number {
   switch (name) {
     case "specversion":
       return 0;
@@ -154,20 +154,20 @@ function eventFrom(
   let last = "";
   for (const attribute of attributes) {
     const [name, value] = attribute;
-    const place = placeOf(name);
-    if (place < 0) {
+    const index = coreIndexOf(name);
+    if (index < 0) {
       extensions.push(attribute);
       inOrder &&= name > last;
       last = name;
-    } else if ((named & (1 << place)) !== 0) {
+    } else if ((named & (1 << index)) !== 0) {
       addRepeated(name, violations);
     } else {
-      named |= 1 << place;
-      values[place] = value;
+      named |= 1 << index;
+      values[index] = value;
     }
   }
   // The list of violations is capped, so check the core attributes first.
-  CORE.forEach((rule, place) => checkCore(rule, values[place], arePrintable, violations));
+  CORE.forEach((rule, index) => checkCore(rule, values[index], arePrintable, violations));
   const [, id, source, type, subject, time, datacontenttype, dataschema] = values;
   return {
     id: id ?? "",
@@ -183,7 +183,7 @@ function eventFrom(
 }
 
 function checkCore(
-  { name, isRequired, fault }: Rule,
+  { name, isRequired, check: fault }: Rule,
   value: string | null | undefined,
   isPrintable: boolean,
   violations: ViolationCollector,

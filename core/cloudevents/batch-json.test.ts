@@ -13,7 +13,7 @@ function decode(text: string, maxEvents = 10): Result<readonly Decoded[]> {
   return decodeBatchJson(encodeUtf8(text), maxEvents);
 }
 
-function refusal(result: Result<unknown>): unknown {
+function violationsOf(result: Result<unknown>): unknown {
   return result.ok ? undefined : result.violations;
 }
 
@@ -47,21 +47,21 @@ describe("JSON format § 4, batch", () => {
   test.each(["", "{}", A, "[", "[{]", `[${A},]`, `[${A}] ${A}`, '[{"a":1 "b":2}]', "[{'a':1}]", "nul"])(
     "%s is rejected as a whole",
     (text) => {
-      expect(refusal(decode(text))).toMatchObject([{ field: "", reason: "MALFORMED" }]);
+      expect(violationsOf(decode(text))).toMatchObject([{ field: "", reason: "MALFORMED" }]);
     },
   );
 
   test("invalid UTF-8 is rejected as a whole", () => {
-    expect(refusal(decodeBatchJson(new Uint8Array([0x5b, 0x22, 0xff, 0x22, 0x5d]), 10))).toMatchObject([
+    expect(violationsOf(decodeBatchJson(new Uint8Array([0x5b, 0x22, 0xff, 0x22, 0x5d]), 10))).toMatchObject([
       { field: "", reason: "MALFORMED" },
     ]);
   });
 
   test("a batch with too many events is counted and rejected, and its syntax is still checked to the end", () => {
     expect(decode(`[${A},${B}]`, 2).ok).toBe(true);
-    expect(refusal(decode(`[${A},1,{}]`, 2))).toMatchObject([
+    expect(violationsOf(decode(`[${A},1,{}]`, 2))).toMatchObject([
       { field: "", reason: "TOO_LARGE", metadata: { limit: "2", actual: "3", unit: "events" } },
     ]);
-    expect(refusal(decode(`[${A},1,{]`, 2))).toMatchObject([{ field: "", reason: "MALFORMED" }]);
+    expect(violationsOf(decode(`[${A},1,{]`, 2))).toMatchObject([{ field: "", reason: "MALFORMED" }]);
   });
 });

@@ -19,9 +19,9 @@ const EVENT: CloudEvent = {
   data: undefined,
 };
 const UNKNOWN = new Uint8Array([0x10, 1, 0x1b, 0x1c, 0x7a, 1, 0xff]);
-const NO_MESSAGE = new Uint8Array([0x0a, 1, 0xff]);
+const MALFORMED_EVENT = new Uint8Array([0x0a, 1, 0xff]);
 
-function refusal(result: Result<readonly Decoded[]>): unknown {
+function violationsOf(result: Result<readonly Decoded[]>): unknown {
   return result.ok ? undefined : result.violations;
 }
 
@@ -39,7 +39,7 @@ describe("protobuf format § 5, batch", () => {
     const bytes = concatBytes([
       UNKNOWN,
       encodeBatchProtobuf([EVENT, { ...EVENT, id: "" }]),
-      NO_MESSAGE,
+      MALFORMED_EVENT,
       UNKNOWN,
       encodeBatchProtobuf([EVENT]),
     ]);
@@ -51,18 +51,18 @@ describe("protobuf format § 5, batch", () => {
   test.each([[[0x0a]], [[0x0a, 2, 0x08]], [[0x08, 1]], [[0x0b, 0x0c]], [[0xff]], [[0x12, 9]]])(
     "%j is rejected as a whole",
     (bytes) => {
-      expect(refusal(decodeBatchProtobuf(new Uint8Array(bytes), 10))).toMatchObject([
+      expect(violationsOf(decodeBatchProtobuf(new Uint8Array(bytes), 10))).toMatchObject([
         { field: "", reason: "MALFORMED" },
       ]);
     },
   );
 
   test("a batch with too many events is counted and rejected, and its framing is still checked to the end", () => {
-    const bytes = concatBytes([encodeBatchProtobuf([EVENT, EVENT]), NO_MESSAGE]);
-    expect(refusal(decodeBatchProtobuf(bytes, 2))).toMatchObject([
+    const bytes = concatBytes([encodeBatchProtobuf([EVENT, EVENT]), MALFORMED_EVENT]);
+    expect(violationsOf(decodeBatchProtobuf(bytes, 2))).toMatchObject([
       { field: "", reason: "TOO_LARGE", metadata: { limit: "2", actual: "3", unit: "events" } },
     ]);
-    expect(refusal(decodeBatchProtobuf(concatBytes([bytes, new Uint8Array([0x0a])]), 2))).toMatchObject([
+    expect(violationsOf(decodeBatchProtobuf(concatBytes([bytes, new Uint8Array([0x0a])]), 2))).toMatchObject([
       { field: "", reason: "MALFORMED" },
     ]);
   });

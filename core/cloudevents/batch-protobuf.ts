@@ -20,12 +20,12 @@ const EVENTS = lengthTag(1);
  * with the input.
  */
 export function decodeBatchProtobuf(bytes: Uint8Array, maxEvents: number): Result<readonly Decoded[]> {
-  const places: (readonly [start: number, end: number])[] = [];
+  const ranges: (readonly [start: number, end: number])[] = [];
   let count = 0;
   const isBatch = readFields(bytes, 0, bytes.length, (tag, start, end) => {
     if (tag !== EVENTS) return fieldNumber(tag) !== 1;
     count += 1;
-    if (count <= maxEvents) places.push([start, end]);
+    if (count <= maxEvents) ranges.push([start, end]);
     return true;
   });
   if (!isBatch) {
@@ -38,7 +38,7 @@ export function decodeBatchProtobuf(bytes: Uint8Array, maxEvents: number): Resul
   if (count > maxEvents) return tooManyEvents(count, maxEvents);
   return {
     ok: true,
-    value: places.map(([start, end]) => decodeStructuredProtobuf(bytes.subarray(start, end))),
+    value: ranges.map(([start, end]) => decodeStructuredProtobuf(bytes.subarray(start, end))),
   };
 }
 

@@ -8,7 +8,7 @@ import { type CloudEvent, type EventData } from "../event.ts";
 import { decodeHttp } from "./http.ts";
 import { encodeHttpBinary } from "./http-binary.ts";
 import { decodeKafkaRecord, encodeKafkaBinary } from "./kafka-binary.ts";
-import { onLog } from "../testing/kafka-message.ts";
+import { asReceived } from "../testing/kafka-message.ts";
 import { isJsonMediaType } from "./media-type.ts";
 import { type Result } from "../reason.ts";
 import { decodeStructuredJson, encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
@@ -113,14 +113,14 @@ function value<T>(result: Result<T>): T {
 /** A way to transport events: a round trip, and the canonical form that results from it. */
 interface Mode {
   readonly name: string;
-  readonly travel: (events: readonly CloudEvent[]) => readonly Decoded[];
+  readonly roundTrip: (events: readonly CloudEvent[]) => readonly Decoded[];
   readonly canonical: (event: CloudEvent) => CloudEvent;
 }
 
 const maxEvents = 1_000;
 
-function each(travel: (event: CloudEvent) => Decoded): Mode["travel"] {
-  return (many) => many.map(travel);
+function each(roundTrip: (event: CloudEvent) => Decoded): Mode["roundTrip"] {
+  return (many) => many.map(roundTrip);
 }
 
 function overHttp(contentType: string, body: Uint8Array): readonly Decoded[] {
@@ -135,27 +135,27 @@ function overKafka(contentType: string, body: Uint8Array): Decoded {
 const MODES: readonly Mode[] = [
   {
     name: "JSON, structured",
-    travel: each((event) => decodeStructuredJson(encodeStructuredJson(event))),
+    roundTrip: each((event) => decodeStructuredJson(encodeStructuredJson(event))),
     canonical: untyped,
   },
   {
     name: "protobuf, structured",
-    travel: each((event) => decodeStructuredProtobuf(encodeStructuredProtobuf(event))),
+    roundTrip: each((event) => decodeStructuredProtobuf(encodeStructuredProtobuf(event))),
     canonical: inUtc,
   },
   {
     name: "JSON, batch",
-    travel: (many) => value(decodeBatchJson(encodeBatchJson(many), maxEvents)),
+    roundTrip: (many) => value(decodeBatchJson(encodeBatchJson(many), maxEvents)),
     canonical: untyped,
   },
   {
     name: "protobuf, batch",
-    travel: (many) => value(decodeBatchProtobuf(encodeBatchProtobuf(many), maxEvents)),
+    roundTrip: (many) => value(decodeBatchProtobuf(encodeBatchProtobuf(many), maxEvents)),
     canonical: inUtc,
   },
   {
     name: "HTTP, binary",
-    travel: each((event) => {
+    roundTrip: each((event) => {
       const { headers, body } = encodeHttpBinary(event);
       const read = value(decodeHttp(headers, body, { maxEvents }));
       return read.mode === "batch" ? read.events[0]! : read.event;
@@ -164,37 +164,38 @@ const MODES: readonly Mode[] = [
   },
   {
     name: "HTTP, structured JSON",
-    travel: (many) => many.flatMap((event) => overHttp(STRUCTURED_JSON, encodeStructuredJson(event))),
+    roundTrip: (many) => many.flatMap((event) => overHttp(STRUCTURED_JSON, encodeStructuredJson(event))),
     canonical: untyped,
   },
   {
     name: "HTTP, structured protobuf",
-    travel: (many) => many.flatMap((event) => overHttp(STRUCTURED_PROTOBUF, encodeStructuredProtobuf(event))),
+    roundTrip: (many) =>
+      many.flatMap((event) => overHttp(STRUCTURED_PROTOBUF, encodeStructuredProtobuf(event))),
     canonical: inUtc,
   },
   {
     name: "HTTP, batch JSON",
-    travel: (many) => overHttp(`${BATCH_JSON}; charset=UTF-8`, encodeBatchJson(many)),
+    roundTrip: (many) => overHttp(`${BATCH_JSON}; charset=UTF-8`, encodeBatchJson(many)),
     canonical: untyped,
   },
   {
     name: "HTTP, batch protobuf",
-    travel: (many) => overHttp(BATCH_PROTOBUF, encodeBatchProtobuf(many)),
+    roundTrip: (many) => overHttp(BATCH_PROTOBUF, encodeBatchProtobuf(many)),
     canonical: inUtc,
   },
   {
     name: "Kafka, binary",
-    travel: each((event) => decodeKafkaRecord(onLog(encodeKafkaBinary(event)))),
+    roundTrip: each((event) => decodeKafkaRecord(asReceived(encodeKafkaBinary(event)))),
     canonical: (event) => event,
   },
   {
     name: "Kafka, structured JSON",
-    travel: each((event) => overKafka(`${STRUCTURED_JSON}; charset=UTF-8`, encodeStructuredJson(event))),
+    roundTrip: each((event) => overKafka(`${STRUCTURED_JSON}; charset=UTF-8`, encodeStructuredJson(event))),
     canonical: untyped,
   },
   {
     name: "Kafka, structured protobuf",
-    travel: each((event) => overKafka(STRUCTURED_PROTOBUF, encodeStructuredProtobuf(event))),
+    roundTrip: each((event) => overKafka(STRUCTURED_PROTOBUF, encodeStructuredProtobuf(event))),
     canonical: inUtc,
   },
 ];
@@ -232,11 +233,11 @@ const PLAIN: CloudEvent = {
   data: undefined,
 };
 
-describe.each(MODES)("decode(encode(event)) is the canonical event: $name", ({ travel, canonical }) => {
+describe.each(MODES)("decode(encode(event)) is the canonical event: $name", ({ roundTrip, canonical }) => {
   test("arbitrary events", () => {
     fc.assert(
       fc.property(events, (sent) => {
-        expect(travel(sent).map(value)).toEqual(sent.map(canonical));
+        expect(roundTrip(sent).map(value)).toEqual(sent.map(canonical));
       }),
       { numRuns: 200 },
     );
@@ -265,7 +266,7 @@ describe.each(MODES)("decode(encode(event)) is the canonical event: $name", ({ t
   ])("data: %s", (_, datacontenttype, data) => {
     const bytes = typeof data === "string" ? encodeUtf8(data) : data;
     const event: CloudEvent = { ...PLAIN, datacontenttype, data: { bytes, protoType: undefined } };
-    const [read] = travel([event]).map(value);
+    const [read] = roundTrip([event]).map(value);
     expect(read?.datacontenttype).toBe(datacontenttype);
     // Compare a prefix first for a readable diff.
     expect(read?.data && [...read.data.bytes.subarray(0, 200)]).toEqual([...bytes.subarray(0, 200)]);
@@ -275,7 +276,7 @@ describe.each(MODES)("decode(encode(event)) is the canonical event: $name", ({ t
   test("no data, and empty data with no declared type", () => {
     const empty = { bytes: new Uint8Array(), protoType: undefined };
     const sent = [PLAIN, { ...PLAIN, data: empty }];
-    expect(travel(sent).map(value)).toEqual(sent.map(canonical));
+    expect(roundTrip(sent).map(value)).toEqual(sent.map(canonical));
   });
 
   test.each([
@@ -291,7 +292,7 @@ describe.each(MODES)("decode(encode(event)) is the canonical event: $name", ({ t
         data: undefined,
       }),
     );
-    const [read] = travel([event]).map(value);
+    const [read] = roundTrip([event]).map(value);
     expect(read?.time).toEqual(canonical(event).time);
     expect([read?.time?.seconds, read?.time?.nanos]).toEqual([event.time?.seconds, event.time?.nanos]);
   });
@@ -304,8 +305,8 @@ function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
 test("a JSON payload is returned exactly as written, in every mode", () => {
   const raw = '{"b" : 12345678901234567890.10, "a":[1e3 , null]\n}';
   const sent = encodeUtf8(`{"specversion":"1.0","id":"1","source":"/s","type":"t","data":${raw}}`);
-  for (const { name, travel } of MODES) {
-    const [event] = travel([value(decodeStructuredJson(sent))]).map(value);
+  for (const { name, roundTrip } of MODES) {
+    const [event] = roundTrip([value(decodeStructuredJson(sent))]).map(value);
     expect([name, decodeUtf8(encodeStructuredJson(event!))]).toEqual([
       name,
       `{"specversion":"1.0","id":"1","source":"/s","type":"t","datacontenttype":"application/json","data":${raw}}`,

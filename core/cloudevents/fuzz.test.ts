@@ -69,8 +69,8 @@ describe("no input throws", () => {
   // Mutated valid input reaches deeper into a decoder than random bytes do.
   const almost = fc
     .tuple(fc.constantFrom(...ENCODED), fc.nat(), fc.uint8Array({ maxLength: 4 }), fc.boolean())
-    .map(([encoded, place, noise, isCut]) => {
-      const at = place % encoded.length;
+    .map(([encoded, index, noise, isCut]) => {
+      const at = index % encoded.length;
       if (isCut) return concatBytes([encoded.subarray(0, at), noise, encoded.subarray(at)]);
       const broken = encoded.slice();
       broken.set(noise.subarray(0, broken.length - at), at);

@@ -17,7 +17,7 @@ function decode(headers: HttpHeaders, body: Uint8Array = NOTHING): CloudEvent {
   return result.value;
 }
 
-function faults(headers: HttpHeaders): string[] {
+function violationsOf(headers: HttpHeaders): string[] {
   const result = decodeHttpBinary(headers, NOTHING);
   return result.ok ? [] : result.violations.map(({ field, reason }) => `${field} ${reason}`);
 }
@@ -59,14 +59,16 @@ describe("HTTP binding § 3.1, binary mode", () => {
     expect(event.datacontenttype).toBe('text/XML; charset="UTF-8"');
     expect(event.data).toEqual({ bytes: body, protoType: undefined });
     expect(decode([], body).datacontenttype).toBeUndefined();
-    expect(faults([...REQUIRED, ["content-type", "a/b"], ["Content-Type", "a/b"]])).toEqual([
+    expect(violationsOf([...REQUIRED, ["content-type", "a/b"], ["Content-Type", "a/b"]])).toEqual([
       "datacontenttype INVALID_ATTRIBUTES",
     ]);
-    expect(faults([...REQUIRED, ["content-type", "xml"]])).toEqual(["datacontenttype INVALID_ATTRIBUTES"]);
+    expect(violationsOf([...REQUIRED, ["content-type", "xml"]])).toEqual([
+      "datacontenttype INVALID_ATTRIBUTES",
+    ]);
   });
 
   test("§ 3.1.1: a ce-datacontenttype header is rejected", () => {
-    expect(faults([...REQUIRED, ["ce-DataContentType", "text/plain"]])).toEqual([
+    expect(violationsOf([...REQUIRED, ["ce-DataContentType", "text/plain"]])).toEqual([
       "datacontenttype INVALID_ATTRIBUTES",
     ]);
   });
@@ -111,9 +113,11 @@ describe("HTTP binding § 3.1, binary mode", () => {
 
   test("§ 3.1.3.1: header names are case-insensitive, and repeated or invalid names are rejected", () => {
     expect(decode([["CE-Subject", "s"]]).subject).toBe("s");
-    expect(faults([...REQUIRED, ["Ce-Id", "1"]])).toEqual(["id INVALID_ATTRIBUTES"]);
-    expect(faults([...REQUIRED, ["ce-a", "1"], ["CE-A", "1"]])).toEqual(["a INVALID_ATTRIBUTES"]);
-    expect(faults([...REQUIRED, ["ce-", "1"], ["ce-a-b", "1"], ["ce-data", "1"], ["ce-a_b", "1"]])).toEqual([
+    expect(violationsOf([...REQUIRED, ["Ce-Id", "1"]])).toEqual(["id INVALID_ATTRIBUTES"]);
+    expect(violationsOf([...REQUIRED, ["ce-a", "1"], ["CE-A", "1"]])).toEqual(["a INVALID_ATTRIBUTES"]);
+    expect(
+      violationsOf([...REQUIRED, ["ce-", "1"], ["ce-a-b", "1"], ["ce-data", "1"], ["ce-a_b", "1"]]),
+    ).toEqual([
       " INVALID_ATTRIBUTES",
       "a-b INVALID_ATTRIBUTES",
       "data INVALID_ATTRIBUTES",
@@ -160,7 +164,7 @@ describe("HTTP binding § 3.1, binary mode", () => {
     "%C2%85",
     "%EF%BF%BF",
   ])("§ 3.1.3.2: the value %j is rejected", (value) => {
-    expect(faults([...REQUIRED, ["ce-x", value]])).toEqual(["x INVALID_ATTRIBUTES"]);
+    expect(violationsOf([...REQUIRED, ["ce-x", value]])).toEqual(["x INVALID_ATTRIBUTES"]);
   });
 
   test("§ 3.1.3.2: encoding outputs only U+0021 to U+007E and encodes the quote and the percent sign", () => {
@@ -197,7 +201,7 @@ describe("HTTP binding § 3.1, binary mode", () => {
 
   test("an unreadable attribute is not also reported as missing", () => {
     expect(
-      faults([
+      violationsOf([
         ["ce-specversion", "1.0"],
         ["ce-id", "%"],
         ["ce-source", "/s"],

@@ -33,12 +33,13 @@ export function decodeHttp(
 ): Result<HttpEvents> {
   const contentMode = httpContentMode(headers);
   const { mode } = contentMode;
-  if (mode === "unknown") return reject("", "UNKNOWN_MODE", `The message is not a CloudEvent. ${TAKEN}`);
+  if (mode === "unknown")
+    return reject("", "UNKNOWN_MODE", `The message is not a CloudEvent. ${SUPPORTED_FORMATS}`);
   if (mode === "binary") return { ok: true, value: { mode, event: decodeHttpBinary(headers, body) } };
   const { format } = contentMode;
   if (format !== "json" && format !== "protobuf") {
     const problem = `The event format ${quote(format)} is not supported.`;
-    return reject("", "UNSUPPORTED_MEDIA_TYPE", `${problem} ${TAKEN}`);
+    return reject("", "UNSUPPORTED_MEDIA_TYPE", `${problem} ${SUPPORTED_FORMATS}`);
   }
   if (isContentTypeRepeated(headers)) {
     return reject("", "MALFORMED", "The header Content-Type is given more than once; give it once.");
@@ -51,7 +52,7 @@ export function decodeHttp(
   return events.ok ? { ok: true, value: { mode, format, events: events.value } } : events;
 }
 
-const TAKEN =
+const SUPPORTED_FORMATS =
   "Send an event as application/cloudevents+json or application/cloudevents+protobuf, or with its attributes in ce- headers (ce-specversion: 1.0, …) and its data as the body. Send a batch as application/cloudevents-batch+json or application/cloudevents-batch+protobuf.";
 
 function isContentTypeRepeated(headers: HttpHeaders): boolean {

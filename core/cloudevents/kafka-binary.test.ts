@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { type CloudEvent } from "../event.ts";
 import { decodeKafkaRecord, encodeKafkaBinary, type KafkaHeader } from "./kafka-binary.ts";
-import { onLog } from "../testing/kafka-message.ts";
+import { asReceived } from "../testing/kafka-message.ts";
 import { type Result } from "../reason.ts";
 import { encodeStructuredProtobuf } from "./structured-protobuf.ts";
 import { encodeUtf8 } from "../encoding/utf8.ts";
@@ -29,7 +29,7 @@ function decode(headers: readonly KafkaHeader[], value: Uint8Array | null = null
   return valueOf(decodeKafkaRecord({ headers: [...REQUIRED, ...headers], value }));
 }
 
-function faults(headers: readonly KafkaHeader[], value: Uint8Array | null = null): string[] {
+function violationsOf(headers: readonly KafkaHeader[], value: Uint8Array | null = null): string[] {
   const result = decodeKafkaRecord({ headers, value });
   return result.ok ? [] : result.violations.map(({ field, reason }) => `${field} ${reason}`);
 }
@@ -44,12 +44,12 @@ describe("Kafka binding § 3, content modes", () => {
   });
 
   test("a record with no CloudEvents media type and no ce_specversion is UNKNOWN_MODE", () => {
-    expect(faults([])).toEqual([" UNKNOWN_MODE"]);
-    expect(faults([header("content-type", "application/json"), header("ce_id", "1")], EVENT)).toEqual([
+    expect(violationsOf([])).toEqual([" UNKNOWN_MODE"]);
+    expect(violationsOf([header("content-type", "application/json"), header("ce_id", "1")], EVENT)).toEqual([
       " UNKNOWN_MODE",
     ]);
     // Names are case-sensitive on Kafka.
-    expect(faults([header("CE_SPECVERSION", "1.0")], EVENT)).toEqual([" UNKNOWN_MODE"]);
+    expect(violationsOf([header("CE_SPECVERSION", "1.0")], EVENT)).toEqual([" UNKNOWN_MODE"]);
   });
 
   test("an unknown format is UNKNOWN_MODE, and so is a batch, which the binding does not define", () => {
@@ -58,7 +58,7 @@ describe("Kafka binding § 3, content modes", () => {
       "application/cloudevents",
       "application/cloudevents-batch+json",
     ]) {
-      expect(faults([...REQUIRED, header("content-type", type)], EVENT)).toEqual([" UNKNOWN_MODE"]);
+      expect(violationsOf([...REQUIRED, header("content-type", type)], EVENT)).toEqual([" UNKNOWN_MODE"]);
     }
   });
 });
@@ -76,11 +76,11 @@ describe("Kafka binding § 3.2, binary mode", () => {
       [header("ce_datacontenttype", "a/b")],
       [header("ce_datacontenttype", "a/b"), header("content-type", "a/c")],
     ]) {
-      expect(faults([...REQUIRED, ...headers])).toEqual(["datacontenttype INVALID_ATTRIBUTES"]);
+      expect(violationsOf([...REQUIRED, ...headers])).toEqual(["datacontenttype INVALID_ATTRIBUTES"]);
     }
-    expect(faults([...REQUIRED, header("content-type", "a/b"), header("content-type", "a/b")])).toEqual([
-      "datacontenttype INVALID_ATTRIBUTES",
-    ]);
+    expect(violationsOf([...REQUIRED, header("content-type", "a/b"), header("content-type", "a/b")])).toEqual(
+      ["datacontenttype INVALID_ATTRIBUTES"],
+    );
   });
 
   test("§ 3.2.2: the value is the data; null means no data, and empty means an empty payload", () => {
@@ -102,7 +102,7 @@ describe("Kafka binding § 3.2, binary mode", () => {
     ]);
     expect(event.subject).toBe("größe 😀 %41");
     expect([...event.extensions]).toEqual([["ext", ""]]);
-    expect(onLog(encodeKafkaBinary(event)).headers).toEqual([
+    expect(asReceived(encodeKafkaBinary(event)).headers).toEqual([
       ...REQUIRED,
       header("ce_subject", "größe 😀 %41"),
       header("ce_ext", ""),
@@ -110,20 +110,22 @@ describe("Kafka binding § 3.2, binary mode", () => {
   });
 
   test("§ 3.2.3: null or non-UTF-8 values and repeated or invalid names are rejected", () => {
-    expect(faults([...REQUIRED, ["ce_x", new Uint8Array([0xff])], ["ce_y", null]])).toEqual([
+    expect(violationsOf([...REQUIRED, ["ce_x", new Uint8Array([0xff])], ["ce_y", null]])).toEqual([
       "x INVALID_ATTRIBUTES",
       "y INVALID_ATTRIBUTES",
     ]);
     for (const text of ["a\n", "\x7f", "\u0085", "\uffff", "\ufdd0"]) {
-      expect(faults([...REQUIRED, header("ce_x", text)])).toEqual(["x INVALID_ATTRIBUTES"]);
+      expect(violationsOf([...REQUIRED, header("ce_x", text)])).toEqual(["x INVALID_ATTRIBUTES"]);
     }
-    expect(faults([...REQUIRED, header("ce_id", "1")])).toEqual(["id INVALID_ATTRIBUTES"]);
-    expect(faults([...REQUIRED, header("ce_X", "1"), header("ce_", "1")])).toEqual([
+    expect(violationsOf([...REQUIRED, header("ce_id", "1")])).toEqual(["id INVALID_ATTRIBUTES"]);
+    expect(violationsOf([...REQUIRED, header("ce_X", "1"), header("ce_", "1")])).toEqual([
       "X INVALID_ATTRIBUTES",
       " INVALID_ATTRIBUTES",
     ]);
-    expect(faults([...REQUIRED, ["content-type", null]])).toEqual(["datacontenttype INVALID_ATTRIBUTES"]);
-    expect(faults([header("ce_specversion", "0.3")])).toEqual([
+    expect(violationsOf([...REQUIRED, ["content-type", null]])).toEqual([
+      "datacontenttype INVALID_ATTRIBUTES",
+    ]);
+    expect(violationsOf([header("ce_specversion", "0.3")])).toEqual([
       "specversion INVALID_ATTRIBUTES",
       "id INVALID_ATTRIBUTES",
       "source INVALID_ATTRIBUTES",
@@ -136,7 +138,7 @@ describe("Kafka binding § 3.3, structured mode", () => {
   test("§ 3.3.2: the value is the event in the JSON format", () => {
     const event = valueOf(decodeKafkaRecord({ headers: [STRUCTURED], value: EVENT }));
     expect(event.data?.bytes).toEqual(encodeUtf8('{"n":1.0}'));
-    expect(faults([STRUCTURED], encodeUtf8("{}"))).toEqual([
+    expect(violationsOf([STRUCTURED], encodeUtf8("{}"))).toEqual([
       "specversion INVALID_ATTRIBUTES",
       "id INVALID_ATTRIBUTES",
       "source INVALID_ATTRIBUTES",
@@ -153,19 +155,19 @@ describe("Kafka binding § 3.3, structured mode", () => {
     for (const type of ["application/cloudevents+protobuf", "Application/CloudEvents+PROTOBUF; v=1"]) {
       expect(valueOf(decodeKafkaRecord({ headers: [header("content-type", type)], value }))).toEqual(event);
     }
-    expect(faults([PROTOBUF], EVENT)).toEqual([" MALFORMED"]);
+    expect(violationsOf([PROTOBUF], EVENT)).toEqual([" MALFORMED"]);
   });
 
   test("§ 3.3.2: a record without a value is MALFORMED, and an empty protobuf value lacks required attributes", () => {
-    expect(faults([STRUCTURED])).toEqual([" MALFORMED"]);
-    expect(faults([STRUCTURED], new Uint8Array())).toEqual([" MALFORMED"]);
-    expect(faults([PROTOBUF])).toEqual([" MALFORMED"]);
-    expect(faults([PROTOBUF], new Uint8Array())).toContain("id INVALID_ATTRIBUTES");
+    expect(violationsOf([STRUCTURED])).toEqual([" MALFORMED"]);
+    expect(violationsOf([STRUCTURED], new Uint8Array())).toEqual([" MALFORMED"]);
+    expect(violationsOf([PROTOBUF])).toEqual([" MALFORMED"]);
+    expect(violationsOf([PROTOBUF], new Uint8Array())).toContain("id INVALID_ATTRIBUTES");
   });
 
   test("§ 3.3.1: a repeated content-type is MALFORMED", () => {
-    expect(faults([STRUCTURED, STRUCTURED], EVENT)).toEqual([" MALFORMED"]);
-    expect(faults([PROTOBUF, STRUCTURED], EVENT)).toEqual([" MALFORMED"]);
+    expect(violationsOf([STRUCTURED, STRUCTURED], EVENT)).toEqual([" MALFORMED"]);
+    expect(violationsOf([PROTOBUF, STRUCTURED], EVENT)).toEqual([" MALFORMED"]);
   });
 
   test("§ 3.3.3: ce_ headers are ignored", () => {
@@ -179,7 +181,7 @@ describe("Kafka binding § 3.3, structured mode", () => {
       datacontenttype: "application/CloudEvents+protobuf",
       data: { bytes: new Uint8Array([0xff]), protoType: "type.googleapis.com/io.cloudevents.v1.CloudEvent" },
     };
-    const record = onLog(encodeKafkaBinary(event));
+    const record = asReceived(encodeKafkaBinary(event));
     expect(record.headers[0]).toEqual(header("content-type", "application/cloudevents+json"));
     expect(valueOf(decodeKafkaRecord(record))).toEqual(event);
   });
@@ -194,14 +196,16 @@ describe("the header weir-data-type", () => {
   test("is rejected if there is no data, if it is repeated, or if it is not a type URL", () => {
     const type = header("weir-data-type", "a.B");
     const value = new Uint8Array([1]);
-    expect(faults([...REQUIRED, type])).toEqual(["data INVALID_DATA"]);
-    expect(faults([...REQUIRED, type, type], value)).toEqual(["data INVALID_DATA"]);
-    expect(faults([...REQUIRED, ["weir-data-type", null]], value)).toEqual(["data INVALID_DATA"]);
-    expect(faults([...REQUIRED, ["weir-data-type", new Uint8Array([0xff])]], value)).toEqual([
+    expect(violationsOf([...REQUIRED, type])).toEqual(["data INVALID_DATA"]);
+    expect(violationsOf([...REQUIRED, type, type], value)).toEqual(["data INVALID_DATA"]);
+    expect(violationsOf([...REQUIRED, ["weir-data-type", null]], value)).toEqual(["data INVALID_DATA"]);
+    expect(violationsOf([...REQUIRED, ["weir-data-type", new Uint8Array([0xff])]], value)).toEqual([
       "data INVALID_DATA",
     ]);
     for (const text of ["", "a B"]) {
-      expect(faults([...REQUIRED, header("weir-data-type", text)], value)).toEqual(["data INVALID_DATA"]);
+      expect(violationsOf([...REQUIRED, header("weir-data-type", text)], value)).toEqual([
+        "data INVALID_DATA",
+      ]);
     }
   });
 });

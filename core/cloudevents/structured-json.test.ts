@@ -21,13 +21,13 @@ function decode(input: Uint8Array): CloudEvent {
   return result.value;
 }
 
-function faults(input: Uint8Array): readonly Violation[] {
+function violationsOf(input: Uint8Array): readonly Violation[] {
   const result = decodeStructuredJson(input);
   return result.ok ? [] : result.violations;
 }
 
 function fieldsAndReasons(input: Uint8Array): string[] {
-  return faults(input).map(({ field, reason }) => `${field} ${reason}`);
+  return violationsOf(input).map(({ field, reason }) => `${field} ${reason}`);
 }
 
 function payload(input: Uint8Array): string | undefined {
@@ -79,7 +79,7 @@ describe("JSON format § 2.2, type system mapping", () => {
     expect(event.time).toBeUndefined();
     expect(event.extensions.size).toBe(0);
     expect(event.datacontenttype).toBeUndefined();
-    expect(faults(json({ id: "null" }))).toEqual([
+    expect(violationsOf(json({ id: "null" }))).toEqual([
       { field: "id", reason: "INVALID_ATTRIBUTES", description: "id is required." },
     ]);
   });
@@ -193,10 +193,12 @@ describe("JSON format § 3, envelope", () => {
     expect(fieldsAndReasons(new Uint8Array([0x7b, 0x22, 0xff, 0x22, 0x7d]))).toEqual([" MALFORMED"]);
     // An overlong encoding of "/", which a lax decoder would accept.
     expect(fieldsAndReasons(new Uint8Array([0x22, 0xc0, 0xaf, 0x22]))).toEqual([" MALFORMED"]);
-    expect(faults(encodeUtf8('{"id":1 "x":2}'))[0]?.description).toBe(
+    expect(violationsOf(encodeUtf8('{"id":1 "x":2}'))[0]?.description).toBe(
       "The event is not JSON: unexpected character at offset 8.",
     );
-    expect(faults(encodeUtf8('{"id":'))[0]?.description).toBe("The event is not JSON: it ends too early.");
+    expect(violationsOf(encodeUtf8('{"id":'))[0]?.description).toBe(
+      "The event is not JSON: it ends too early.",
+    );
   });
 
   test("RFC 8259 § 8.1: a byte order mark before the document is skipped", () => {
@@ -235,7 +237,7 @@ describe("JSON format § 3, envelope", () => {
 
   test("violations beyond the limit are only counted", () => {
     const members = Array.from({ length: 500 }, (_, at) => [`X${at}`, "1"] as const);
-    const found = faults(json(Object.fromEntries(members)));
+    const found = violationsOf(json(Object.fromEntries(members)));
     expect(found).toHaveLength(MAX_VIOLATIONS + 1);
     expect(found.at(-1)).toEqual({
       field: "",

@@ -24,9 +24,9 @@ function decode(...bytes: Bytes): CloudEvent {
   if (!result.ok) throw new Error(JSON.stringify(result.violations));
   return result.value;
 }
-function faults(...bytes: Bytes): string[] {
+function violationsOf(...bytes: Bytes): string[] {
   const result = decodeStructuredProtobuf(new Uint8Array(bytes));
-  return result.ok ? [] : result.violations.map((fault) => `${fault.field} ${fault.reason}`);
+  return result.ok ? [] : result.violations.map((violation) => `${violation.field} ${violation.reason}`);
 }
 function extension(...value: Bytes): string | undefined {
   return decode(...entry("ext", ...value)).extensions.get("ext");
@@ -69,17 +69,17 @@ describe("protobuf format § 2.1, type system", () => {
     ["a control character", field(3, "\n")],
     ["a noncharacter", field(3, "\uffff")],
   ])("%s is rejected as a violation of its attribute", (_, value) => {
-    expect(faults(...REQUIRED, ...entry("ext", ...value))).toEqual(["ext INVALID_ATTRIBUTES"]);
+    expect(violationsOf(...REQUIRED, ...entry("ext", ...value))).toEqual(["ext INVALID_ATTRIBUTES"]);
   });
 });
 
 describe("protobuf format § 2.3 and § 2.4, attributes", () => {
   test("required attributes have their own fields and may not appear in the map", () => {
-    expect(faults()).toEqual(
+    expect(violationsOf()).toEqual(
       ["specversion", "id", "source", "type"].map((name) => `${name} INVALID_ATTRIBUTES`),
     );
     const twice = ["id", "source", "specversion", "type"];
-    expect(faults(...REQUIRED, ...twice.flatMap((name) => entry(name, ...field(3, "1.0"))))).toEqual(
+    expect(violationsOf(...REQUIRED, ...twice.flatMap((name) => entry(name, ...field(3, "1.0"))))).toEqual(
       twice.map((name) => `attributes.${name} INVALID_ATTRIBUTES`),
     );
   });
@@ -102,7 +102,7 @@ describe("protobuf format § 2.3 and § 2.4, attributes", () => {
 
   test("names and values follow the same rules as in other formats", () => {
     const bad = [...entry("Ext", 0x08, 1), ...entry("data", 0x08, 1), ...entry("", 0x08, 1)];
-    expect(faults(...REQUIRED, ...bad, ...entry("subject", ...field(3, "")))).toEqual([
+    expect(violationsOf(...REQUIRED, ...bad, ...entry("subject", ...field(3, "")))).toEqual([
       "attributes.data INVALID_ATTRIBUTES",
       "subject INVALID_ATTRIBUTES",
       "Ext INVALID_ATTRIBUTES",
@@ -111,7 +111,7 @@ describe("protobuf format § 2.3 and § 2.4, attributes", () => {
     expect(decode(...entry("constructor", ...field(3, "x"))).extensions).toEqual(
       new Map([["constructor", "x"]]),
     );
-    expect(faults(...REQUIRED, ...entry("__proto__", ...field(3, "x")))).toEqual([
+    expect(violationsOf(...REQUIRED, ...entry("__proto__", ...field(3, "x")))).toEqual([
       "__proto__ INVALID_ATTRIBUTES",
     ]);
   });
@@ -140,14 +140,14 @@ describe("protobuf format § 3, data", () => {
     });
     expect(decode(...field(8, field(1, "a.B"))).data).toEqual({ bytes: new Uint8Array(), protoType: "a.B" });
     for (const any of [[], field(2, [1]), field(1, "a b")]) {
-      expect(faults(...REQUIRED, ...field(8, any))).toEqual(["data INVALID_DATA"]);
+      expect(violationsOf(...REQUIRED, ...field(8, any))).toEqual(["data INVALID_DATA"]);
     }
   });
 
   test("the type URL of proto_data is a valid dataschema only if it has a scheme", () => {
     const data = field(8, [...field(1, "type.googleapis.com/a.B")]);
     const schema = (text: string) => [...data, ...entry("dataschema", ...field(5, text))];
-    expect(faults(...REQUIRED, ...schema("type.googleapis.com/a.B"))).toEqual([
+    expect(violationsOf(...REQUIRED, ...schema("type.googleapis.com/a.B"))).toEqual([
       "dataschema INVALID_ATTRIBUTES",
     ]);
     const url = "https://type.googleapis.com/a.B";
@@ -170,15 +170,15 @@ describe("protobuf format § 3, data", () => {
 describe("the wire format", () => {
   test("the last value of a repeated field wins, and fields may be in any order", () => {
     expect(decode(...field(1, "2"), ...field(1, "3")).id).toBe("3");
-    expect(faults(...REQUIRED, ...field(1, ""))).toEqual(["id INVALID_ATTRIBUTES"]);
+    expect(violationsOf(...REQUIRED, ...field(1, ""))).toEqual(["id INVALID_ATTRIBUTES"]);
     const shuffled = [...entry("ext", 0x08, 1), ...field(4, "t"), ...field(3, "1.0")];
-    expect(faults(...shuffled, ...field(2, "/s"), ...field(1, "1"))).toEqual([]);
+    expect(violationsOf(...shuffled, ...field(2, "/s"), ...field(1, "1"))).toEqual([]);
   });
 
   test("the last map entry with a name replaces earlier ones entirely", () => {
     const event = decode(...entry("ext", ...field(3, "a")), ...entry("ext", 0x10, 7));
     expect(event.extensions.get("ext")).toBe("7");
-    expect(faults(...REQUIRED, ...entry("ext", 0x10, 7), ...field(5, field(1, "ext")))).toEqual([
+    expect(violationsOf(...REQUIRED, ...entry("ext", 0x10, 7), ...field(5, field(1, "ext")))).toEqual([
       "ext INVALID_ATTRIBUTES",
     ]);
   });
@@ -197,7 +197,7 @@ describe("the wire format", () => {
     expect(decode(...parts).extensions.get("ext")).toBe("1970-01-01T00:00:01.000000001Z");
     const [type, bytes] = [field(8, field(1, "a.B")), field(8, field(2, [1]))];
     expect(decode(...type, ...bytes).data).toEqual({ bytes: new Uint8Array([1]), protoType: "a.B" });
-    expect(faults(...REQUIRED, ...type, ...field(7, "x"), ...bytes)).toEqual(["data INVALID_DATA"]);
+    expect(violationsOf(...REQUIRED, ...type, ...field(7, "x"), ...bytes)).toEqual(["data INVALID_DATA"]);
     expect(decode(...type, ...field(6, [2])).data).toEqual({
       bytes: new Uint8Array([2]),
       protoType: undefined,
@@ -248,7 +248,7 @@ describe("the wire format", () => {
     ["data as a varint", [0x30, 1]],
     ["a type_url as a varint", field(8, [0x08, 1])],
   ])("a known field with the wrong wire type is rejected rather than lost: %s", (_, bytes) => {
-    expect(faults(...REQUIRED, ...bytes)).toEqual([MALFORMED]);
+    expect(violationsOf(...REQUIRED, ...bytes)).toEqual([MALFORMED]);
   });
 
   test.each<[string, Bytes]>([
@@ -262,7 +262,7 @@ describe("the wire format", () => {
     ["text_data", field(7, [0xff])],
     ["a type_url", field(8, field(1, [0xff]))],
   ])("a string that is not UTF-8 is rejected: %s", (_, bytes) => {
-    expect(faults(...REQUIRED, ...bytes)).toEqual([MALFORMED]);
+    expect(violationsOf(...REQUIRED, ...bytes)).toEqual([MALFORMED]);
   });
 
   test.each<[string, Bytes]>([
@@ -272,7 +272,7 @@ describe("the wire format", () => {
     ["a timestamp", entry("ext", ...field(7, [0x08]))],
     ["an Any", field(8, [0x12, 9])],
   ])("truncated input is rejected: %s", (_, bytes) => {
-    expect(faults(...REQUIRED, ...bytes)).toEqual([MALFORMED]);
+    expect(violationsOf(...REQUIRED, ...bytes)).toEqual([MALFORMED]);
   });
 });
 

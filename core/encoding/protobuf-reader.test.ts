@@ -98,8 +98,8 @@ describe("the fields of a message", () => {
 describe("the value of a varint", () => {
   const read = (bytes: number[]) => {
     const input = new Uint8Array([0xff, ...bytes, 0xff]);
-    const place = [input, 1, 1 + bytes.length] as const;
-    return { bool: boolAt(...place), int32: int32At(...place), int64: int64At(...place) };
+    const range = [input, 1, 1 + bytes.length] as const;
+    return { bool: boolAt(...range), int32: int32At(...range), int64: int64At(...range) };
   };
 
   test("has 64 bits, and an int32 is the lower half", () => {

@@ -66,8 +66,8 @@ describe("RFC 3339 § 5.6", () => {
     ["0000-01-01T00:00:00Z", "must have a year from 0001 to 9999"],
     ["0001-01-01T00:00:00+00:01", "must be within the years 0001 to 9999 in UTC"],
     ["9999-12-31T23:59:59-00:01", "must be within the years 0001 to 9999 in UTC"],
-  ])("%s %s", (text, fault) => {
-    expect(readTimestamp(text)).toBe(fault);
+  ])("%s %s", (text, problem) => {
+    expect(readTimestamp(text)).toBe(problem);
     expect(parseTimestamp(text)).toBeUndefined();
   });
 });

@@ -22,11 +22,11 @@ export function parseTimestamp(text: string): Timestamp | undefined {
 /** Like `parseTimestamp`, but returns a phrase that describes the error, such as "has an invalid day". */
 export function readTimestamp(text: string): Timestamp | string {
   const read = parse(text);
-  return typeof read === "string" ? WRONG[read] : read;
+  return typeof read === "string" ? PROBLEMS[read] : read;
 }
 
 /** Kept apart from the parser so that browser bundles that never show these messages can drop them. */
-const WRONG = {
+const PROBLEMS = {
   shape:
     'must be an RFC 3339 date and time with an offset, such as "2026-11-01T09:30:00Z" or "2026-11-01T10:30:00.5+01:00"',
   year: "must have a year from 0001 to 9999",
@@ -38,7 +38,7 @@ const WRONG = {
   range: "must be within the years 0001 to 9999 in UTC",
 } as const;
 
-function parse(text: string): Timestamp | keyof typeof WRONG {
+function parse(text: string): Timestamp | keyof typeof PROBLEMS {
   if (text.length > MAX_TEXT || !SHAPE.test(text)) return "shape";
   const isUtc = (text.charCodeAt(text.length - 1) | 0x20) === 0x7a;
   const offsetAt = text.length - (isUtc ? 1 : 6);

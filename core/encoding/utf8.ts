@@ -80,18 +80,18 @@ export interface TextsRead {
 export function decodeUtf8All(parts: readonly Uint8Array[]): TextsRead {
   let length = 0;
   for (const part of parts) {
-    if (length + part.length > gathered.length) return eachDecoded(parts);
-    for (let at = 0; at < part.length; at += 1) gathered[length + at] = part[at]!;
+    if (length + part.length > scratch.length) return eachDecoded(parts);
+    for (let at = 0; at < part.length; at += 1) scratch[length + at] = part[at]!;
     length += part.length;
   }
-  const text = decodeUtf8(gathered.subarray(0, length));
+  const text = decodeUtf8(scratch.subarray(0, length));
   if (text?.length !== length) return eachDecoded(parts);
   let end = 0;
   const texts = parts.map((part) => text.slice(end, (end += part.length)));
   return { texts, arePrintable: !/[^ -~]/.test(text) };
 }
 
-const gathered = new Uint8Array(1_024);
+const scratch = new Uint8Array(1_024);
 
 function eachDecoded(parts: readonly Uint8Array[]): TextsRead {
   return { texts: parts.map(decodeUtf8), arePrintable: false };

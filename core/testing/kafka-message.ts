@@ -7,7 +7,7 @@ interface WrittenRecord {
 }
 
 /** Converts an outgoing record to the form in which a consumer would receive it. */
-export function onLog<R extends WrittenRecord>(
+export function asReceived<R extends WrittenRecord>(
   record: R,
 ): Omit<R, "headers"> & { readonly headers: readonly KafkaHeader[] } {
   const headers = record.headers.map(([name, value]): KafkaHeader => [

@@ -2,7 +2,7 @@ import { Reader, readRecordsBatch } from "@platformatic/kafka";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
-import { onLog } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/kafka-message.ts";
 import { BATCH_OVERHEAD, recordSize, SHARED_OVERHEAD } from "#core/record-size.ts";
 
 import { encodeRecordBatch } from "./record-batch.ts";
@@ -49,7 +49,7 @@ test.each(["none", "gzip", "zstd"] as const)(
           headers: each.headers.map(([name, content]) => [String(name), plain(content)]),
         }));
         expect(read).toEqual(
-          given.map(onLog).map(({ key, value, headers, timestamp }, offset) => ({
+          given.map(asReceived).map(({ key, value, headers, timestamp }, offset) => ({
             offset,
             timestamp,
             key: plain(key),

@@ -209,7 +209,7 @@ export function createProducer(
     },
     ready: Promise.all(Array.from(queues.values(), ({ ready }) => ready)).then(() => {}),
     get unhealthyReason() {
-      for (const { failure, rejection } of queues.values()) {
+      for (const { failure, rejectionReason: rejection } of queues.values()) {
         const detail = failure?.detail ?? rejection;
         if (detail !== undefined) return detail;
       }

@@ -39,7 +39,7 @@ export interface TopicQueue {
   /** Why records cannot be published right now, including before the first connection. */
   readonly failure: QueueFailure | undefined;
   /** Why a reachable broker is rejecting every record (see `RejectionTracker`). Records are still sent. */
-  readonly rejection: string | undefined;
+  readonly rejectionReason: string | undefined;
   /** Whether new records should be rejected immediately because of `failure`. Brief failures are waited out. */
   readonly failsFast: boolean;
   /** Stops sending immediately and fails all queued records. */
@@ -281,7 +281,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
     get failure() {
       return failure;
     },
-    get rejection() {
+    get rejectionReason() {
       return rejections.unhealthyReason;
     },
     get failsFast() {

@@ -176,8 +176,8 @@ const unknown = fc
 
 /** Truncates the input or changes one byte. */
 function broken(whole: fc.Arbitrary<Uint8Array>): fc.Arbitrary<Uint8Array> {
-  return fc.tuple(whole, fc.nat(), fc.option(fc.nat(255))).map(([bytes, place, byte]) => {
-    const at = place % (bytes.length + 1);
+  return fc.tuple(whole, fc.nat(), fc.option(fc.nat(255))).map(([bytes, index, byte]) => {
+    const at = index % (bytes.length + 1);
     return byte === null
       ? bytes.slice(0, at)
       : concatBytes([bytes.subarray(0, at), new Uint8Array([byte]), bytes.subarray(at + 1)]);
@@ -210,23 +210,23 @@ describe("both decoders agree on", () => {
   });
 
   test("every truncated or corrupted message that core accepts", () => {
-    let taken = 0;
+    let accepted = 0;
     fc.assert(
       fc.property(broken(fc.oneof(messages, events.map(encodeStructuredProtobuf))), (bytes) => {
         const read = coreRead(bytes);
         // Core is stricter: it rejects a known field with the wrong wire type and a varint over 64 bits.
         if (!read.ok && read.violations[0].reason === "MALFORMED") return;
-        taken += 1;
+        accepted += 1;
         expect(peerRead(bytes)).toEqual(read);
       }),
       { numRuns: 5_000 },
     );
-    expect(taken).toBeGreaterThan(500);
+    expect(accepted).toBeGreaterThan(500);
   });
 });
 
 /** Small valid events with values of every type, cheap enough to generate in bulk. */
-const soundMessages = fc
+const validMessages = fc
   .record({
     id: fc.constantFrom("1", "é"),
     attributes: fc.dictionary(
@@ -249,7 +249,7 @@ const soundMessages = fc
 /** A request with up to `maxLength` events, sometimes with other fields or corrupted. */
 function requests(maxLength: number): fc.Arbitrary<Uint8Array> {
   const event = fc
-    .oneof({ weight: 20, arbitrary: soundMessages }, { weight: 1, arbitrary: messages })
+    .oneof({ weight: 20, arbitrary: validMessages }, { weight: 1, arbitrary: messages })
     .map((bytes) => new BinaryWriter().tag(1, WireType.LengthDelimited).bytes(bytes).finish());
   const waitFor = fc.nat(3).map((stage) => new BinaryWriter().tag(2, WireType.Varint).int32(stage).finish());
   const further = fc.oneof({ weight: 8, arbitrary: fc.constant(new Uint8Array()) }, waitFor, unknown);
@@ -261,12 +261,12 @@ function requests(maxLength: number): fc.Arbitrary<Uint8Array> {
 
 describe("the fast path reads the same events from a request as protobuf-es", () => {
   test("BatchCreateEvents", () => {
-    let taken = 0;
+    let accepted = 0;
     fc.assert(
       fc.property(requests(4), (bytes) => {
         const read = readValidEvents(bytes, 3);
         if (read === undefined) return;
-        taken += 1;
+        accepted += 1;
         const message = fromBinary(BatchCreateEventsRequestSchema, bytes);
         expect(message.waitFor).toBe(0);
         expect(message.events.map(fromCloudEventMessage)).toEqual(read);
@@ -275,22 +275,22 @@ describe("the fast path reads the same events from a request as protobuf-es", ()
       }),
       { numRuns: 2_000 },
     );
-    expect(taken).toBeGreaterThan(200);
+    expect(accepted).toBeGreaterThan(200);
   });
 
   test("CreateEvent", () => {
-    let taken = 0;
+    let accepted = 0;
     fc.assert(
       fc.property(requests(2), (bytes) => {
         const read = readValidEvents(bytes, 1);
         if (read === undefined) return;
-        taken += 1;
+        accepted += 1;
         const { event, waitFor } = fromBinary(CreateEventRequestSchema, bytes);
         expect(waitFor).toBe(0);
         expect([fromCloudEventMessage(event)]).toEqual(read);
       }),
       { numRuns: 2_000 },
     );
-    expect(taken).toBeGreaterThan(200);
+    expect(accepted).toBeGreaterThan(200);
   });
 });

@@ -72,8 +72,8 @@ async function send({ mode, events }: Sending, { baseUrl, token }: Destination):
 }
 
 /** httpTransport does not expose the status, so detect a rejection by the error code in the body. */
-function posted(answer: unknown): Sent {
-  const { body } = answer as { readonly body: string };
+function posted(response: unknown): Sent {
+  const { body } = response as { readonly body: string };
   const { code } = JSON.parse(body) as { readonly code?: string };
   return { status: code === undefined ? 200 : 400, body };
 }

@@ -7,7 +7,7 @@ import { decodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
 import { type CloudEvent } from "#core/event.ts";
 import { encodeHttpBinary } from "#core/cloudevents/http-binary.ts";
 import { encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
-import { onLog } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/kafka-message.ts";
 import { decodeStructuredJson, encodeStructuredJson } from "#core/cloudevents/structured-json.ts";
 import { encodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
@@ -53,7 +53,7 @@ export interface Platform extends AsyncDisposable {
 }
 
 /** How long to wait for an event to be stored, in milliseconds. */
-const PATIENCE_MS = 20_000;
+const STORE_TIMEOUT_MS = 20_000;
 
 /** Starts Weir and publishes the sample events. */
 export async function openPlatform(): Promise<Platform> {
@@ -71,7 +71,7 @@ export async function openPlatform(): Promise<Platform> {
   /** A partition is processed in order, so once this marker event is stored, all earlier records are accounted for. */
   const accountedFor = async (): Promise<void> => {
     const event = toCore(sampleEvents()["no data"]);
-    await publish({ ...onLog(encodeKafkaBinary(event)), key: null });
+    await publish({ ...asReceived(encodeKafkaBinary(event)), key: null });
     await stored(client, event.id, true);
   };
   const outcomes: Platform["outcomes"] = async (sent, events) => {
@@ -83,13 +83,13 @@ export async function openPlatform(): Promise<Platform> {
     for (const [index, event] of events.entries()) {
       const id = idOf(event);
       // A batch is one message.
-      const refusal = await refusalIn(sent[Math.min(index, sent.length - 1)]!);
-      found.push(refusal ?? toOutcome(await stored(client, id, !positions.has(id)), event));
+      const rejection = await rejectionIn(sent[Math.min(index, sent.length - 1)]!);
+      found.push(rejection ?? toOutcome(await stored(client, id, !positions.has(id)), event));
     }
     if (!found.includes(undefined)) return found as Outcome[];
-    const letters = await lettersByPosition(weir);
+    const deadLetters = await deadLettersByPosition(weir);
     return found.map(
-      (outcome, index) => outcome ?? letters.get(positions.get(idOf(events[index]!))!) ?? "lost",
+      (outcome, index) => outcome ?? deadLetters.get(positions.get(idOf(events[index]!))!) ?? "lost",
     );
   };
 
@@ -106,9 +106,9 @@ export async function openPlatform(): Promise<Platform> {
     deadLetter: async () => {
       const position = await publish({ headers: [], key: null, value: Buffer.from("no event") });
       await accountedFor();
-      const letters = await readTopic(weir.brokers, weir.deadLetterTopic);
-      const letter = letters.find(({ key }) => key?.toString().endsWith(`/${position}`));
-      const { headers, key, value: body } = letter!;
+      const deadLetters = await readTopic(weir.brokers, weir.deadLetterTopic);
+      const deadLetter = deadLetters.find(({ key }) => key?.toString().endsWith(`/${position}`));
+      const { headers, key, value: body } = deadLetter!;
       const decoded = decodeStructuredJson(body!);
       if (!decoded.ok) throw new Error("Weir cannot read its own dead letter.");
       const { value: event } = decoded;
@@ -183,13 +183,13 @@ type RecordToPublish = Extract<Sent, { record: unknown }>["record"];
 async function publishTo(producer: Producer, topic: string, record: RecordToPublish): Promise<string> {
   // kafka/kafkajs/library.ts patches kafkajs to take headers as a list.
   const message = { ...record, partition: 0 } as unknown as ProducerMessage;
-  const [answer] = await producer.send({ topic, messages: [message] });
-  return `0/${answer!.baseOffset}`;
+  const [metadata] = await producer.send({ topic, messages: [message] });
+  return `0/${metadata!.baseOffset}`;
 }
 
 /** Returns the stored event. Polls for it if `isAwaited`, and otherwise checks once. */
 async function stored(client: WeirClient, id: string, isAwaited: boolean): Promise<Event | undefined> {
-  const deadline = Date.now() + PATIENCE_MS;
+  const deadline = Date.now() + STORE_TIMEOUT_MS;
   const name = formatEventName(SOURCE, id);
   for (;;) {
     try {
@@ -214,7 +214,7 @@ function toOutcome(found: Event | undefined, event: PeerEvent): Outcome | undefi
   };
 }
 
-async function refusalIn(sent: Sent): Promise<string | undefined> {
+async function rejectionIn(sent: Sent): Promise<string | undefined> {
   if ("error" in sent) return sent.error;
   if ("record" in sent || sent.status === 200) return undefined;
   const { reason } = await httpRejectionOf(new Response(sent.body, { status: sent.status }));
@@ -222,13 +222,13 @@ async function refusalIn(sent: Sent): Promise<string | undefined> {
 }
 
 /** Maps the position of each dead-lettered record to the reason. */
-async function lettersByPosition(weir: Weir): Promise<ReadonlyMap<string, string>> {
-  const letters = await readTopic(weir.brokers, weir.deadLetterTopic);
+async function deadLettersByPosition(weir: Weir): Promise<ReadonlyMap<string, string>> {
+  const deadLetters = await readTopic(weir.brokers, weir.deadLetterTopic);
   return new Map(
-    letters.map(({ value }) => {
-      const letter = decodeDeadLetter(value!);
-      if (!letter.ok) throw new Error("Weir cannot read its own dead letter.");
-      const { position, reason } = letter.value;
+    deadLetters.map(({ value }) => {
+      const deadLetter = decodeDeadLetter(value!);
+      if (!deadLetter.ok) throw new Error("Weir cannot read its own dead letter.");
+      const { position, reason } = deadLetter.value;
       return [`${position.partition}/${position.offset}`, `dead letter: ${reason}`];
     }),
   );

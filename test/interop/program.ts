@@ -8,7 +8,7 @@ import { type Message, type Peer, type Read, type Sent } from "./peer.ts";
 /** The time limit for each install or build, in milliseconds. The Go build can take minutes on a busy machine. */
 const INSTALL_MS = 300_000;
 /** The time limit for a peer's response. */
-const ANSWER_MS = 25_000;
+const RESPONSE_MS = 25_000;
 
 /** This machine cannot run a peer. The message says why. */
 export class CannotRun extends Error {
@@ -41,11 +41,11 @@ export async function preparePython(): Promise<Peer> {
   const isNewEnough = "import sys; sys.exit(sys.version_info < (3, 10))";
   await need("python3", ["-c", isNewEnough], "Python 3.10 or newer");
   const install = ["-m", "pip", "install", "--quiet", "--no-input", "--disable-pip-version-check"];
-  const bounds = ["--retries", "1", "--timeout", "20"];
+  const limits = ["--retries", "1", "--timeout", "20"];
   const what = ["--target", packages, "--requirement", join(folder, "requirements.txt")];
   await need(
     "python3",
-    [...install, ...bounds, ...what],
+    [...install, ...limits, ...what],
     "the packages in test/interop/python/requirements.txt",
   );
   return createPeer("python3", [join(folder, "peer.py")], { PYTHONPATH: packages, PYTHONUTF8: "1" });
@@ -72,7 +72,7 @@ interface Options {
   readonly input?: string;
 }
 
-interface Ending {
+interface RunResult {
   /** Undefined if the program was not found or timed out. */
   readonly code: number | undefined;
   readonly stdout: string;
@@ -84,8 +84,8 @@ function run(
   command: string,
   args: readonly string[],
   { cwd, env, input = "", timeout = INSTALL_MS }: Options,
-): Promise<Ending> {
-  const { promise, resolve } = Promise.withResolvers<Ending>();
+): Promise<RunResult> {
+  const { promise, resolve } = Promise.withResolvers<RunResult>();
   const child = spawn(command, args, {
     cwd,
     env: { ...process.env, ...env },
@@ -127,23 +127,23 @@ function createPeer(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
 ): Peer {
-  const ask = async (request: object): Promise<Answer> => {
+  const call = async (request: object): Promise<PeerResponse> => {
     const whole = { baseUrl: "", token: "", send: [], read: [], ...request };
     const { code, stdout, output } = await run(command, args, {
       env,
       input: JSON.stringify(whole),
-      timeout: ANSWER_MS,
+      timeout: RESPONSE_MS,
     });
     if (code !== 0) throw new Error(`${command} ${args.join(" ")} failed:\n${output}`);
-    return JSON.parse(stdout) as Answer;
+    return JSON.parse(stdout) as PeerResponse;
   };
   return {
     send: async (send, destination) => {
-      const { sent } = await ask({ ...destination, send });
+      const { sent } = await call({ ...destination, send });
       return sent.map((one) => ("record" in one ? { record: fromRecord(one.record) } : one));
     },
     read: async (messages) => {
-      const { read } = await ask({ read: messages.map(toMessage) });
+      const { read } = await call({ read: messages.map(toMessage) });
       return read;
     },
   };
@@ -151,7 +151,7 @@ function createPeer(
 
 type Base64 = string | null;
 
-interface Answer {
+interface PeerResponse {
   readonly sent: readonly (Exclude<Sent, { record: unknown }> | { readonly record: WrittenRecord })[];
   readonly read: readonly Read[];
 }

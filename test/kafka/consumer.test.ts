@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { onLog } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/kafka-message.ts";
 import { type ConsumerHandler, type OutgoingHeader, type OutgoingRecord } from "#kafka/ports.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";
@@ -126,7 +126,7 @@ describe.each(CLIENTS)("%s", (name) => {
         ...rest,
         key: plain(key),
         value: plain(value),
-        headers: onLog({ headers: list }).headers.map(([name, content]) => [name, plain(content)]),
+        headers: asReceived({ headers: list }).headers.map(([name, content]) => [name, plain(content)]),
       });
       expect(consuming.batches.flat().map(flat)).toEqual(
         records.map((record, index) => flat({ ...record, offset: BigInt(index) } as OutgoingRecord)),

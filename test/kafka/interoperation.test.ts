@@ -9,7 +9,7 @@ import {
 } from "@platformatic/kafka";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { onLog } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/kafka-message.ts";
 import { type KafkaClientName } from "#kafka/client.ts";
 import { openProduceSession } from "#kafka/platformatic/produce-session.ts";
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
@@ -71,7 +71,7 @@ function plain({ key, value, headers, timestamp }: OutgoingRecord): unknown {
   return {
     key: list(key),
     value: list(value),
-    headers: onLog({ headers }).headers.map(([name, part]) => [name, list(part)]),
+    headers: asReceived({ headers }).headers.map(([name, part]) => [name, list(part)]),
     timestamp,
   };
 }

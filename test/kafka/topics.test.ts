@@ -26,15 +26,15 @@ describe.each(CLIENTS)("%s", (name) => {
 
   describe("the topics", () => {
     test("are created as defined, and a second run changes nothing", async () => {
-      const wanted = settings();
-      await using _topics = broker.owning(wanted.events, wanted.deadLetters);
-      const created = await ensureTopics(broker.admin, wanted);
+      const configured = settings();
+      await using _topics = broker.owning(configured.events, configured.deadLetters);
+      const created = await ensureTopics(broker.admin, configured);
       expect(created).toMatchObject([
-        { name: wanted.events, partitions: 4, replication: 1, created: true, drifted: [] },
-        { name: wanted.deadLetters, partitions: 2, replication: 1, created: true, drifted: [] },
+        { name: configured.events, partitions: 4, replication: 1, created: true, drifted: [] },
+        { name: configured.deadLetters, partitions: 2, replication: 1, created: true, drifted: [] },
       ]);
-      const found = await broker.admin.describeTopics([wanted.events, wanted.deadLetters]);
-      expect(Object.fromEntries(found.get(wanted.events)!.config)).toMatchObject({
+      const found = await broker.admin.describeTopics([configured.events, configured.deadLetters]);
+      expect(Object.fromEntries(found.get(configured.events)!.config)).toMatchObject({
         "cleanup.policy": "delete",
         "retention.ms": "604800000",
         "max.message.bytes": "2097152",
@@ -43,51 +43,51 @@ describe.each(CLIENTS)("%s", (name) => {
         "min.insync.replicas": "1",
         "unclean.leader.election.enable": "false",
       });
-      expect(Object.fromEntries(found.get(wanted.deadLetters)!.config)).toMatchObject({
+      expect(Object.fromEntries(found.get(configured.deadLetters)!.config)).toMatchObject({
         "cleanup.policy": "compact,delete",
         "retention.ms": "2592000000",
         "max.message.bytes": "16777216",
       });
 
-      expect(await ensureTopics(broker.admin, wanted)).toEqual(
+      expect(await ensureTopics(broker.admin, configured)).toEqual(
         created.map((topic) => ({ ...topic, created: false })),
       );
     });
 
     test("can be created by several processes at once", async () => {
-      const wanted = settings();
-      await using _topics = broker.owning(wanted.events, wanted.deadLetters);
-      const results = await Promise.all([1, 2, 3].map(() => ensureTopics(broker.admin, wanted)));
+      const configured = settings();
+      await using _topics = broker.owning(configured.events, configured.deadLetters);
+      const results = await Promise.all([1, 2, 3].map(() => ensureTopics(broker.admin, configured)));
       for (const result of results) expect(result.map(({ partitions }) => partitions)).toEqual([4, 2]);
     });
 
     test("have drifted configs corrected and keep the operator's other configs", async () => {
-      const wanted = settings();
-      await using _topics = broker.owning(wanted.events, wanted.deadLetters);
-      await ensureTopics(broker.admin, wanted);
-      await broker.admin.changeTopic(wanted.events, { "retention.ms": "1000", "segment.ms": "3600000" });
+      const configured = settings();
+      await using _topics = broker.owning(configured.events, configured.deadLetters);
+      await ensureTopics(broker.admin, configured);
+      await broker.admin.changeTopic(configured.events, { "retention.ms": "1000", "segment.ms": "3600000" });
       // The broker applies a config change shortly after the controller acknowledges it.
       const configOf = async (key: string): Promise<string | undefined> =>
-        (await broker.admin.describeTopics([wanted.events])).get(wanted.events)?.config.get(key);
+        (await broker.admin.describeTopics([configured.events])).get(configured.events)?.config.get(key);
       await expect.poll(() => configOf("retention.ms")).toBe("1000");
 
-      const [events, deadLetters] = await ensureTopics(broker.admin, wanted);
+      const [events, deadLetters] = await ensureTopics(broker.admin, configured);
       expect(events?.drifted).toEqual(["retention.ms"]);
       expect(deadLetters?.drifted).toEqual([]);
       await expect.poll(() => configOf("retention.ms")).toBe("604800000");
       expect(await configOf("segment.ms")).toBe("3600000");
-      expect((await ensureTopics(broker.admin, wanted))[0]?.drifted).toEqual([]);
+      expect((await ensureTopics(broker.admin, configured))[0]?.drifted).toEqual([]);
     });
 
     test("report all unrepairable mismatches together and stay unchanged", async () => {
-      const wanted = settings();
-      await broker.topic(3, { "retention.ms": "1000" }, wanted.events);
-      await broker.topic(5, {}, wanted.deadLetters);
-      const error = await ensureTopics(broker.admin, wanted).catch((reason: unknown) => reason);
-      expect(String(error)).toMatch(`${wanted.events} has 3 partitions and 4 are configured`);
-      expect(String(error)).toMatch(`${wanted.deadLetters} has 5 partitions and 2 are configured`);
-      const found = await broker.admin.describeTopics([wanted.events]);
-      expect(found.get(wanted.events)?.config.get("retention.ms")).toBe("1000");
+      const configured = settings();
+      await broker.topic(3, { "retention.ms": "1000" }, configured.events);
+      await broker.topic(5, {}, configured.deadLetters);
+      const error = await ensureTopics(broker.admin, configured).catch((reason: unknown) => reason);
+      expect(String(error)).toMatch(`${configured.events} has 3 partitions and 4 are configured`);
+      expect(String(error)).toMatch(`${configured.deadLetters} has 5 partitions and 2 are configured`);
+      const found = await broker.admin.describeTopics([configured.events]);
+      expect(found.get(configured.events)?.config.get("retention.ms")).toBe("1000");
     });
 
     test("cannot have more replicas than there are brokers, and the error says so", async () => {

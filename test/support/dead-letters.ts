@@ -1,5 +1,5 @@
 import { deadLetterId, encodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
-import { onLog } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/kafka-message.ts";
 import { partitionFor } from "#core/partition-key.ts";
 import { timestampFrom } from "#core/encoding/timestamp.ts";
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
@@ -41,7 +41,7 @@ export async function createDeadLetters(
         const known = { reason: "UNPERSISTABLE", detail: "made by a test", attempt: 0 } as const;
         const letter = encodeDeadLetter({
           ...known,
-          ...onLog(record),
+          ...asReceived(record),
           group,
           position,
           time: timestampFrom(Math.floor(time / 1_000), (time % 1_000) * 1_000_000),

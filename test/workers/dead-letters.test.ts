@@ -4,7 +4,7 @@ import type { Message } from "kafkajs";
 import { expect, test } from "vitest";
 
 import { type DeadLetterReason, decodeDeadLetter } from "#core/dead-letters/dead-letter.ts";
-import { onLog } from "#core/testing/kafka-message.ts";
+import { asReceived } from "#core/testing/kafka-message.ts";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
 import { type OutgoingRecord, type ReceivedRecord, type RecordHeader } from "#kafka/ports.ts";
 
@@ -77,7 +77,7 @@ test("what cannot be decoded is a dead letter in the format of design § 9, and 
   expect(letters).toHaveLength(UNDECODABLE.length);
   for (const [index, letter] of letters.entries()) {
     const [reason] = UNDECODABLE[index]!;
-    const { key, headers, value, timestamp } = onLog(poison[index]!);
+    const { key, headers, value, timestamp } = asReceived(poison[index]!);
     const offset = index + 1;
     const id = `${bench.group}/${bench.events}/0/${offset}`;
     expect(String(letter.key)).toBe(id);
@@ -149,7 +149,7 @@ test("what PostgreSQL cannot store is found among its neighbours, and only it is
   const unpersistable = letters.filter(({ reason }) => reason === "UNPERSISTABLE");
   expect(unpersistable.map(({ offset }) => offset)).toEqual([17, 42]);
   expect(unpersistable.map(({ value, headers }) => ({ value, headers }))).toEqual(
-    [one, other].map(onLog).map(({ value, headers }) => ({
+    [one, other].map(asReceived).map(({ value, headers }) => ({
       value: base64(value),
       headers: headers.map(([name, content]) => [name, base64(content)]),
     })),
