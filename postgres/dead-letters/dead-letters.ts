@@ -244,7 +244,7 @@ export async function countDeadLetters(
   const count = sql`count(*)`.mapWith(BigInt);
   const [partitions, [foreign]] = await Promise.all([
     ormRead(db)
-      .select({ partition, letters: count, replayed: sql`count(${replayedAt})`.mapWith(BigInt) })
+      .select({ partition, deadLetters: count, replayed: sql`count(${replayedAt})`.mapWith(BigInt) })
       .from(deadLetters)
       .where(and(eq(group, of.group), eq(topic, of.topic)))
       .groupBy(partition)

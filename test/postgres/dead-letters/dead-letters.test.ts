@@ -119,7 +119,7 @@ describe("a selection", () => {
     expect(first).toMatchObject({ scanned: 5, truncated: false, next: undefined });
     expect(first.deadLetters).toHaveLength(5);
     const none = await selectDeadLetters(suite.db, selection({ group: "none", letterTopic: "none" }));
-    expect(none).toEqual({ letters: [], scanned: 0, truncated: false, next: undefined });
+    expect(none).toEqual({ deadLetters: [], scanned: 0, truncated: false, next: undefined });
   });
 
   test("by reason scans only dead letters with that reason", async () => {
@@ -182,7 +182,7 @@ describe("a selection", () => {
   test("stops at the deadline, reports it, and can be continued", async () => {
     const of = selection({ unreplayed: true, order: "oldest", until: 0, after: AFTER_FIRST_ROWS });
     const page = await selectDeadLetters(suite.db, of);
-    expect(page).toMatchObject({ letters: [], scanned: 5_000, truncated: true });
+    expect(page).toMatchObject({ deadLetters: [], scanned: 5_000, truncated: true });
     expect(page.next).toBeDefined();
     const all = await everyPage(suite.db, of);
     expect(all.map(({ detail }) => detail)).toEqual([
@@ -256,7 +256,7 @@ describe("dead letters looked up by identity", () => {
     expect(Number(deadLetter!.replayTime! / 1_000n)).toBeCloseTo(Date.now(), -5);
     const of = { group: "small", topic: "events", letterTopic: "dlq" };
     expect(await countDeadLetters(suite.db, of)).toEqual({
-      partitions: [{ partition: 0, letters: 5n, replayed: 1n }],
+      partitions: [{ partition: 0, deadLetters: 5n, replayed: 1n }],
       foreign: 2n,
     });
     const left = await selectDeadLetters(
