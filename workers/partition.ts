@@ -7,8 +7,8 @@ import { createLogger } from "#runtime/log.ts";
 const STATEMENT_TIMEOUT_MS = 3_600_000;
 const OUTCOMES = {
   made: "made",
-  attached: "already exists",
-  detached: "was detached by retention, so its rows stay in the default partition; see docs/operations.md",
+  attached: "is there already",
+  detached: "was detached by retention: its rows stay in the default partition, see docs/operations.md",
 };
 const MONTH = /^(?!0000)[0-9]{4}-(0[1-9]|1[0-2])$/;
 

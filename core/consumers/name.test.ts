@@ -2,8 +2,8 @@ import { describe, expect, test } from "vitest";
 
 import { formatConsumerName, parseConsumerName } from "./name.ts";
 
-describe("the name of a consumer group", () => {
-  test.for(["weir.persist.v1", "a/b c", "ü:%", "consumers/x"])("gives %j back", (group) => {
+describe("consumer group names", () => {
+  test.for(["weir.persist.v1", "a/b c", "ü:%", "consumers/x"])("round-trips %j", (group) => {
     expect(parseConsumerName(formatConsumerName(group))).toEqual({ ok: true, value: group });
   });
 
@@ -15,7 +15,7 @@ describe("the name of a consumer group", () => {
     "consumers/%",
     "consumers/%00",
     "Consumers/a",
-  ])("%j is none", (name) => {
+  ])("rejects %j", (name) => {
     expect(parseConsumerName(name)).toMatchObject({
       ok: false,
       violations: [{ field: "name", reason: "INVALID_NAME" }],

@@ -12,7 +12,7 @@ import {
 
 const DESIRED: readonly DesiredState[] = ["RUNNING", "PAUSED", "STOPPED", "RESTARTING"];
 
-describe("a command to a group", () => {
+describe("a group command", () => {
   test.each<[GroupCommand, Readonly<Record<DesiredState, string>>]>([
     [
       "PAUSE",
@@ -43,7 +43,7 @@ describe("a command to a group", () => {
     }
   });
 
-  test("given twice does the same as once, unless it is refused the second time", () => {
+  test("is idempotent", () => {
     const commands = ["PAUSE", "RESUME", "STOP", "START"] as const;
     const taken = DESIRED.flatMap((from) =>
       commands.flatMap((command) => {
@@ -71,20 +71,20 @@ const after = (from: MemberState, ...events: readonly MemberEvent[]): MemberStat
   events.reduce(nextMemberState, from);
 
 describe("a member", () => {
-  test.each(STATES)("that is %s is stopped once it was to stop and has left", (from) => {
+  test.each(STATES)("that is %s is stopped after STOP and LEFT", (from) => {
     expect(after(from, "STOP", "LEFT")).toBe("STOPPED");
   });
 
-  test.each(STATES)("that is %s is paused once it was to pause and has left", (from) => {
+  test.each(STATES)("that is %s is paused after PAUSE and LEFT", (from) => {
     expect(after(from, "PAUSE", "LEFT")).toBe("PAUSED");
   });
 
-  test.each(STATES)("that is %s runs once it has left, is to run and has joined", (from) => {
+  test.each(STATES)("that is %s is running after LEFT, RUN and JOINED", (from) => {
     expect(after(from, "LEFT", "RUN")).toBe("STARTING");
     expect(after(from, "LEFT", "RUN", "JOINED")).toBe("RUNNING");
   });
 
-  test("that is on its way out stays so until it has left, whatever Kafka says of it and whatever is wanted by then", () => {
+  test("that is leaving keeps leaving until LEFT", () => {
     for (const [from, order] of [
       ["PAUSING", "PAUSE"],
       ["STOPPING", "STOP"],
@@ -96,7 +96,7 @@ describe("a member", () => {
     expect(after("STOPPING", "PAUSE")).toBe("PAUSING");
   });
 
-  test("that is out is moved by what its group is to do alone", () => {
+  test("that has left reacts only to the group's desired state", () => {
     for (const from of OUT) {
       for (const event of ["JOINED", "LOST", "LEFT", "FAILED"] as const)
         expect(after(from, event)).toBe(from);
@@ -105,12 +105,12 @@ describe("a member", () => {
     }
   });
 
-  test("that is in the group, or about to be, is as Kafka and its partitions say", () => {
+  test("that is active follows its Kafka membership and its partitions' health", () => {
     for (const from of ["STARTING", "RUNNING", "FAILED"] as const) {
       expect(after(from, "JOINED")).toBe("RUNNING");
       expect(after(from, "LOST")).toBe("STARTING");
       expect(after(from, "FAILED")).toBe("FAILED");
-      // It is to do what it does.
+      // RUN changes nothing.
       expect(after(from, "RUN")).toBe(from);
       expect([after(from, "PAUSE"), after(from, "STOP"), after(from, "LEFT")]).toEqual([
         "PAUSING",
@@ -120,7 +120,7 @@ describe("a member", () => {
     }
   });
 
-  test("never consumes between an order to stay out and the next to run", () => {
+  test("never consumes between PAUSE or STOP and the next RUN", () => {
     const events = fc.array(fc.constantFrom(...EVENTS.filter((event) => event !== "RUN")));
     fc.assert(
       fc.property(

@@ -22,8 +22,8 @@ const LETTER: DeadLetter = {
   time: timestampFrom(1_762_000_001, 500_000_000),
 };
 
-describe("a dead letter (design § 9)", () => {
-  test("is a CloudEvent in structured JSON, its id the record's key", () => {
+describe("a dead letter", () => {
+  test("is a structured JSON CloudEvent whose id is the record key", () => {
     const record = encodeDeadLetter(LETTER);
     expect(record.id).toBe("weir.persist.v1/weir.events.v1/3/9007199254740993");
     expect(decodeUtf8(record.key)).toBe(record.id);
@@ -38,7 +38,7 @@ describe("a dead letter (design § 9)", () => {
     );
   });
 
-  test("gives back every byte, repeated and null headers included", () => {
+  test("round-trips every byte, including repeated and null headers", () => {
     const bytes = fc.option(fc.uint8Array({ maxLength: 40 }));
     const letters: fc.Arbitrary<DeadLetter> = fc.record({
       reason: fc.constantFrom(...DEAD_LETTER_REASONS),
@@ -87,11 +87,11 @@ describe("a dead letter (design § 9)", () => {
     ['["x",null]', "[1,null]", "data.headers"],
     ['["x",null]', '"x"', "data.headers"],
     ['"value":"ew=="', '"value":5', "data.value"],
-  ])("with %s as %s is refused with the field", (from, to, field) => {
+  ])("with %s replaced by %s is rejected, naming the field", (from, to, field) => {
     expect(decodeDeadLetter(changed(from, to))).toMatchObject({ ok: false, violations: [{ field }] });
   });
 
-  test("without an object as data is refused", () => {
+  test("is rejected if its data is not an object", () => {
     for (const data of ["[]", "null", '"x"']) {
       const input = encodeUtf8(
         `{"specversion":"1.0","id":"1","source":"/s","type":"weir.dead-letter.v1","time":"2026-01-01T00:00:00Z","data":${data}}`,

@@ -15,7 +15,7 @@ test.each([
     { group: "a:b/c", topic: "ü", partition: 2 ** 31 - 1, offset: 2n ** 63n - 1n },
     "deadLetters/a%3Ab%2Fc:%C3%BC:2147483647:9223372036854775807",
   ],
-])("names place %# and reads the name back", (identity, name) => {
+])("formats and parses name %#", (identity, name) => {
   expect(formatDeadLetterName(identity)).toBe(name);
   expect(parseDeadLetterName(name)).toEqual({ ok: true, value: identity });
 });
@@ -35,7 +35,7 @@ test.each([
   "deadLetters/g h:t:1:2",
   "deadLetters/g%0:t:1:2",
   "deadLetters/g%00:t:1:2",
-])("refuses %j", (name) => {
+])("rejects %j", (name) => {
   expect(parseDeadLetterName(name)).toMatchObject({
     ok: false,
     violations: [{ field: "name", reason: "INVALID_NAME" }],

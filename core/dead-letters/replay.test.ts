@@ -39,7 +39,7 @@ const LETTER: DeadLetter = {
   time: timestampFrom(1_700_000_001, 0),
 };
 const READ = { ok: true, value: LETTER } as const;
-/** What the record takes beside its value: the batch, its key, the headers of a replay, and every length. */
+/** The record's size without its value: batch header, key, replay headers and length fields. */
 const RECORD_OVERHEAD =
   61 + 2 + 3 + 6 + 2 + 1 + (1 + 16 + 1 + 20) + (1 + 19 + 1 + 1) + (1 + 14 + 1 + "deadLetters/g:t:2:7".length);
 const withValue = (size: number) =>
@@ -57,41 +57,41 @@ describe("a plan", () => {
       attempt?: number,
     ]
   >([
-    ["of a record as it first came", {}, READ, "REPLAY", 1],
-    ["of a replay", { attempt: 1 }, READ, "REPLAY", 2],
-    ["of a letter that was replayed before", { replays: 2 }, READ, "REPLAY", 3],
-    ["of a replay that was replayed before", { attempt: 1, replays: 1 }, READ, "REPLAY", 3],
-    ["of the third replay", { attempt: 3 }, READ, "BUDGET_EXHAUSTED"],
-    ["of a letter that was replayed three times", { replays: 3 }, READ, "BUDGET_EXHAUSTED"],
-    ["of a number that a sender made up", { attempt: 999_999 }, READ, "BUDGET_EXHAUSTED"],
-    ["of a record of another size", { valueSize: 2 }, READ, "UNDECODABLE"],
-    ["of a record of another time", { recordTime: 1n }, READ, "UNDECODABLE"],
-    ["of a record with other bytes", { preview: encodeUtf8("[") }, READ, "UNDECODABLE"],
-    ["of a letter that is gone", {}, undefined, "UNDECODABLE"],
+    ["for an original record", {}, READ, "REPLAY", 1],
+    ["for a failed replay", { attempt: 1 }, READ, "REPLAY", 2],
+    ["for a dead letter that was replayed before", { replays: 2 }, READ, "REPLAY", 3],
+    ["for a failed replay that was replayed before", { attempt: 1, replays: 1 }, READ, "REPLAY", 3],
+    ["for a failed third replay", { attempt: 3 }, READ, "BUDGET_EXHAUSTED"],
+    ["for a dead letter that was replayed three times", { replays: 3 }, READ, "BUDGET_EXHAUSTED"],
+    ["for an attempt number that a sender made up", { attempt: 999_999 }, READ, "BUDGET_EXHAUSTED"],
+    ["for a record whose size differs from the index", { valueSize: 2 }, READ, "UNDECODABLE"],
+    ["for a record whose timestamp differs from the index", { recordTime: 1n }, READ, "UNDECODABLE"],
+    ["for a record whose bytes differ from the index", { preview: encodeUtf8("[") }, READ, "UNDECODABLE"],
+    ["for a dead letter that has left the topic", {}, undefined, "UNDECODABLE"],
+    ["for a record that fits only without the replay headers", zeros(900), withValue(900), "TOO_LARGE"],
     [
-      "of a record that fits by itself and not with three headers more",
-      zeros(900),
-      withValue(900),
-      "TOO_LARGE",
-    ],
-    [
-      "of the largest that fits",
+      "for the largest record that fits",
       zeros(1_000 - RECORD_OVERHEAD),
       withValue(1_000 - RECORD_OVERHEAD),
       "REPLAY",
       1,
     ],
-    ["of one byte more", zeros(1_001 - RECORD_OVERHEAD), withValue(1_001 - RECORD_OVERHEAD), "TOO_LARGE"],
-    ["of a letter that is none", {}, reject("", "MALFORMED", "It is no JSON."), "UNDECODABLE"],
-    ["of a record of the dead-letter topic itself", { group: "", topic: "dlq" }, READ, "UNDECODABLE"],
-    ["of another topic's, by the index", { topic: "other" }, READ, "FOREIGN_TOPIC"],
-    ["of another group's, by the index", { group: "other" }, READ, "FOREIGN_TOPIC"],
-    ["of another topic's, by the letter", {}, at({ topic: "other" }), "FOREIGN_TOPIC"],
-    ["of another group's, by the letter", {}, at({}, "other"), "FOREIGN_TOPIC"],
-    ["of another partition's letter", {}, at({ partition: 3 }), "UNDECODABLE"],
-    ["of another record's letter", {}, at({ offset: 8n }), "UNDECODABLE"],
-    ["of another topic's that is gone", { topic: "other" }, undefined, "FOREIGN_TOPIC"],
-    ["of an exhausted one that is gone", { attempt: 3 }, undefined, "BUDGET_EXHAUSTED"],
+    [
+      "for a record one byte too large",
+      zeros(1_001 - RECORD_OVERHEAD),
+      withValue(1_001 - RECORD_OVERHEAD),
+      "TOO_LARGE",
+    ],
+    ["for an undecodable dead letter", {}, reject("", "MALFORMED", "It is no JSON."), "UNDECODABLE"],
+    ["for a foreign record in the dead-letter topic", { group: "", topic: "dlq" }, READ, "UNDECODABLE"],
+    ["for an index row from another topic", { topic: "other" }, READ, "FOREIGN_TOPIC"],
+    ["for an index row from another group", { group: "other" }, READ, "FOREIGN_TOPIC"],
+    ["for a dead letter from another topic", {}, at({ topic: "other" }), "FOREIGN_TOPIC"],
+    ["for a dead letter from another group", {}, at({}, "other"), "FOREIGN_TOPIC"],
+    ["for a dead letter from another partition", {}, at({ partition: 3 }), "UNDECODABLE"],
+    ["for a dead letter from another offset", {}, at({ offset: 8n }), "UNDECODABLE"],
+    ["for a missing dead letter from another topic", { topic: "other" }, undefined, "FOREIGN_TOPIC"],
+    ["for a missing dead letter with no replays left", { attempt: 3 }, undefined, "BUDGET_EXHAUSTED"],
   ])("%s", (_, candidate, letter, action, attempt) => {
     const plan = planReplay({ ...CANDIDATE, ...candidate }, letter, OWNER);
     expect(plan).toMatchObject({ action, ...(attempt !== undefined && { attempt }) });
@@ -99,11 +99,11 @@ describe("a plan", () => {
   });
 });
 
-describe("the order of replaying", () => {
+describe("the replay order", () => {
   const places = (...list: readonly (readonly [partition: number, offset: bigint])[]) =>
     list.map(([partition, offset]) => ({ group: "g", topic: "t", partition, offset }));
 
-  test("is that of the candidates, and within a partition that of the log", () => {
+  test("follows the candidates, but is by offset within a partition", () => {
     const given = places([0, 40n], [1, 9n], [0, 17n], [0, 18n], [1, 2n]);
     const steps = given.map((letter) => ({ letter }));
     expect(inReplayOrder(steps).map(({ letter }) => letter)).toEqual(
@@ -112,13 +112,13 @@ describe("the order of replaying", () => {
     expect(steps[0]).toMatchObject({ letter: { offset: 40n } });
   });
 
-  test("of none is none", () => expect(inReplayOrder([])).toEqual([]));
+  test("is empty for no candidates", () => expect(inReplayOrder([])).toEqual([]));
 });
 
 describe("the record to replay", () => {
   const bytes = new Uint8Array([0xff, 0, 1]);
 
-  test("has the original's key, value and headers, and says which replay it is, and of what", () => {
+  test("has the original key, value and headers, plus the replay headers", () => {
     const headers = [
       ["ce_id", encodeUtf8("1")],
       ["twice", null],
@@ -141,7 +141,7 @@ describe("the record to replay", () => {
     });
   });
 
-  test("says when the event was accepted, unless it said so before", () => {
+  test("gets an accept time unless it already has a valid one", () => {
     const acceptTimeOf = (timestamp: number, ...texts: readonly string[]): readonly (string | undefined)[] =>
       toReplayRecord(
         {
@@ -156,11 +156,11 @@ describe("the record to replay", () => {
         .map(([, value]) => decodeUtf8(value!));
     expect(acceptTimeOf(1_700_000_000_007)).toEqual(["2023-11-14T22:13:20.007Z"]);
     expect(acceptTimeOf(7, "2023-11-14T22:13:20.000Z")).toEqual(["2023-11-14T22:13:20.000Z"]);
-    // What another has written stays, and ours counts.
+    // The invalid header is kept, and the valid one comes first.
     expect(acceptTimeOf(7, "yesterday")).toEqual(["1970-01-01T00:00:00.007Z", "yesterday"]);
   });
 
-  test("without a key stays on its partition, and without a value has none", () => {
+  test("keeps its partition if it has no key, and keeps a null value", () => {
     expect(toReplayRecord({ ...LETTER, key: null, value: null }, 1, OWNER)).toMatchObject({
       partition: 2,
       key: null,

@@ -16,13 +16,16 @@ test.for<
   ["PAUSING", "PAUSED", ["PAUSED", "PAUSING"]],
   ["PAUSED", "PAUSED", ["PAUSED", "PAUSED"]],
   ["STOPPED", "RESTARTING", ["STOPPED", "STOPPED"]],
-])("a group is %s that is to be %s and whose workers are %j", ([expected, desired, states]) => {
-  const members = states.map((state) => ({ state, gone: false }));
-  // What a dead one said last is not how the group is.
-  expect(observedState([...members, { state: "STOPPING", gone: true }], desired)).toBe(expected);
-});
+])(
+  "the observed state is %s if the desired state is %s and the workers are %j",
+  ([expected, desired, states]) => {
+    const members = states.map((state) => ({ state, gone: false }));
+    // A dead worker's last state is ignored.
+    expect(observedState([...members, { state: "STOPPING", gone: true }], desired)).toBe(expected);
+  },
+);
 
-test("a worker that is joining is no stranger, though it does not know yet by what id Kafka knows it", () => {
+test("a joining worker is not a foreign member, although it does not know its member id yet", () => {
   const joined = [
     { id: "a", clientId: "weir" },
     { id: "b", clientId: "weir" },
@@ -33,7 +36,7 @@ test("a worker that is joining is no stranger, though it does not know yet by wh
   const strangers = (...members: Parameters<typeof findForeignMembers>[1]): readonly string[] =>
     findForeignMembers(joined, members, "weir").map(({ id }) => id);
   expect(strangers(worker, joining)).toEqual(["c"]);
-  // Workers of another installation have the name, too.
+  // Workers of another installation have the same client id.
   expect(strangers(worker)).toEqual(["b", "c"]);
   expect(strangers(worker, { ...joining, gone: true })).toEqual(["b", "c"]);
 });

@@ -18,7 +18,7 @@ function checkpoint(partition: number, nextOffset: bigint | undefined, logId = "
   };
 }
 
-/** Three partitions whose logs go from 100 to 200. */
+/** Three partitions with offsets from 100 to 200. */
 function ground(
   checkpoints: readonly Checkpoint[],
   committed: readonly (readonly [number, bigint])[] = [],
@@ -31,8 +31,8 @@ function ground(
 const faultsOf = (plan: ReturnType<typeof planRestart>) =>
   plan.ok ? [] : plan.violations.map(({ field, reason }) => [field, reason]);
 
-describe("the plan of a restart", () => {
-  test("goes where the store has come to, also below Kafka's offsets; where nothing is stored, to the log's start", () => {
+describe("a restart plan", () => {
+  test("for STORED uses the checkpoints, or the log start if there is none, whatever Kafka committed", () => {
     const plan = planRestart(
       { kind: "STORED" },
       ground([checkpoint(0, 150n), checkpoint(1, 50n)], [[2, 170n]]),
@@ -41,19 +41,19 @@ describe("the plan of a restart", () => {
       ok: true,
       value: [
         { partition: 0, from: 150n, to: 150n },
-        // What was between has left the log.
+        // The records in between have left the log.
         { partition: 1, from: 50n, to: 100n },
         { partition: 2, from: 170n, to: 100n },
       ],
     });
   });
 
-  test("names each partition whose checkpoint is of another log, or beyond the end of this", () => {
+  test("reports each partition whose checkpoint is from another log or beyond the log end", () => {
     const known = [checkpoint(0, 150n, "former"), checkpoint(1, 201n), checkpoint(2, 150n, "")];
     expect(faultsOf(planRestart({ kind: "STORED" }, ground(known)))).toEqual(
       Array(3).fill(["stored", "INVALID_TARGET"]),
     );
-    // Of another log the group was nowhere yet.
+    // A checkpoint from another log gives no `from`.
     expect(planRestart({ kind: "LATEST" }, ground(known))).toMatchObject({
       ok: true,
       value: [
@@ -64,7 +64,7 @@ describe("the plan of a restart", () => {
     });
   });
 
-  test("goes to the first record of a time, or to the log's end where there is none", () => {
+  test("for TIME uses the first record at that time, or the log end if there is none", () => {
     const offsets = new Map([
       [0, 120n],
       [1, undefined],
@@ -73,7 +73,7 @@ describe("the plan of a restart", () => {
     expect(plan).toMatchObject({ ok: true, value: [{ to: 120n }, { to: 200n }, { to: 200n }] });
   });
 
-  test("moves only the partitions that are named, from the log's start to its end", () => {
+  test("for EXPLICIT moves only the listed partitions, and accepts the log start and end", () => {
     const offsets = [
       { topic: "", partition: 2, offset: 200n },
       { topic: TOPIC, partition: 0, offset: 100n },
@@ -88,7 +88,7 @@ describe("the plan of a restart", () => {
     });
   });
 
-  test("is refused with every fault of its offsets at once", () => {
+  test("reports all invalid offsets at once", () => {
     const offsets = [
       { topic: "another", partition: 0, offset: 100n },
       { topic: "", partition: 3, offset: 100n },
@@ -108,7 +108,7 @@ describe("the plan of a restart", () => {
   });
 });
 
-test("what was in flight moves the target only where it is the store's place, or where the log ended", () => {
+test("batches stored during the drain move the target only for STORED and LATEST", () => {
   const seek = {
     topic: TOPIC,
     partition: 0,
@@ -126,7 +126,7 @@ test("what was in flight moves the target only where it is the store's place, or
   expect(refreshSeeks("STORED", [seek], [checkpoint(0, 160n, "former")])).toEqual([seek]);
 });
 
-test("a seek says how many records it passes over or reads again, of those on the log", () => {
+test("a seek counts the records in the log that it skips or rereads", () => {
   const distance = (from: bigint | undefined, to: bigint) => distanceOf({ from, to, logStart: 100n });
   expect(distance(150n, 170n)).toEqual({ skipped: 20n, repeated: 0n });
   expect(distance(150n, 120n)).toEqual({ skipped: 0n, repeated: 30n });

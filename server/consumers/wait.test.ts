@@ -6,14 +6,14 @@ import { createDoAndWait } from "./wait.ts";
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }));
 afterEach(() => void vi.useRealTimers());
 
-/** Of a group that nobody has told anything, and that has no worker. */
+/** A group with no commands and no workers. */
 const query = () => Promise.resolve({ rows: [] });
 const database = {
   probes: { query },
   pool: { connect: () => Promise.resolve({ query, release() {} }) },
 } as unknown as Database;
 
-/** How long a call waits in vain, in seconds. */
+/** How many seconds a call waits before it times out. */
 async function waited(wait: number, deadline: number): Promise<number> {
   const doAndWait = createDoAndWait({
     database,
@@ -33,7 +33,7 @@ async function waited(wait: number, deadline: number): Promise<number> {
   return seconds;
 }
 
-test("a wait leaves time before the deadline to describe the group, for which Kafka may take 3 s", async () => {
+test("a wait ends early enough to describe the group before the deadline", async () => {
   expect(await waited(60, 30)).toBe(26.5);
   expect(await waited(60, 65)).toBe(60);
   expect(await waited(60, 4)).toBe(3);

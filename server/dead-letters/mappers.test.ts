@@ -6,10 +6,10 @@ import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES } from "#postgres/p
 
 import { toDeadLetterMessage } from "./mappers.ts";
 
-/** What `buf curl` takes of a message, and gRPC clients do unless they are told otherwise. */
+/** The default message size limit of `buf curl` and gRPC clients. */
 const MESSAGE_LIMIT = 4 * 1024 * 1024;
 
-test("the largest page fits into a message, whatever the records have", () => {
+test("the largest possible page fits in one message", () => {
   const longest = (name: keyof typeof DEAD_LETTER_TEXT_BYTES): string =>
     truncateText("\u0001".repeat(2_000_000), DEAD_LETTER_TEXT_BYTES[name]);
   const topic = "t".repeat(249);

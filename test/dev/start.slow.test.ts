@@ -210,7 +210,7 @@ describe("a Weir on this machine", () => {
       expect(output).toContain("PostgreSQL 18 at");
       expect(output).toMatch(/s {2}workers started, with a fault: see below$/m);
       expect(output).toMatch(
-        /^ {2}persist: FAILED: the checkpoint of weir\.events\.v1\/\d+ in group weir\.persist\.v1 is 1, and the topic was made anew since\. /m,
+        /^ {2}persist: FAILED: the checkpoint of weir\.events\.v1\/\d+ in group weir\.persist\.v1 is 1, and the topic has since been recreated\. /m,
       );
       expect(output).toContain(`stop this and delete ${data()}.`);
       expect(output).not.toContain("is not a setting");

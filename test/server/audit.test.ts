@@ -12,8 +12,9 @@ beforeAll(async () => {
   await suite.untilListed(1);
 }, 90_000);
 
-describe("the audit", () => {
-  test("has every call of a method that writes: who, what, dry or not, and what came of it", async () => {
+describe("the audit trail", () => {
+  test("records the caller, request, dry-run flag and result of every call that writes", async () => {
+    const startSeconds = Math.floor(Date.now() / 1_000);
     const bob = createClients(suite.weir.baseUrl, await suite.weir.token({ sub: "bob" }), "gRPC");
     const { deadLetters } = suite.clients;
     const name = suite.nameOf(0);
@@ -22,7 +23,7 @@ describe("the audit", () => {
     await rejectionOf(deadLetters.replayDeadLetters({ names: [name, suite.nameOf(9)], dryRun: false }));
     await rejectionOf(deadLetters.replayDeadLetters({ filter: "a\0b", names: ["x"] }));
     await deadLetters.replayDeadLetters({ names: [name], dryRun: false });
-    // What only reads is not in it.
+    // Reads are not recorded.
     await deadLetters.listDeadLetters({});
     const { auditEntries } = await suite.clients.audit.listAuditEntries({});
     expect(
@@ -86,10 +87,10 @@ describe("the audit", () => {
       },
     ]);
     expect(auditEntries[0]!.name).toMatch(/^auditEntries\/\d+$/);
-    expect(Number(auditEntries[0]!.time!.seconds) * 1_000).toBeGreaterThan(Date.now() - 60_000);
+    expect(Number(auditEntries[0]!.time!.seconds)).toBeGreaterThanOrEqual(startSeconds);
   });
 
-  test("has a call, too, whose times are none, which is refused for them", async () => {
+  test("records calls that are rejected for an invalid timestamp or duration", async () => {
     const { consumers, audit } = createClients(suite.weir.baseUrl, await suite.weir.token(), "gRPC");
     const { group } = suite;
     const name = `consumers/${group}`;
@@ -137,7 +138,7 @@ describe("the audit", () => {
     });
   });
 
-  test("comes first: where its entry cannot be written, nothing is done", async () => {
+  test("is written first, so a call does nothing if its entry cannot be written", async () => {
     await suite.untilListed(2);
     const [before, name] = [await suite.logEnd(), suite.nameOf(1)];
     await sql(suite.weir, "alter table admin.audit_entry rename to lost_entry");

@@ -5,7 +5,7 @@ import { readTopic } from "../support/topic.ts";
 import { type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
-/** The back-off of a partition that has failed a few times comes on top. */
+/** Also allows for the backoff of a partition that has failed several times. */
 const later = { timeout: 45_000, interval: 50 };
 
 async function letters(bench: Bench): Promise<number> {
@@ -19,7 +19,7 @@ function isStopped(worker: Worker): boolean {
   );
 }
 
-test("a database that is away stops the partition, dead-letters nothing, and is waited for", async () => {
+test("a database outage stops the partition without dead-lettering anything, until the database is back", async () => {
   await using bench = await openBench();
   await using proxy = await createProxy(bench.databaseUrl);
   await using worker = bench.work({ databaseUrl: proxy.url });
@@ -29,10 +29,10 @@ test("a database that is away stops the partition, dead-letters nothing, and is 
   await proxy.cut();
   await bench.publish(...eventRecords(bench, 30));
   await expect.poll(() => isStopped(worker), soon).toBe(true);
-  // Three tries of the transaction, and then the partition backs off.
+  // The transaction is tried three times, and then the partition backs off.
   await expect.poll(() => worker.metric('weir_persist_batches_total{outcome="failed"}'), soon).toBe(3);
   expect(worker.role.unhealthyReason).toMatch(/ECONNREFUSED|connect/i);
-  // The lag of a partition that is stopped is the one that matters.
+  // Lag must still be reported for a stopped partition.
   const partition = `group="${bench.group}",topic="${bench.events}",partition="0"`;
   await expect.poll(() => worker.metric(`weir_consumer_lag{${partition}}`), soon).toBe(30);
   expect(await bench.committed(0)).toBe(10n);
@@ -46,7 +46,7 @@ test("a database that is away stops the partition, dead-letters nothing, and is 
   expect(worker.role.unhealthyReason).toBeUndefined();
 }, 90_000);
 
-test("a database that takes connections and says nothing is away, too", async () => {
+test("a database that accepts connections but never responds counts as unavailable", async () => {
   await using bench = await openBench();
   await using proxy = await createProxy(bench.databaseUrl);
   await using worker = bench.work({ databaseUrl: proxy.url, statementTimeoutMs: 500 });
@@ -58,7 +58,7 @@ test("a database that takes connections and says nothing is away, too", async ()
   expect(await letters(bench)).toBe(0);
 }, 90_000);
 
-test("a worker that starts while the database is away begins when it is there", async () => {
+test("a worker started during a database outage begins once the database is back", async () => {
   await using bench = await openBench();
   await using proxy = await createProxy(bench.databaseUrl);
   await proxy.cut();
@@ -66,15 +66,15 @@ test("a worker that starts while the database is away begins when it is there", 
   await using worker = bench.work({ databaseUrl: proxy.url });
   await expect
     .poll(() => worker.role.unhealthyReason, soon)
-    .toMatch(/^it is not known yet whether group .* is to run$/);
-  // Nor does it join before it knows.
+    .toMatch(/^the desired state of group .* is not known yet$/);
+  // It does not join the group until it knows.
   expect(worker.persist.progress).toEqual([]);
   await proxy.restore();
   await expect.poll(() => bench.committed(0), later).toBe(5n);
   expect(await bench.rows()).toBe(5);
 }, 90_000);
 
-test("while the dead-letter topic is away the offset stays, and the good events of other partitions are stored", async () => {
+test("an unavailable dead-letter topic blocks only the partition that needs it", async () => {
   await using bench = await openBench(2);
   const missing = bench.broker.name("missing");
   await using worker = bench.work({ deadLetters: missing });

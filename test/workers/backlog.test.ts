@@ -8,7 +8,7 @@ import { eventRecords, openBench } from "./bench.ts";
 
 const soon = { timeout: 30_000, interval: 20 };
 
-test("the lag of a paused group is that of this pause, never of the one before, and a worker that starts meanwhile tells it", async () => {
+test("a paused group reports its current lag, also from a worker that starts during the pause", async () => {
   await using bench = await openBench(2);
   const { db, group, events } = bench;
   const lagOf = (partition: number): string =>

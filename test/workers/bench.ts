@@ -27,31 +27,29 @@ export interface Bench extends AsyncDisposable {
   readonly partitions: number;
   readonly deadLetters: string;
   readonly group: string;
-  /** Publishes records, and answers once every one is acknowledged. */
+  /** Publishes records and resolves once all are acknowledged. */
   publish(...records: readonly OutgoingRecord[]): Promise<void>;
-  /** A persist role of its own: what a worker process runs. */
+  /** Starts a persist role in this process. */
   work(options?: WorkOptions): Worker;
-  /** The group's checkpoint of a partition: its next offset. */
+  /** The next offset in the group's checkpoint. */
   checkpoint(partition: number): Promise<bigint | undefined>;
   /** Kafka's committed offset of a partition. */
   committed(partition: number): Promise<bigint | undefined>;
-  /** Sets Kafka's committed offsets, by partition; the group must have no member. */
+  /** Sets Kafka's committed offsets, by partition. The group must have no members. */
   commit(offsets: Readonly<Record<number, number>>): Promise<void>;
-  /** Makes Kafka forget the group with its offsets; it must have no member. */
+  /** Deletes the group and its offsets from Kafka. It must have no members. */
   forgetGroup(): Promise<void>;
-  /** How many rows the store has. */
+  /** The number of stored events. */
   rows(): Promise<number>;
 }
 
-/** What a test may put in the place of a worker's own. */
+/** Overrides for a worker. */
 export interface WorkOptions {
-  /** The database by another way. */
+  /** Another URL for the database, such as a proxy's. */
   readonly databaseUrl?: string;
-  /** The database's bound of a statement, in milliseconds. */
   readonly statementTimeoutMs?: number;
-  /** Another dead-letter topic. */
   readonly deadLetters?: string;
-  /** Stands between the consumer and the role. */
+  /** Wraps the handler that the consumer calls. */
   readonly wrap?: (persist: Persist) => Persist;
 }
 
@@ -60,12 +58,12 @@ export interface Worker extends AsyncDisposable {
   readonly role: Role;
   readonly persist: Persist;
   readonly log: RecordingLogger;
-  /** The value of a metric by its Prometheus name with labels, such as `weir_dead_letters_total{reason="MALFORMED"}`; 0 where it has none. */
+  /** The value of a Prometheus series, such as `weir_dead_letters_total{reason="MALFORMED"}`; 0 if it is missing. */
   metric(name: string): Promise<number>;
   stop(): Promise<void>;
 }
 
-/** The sizes that Weir gives its topics. */
+/** Only used for Weir's message size limits. */
 const [EVENTS, DEAD_LETTERS] = topicTable({
   replication: 1,
   events: "events",
@@ -76,7 +74,7 @@ const [EVENTS, DEAD_LETTERS] = topicTable({
   deadLettersRetentionMs: 1,
 });
 
-/** A bench on the run's services, for one test; or with its database on another PostgreSQL, by a superuser's URL. */
+/** Sets up one test on the shared services. `postgres` is the superuser URL of another server to use instead. */
 export async function openBench(partitions = 1, postgres?: string): Promise<Bench> {
   await using stack = new AsyncDisposableStack();
   const broker = stack.use(await openBroker());
@@ -221,7 +219,7 @@ function startWorker(
   };
 }
 
-/** An accepted event of the present; what a test does not say is filled in. */
+/** An event accepted just now, with defaults for omitted fields. */
 export function accepted(
   sketch: Partial<AcceptedEvent["event"]> = {},
   known: Partial<AcceptedEvent> = {},
@@ -247,12 +245,12 @@ export function accepted(
   };
 }
 
-/** The record of an event, on a partition of the test's choice. */
+/** The record of an event, on the given partition. */
 export function eventRecord(bench: Bench, event: AcceptedEvent, partition = 0): OutgoingRecord {
   return { ...encodeRecord(event, bench.events, bench.partitions), partition };
 }
 
-/** As many events with data that tell them apart, on one partition. */
+/** `count` records with distinct payloads, on one partition. */
 export function eventRecords(bench: Bench, count: number, partition = 0): OutgoingRecord[] {
   return Array.from({ length: count }, (_, index) =>
     eventRecord(

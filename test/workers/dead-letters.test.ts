@@ -17,7 +17,7 @@ const text = (value: string): Uint8Array => Buffer.from(value);
 const base64 = (value: Uint8Array | null): string | null =>
   value === null ? null : Buffer.from(value).toString("base64");
 
-/** A record as somebody else may write it. */
+/** A record as another producer might write it. */
 function foreign(bench: Bench, content: Partial<OutgoingRecord>): OutgoingRecord {
   return {
     topic: bench.events,
@@ -62,7 +62,7 @@ const UNDECODABLE: readonly (readonly [reason: DeadLetterReason, content: Partia
   ],
 ];
 
-test("what cannot be decoded is a dead letter in the format of design § 9, and the offset moves on", async () => {
+test("an undecodable record becomes a dead letter in the documented format, and the offset advances", async () => {
   await using bench = await openBench();
   const poison = UNDECODABLE.map(([, content]) => foreign(bench, content));
   const [before, after] = [eventRecords(bench, 1), eventRecords(bench, 1)];
@@ -113,7 +113,7 @@ test("what cannot be decoded is a dead letter in the format of design § 9, and 
   expect(await worker.metric('weir_dead_letters_total{reason="INVALID_ATTRIBUTES"}')).toBe(1);
 });
 
-test("a batch of nothing but poison moves the checkpoint, too", async () => {
+test("a batch of only poison records advances the checkpoint", async () => {
   await using bench = await openBench();
   await bench.publish(foreign(bench, {}), foreign(bench, {}), foreign(bench, {}));
   await using _worker = bench.work();
@@ -123,10 +123,10 @@ test("a batch of nothing but poison moves the checkpoint, too", async () => {
   expect(await lettersOf(bench)).toHaveLength(3);
 });
 
-test("what PostgreSQL cannot store is found among its neighbours, and only it is a dead letter", async () => {
+test("only the records that PostgreSQL rejects are dead-lettered, and the rest of their batch is stored", async () => {
   await using bench = await openBench();
   const good = eventRecords(bench, 60);
-  // Random text is not compressed below what an index takes.
+  // Random text does not compress enough to fit in an index entry.
   const tooWide = (): OutgoingRecord =>
     eventRecord(bench, accepted({ source: `/${randomBytes(6_000).toString("hex")}` }));
   const [one, other] = [tooWide(), tooWide()];
@@ -154,7 +154,7 @@ test("what PostgreSQL cannot store is found among its neighbours, and only it is
       headers: headers.map(([name, content]) => [name, base64(content)]),
     })),
   );
-  expect(unpersistable[0]!.detail).toMatch(/^PostgreSQL refused it: index row/);
+  expect(unpersistable[0]!.detail).toMatch(/^PostgreSQL rejected it: index row/);
   expect(letters).toHaveLength(3);
   expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(3);
   expect(await worker.metric('weir_persist_records_total{outcome="written"}')).toBe(60);
@@ -171,12 +171,12 @@ interface Letter {
 
 test.each<readonly [string, readonly RecordHeader[]]>([
   ["half a million headers of three bytes", Array.from({ length: 500_000 }, () => ["a", null] as const)],
-  ["a name of control characters, each of which takes six", [["\u0001".repeat(1_900_000), text("x")]]],
+  ["a header name of control characters, each six bytes in JSON", [["\u0001".repeat(1_900_000), text("x")]]],
 ])(
-  "a record that grows far beyond its size as JSON becomes a dead letter whole: %s",
+  "a record that is much larger as JSON is still dead-lettered in full: %s",
   async (_, headers) => {
     await using bench = await openBench();
-    // Our own producer reckons with the longest form of every length, and would not take it.
+    // Weir's producer estimates record sizes conservatively and would reject this one.
     const kafka = new kafkajs.Kafka({
       brokers: [...bench.broker.connection.brokers],
       logLevel: kafkajs.logLevel.NOTHING,

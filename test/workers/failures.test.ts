@@ -119,7 +119,7 @@ test.each(OTHER)(
     await using worker = bench.work();
     await expect.poll(() => bench.committed(1), soon).toBe(3n);
     const tried = (): RecordingLogger["lines"] =>
-      worker.log.lines.filter(([, message]) => message.includes("is tried again"));
+      worker.log.lines.filter(([, message]) => message.endsWith("; retrying"));
     await expect.poll(() => tried().length, soon).toBeGreaterThanOrEqual(3);
     expect(worker.persist.progress).toContainEqual(
       expect.objectContaining({ partition: 0, state: "stopped" }),

@@ -13,9 +13,9 @@ import { type Bench, eventRecords, openBench } from "./bench.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
 
-const noLetters = (): Promise<never> => Promise.reject(new Error("nothing of this test is a dead letter"));
+const noLetters = (): Promise<never> => Promise.reject(new Error("this test expects no dead letters"));
 
-/** A worker without a consumer: what it is told is the test's to say. */
+/** A persist handler without a consumer, which the test calls directly. */
 function idleWorker({ db, group, broker }: Bench, setAside: DeadLetterWriter = noLetters): Persist {
   return createPersist({
     db,
@@ -31,7 +31,7 @@ async function recordsOf(bench: Bench): Promise<readonly ReceivedRecord[]> {
   return readTopic(bench.broker.connection.brokers.join(","), bench.events);
 }
 
-test("of two claims the older writes nothing: neither rows nor checkpoint", async () => {
+test("the older of two claims writes neither rows nor a checkpoint", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 10));
   const records = await recordsOf(bench);
@@ -40,7 +40,7 @@ test("of two claims the older writes nothing: neither rows nor checkpoint", asyn
   const signal = new AbortController().signal;
   const [former, present] = [idleWorker(bench), idleWorker(bench)];
   expect(await former.assigned(partition, log)).toBe(0n);
-  expect(bench.broker.log.lines.flat().join()).toContain("give topics no ids");
+  expect(bench.broker.log.lines.flat().join()).toContain("do not provide topic ids");
   await former.records(partition, records.slice(0, 2), signal);
   expect(await present.assigned(partition, log)).toBe(2n);
 
@@ -53,11 +53,11 @@ test("of two claims the older writes nothing: neither rows nor checkpoint", asyn
   await present.records(partition, records.slice(2), signal);
   expect(await bench.rows()).toBe(10);
   expect(await bench.checkpoint(0)).toBe(10n);
-  // Let go for good: not even the same records, without taking the partition over anew.
+  // The claim is dropped, so even a retry needs a new takeover.
   await expect(former.records(partition, records.slice(2, 8), signal)).rejects.toThrow("was not taken over");
 });
 
-test("each owner of a partition writes its own letter of a record, once, and the row names the last", async () => {
+test("each owner of a partition dead-letters a record once, and the index points to the last copy", async () => {
   await using bench = await openBench();
   await bench.publish({ ...eventRecords(bench, 1)[0]!, headers: [] });
   const records = await recordsOf(bench);
@@ -89,7 +89,7 @@ test("each owner of a partition writes its own letter of a record, once, and the
   ]);
 });
 
-test("a worker whose claim is taken over lets the partition go, and takes it over anew while Kafka says it is its own", async () => {
+test("a fenced worker takes the partition over again if Kafka still assigns it", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 5));
   await using worker = bench.work();
@@ -109,12 +109,12 @@ test("a worker whose claim is taken over lets the partition go, and takes it ove
   expect(BigInt(rows[0]!.epoch)).toBeGreaterThan(stranger.epoch);
 });
 
-test("what a database has lost since (a backup, a replica that was behind) is read again, though the worker never stopped", async () => {
+test("a running worker rereads records that the database lost in a restore or failover", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 10));
   await using _worker = bench.work();
   await expect.poll(() => bench.committed(0), soon).toBe(10n);
-  // The last six were never replicated. Nobody has taken the partition over, so the claim is as good as before.
+  // Simulate losing the last six records. Nobody took the partition over, so the epoch is unchanged.
   await bench.db.pool.query(
     `with lost as (delete from events.event where "offset" >= 4) update consumer.checkpoint set next_offset = 4, high_water = 4`,
   );
@@ -123,11 +123,11 @@ test("what a database has lost since (a backup, a replica that was behind) is re
   expect(await bench.rows()).toBe(15);
 });
 
-test("a crash between the transaction and the offset's commit neither loses nor doubles", async () => {
+test("a crash between the transaction and the Kafka commit causes no loss and no duplicates", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 20));
   {
-    // The rows are committed, and the process is gone before its consumer hears of it.
+    // The rows are committed, but the consumer never learns of it.
     const gone = Promise.withResolvers<never>();
     gone.promise.catch(() => {});
     await using _worker = bench.work({
@@ -151,7 +151,7 @@ test("a crash between the transaction and the offset's commit neither loses nor 
   expect(await next.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(0);
 });
 
-test("a COMMIT whose answer is lost is tried again: stored once, and counted", async () => {
+test("a batch whose COMMIT response is lost is retried and stored once", async () => {
   await using bench = await openBench();
   await using proxy = await createProxy(bench.databaseUrl);
   await using worker = bench.work({ databaseUrl: proxy.url });

@@ -10,7 +10,7 @@ import { startWorkerProcess, type WorkerProcess } from "./process.ts";
 
 const soon = { timeout: 40_000, interval: 100 };
 
-/** How many offsets below high_water have no account, over all partitions. */
+/** The number of unaccounted offsets below high_water, over all partitions. */
 async function unaccounted(bench: Bench): Promise<bigint> {
   const { group, events: topic } = bench;
   let sum = 0n;
@@ -32,7 +32,7 @@ async function owner(bench: Bench, partition = 0): Promise<string | undefined> {
   return rows[0]?.owner;
 }
 
-test("a worker that was paused in the midst of a batch wakes up fenced: it writes nothing and commits nothing", async () => {
+test("a worker that is suspended in the middle of a batch is fenced when it resumes", async () => {
   await using bench = await openBench();
   const env = { WEIR_DATABASE_STATEMENT_TIMEOUT: "2s", WEIR_WORKER_ROLES: "persist" };
   await using paused = await startWorkerProcess(bench, env);
@@ -40,7 +40,7 @@ test("a worker that was paused in the midst of a batch wakes up fenced: it write
   await expect.poll(() => bench.committed(0), soon).toBe(5n);
   const former = await owner(bench);
 
-  // Holds the key of an event, so that its batch stops between the checkpoint and COMMIT.
+  // Lock one event's key, so that its batch blocks between the checkpoint update and COMMIT.
   const event = accepted();
   const held = new pg.Client({ connectionString: bench.databaseUrl });
   await held.connect();
@@ -59,14 +59,14 @@ test("a worker that was paused in the midst of a batch wakes up fenced: it write
   }, soon);
   process.kill(paused.child.pid, "SIGSTOP");
   await using other = await startWorkerProcess(bench, env);
-  // Kafka gives it the partition once the other one's session is over.
+  // Kafka reassigns the partition when the suspended worker's session expires.
   await expect.poll(() => owner(bench), soon).not.toBe(former);
   await held.end();
   await expect.poll(() => bench.committed(0), soon).toBe(15n);
   expect(await bench.rows()).toBe(15);
 
   process.kill(paused.child.pid, "SIGCONT");
-  // It hears of it from whomever it asks first: PostgreSQL, where it is fenced, or Kafka, where its session is over.
+  // It finds out from either PostgreSQL (fenced) or Kafka (session expired), whichever it contacts first.
   await expect
     .poll(() => paused.output(), soon)
     .toMatch(/Another worker has taken|Consuming was interrupted|A partition cannot be consumed/);
@@ -75,7 +75,7 @@ test("a worker that was paused in the midst of a batch wakes up fenced: it write
   expect(await metric(paused, 'weir_persist_records_total{outcome="redelivered"}')).toBe(0);
   expect([await bench.committed(0), await bench.checkpoint(0), await bench.rows()]).toEqual([15n, 15n, 15]);
 
-  // Both go on, and whoever has the partition stores each event once.
+  // Both keep running, and each event is stored once.
   await bench.publish(...eventRecords(bench, 10));
   await expect.poll(() => bench.committed(0), soon).toBe(25n);
   expect(await bench.rows()).toBe(25);
@@ -83,14 +83,14 @@ test("a worker that was paused in the midst of a batch wakes up fenced: it write
   expect(other.child.exit()).toBeUndefined();
 }, 150_000);
 
-test("1, then 4, then 1 worker under load: nothing is lost, nothing doubled", async () => {
+test("scaling from 1 to 4 to 1 workers under load causes no loss and no duplicates", async () => {
   const partitions = 6;
   await using bench = await openBench(partitions);
   let published = 0;
   const load = new AbortController();
   const loading = (async () => {
     while (!load.signal.aborted) {
-      // Kafka takes more than is stored: what is left to be stored at the end would grow with the time that all this takes.
+      // Limit the backlog, because Kafka accepts records faster than they are stored.
       if (published - (await bench.rows()) > 5_000) {
         await sleep(20);
         continue;
@@ -117,7 +117,7 @@ test("1, then 4, then 1 worker under load: nothing is lost, nothing doubled", as
     await using fourth = await startWorkerProcess(bench);
     await expect.poll(owners, soon).toBe(4);
     await goesOn();
-    // One ends in order, one by force, one with the others at the end of this block.
+    // Stop one worker and kill another. The third stops at the end of this block.
     await second.child.stop();
     fourth.child.kill();
     await fourth.child.exited;
@@ -142,6 +142,26 @@ test("1, then 4, then 1 worker under load: nothing is lost, nothing doubled", as
   const { rowCount } = await bench.db.pool.query("select from events.duplicate");
   expect(rowCount).toBe(0);
 }, 180_000);
+
+test("workers share the partitions, and if one is killed the others store every event once", async () => {
+  await using bench = await openBench(4);
+  await using one = await startWorkerProcess(bench);
+  await using other = await startWorkerProcess(bench);
+  const owners = async (): Promise<number> =>
+    (await bench.db.pool.query("select from consumer.checkpoint group by owner")).rowCount ?? 0;
+  await expect.poll(owners, soon).toBe(2);
+  const all = (): Promise<void> =>
+    bench.publish(...[0, 1, 2, 3].flatMap((partition) => eventRecords(bench, 200, partition)));
+  await all();
+  await expect.poll(() => bench.rows(), soon).toBe(800);
+
+  await all();
+  one.child.kill();
+  await one.child.exited;
+  await all();
+  await expect.poll(() => bench.rows(), { ...soon, timeout: 60_000 }).toBe(2_400);
+  await expect.poll(() => other.readyz(), soon).toMatchObject({ status: "ready" });
+}, 120_000);
 
 async function metric(worker: WorkerProcess, name: string): Promise<number> {
   const page = await (await fetch(`${worker.url}/metrics`)).text();

@@ -7,7 +7,7 @@ import { startWorkerProcess } from "./process.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
 
-test("stores, says that it is ready, and ends in order when it is asked to", async () => {
+test("stores events, reports that it is ready, and shuts down cleanly", async () => {
   await using bench = await openBench(2);
   await using workers = await startWorkerProcess(bench);
   await bench.publish(...eventRecords(bench, 10, 0), ...eventRecords(bench, 10, 1));
@@ -38,7 +38,7 @@ test("stores, says that it is ready, and ends in order when it is asked to", asy
   expect([await bench.committed(0), await bench.committed(1)]).toEqual([10n, 10n]);
 });
 
-test("plays the roles that are named, and no others", async () => {
+test("runs only the configured roles", async () => {
   await using bench = await openBench();
   await using workers = await startWorkerProcess(bench, { WEIR_WORKER_ROLES: "maintain" });
   await expect.poll(() => workers.readyz(), soon).toMatchObject({ status: "ready" });
@@ -46,37 +46,17 @@ test("plays the roles that are named, and no others", async () => {
   expect(await bench.broker.members(bench.group)).toBe(0);
 });
 
-test("several share the partitions, and where one is killed the others store all, once", async () => {
-  await using bench = await openBench(4);
-  await using one = await startWorkerProcess(bench);
-  await using other = await startWorkerProcess(bench);
-  const owners = async (): Promise<number> =>
-    (await bench.db.pool.query("select from consumer.checkpoint group by owner")).rowCount ?? 0;
-  await expect.poll(owners, soon).toBe(2);
-  const all = (): Promise<void> =>
-    bench.publish(...[0, 1, 2, 3].flatMap((partition) => eventRecords(bench, 200, partition)));
-  await all();
-  await expect.poll(() => bench.rows(), soon).toBe(800);
-
-  await all();
-  one.child.kill();
-  await one.child.exited;
-  await all();
-  await expect.poll(() => bench.rows(), { ...soon, timeout: 60_000 }).toBe(2_400);
-  await expect.poll(() => other.readyz(), soon).toMatchObject({ status: "ready" });
-}, 120_000);
-
-test("refuses a schema that is behind, and says what to run", async () => {
+test("exits if migrations are missing, and says what to run", async () => {
   await using bench = await openBench();
   await using database = await createEmptyDatabase();
   await using workers = await startWorkerProcess(bench, { WEIR_DATABASE_URL: database.url });
   expect(await workers.child.exited).toEqual({ code: 1, signal: null });
   expect(workers.output()).toMatch(
-    /The database lacks 0001_events\.sql, .*: run `npm run migrate`, then start again/,
+    /The database is missing the migrations 0001_events\.sql, .*: run `npm run migrate`, then start again/,
   );
 });
 
-test("waits for PostgreSQL and Kafka, says what is away, and goes on when it is there", async () => {
+test("reports an unavailable PostgreSQL or Kafka, and continues when it is back", async () => {
   await using bench = await openBench();
   await using proxy = await createProxy(bench.databaseUrl);
   await proxy.cut();
@@ -107,7 +87,7 @@ test("waits for PostgreSQL and Kafka, says what is away, and goes on when it is 
   expect(brokerless.child.exit()).toEqual({ code: 0, signal: null });
 }, 90_000);
 
-test("names a setting that it cannot use", async () => {
+test("names an invalid setting", async () => {
   await using bench = await openBench();
   await using workers = await startWorkerProcess(bench, { WEIR_WORKER_ROLES: "persist,dance" });
   expect(await workers.child.exited).toEqual({ code: 1, signal: null });

@@ -46,7 +46,7 @@ async function partitions(db: Database): Promise<string[]> {
   return rows.map(({ name }) => name);
 }
 
-test("makes the partitions of the present at once, and of the next months when their time has come", async () => {
+test("creates the current table partitions at startup, and later ones daily", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   let now = new Date("2031-03-31T12:00:00Z");
@@ -67,7 +67,7 @@ test("makes the partitions of the present at once, and of the next months when t
   await expect.poll(() => partitions(db), soon).toContain("event_2031_07");
 });
 
-test("a clock that was far ahead for a while does not put off the next months", async () => {
+test("keeps creating table partitions after the clock is set back", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   let now = new Date("2032-03-31T12:00:00Z");
@@ -78,7 +78,7 @@ test("a clock that was far ahead for a while does not put off the next months", 
   await expect.poll(() => partitions(db), soon).toContain("event_2031_06");
 });
 
-test("counts the rows that fell into the default partition, and says so once", async () => {
+test("counts the rows in the default partition and logs them once", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   await using running = maintain(db, () => new Date());
@@ -92,7 +92,7 @@ test("counts the rows that fell into the default partition, and says so once", a
   expect(alarms()).toBe(1);
 });
 
-test("sums up what is stored, and tells how much is left and why it cannot", async () => {
+test("updates the rollups, and reports their lag and failures", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   await using running = maintain(db, () => new Date());
@@ -111,7 +111,7 @@ test("sums up what is stored, and tells how much is left and why it cannot", asy
   ]);
 });
 
-test("waits for a database that is away, says so, and shows no number that it does not know", async () => {
+test("reports a database outage, exports no stale metrics during it, and recovers", async () => {
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
   await using db = openDatabase(proxy.url, { connectTimeoutMs: 500 });

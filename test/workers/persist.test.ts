@@ -74,7 +74,7 @@ describe("the persist role", () => {
     expect(await worker.metric(`weir_consumer_lag{${partition}}`)).toBe(0);
   });
 
-  test("tells what is sent again from what is read again, and stores it once", async () => {
+  test("distinguishes duplicates from redeliveries, and stores each event once", async () => {
     await using bench = await openBench();
     const records = eventRecords(bench, 50);
     await bench.publish(...records);
@@ -82,14 +82,14 @@ describe("the persist role", () => {
       await using _first = bench.work();
       await expect.poll(() => bench.committed(0), soon).toBe(50n);
     }
-    // Both that know how far the group has come forget it, and half of the events were sent twice, too.
+    // Send half of the events again, and delete both the checkpoint and Kafka's offsets.
     await bench.publish(...records.slice(25));
     await bench.db.pool.query("delete from consumer.checkpoint");
     await bench.forgetGroup();
     await using again = bench.work();
     await expect.poll(() => bench.committed(0), soon).toBe(75n);
     expect(await bench.rows()).toBe(50);
-    // What is read again is no duplicate: it has its own row. What was sent twice is one, and has a row that says so.
+    // A redelivered record already has its event row. A record that was sent twice gets a duplicate row.
     expect(await again.metric('weir_persist_records_total{outcome="redelivered"}')).toBe(50);
     expect(await again.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(25);
     const { rows } = await bench.db.pool.query(
@@ -99,7 +99,7 @@ describe("the persist role", () => {
     expect(await again.metric('weir_persist_records_total{outcome="written"}')).toBe(0);
   });
 
-  test("stores thousands of events of several partitions, none lost, none doubled", async () => {
+  test("stores thousands of events from several partitions without loss or duplicates", async () => {
     await using bench = await openBench(3);
     const records = [0, 1, 2].flatMap((partition) => eventRecords(bench, 1_500, partition));
     await bench.publish(...records);
@@ -110,7 +110,7 @@ describe("the persist role", () => {
   });
 });
 
-test("what the log holds without a record for us is passed, so that the lag comes to 0", async () => {
+test("skips offsets without a readable record, so that the lag reaches 0", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 3));
   const kafka = new kafkajs.Kafka({
@@ -131,7 +131,7 @@ test("what the log holds without a record for us is passed, so that the lag come
   await foreign.disconnect();
 
   await using worker = bench.work();
-  // Three events, the record that was given up, and the mark that it was.
+  // Three events, the aborted record and the abort marker.
   await expect.poll(() => bench.committed(0), soon).toBe(5n);
   expect(await bench.checkpoint(0)).toBe(5n);
   expect(await bench.rows()).toBe(3);
@@ -143,7 +143,7 @@ test("what the log holds without a record for us is passed, so that the lag come
   expect(rows).toEqual([{ from_offset: 3, to_offset: 5, kind: "NO_RECORD" }]);
 });
 
-/** The payload by its hash, so that a difference is told without hundreds of kilobytes. */
+/** Replaces the payload with its hash, to keep diffs small. */
 function hashed(found: StoredEvent | undefined): unknown {
   if (found === undefined) return undefined;
   const { data } = found.event;

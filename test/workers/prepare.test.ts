@@ -1,5 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { type TopicSettings } from "#kafka/admin/topics.ts";
@@ -29,7 +27,7 @@ function topicSettings(): TopicSettings {
   };
 }
 
-test("prepares a new database and new topics, and finds nothing to do the next time", async () => {
+test("prepares a new database and new topics, and changes nothing the second time", async () => {
   await using database = await createEmptyDatabase();
   const topics = topicSettings();
   await using _topics = broker.owning(topics.events, topics.deadLetters);
@@ -41,18 +39,18 @@ test("prepares a new database and new topics, and finds nothing to do the next t
     expect.arrayContaining([
       "Migration applied",
       "Partition created",
-      "Topic made",
+      "Topic created",
       "Database is up to date",
     ]),
   );
-  expect(said).toContain("A topic has one copy: a lost disk is a lost log");
+  expect(said).toContain("A topic has only one replica: losing its disk loses the log");
   await using db = openDatabase(database.url);
   expect(await pendingMigrations(db)).toEqual([]);
   expect((await broker.admin.describeTopics([topics.events, topics.deadLetters])).size).toBe(2);
 
   const again = createRecordingLogger();
   expect(await prepare({ ...options, log: again })).toEqual([]);
-  expect(again.lines.map(([, message]) => message)).not.toContain("Topic made");
+  expect(again.lines.map(([, message]) => message)).not.toContain("Topic created");
   expect(again.lines).toContainEqual(["info", "Database is up to date", { applied: 0 }]);
 });
 
@@ -69,7 +67,7 @@ test("waits for services that are still starting", async () => {
   expect(await preparing).toEqual([]);
 });
 
-test("gives up after its time, with a line for each service that is not there", async () => {
+test("gives up after the time limit, with one error per unavailable service", async () => {
   const connection = { ...brokerConnection("127.0.0.1:1"), connectTimeoutMs: 200, requestTimeoutMs: 500 };
   await using admin = kafkaClient.createAdmin({ connection, log: createRecordingLogger() });
   const databaseUrl = "postgres://weir:weir@127.0.0.1:1/weir";
@@ -81,12 +79,12 @@ test("gives up after its time, with a line for each service that is not there", 
     log: createRecordingLogger(),
   });
   expect(faults).toEqual([
-    expect.stringMatching(/^PostgreSQL was not there within 0\.6 s: .*ECONNREFUSED/),
-    expect.stringMatching(/^Kafka was not there within 0\.6 s: .*127\.0\.0\.1:1/),
+    expect.stringMatching(/^PostgreSQL did not become available within 0\.6 s: .*ECONNREFUSED/),
+    expect.stringMatching(/^Kafka did not become available within 0\.6 s: .*127\.0\.0\.1:1/),
   ]);
 });
 
-test("does not wait for what only a person can cure, and names both at once", async () => {
+test("does not retry permanent errors, and reports both services", async () => {
   await using database = await createEmptyDatabase();
   const topics = topicSettings();
   await broker.topic(5, {}, topics.events);
@@ -100,7 +98,7 @@ test("does not wait for what only a person can cure, and names both at once", as
     waitMs: 600_000,
     log: createRecordingLogger(),
   });
-  const faults = await Promise.race([preparing, sleep(20_000, ["it waits"], { ref: false })]);
+  const faults = await preparing;
   expect(faults).toEqual([
     expect.stringContaining('"no_such_database" does not exist'),
     expect.stringContaining(`${topics.events} has 5 partitions and 2 are configured`),

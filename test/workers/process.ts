@@ -7,7 +7,7 @@ import { type Child, startChild } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { type Bench } from "./bench.ts";
 
-/** What /readyz of a worker says. */
+/** The body of a worker's /readyz. */
 export interface Readyz {
   readonly status: string;
   readonly services: Readonly<
@@ -20,17 +20,17 @@ export interface Readyz {
 export interface WorkerProcess extends AsyncDisposable {
   readonly child: Child;
   readonly url: string;
-  /** undefined while the page does not answer. */
+  /** Undefined if the status page is not reachable. */
   readyz(): Promise<Readyz | undefined>;
-  /** The values of a metric, by the beginning of its line on /metrics. */
+  /** The values of all series on /metrics that start with `name`. */
   metrics(name: string): Promise<number[]>;
-  /** All that it has written. */
+  /** Its log output so far. */
   output(): string;
 }
 
 const ROOT = join(import.meta.dirname, "../..");
 
-/** Starts a worker process on a bench; `env` wins over the bench's settings. */
+/** Starts a worker process. `env` overrides the bench's settings. */
 export async function startWorkerProcess(
   bench: Bench,
   env: Readonly<Record<string, string>> = {},

@@ -55,7 +55,7 @@ async function publish(bench: Bench, records: readonly Partial<OutgoingRecord>[]
   }
 }
 
-/** Dead letters of as many events, with the rows that a worker makes of them. */
+/** Creates dead letters and their index rows, as a worker would. */
 async function letters(bench: Bench, count: number): Promise<void> {
   const { connection, log, telemetry } = bench.broker;
   const topics = [{ name: bench.deadLetters, maxMessageBytes: 16 * 1024 * 1024 }];
@@ -98,7 +98,7 @@ function letterOf(
   return { topic: bench.deadLetters, partition: 0, ...letter, timestamp: 1 };
 }
 
-test("rows that a database has lost come back as they were, a day later at the latest", async () => {
+test("restores lost index rows within a day", async () => {
   await using bench = await openBench();
   await letters(bench, 300);
   const { reconcile, count } = reconciling(bench);
@@ -114,7 +114,7 @@ test("rows that a database has lost come back as they were, a day later at the l
   expect(await index(bench)).toEqual(before);
   expect(await count("restored")).toBe(100);
 
-  // A database that was restored from before all of this has no position either.
+  // A database restored from an earlier backup has no scan position either.
   await bench.db.pool.query("delete from consumer.dead_letter");
   await bench.db.pool.query("delete from consumer.letter_scan");
   await reconcile(NOW, NEVER);
@@ -125,7 +125,7 @@ test("rows that a database has lost come back as they were, a day later at the l
   expect(rows).toEqual([{ source: "/test", id: "7" }]);
 });
 
-test("the topic is read anew each day also while letters keep coming, and where a clock was ahead", async () => {
+test("rescans the topic daily, even if dead letters keep arriving or the clock is set back", async () => {
   await using bench = await openBench();
   await letters(bench, 3);
   const { reconcile } = reconciling(bench);
@@ -137,11 +137,11 @@ test("the topic is read anew each day also while letters keep coming, and where 
     await reconcile(new Date(NOW.getTime() + hours * hour), NEVER);
     left.push((await index(bench)).length);
   }
-  // At 48 h the second pass is not a day old yet: what is new comes in, and no more.
+  // At 48 h the second scan is less than a day old, so only the new dead letter is indexed.
   expect(left).toEqual([4, 5, 1, 7, 8]);
 });
 
-test("what is no letter of Weir's is listed with the reason, and forgotten once it has left the log", async () => {
+test("lists foreign records with a reason, and removes them once they leave the topic", async () => {
   await using bench = await openBench();
   const letter = letterOf(bench, 1n);
   await publish(bench, [
@@ -162,14 +162,14 @@ test("what is no letter of Weir's is listed with the reason, and forgotten once 
     'select "offset", why, value_size, key_preview, preview, time from consumer.foreign_letter order by "offset"',
   );
   expect(rows.map(({ offset, why }) => [offset, why])).toEqual([
-    ["1", expect.stringContaining("It is no dead letter: ")],
+    ["1", expect.stringContaining("It is not a dead letter: ")],
     ["2", "It has no value."],
-    ["3", "Its key is not that of the letter that it holds."],
-    ["4", "It names a record that no log can have."],
-    ["5", "It names a record that no log can have."],
-    ["6", "It names a record that no log can have."],
-    ["7", expect.stringContaining("It is no dead letter: ")],
-    ["8", expect.stringContaining("It is no dead letter: ")],
+    ["3", "Its key does not match the dead letter in its value."],
+    ["4", "It has an invalid group, topic, partition, offset or attempt."],
+    ["5", "It has an invalid group, topic, partition, offset or attempt."],
+    ["6", "It has an invalid group, topic, partition, offset or attempt."],
+    ["7", expect.stringContaining("It is not a dead letter: ")],
+    ["8", expect.stringContaining("It is not a dead letter: ")],
   ]);
   expect(rows[0]).toMatchObject({ value_size: 10, key_preview: text("k\0"), preview: text("\0no letter") });
   expect(rows[0]!["time"]).toEqual(new Date(1_700_000_000_000));
@@ -188,7 +188,7 @@ test("what is no letter of Weir's is listed with the reason, and forgotten once 
   expect(left.rows.map(({ offset }) => offset)).toEqual(["5", "6", "7", "8"]);
 });
 
-test("what an open transaction holds back is read once that has ended", async () => {
+test("reads the records behind an open transaction once it ends", async () => {
   await using bench = await openBench();
   const transaction = await bench.broker.openTransaction(bench.deadLetters, "no letter");
   await letters(bench, 3);
@@ -197,7 +197,7 @@ test("what an open transaction holds back is read once that has ended", async ()
   await reconcile(NOW, NEVER);
   expect(await index(bench)).toHaveLength(0);
   await transaction.commit();
-  // The brokers answer a commit before all partitions are told of it.
+  // Brokers acknowledge a commit before every partition has its marker.
   await expect
     .poll(
       async () => {
@@ -210,22 +210,22 @@ test("what an open transaction holds back is read once that has ended", async ()
   expect(await count("foreign")).toBe(1);
 });
 
-test("of two copies the row names the later, never an earlier one", async () => {
+test("points a row at the latest copy of its dead letter, never an earlier one", async () => {
   await using bench = await openBench();
   await letters(bench, 3);
   const { reconcile, count } = reconciling(bench);
   const at = { topic: bench.deadLetters, partition: 0 };
   const second = (await bench.broker.admin.readAt(at, 1n))!;
-  // What has its name and not its record is nobody's copy, later though it is.
+  // A later dead letter with the same name but a different record is not a copy.
   await publish(bench, [second, letterOf(bench, 1n)]);
   await reconcile(NOW, NEVER);
   const places = async (): Promise<unknown[]> => (await index(bench)).map((row) => row["letter_offset"]);
   expect(await places()).toEqual(["0", "3", "2"]);
   expect(await count("moved")).toBe(1);
   expect(await count("foreign")).toBe(1);
-  // The rest of the row is that of the first letter.
+  // The other columns still come from the first copy.
   expect((await index(bench))[1]).toMatchObject({ reason: "UNPERSISTABLE" });
-  // Nor while it has not come to the later one again.
+  // A rescan that has only reached the earlier copy does not move the row back.
   const upToOne: Pick<Admin, "logRanges" | "readFrom"> = {
     logRanges: (topic) => bench.broker.admin.logRanges(topic),
     async readFrom(partition, offset, maxBytes) {
@@ -244,7 +244,7 @@ test("of two copies the row names the later, never an earlier one", async () => 
   expect(await places()).toEqual(["0", "3", "2"]);
 });
 
-test("a letter whose record the group has not passed is the worker's to account for", async () => {
+test("leaves a dead letter to the persist role until the checkpoint has passed its record", async () => {
   await using bench = await openBench();
   await bench.db.pool.query(
     `insert into consumer.checkpoint (group_id, topic, partition, owner, epoch, next_offset, high_water)
@@ -260,7 +260,7 @@ test("a letter whose record the group has not passed is the worker's to account 
   expect((await index(bench)).map(({ offset }) => offset)).toEqual(["4", "5"]);
 });
 
-test("letters of other groups, topics and partitions are listed as foreign, and not as this installation's", async () => {
+test("lists dead letters of other groups, topics and partitions as foreign", async () => {
   await using bench = await openBench();
   const of = (position: Partial<LogPosition>, group = bench.group): OutgoingRecord => {
     const letter = encodeDeadLetter({
@@ -284,20 +284,20 @@ test("letters of other groups, topics and partitions are listed as foreign, and 
   const { rows } = await bench.db.pool.query<{ why: string }>(
     'select why from consumer.foreign_letter order by "offset"',
   );
-  expect(rows.map(({ why }) => why.split(";")[0])).toEqual([
+  expect(rows.map(({ why }) => why.split(". This installation")[0])).toEqual([
     `It is a dead letter of group evil for ${bench.events} partition 0`,
     `It is a dead letter of group ${bench.group} for payments partition 0`,
     `It is a dead letter of group ${bench.group} for ${bench.events} partition 9999`,
   ]);
 });
 
-test("reads a bounded portion each round, and goes on where it was after a failure", async () => {
+test("limits the fetches per round, and resumes after a failure", async () => {
   await using bench = await openBench();
   await letters(bench, 40);
   await bench.db.pool.query("delete from consumer.dead_letter");
   const { admin } = bench.broker;
   let fetches = 0;
-  // Each fetch brings the least there is, and the fourth fails.
+  // Each fetch returns three records, and the fourth fetch fails.
   const slow: Pick<Admin, "logRanges" | "readFrom"> = {
     logRanges: (topic) => admin.logRanges(topic),
     async readFrom(partition, offset) {
@@ -319,7 +319,7 @@ test("reads a bounded portion each round, and goes on where it was after a failu
   expect(await index(bench)).toHaveLength(40);
 });
 
-test("of two at once each portion is one's", async () => {
+test("only one of two concurrent workers saves each portion", async () => {
   await using bench = await openBench();
   await letters(bench, 40);
   await bench.db.pool.query("delete from consumer.dead_letter");

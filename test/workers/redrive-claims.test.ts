@@ -13,7 +13,7 @@ import {
   upTo,
 } from "./redriving.ts";
 
-/** How many wait for a lock that another has. */
+/** The number of sessions waiting for a lock. */
 async function waiting({ db }: Bench): Promise<number> {
   const { rows } = await db.pool.query<{ count: number }>(
     `select count(*)::int as count from pg_stat_activity
@@ -22,7 +22,7 @@ async function waiting({ db }: Bench): Promise<number> {
   return rows[0]!.count;
 }
 
-test("a worker that loses its claim while it waits for the letters publishes nothing", async () => {
+test("a worker that loses its lease while waiting for row locks publishes nothing", async () => {
   await using bench = await openBench();
   await letters(bench, 3);
   await start(bench);
@@ -35,12 +35,12 @@ test("a worker that loses its claim while it waits for the letters publishes not
   );
   await other.query("commit");
   other.release();
-  await expect.poll(() => running.lines(), soon).toContain("A redrive is let go");
+  await expect.poll(() => running.lines(), soon).toContain("Stopped running a redrive");
   expect(await replayedIds(bench)).toEqual([]);
   expect(await running.metric('weir_redrive_chunks_total{outcome="fenced"}')).toBe(1);
 });
 
-test("one that loses it while it publishes marks the letters, and the next publishes none of them again", async () => {
+test("a worker that loses its lease while publishing still marks the dead letters, so the next one does not republish them", async () => {
   await using bench = await openBench();
   await letters(bench, 3);
   const redrive = await start(bench);

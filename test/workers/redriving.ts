@@ -12,10 +12,10 @@ import { kafkaClient } from "../support/kafka-client.ts";
 import { readTopic } from "../support/topic.ts";
 import { accepted, type Bench, eventRecord } from "./bench.ts";
 
-/** For what a redrive comes to. */
+/** Polling options for a redrive's progress. */
 export const soon = { timeout: 25_000, interval: 25 };
 
-/** A producer for one topic of the bench, for the caller to dispose of. */
+/** A producer for one topic. The caller disposes of it. */
 export function createProducer(
   { broker: { connection, log, telemetry } }: Bench,
   name: string,
@@ -24,7 +24,7 @@ export function createProducer(
   return kafkaClient.createProducer({ connection, topics: [{ name, maxMessageBytes }], log, telemetry });
 }
 
-/** Makes as many dead letters, of events of four keys. */
+/** Creates dead letters for events with four different keys. */
 export async function letters(
   bench: Bench,
   count: number,
@@ -37,7 +37,7 @@ export async function letters(
   await createDeadLetters({ ...bench, producer, deadLettersPartitions: 1 }, records);
 }
 
-/** A redrive of all letters, as fast as it goes. */
+/** A request to redrive every dead letter at the maximum rate. */
 export function order(bench: Bench, change: Partial<NewRedrive> = {}): NewRedrive {
   const id = randomUUID();
   return {
@@ -51,25 +51,25 @@ export function order(bench: Bench, change: Partial<NewRedrive> = {}): NewRedriv
   };
 }
 
-/** Begins a redrive, which no role runs yet. */
+/** Starts a redrive, without a role to run it. */
 export async function start(bench: Bench, change: Partial<NewRedrive> = {}): Promise<Redrive> {
   const { begun } = await startRedrive(bench.db, order(bench, change));
-  if (begun === undefined) throw new Error("another has not ended");
+  if (begun === undefined) throw new Error("another redrive is open");
   return begun;
 }
 
-/** The id of the event that a record is of. */
+/** The id of the record's event. */
 export function idOf({ headers }: OutgoingRecord): string {
   return Buffer.from(headers.find(([name]) => name === "ce_id")?.[1] ?? []).toString();
 }
 
 export interface Running extends AsyncDisposable {
-  /** The messages of its log. */
+  /** Its log messages. */
   readonly lines: () => readonly string[];
   metric(name: string): Promise<number>;
 }
 
-/** A redrive role of its own. */
+/** Runs a redrive role in this process. */
 export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Running {
   const { connection, admin } = bench.broker;
   const log = createRecordingLogger();
@@ -119,14 +119,14 @@ export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Run
   };
 }
 
-/** A redrive as it is now. */
+/** The current state of a redrive. */
 export async function seen(bench: Bench, { id }: Redrive): Promise<Redrive> {
   const redrive = await getRedrive(bench.db, bench.group, id);
-  if (redrive === undefined) throw new Error("it is gone");
+  if (redrive === undefined) throw new Error("the redrive was not found");
   return redrive;
 }
 
-/** The ids of the events that were replayed, in the order of the log. */
+/** The ids of the replayed events, in offset order. */
 export async function replayedIds(bench: Bench): Promise<number[]> {
   const records = await readTopic(bench.broker.connection.brokers.join(","), bench.events);
   return records
@@ -134,7 +134,7 @@ export async function replayedIds(bench: Bench): Promise<number[]> {
     .map(({ headers }) => Number(headers.find(([name]) => name === "ce_id")?.[1]));
 }
 
-/** How many letters were not replayed just once. */
+/** The number of dead letters that were not replayed exactly once. */
 export async function unreplayed(bench: Bench): Promise<number> {
   const { rows } = await bench.db.pool.query<{ count: number }>(
     "select count(*)::int as count from consumer.dead_letter where replays <> 1",
@@ -142,5 +142,5 @@ export async function unreplayed(bench: Bench): Promise<number> {
   return rows[0]!.count;
 }
 
-/** The ids of so many letters. */
+/** The ids of the first `count` dead letters. */
 export const upTo = (count: number): number[] => Array.from({ length: count }, (_, index) => index);

@@ -48,7 +48,7 @@ function maintain(db: Database, retention?: Retention, now: () => Date = () => N
   };
 }
 
-/** Months of events.event, and those tables that are in it no more. */
+/** The attached and detached monthly partitions of events.event. */
 async function months(db: Database): Promise<{ attached: string[]; detached: string[] }> {
   const { rows } = await db.pool.query<{ name: string; attached: boolean }>(
     `select relname as name, relispartition as attached from pg_class
@@ -62,18 +62,18 @@ async function months(db: Database): Promise<{ attached: string[]; detached: str
 async function insert(db: Database, time: string, acceptTime: Date, storedAt = acceptTime): Promise<void> {
   const event = sketchEvent({ time, offset: BigInt(acceptTime.getTime()), acceptTime: acceptTime.getTime() });
   await transaction(db, (tx) => insertEvents(tx, [event]));
-  // The present is not that of the real clock.
+  // The tests use a fake clock.
   await db.pool.query(`update events.event set stored_at = $2 where "offset" = $1`, [
     event.position.offset,
     storedAt,
   ]);
 }
 
-/** A database with the months from October 2020 on, an event in each of the first four, and one that has just come. */
+/** A database with partitions from October 2020, one event in each of the first four months, and one at NOW. */
 async function filled(stack: AsyncDisposableStack): Promise<Database> {
   const database = stack.use(await createTestDatabase());
   const db = stack.use(openDatabase(database.url));
-  // Not those of the real present.
+  // Drop the partitions for the real date.
   for (const name of (await months(db)).attached) await db.pool.query(`drop table events.event_${name}`);
   for (const month of ["2020-10", "2020-11", "2020-12"]) await ensureMonthlyPartition(db, month);
   await ensurePartitions(db, NOW);
@@ -84,7 +84,7 @@ async function filled(stack: AsyncDisposableStack): Promise<Database> {
   return db;
 }
 
-test("months that are older as a whole leave the table, once, and their tables stay", async () => {
+test("detaches each fully expired partition once and keeps its table", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
   await using one = maintain(db, KEEP);
@@ -101,7 +101,7 @@ test("months that are older as a whole leave the table, once, and their tables s
   expect((await db.pool.query("select from events.event where occurred_at < '2021-01-01'")).rowCount).toBe(0);
 });
 
-test("to see that nothing of a month is needed any more takes no look at its events", async () => {
+test("decides that a partition has expired without scanning its rows", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url, { poolSize: 1 });
   await ensureMonthlyPartition(db, "2020-01");
@@ -127,7 +127,7 @@ test("to see that nothing of a month is needed any more takes no look at its eve
   expect(after.read - before.read).toBeLessThan(100);
 });
 
-test("nothing leaves it unless retention is set", async () => {
+test("removes nothing unless retention is set", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
   await using running = maintain(db);
@@ -136,7 +136,7 @@ test("nothing leaves it unless retention is set", async () => {
   expect((await months(db)).attached).toContain("2020_10");
 });
 
-test("what is detached is dropped where that is asked for", async () => {
+test("drops detached partitions if configured to", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
   await using running = maintain(db, { ...KEEP, drop: true });
@@ -147,7 +147,7 @@ test("what is detached is dropped where that is asked for", async () => {
   expect((await months(db)).attached[0]).toBe("2021_01");
 });
 
-test("a month stays that has an event which may be on the log still, be it as a replay", async () => {
+test("keeps a partition with an event that may still be in Kafka, including as a replay", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
   const onLog = new Date("2021-06-08T00:00:00Z");
@@ -159,18 +159,18 @@ test("a month stays that has an event which may be on the log still, be it as a 
     await insert(db, time, next);
     now = next;
   };
-  // Two weeks later the log's retention is over, and that of its segment may not be.
+  // Two weeks later the topic's retention has passed, but the record's segment may still exist.
   await moveTo("2021-06-22T12:00:00Z");
   await using running = maintain(db, KEEP, () => now);
   await expect.poll(() => running.metric("weir_store_partitions_detached"), soon).toBe(1);
   expect((await months(db)).detached).toEqual(["2020_10"]);
   for (const partition of ["event_2020_11", "event_2020_12"])
-    expect(running.log.lines).toContainEqual(["warn", expect.stringContaining("stays"), { partition }]);
+    expect(running.log.lines).toContainEqual(["warn", expect.stringContaining("is kept"), { partition }]);
   await moveTo("2021-06-23T12:00:00Z");
   await expect.poll(() => running.metric("weir_store_partitions_detached"), soon).toBe(3);
 });
 
-test("a worker whose clock runs ahead takes nothing out that is not old enough", async () => {
+test("a worker whose clock is ahead removes nothing early", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   const before = await months(db);
@@ -180,7 +180,7 @@ test("a worker whose clock runs ahead takes nothing out that is not old enough",
   expect((await months(db)).attached).toEqual(expect.arrayContaining(before.attached));
 });
 
-test("nor does one where all clocks run ahead: no event is as late as they say", async () => {
+test("removes nothing early if all clocks are ahead of the newest event", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
   const ahead = new Date("2022-06-15T12:00:00Z");
@@ -197,7 +197,7 @@ test("nor does one where all clocks run ahead: no event is as late as they say",
   ]);
 });
 
-test("an open reader puts it off, and it is tried again", async () => {
+test("an open reader delays retention, which is retried", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
   const reader = await db.pool.connect();
@@ -216,7 +216,7 @@ test("an open reader puts it off, and it is tried again", async () => {
   expect(running.fault).toBeUndefined();
 });
 
-test("rows of repeats go with their time, and those of the log's stay", async () => {
+test("deletes expired duplicate rows and keeps the others", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
   await db.pool.query(
@@ -230,7 +230,7 @@ test("rows of repeats go with their time, and those of the log's stay", async ()
   expect(left.rows.map(({ offset }) => offset)).toEqual(["1", "2", "3"]);
 });
 
-describe("an age", () => {
+describe("subtracting an age", () => {
   test.each([
     ["2031-06-15T12:00:00Z", { months: 5, days: 0 }, "2031-01-15T12:00:00.000Z"],
     ["2031-03-31T12:00:00Z", { months: 4, days: 0 }, "2030-11-30T12:00:00.000Z"],
@@ -241,7 +241,7 @@ describe("an age", () => {
   });
 });
 
-test("npm run partition tells the months of the default partition's rows, and moves those of a month", async () => {
+test("npm run partition lists the months in the default partition, and moves a month's rows", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   for (const time of ["2001-02-03T00:00:00Z", "2001-02-04T00:00:00Z", "2003-01-01T00:00:00Z"])
@@ -258,5 +258,5 @@ test("npm run partition tells the months of the default partition's rows, and mo
   expect(await run("2001-02")).toBe("2001-02 is there already\n");
   expect(await run()).toBe("2003-01 1\n");
   expect((await db.pool.query("select from events.event_2001_02")).rowCount).toBe(2);
-  await expect(run("2001-13")).rejects.toThrow("No month: 2001-13");
+  await expect(run("2001-13")).rejects.toThrow("Invalid month: 2001-13");
 });

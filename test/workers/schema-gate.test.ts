@@ -7,7 +7,7 @@ import { createTestDatabase } from "../support/database.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
 
-test("waits for a database that is away, says so once for each reason, and goes on", async () => {
+test("waits for an unavailable database, logs each reason once, and then continues", async () => {
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
   await proxy.cut();
@@ -20,18 +20,18 @@ test("waits for a database that is away, says so once for each reason, and goes 
 
   await expect.poll(() => asking.mock.calls.length, soon).toBeGreaterThan(3);
   const warnings = (): readonly unknown[] => log.lines.filter(([level]) => level === "warn");
-  const away = "The database cannot be asked for its schema yet";
+  const away = "Cannot read the database schema yet";
   expect(warnings()).toEqual([["warn", away, { reason: expect.stringContaining("ECONNREFUSED") as string }]]);
 
   await proxy.restore();
   await gate.ready;
   expect(warnings()).toHaveLength(1);
-  expect(log.lines.at(-1)).toEqual(["info", "The database answers", undefined]);
+  expect(log.lines.at(-1)).toEqual(["info", "The database is available", undefined]);
   stop.abort();
   await running;
 });
 
-test("a schema that is newer than the code is no fault, and is told of, at the start and while the worker runs", async () => {
+test("accepts a newer schema with a warning, both at startup and while running", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
   const apply = (name: string): Promise<unknown> =>
@@ -42,7 +42,7 @@ test("a schema that is newer than the code is no fault, and is told of, at the s
   const stop = new AbortController();
   const running = gate.run(stop.signal);
   await gate.ready;
-  expect(gate.ahead).toMatch(/^the schema is newer .* does not know 9998_later\.sql: /);
+  expect(gate.ahead).toMatch(/^the schema is newer .*unknown migrations: 9998_later\.sql\): /);
   await apply("9999_latest.sql");
   await expect.poll(() => gate.ahead, soon).toContain("9998_later.sql, 9999_latest.sql");
   const told = log.lines.filter(([level]) => level === "warn").map(([, , fields]) => fields);

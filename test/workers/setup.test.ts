@@ -6,7 +6,7 @@ import { expect, test } from "vitest";
 
 import { openBench } from "./bench.ts";
 
-test("npm run migrate says which topics have too few copies, and what to do", async () => {
+test("npm run migrate reports topics with too few replicas, and how to fix them", async () => {
   await using bench = await openBench();
   const { stdout } = await promisify(execFile)(process.execPath, ["workers/setup.ts"], {
     cwd: join(import.meta.dirname, "../.."),

@@ -9,7 +9,7 @@ import { type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
 
-/** Accounts for a partition up to an offset, as a worker of the past would have. */
+/** Sets a partition's checkpoint, as an earlier worker would have. */
 async function setCheckpoint(bench: Bench, nextOffset: bigint, partition = 0): Promise<void> {
   const claim = await takeOver(bench.db, {
     group: bench.group,
@@ -36,7 +36,7 @@ test("starts at the checkpoint, whatever Kafka has committed", async () => {
   await bench.publish(...eventRecords(bench, 10, 0), ...eventRecords(bench, 10, 1));
   await setCheckpoint(bench, 4n, 0);
   await setCheckpoint(bench, 4n, 1);
-  // Behind the checkpoint on one partition, beyond it on the other.
+  // Behind the checkpoint on one partition and ahead of it on the other.
   await bench.commit({ 0: 2, 1: 9 });
   await using _worker = bench.work();
   await expect.poll(() => bench.committed(0), soon).toBe(10n);
@@ -45,7 +45,7 @@ test("starts at the checkpoint, whatever Kafka has committed", async () => {
   expect(await storedOffsets(bench, 1)).toEqual(range(4, 10));
 });
 
-test("starts at the checkpoint where Kafka has forgotten the group", async () => {
+test("starts at the checkpoint if Kafka has no offsets for the group", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 6));
   await setCheckpoint(bench, 4n);
@@ -54,7 +54,7 @@ test("starts at the checkpoint where Kafka has forgotten the group", async () =>
   expect(await storedOffsets(bench)).toEqual([4, 5]);
 });
 
-test("without a checkpoint starts at Kafka's committed offset, without either at the earliest", async () => {
+test("starts at Kafka's committed offset without a checkpoint, and at the log start without either", async () => {
   await using bench = await openBench(2);
   await bench.publish(...eventRecords(bench, 10, 0), ...eventRecords(bench, 10, 1));
   await bench.commit({ 1: 7 });
@@ -63,13 +63,13 @@ test("without a checkpoint starts at Kafka's committed offset, without either at
   await expect.poll(() => bench.checkpoint(1), soon).toBe(10n);
   expect(await storedOffsets(bench, 0)).toEqual(range(0, 10));
   expect(await storedOffsets(bench, 1)).toEqual(range(7, 10));
-  // What another database may hold is not passed over in silence.
+  // Records that may be in another database are reported, not skipped silently.
   expect(await worker.metric(`weir_persist_gaps_total{topic="${bench.events}"}`)).toBe(7);
   expect(worker.log.lines.filter(([level]) => level === "error")).toHaveLength(1);
   expect(await skips(bench)).toEqual([{ partition: 1, from: 0, to: 7, kind: "ELSEWHERE" }]);
 });
 
-test("a checkpoint below the log's start is a gap: counted once, alarmed with its numbers, and read on from the start", async () => {
+test("a checkpoint below the log start is a gap: it is counted once and logged, and reading resumes at the log start", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 10));
   await setCheckpoint(bench, 2n);
@@ -96,7 +96,7 @@ test("a checkpoint below the log's start is a gap: counted once, alarmed with it
   expect(await skips(bench)).toEqual([{ partition: 0, from: 2, to: 6, kind: "LOST" }]);
 });
 
-test("a gap is counted once though nothing is left on the log", async () => {
+test("a gap is counted even if the log is empty", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 10));
   await setCheckpoint(bench, 2n);
@@ -106,7 +106,7 @@ test("a gap is counted once though nothing is left on the log", async () => {
   expect(await bench.checkpoint(0)).toBe(10n);
 });
 
-test("a checkpoint beyond the log's end fails the partition by name, and the others go on", async () => {
+test("a checkpoint beyond the log end fails that partition, and the others continue", async () => {
   await using bench = await openBench(2);
   await bench.publish(...eventRecords(bench, 5, 0), ...eventRecords(bench, 5, 1));
   await setCheckpoint(bench, 50n, 0);
@@ -117,14 +117,14 @@ test("a checkpoint beyond the log's end fails the partition by name, and the oth
     .toContainEqual(expect.objectContaining({ partition: 0, state: "failed" }));
   expect(worker.role.unhealthyReason).toMatch(
     new RegExp(
-      `^FAILED: the checkpoint of ${bench.events}/0 in group ${bench.group} is 50, beyond the log's end 5`,
+      `^FAILED: the checkpoint of ${bench.events}/0 in group ${bench.group} is 50, beyond the log end offset 5`,
     ),
   );
   expect(await worker.metric(`weir_consumer_partitions{group="${bench.group}",state="failed"}`)).toBe(1);
   await expect.poll(() => worker.role.failed, soon).toBe(true);
   expect(await bench.checkpoint(0)).toBe(50n);
 
-  // The log grows past the checkpoint: it is still another log, and what it holds below would be skipped.
+  // The log grows past the checkpoint, but resuming there would still skip records.
   await bench.publish(...eventRecords(bench, 60, 0), ...eventRecords(bench, 1, 1));
   await expect.poll(() => bench.committed(1), soon).toBe(6n);
   const tries = (): number =>
@@ -133,7 +133,7 @@ test("a checkpoint beyond the log's end fails the partition by name, and the oth
   await expect.poll(tries, soon).toBeGreaterThan(before);
   expect(await storedOffsets(bench, 0)).toEqual([]);
 
-  // The fault says what puts it right, as one statement to paste.
+  // The reason includes the SQL statement that fixes it.
   await bench.db.pool.query(
     /update consumer\.checkpoint [^;]*;/.exec(worker.role.unhealthyReason ?? "")?.[0] ?? "",
   );
@@ -143,7 +143,7 @@ test("a checkpoint beyond the log's end fails the partition by name, and the oth
   expect(worker.role.failed).toBe(false);
 }, 90_000);
 
-test("a topic made anew fails its partition, however long its log is, and after the cure all of it is stored and audited", async () => {
+test("a recreated topic fails its partition even if the new log is longer, and after the fix it is stored and audited in full", async () => {
   await using bench = await openBench();
   const undecodable: OutgoingRecord = {
     topic: bench.events,
@@ -161,14 +161,14 @@ test("a topic made anew fails its partition, however long its log is, and after 
   }
   expect(await audited(bench)).toEqual({ stored: 4n, duplicates: 1n, deadLetters: 1n, unaccounted: [] });
 
-  // At the offset of a row there is a letter now, of a letter a row, of a repeat a row; and an event that is there already.
+  // The new log reuses offsets with different outcomes, and includes an event that is already stored.
   await bench.broker.recreateTopic(bench.events, 1);
   const same = repeated[1]!;
   const fresh = eventRecords(bench, 6);
   await bench.publish(undecodable, same, ...fresh);
   await using worker = bench.work();
   await expect.poll(() => worker.persist.progress, soon).toMatchObject([{ state: "failed" }]);
-  expect(worker.role.unhealthyReason).toMatch(/^FAILED: .* is 6, and the topic was made anew since\./);
+  expect(worker.role.unhealthyReason).toMatch(/^FAILED: .* is 6, and the topic has since been recreated\./);
   expect(worker.role.failed).toBe(true);
   expect(await bench.checkpoint(0)).toBe(6n);
   expect(await bench.rows()).toBe(4);
@@ -181,7 +181,7 @@ test("a topic made anew fails its partition, however long its log is, and after 
   expect(await audited(bench)).toEqual({ stored: 6n, duplicates: 1n, deadLetters: 1n, unaccounted: [] });
   expect(await bench.rows()).toBe(10);
 
-  // What this log has lost is told, though the other one has rows at the same offsets.
+  // The audit finds rows missing from the new log, although the old log has rows at the same offsets.
   await bench.db.pool.query(`delete from events.event where "offset" = 2 and stored_at > $1`, [
     await logSince(bench),
   ]);
@@ -190,7 +190,7 @@ test("a topic made anew fails its partition, however long its log is, and after 
   expect(await audited(bench)).toMatchObject({ stored: 5n, unaccounted: [{ from: 0n, to: 3n }] });
 }, 90_000);
 
-test("a log that was shorter is refused by whoever takes the partition over, though it has grown past the checkpoint", async () => {
+test("a truncated log stays rejected after a takeover, even if it has grown past the checkpoint", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 5));
   await setCheckpoint(bench, 50n);
@@ -201,11 +201,11 @@ test("a log that was shorter is refused by whoever takes the partition over, tho
   await bench.publish(...eventRecords(bench, 60));
   await using next = bench.work();
   await expect.poll(() => next.persist.progress, soon).toMatchObject([{ state: "failed" }]);
-  expect(next.role.unhealthyReason).toMatch(/ is 50, and was beyond the log's end, which is 65 by now\./);
+  expect(next.role.unhealthyReason).toMatch(/ is 50, and was beyond the log end offset, which is now 65\./);
   expect(await bench.rows()).toBe(0);
 }, 60_000);
 
-test("a checkpoint of before takes the log that it meets for its own, once", async () => {
+test("a checkpoint without a topic id adopts the first one it sees", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 5));
   await setCheckpoint(bench, 2n);
@@ -224,7 +224,7 @@ async function logSince(bench: Bench): Promise<string> {
     .logSince;
 }
 
-/** What the audit says of partition 0. */
+/** The audit result for partition 0. */
 async function audited(bench: Bench): Promise<unknown> {
   const known = (await readConsumedPartitions(bench.db, { group: bench.group, topic: bench.events })).get(0)!;
   const range = { group: bench.group, topic: bench.events, partition: 0, from: 0n, to: known.highWater };
@@ -237,7 +237,7 @@ async function audited(bench: Bench): Promise<unknown> {
   return { stored, duplicates, deadLetters, unaccounted };
 }
 
-/** What the checkpoint passed without a record, by its partition. */
+/** The recorded skips, ordered by partition. */
 async function skips(bench: Bench): Promise<unknown> {
   const { rows } = await bench.db.pool.query(
     "select partition, from_offset::int as from, to_offset::int as to, kind from consumer.skip order by 1, 2",

@@ -34,10 +34,10 @@ test("a payload that PostgreSQL's text and jsonb cannot hold is stored byte for 
   expect(await worker.metric('weir_persist_records_total{outcome="dead_lettered"}')).toBe(0);
 });
 
-test("anything else that it cannot hold is a dead letter with its reason, and its neighbours are stored", async () => {
+test("an attribute that PostgreSQL cannot hold causes a dead letter with the right reason, and its neighbours are stored", async () => {
   await using bench = await openBench();
   const plain = (): OutgoingRecord => eventRecord(bench, accepted());
-  /** A record of others, with one header more or in the place of ours. */
+  /** A record with one header added or replaced. */
   const withHeader = (name: string, value: Buffer): OutgoingRecord => {
     const record = plain();
     return { ...record, headers: [...record.headers.filter(([other]) => other !== name), [name, value]] };

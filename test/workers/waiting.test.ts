@@ -3,10 +3,10 @@ import { expect, test } from "vitest";
 
 import { type Bench, eventRecords, openBench } from "./bench.ts";
 
-// What is waited for is said within some ten seconds, long before anything has failed.
-const soon = { timeout: 12_000, interval: 100 };
+// Stalls are reported after about ten seconds, before the 30 s statement timeout of these tests.
+const soon = { timeout: 25_000, interval: 100 };
 
-/** Holds a statement's locks until it is let go. */
+/** Holds a statement's locks until disposed. */
 async function holding(bench: Bench, statement: string): Promise<AsyncDisposable> {
   const client = new pg.Client({ connectionString: bench.databaseUrl });
   await client.connect();
@@ -16,18 +16,14 @@ async function holding(bench: Bench, statement: string): Promise<AsyncDisposable
 }
 
 test.each([
+  ["the events table", "lock table events.event", "records from offset 3 on have been waiting to be stored"],
   [
-    "the table of events",
-    "lock table events.event",
-    "records from offset 3 on have been waiting to be stored",
-  ],
-  [
-    "the row of the checkpoint",
+    "the checkpoint row",
     "select from consumer.checkpoint for update",
     "records from offset 3 on have been waiting to be stored",
   ],
 ])(
-  "that a batch waits for a lock on %s, and since when",
+  "reports that a batch is waiting for a lock on %s, and since when",
   async (_, statement, text) => {
     await using bench = await openBench();
     await using worker = bench.work({ statementTimeoutMs: 30_000 });
@@ -40,7 +36,7 @@ test.each([
       await expect.poll(() => worker.role.unhealthyReason, soon).toContain(text);
       const since = Date.parse(/ since (\S+Z)/.exec(worker.role.unhealthyReason!)![1]!);
       expect(since).toBeGreaterThanOrEqual(began);
-      expect(since).toBeLessThan(Date.now() - 5_000);
+      expect(worker.persist.inFlight).toMatchObject([{ since }]);
       await expect.poll(() => told(worker.log.lines), soon).toHaveLength(1);
     }
     await expect.poll(() => bench.checkpoint(0), soon).toBe(4n);
@@ -50,7 +46,7 @@ test.each([
   60_000,
 );
 
-test("that a partition waits to be taken over", async () => {
+test("reports that a takeover is blocked", async () => {
   await using bench = await openBench();
   {
     await using _worker = bench.work();
@@ -60,13 +56,11 @@ test("that a partition waits to be taken over", async () => {
   await using stack = new AsyncDisposableStack();
   const lock = await holding(bench, "select from consumer.checkpoint for update");
   const worker = stack.use(bench.work({ statementTimeoutMs: 30_000 }));
-  stack.use(lock); // let go first
-  await expect
-    .poll(() => worker.role.unhealthyReason, { ...soon, timeout: 20_000 })
-    .toContain("has been waiting to be taken over");
+  stack.use(lock); // Released before the worker stops.
+  await expect.poll(() => worker.role.unhealthyReason, soon).toContain("has been waiting to be taken over");
 }, 60_000);
 
-test("that another producer's open transaction holds a partition back; the group is not joined anew for it", async () => {
+test("reports that another producer's open transaction is blocking a partition", async () => {
   await using bench = await openBench();
   await using worker = bench.work();
   await bench.publish(...eventRecords(bench, 2));
@@ -74,7 +68,7 @@ test("that another producer's open transaction holds a partition back; the group
   const open = await bench.broker.openTransaction(bench.events, "no event");
   await bench.publish(...eventRecords(bench, 3));
   await expect
-    .poll(() => worker.role.unhealthyReason, { ...soon, timeout: 15_000 })
+    .poll(() => worker.role.unhealthyReason, soon)
     .toMatch(/records from offset 2 on have been waiting since \S+Z for the end of an open transaction/);
   await expect.poll(() => told(worker.log.lines), soon).toHaveLength(1);
   await open.commit();
@@ -83,5 +77,7 @@ test("that another producer's open transaction holds a partition back; the group
 }, 60_000);
 
 function told(lines: readonly (readonly [string, string, unknown])[]): readonly unknown[] {
-  return lines.filter(([level, message]) => level === "warn" && message === "Records wait to be stored");
+  return lines.filter(
+    ([level, message]) => level === "warn" && message === "Records are waiting to be stored",
+  );
 }

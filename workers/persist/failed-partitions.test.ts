@@ -21,7 +21,7 @@ it("names each partition, and gives one statement per log start offset", () => {
     { ...failed, partition: 4, logEnd: 9n, why: "ANOTHER_TOPIC" },
   ]);
   expect(text).toMatch(
-    /^FAILED: the checkpoint of events\/10 in group weir's is 7, beyond the log's end 2; /,
+    /^FAILED: the checkpoint of events\/10 in group weir's is 7, beyond the log end offset 2; /,
   );
   expect(text).toContain("; Kafka's committed offset of events/2 in group weir's is 7, ");
   expect(text).toContain(

@@ -39,7 +39,7 @@ const rowsOf = async (table: string, topic: string): Promise<unknown[]> => {
   return rows.map(({ row }) => row);
 };
 
-test("a batch of nothing but poison moves the checkpoint, and its letters have their rows", async () => {
+test("a batch of only dead letters advances the checkpoint and indexes them", async () => {
   const claim = await claimFresh();
   const whole = sketchEvent({ offset: 1n, subject: "s", time: "2026-11-30T10:00:00Z" });
   const deadLetters = [
@@ -79,7 +79,7 @@ test("a batch of nothing but poison moves the checkpoint, and its letters have t
   expect(await takeOver(suite.db, { ...claim, owner: "b" })).toMatchObject({ nextOffset: 2n, highWater: 2n });
 });
 
-test("a letter that was written twice keeps its first row, which points to the one that compaction keeps", async () => {
+test("a record dead-lettered twice keeps its first row, which points to the later copy", async () => {
   const claim = await claimFresh();
   const again = { letter: { topic: "letters", partition: 1, offset: 8n }, time: 1_796_000_009_000 };
   for (const change of [{}, again]) {
@@ -91,7 +91,7 @@ test("a letter that was written twice keeps its first row, which points to the o
   ]);
 });
 
-test("whatever a record brings, PostgreSQL takes the row of its letter", async () => {
+test("a dead letter can be indexed whatever its record contains", async () => {
   const claim = await claimFresh();
   const long = "x".repeat(100_000);
   const hostile = { source: "\0", id: long, type: "\ud800", subject: "a\0b" };
@@ -120,7 +120,7 @@ test("whatever a record brings, PostgreSQL takes the row of its letter", async (
   ]);
 });
 
-test("a repeat has a row that says whether it differs, once, however often it is read", async () => {
+test("a duplicate gets one row that says whether it differs, however often it is read", async () => {
   const claim = await claimFresh();
   const at = (offset: bigint, data: string) =>
     sketchEvent({
@@ -143,7 +143,7 @@ test("a repeat has a row that says whether it differs, once, however often it is
   ]);
 });
 
-test("what was passed without a record has a row, which grows where the same range is passed in other portions", async () => {
+test("a skip has one row, which grows if the range is skipped again with other boundaries", async () => {
   const claim = await claimFresh();
   const pass = (...skips: [bigint, bigint][]) =>
     persistBatch(suite.db, claim, {
@@ -161,12 +161,12 @@ test("what was passed without a record has a row, which grows where the same ran
   ]);
 });
 
-test("a letter may lie in what was passed unread, and contradicts only that the log has no record there", async () => {
+test("a dead letter inside a skip contradicts it only if the skip is NO_RECORD", async () => {
   const claim = await claimFresh();
   await skipRange(suite.db, claim, { from: 0n, to: 10n, kind: "ELSEWHERE" });
   await skipRange(suite.db, claim, { from: 10n, to: 20n, kind: "RESTART" });
   await skipRange(suite.db, claim, { from: 20n, to: 30n, kind: "NO_RECORD" });
-  // As they are found in their topic, whose batches were never committed.
+  // As reconciliation indexes dead letters whose batches were never committed.
   const letters = [5n, 15n, 25n].map((offset) => letterOf(claim, offset));
   await transaction(suite.db, (tx) => insertDeadLetters(tx, claim.group, letters));
   const accounts = await accountFor(suite.db, { ...claim, from: 0n, to: 30n }, AbortSignal.timeout(5_000));
@@ -178,7 +178,7 @@ test("a letter may lie in what was passed unread, and contradicts only that the 
   });
 });
 
-test("nothing of a batch is accounted for where it is fenced, or refused", async () => {
+test("a fenced or rejected batch writes nothing to any table", async () => {
   const claim = await claimFresh();
   const event = sketchEvent({
     offset: 0n,

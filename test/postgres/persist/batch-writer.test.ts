@@ -11,7 +11,7 @@ import { sketchEvent, useDatabase } from "../fixture.ts";
 const suite = useDatabase();
 const TIME = "2026-11-30T10:00:00Z";
 
-/** Claims of some partitions of a topic that no other test touches. */
+/** Claims on partitions of a new topic. */
 async function takePartitions(count: number): Promise<readonly Claim[]> {
   const topic = `events-${randomUUID()}`;
   const group = "weir.persist.v1";
@@ -22,7 +22,7 @@ async function takePartitions(count: number): Promise<readonly Claim[]> {
   );
 }
 
-/** Events at the beginning of a partition. */
+/** A batch at the start of a partition. */
 function batchOf({ topic, partition }: Claim, length = 2): Batch {
   const events = Array.from({ length }, (_, index) =>
     sketchEvent({
@@ -44,7 +44,7 @@ const stored = (written: number, duplicates = 0): PersistResult => ({
   redelivered: 0,
 });
 
-/** How many rows each partition has, and by how many transactions they were written. */
+/** The topic's row count, its partitions, and the number of transactions that wrote them. */
 async function rowsOf({ topic }: Claim): Promise<unknown> {
   const { rows } = await suite.db.pool.query<{ counts: unknown }>({
     text: `select json_build_object('transactions', count(distinct xmin::text), 'partitions', array_agg(distinct partition), 'rows', count(*)) as counts
@@ -62,7 +62,7 @@ async function checkpointsOf({ topic }: Claim): Promise<readonly (number | null)
   return rows.map(({ at }) => at);
 }
 
-test("a few events each of several partitions are stored in one transaction", async () => {
+test("small batches from several partitions share one transaction", async () => {
   const claims = await takePartitions(4);
   const writer = createBatchWriter(suite.db);
   const results = await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim))));
@@ -71,7 +71,7 @@ test("a few events each of several partitions are stored in one transaction", as
   expect(await checkpointsOf(claims[0]!)).toEqual([2, 2, 2, 2]);
 });
 
-test("many events of a partition have a transaction of their own", async () => {
+test("a large batch gets its own transaction", async () => {
   const claims = await takePartitions(3);
   const writer = createBatchWriter(suite.db);
   await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim, 300))));
@@ -87,7 +87,7 @@ test("a partition that was taken over is fenced, and the others are stored", asy
   expect(await checkpointsOf(claims[0]!)).toEqual([2, null, 2]);
 });
 
-test("an event that comes twice in one transaction is stored once, and the other is a duplicate", async () => {
+test("an event that appears twice in one transaction is stored once and recorded once as a duplicate", async () => {
   const claims = await takePartitions(2);
   const writer = createBatchWriter(suite.db);
   const results = await Promise.all(
@@ -101,7 +101,7 @@ test("an event that comes twice in one transaction is stored once, and the other
   expect(results).toContainEqual(stored(0, 1));
 });
 
-test("what one partition waits for holds up no other", async () => {
+test("a lock on one partition does not block the others", async () => {
   const claims = await takePartitions(3);
   const other = await suite.db.pool.connect();
   try {
@@ -121,7 +121,7 @@ test("what one partition waits for holds up no other", async () => {
   }
 });
 
-test("a transaction is told of in the trace of each of its batches", async () => {
+test("a shared transaction appears in the trace of each of its batches", async () => {
   const claims = await takePartitions(3);
   const within = new AsyncLocalStorage<number>();
   const begun: (number | undefined)[] = [];

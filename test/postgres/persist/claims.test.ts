@@ -68,7 +68,7 @@ const untilSomeoneWaits = (statement: string): Promise<void> =>
     expect(rowCount).toBe(1);
   });
 
-test("the first take-over of a partition finds nothing, the next one what was stored", async () => {
+test("the first takeover finds no checkpoint, and the next finds what was stored", async () => {
   const partition = freshPartition();
   const first = await takeOver(suite.db, { ...partition, owner: "a" });
   expect(first).toEqual({
@@ -96,7 +96,7 @@ test("the first take-over of a partition finds nothing, the next one what was st
   });
 });
 
-test("take-overs at the same moment all get an epoch of their own, and only the last one writes", async () => {
+test("concurrent takeovers get distinct epochs, and only the last can write", async () => {
   const partition = freshPartition();
   const claims = await Promise.all(
     Array.from({ length: 8 }, (_, index) => takeOver(suite.db, { ...partition, owner: `worker ${index}` })),
@@ -123,7 +123,7 @@ test("a former owner is fenced: it writes neither rows nor a checkpoint", async 
   expect(await checkpointOf(partition.topic)).toEqual(before);
 });
 
-test("a claim of another generation, or one that never was, is fenced", async () => {
+test("a claim with the wrong generation, epoch, partition or group is fenced", async () => {
   const partition = freshPartition();
   const claim = await takeOver(suite.db, { ...partition, owner: "a" });
   const strangers: Claim[] = [
@@ -139,7 +139,7 @@ test("a claim of another generation, or one that never was, is fenced", async ()
   expect(await offsetsOf(partition.topic)).toEqual([]);
 });
 
-test("a topic is stored by one group: another one is refused by name until the checkpoints of the first are cleared", async () => {
+test("a second group cannot store a topic until the first group's checkpoints are cleared", async () => {
   const partition = freshPartition();
   const first = await takeOver(suite.db, { ...partition, owner: "a" });
   const another = { ...partition, group: "o'ther", owner: "b" };
@@ -163,13 +163,13 @@ test("a topic is stored by one group: another one is refused by name until the c
   await expect(takeOver(suite.db, { ...partition, owner: "a" })).rejects.toThrow("clear-checkpoints o'ther");
 });
 
-test("a take-over waits for the batch in flight and begins after it", async () => {
+test("a takeover waits for the batch in flight and starts after it", async () => {
   const partition = freshPartition();
   const former = await takeOver(suite.db, { ...partition, owner: "former" });
   const batch = batchOf(partition.topic, 0n, 2);
   const held = await suite.db.pool.connect();
   try {
-    // Holds one of the batch's keys, so that the batch stops between its checkpoint and its COMMIT.
+    // Lock one of the batch's keys, so that the batch blocks between the checkpoint update and COMMIT.
     await held.query("begin");
     const { event } = batch.events[1]!;
     await held.query(
@@ -189,7 +189,7 @@ test("a take-over waits for the batch in flight and begins after it", async () =
   }
 });
 
-test("a worker that falls silent in the middle of a COPY holds its partition for seconds, not for as long as it is frozen", async () => {
+test("a takeover terminates a worker's session that has stalled in the middle of a COPY", async () => {
   const place = freshPartition();
   const former = await takeOver(suite.db, { ...place, owner: "a" });
   const frozen = new pg.Client({ connectionString: suite.url, application_name: "weir workers" });
@@ -199,7 +199,7 @@ test("a worker that falls silent in the middle of a COPY holds its partition for
   await frozen.query("begin");
   await frozen.query("update consumer.checkpoint set records = 1 where topic = $1", [place.topic]);
   await frozen.query("create temporary table copied (a text)");
-  // PostgreSQL asks for the data and gets none, and no timeout of its own ends that.
+  // PostgreSQL waits for COPY data that never comes, and none of its timeouts covers that.
   const asked = Promise.withResolvers<void>();
   const copy = new pg.Query("copy copied from stdin", () => {});
   frozen.query(Object.assign(copy, { handleCopyInResponse: () => asked.resolve() }));
@@ -211,14 +211,14 @@ test("a worker that falls silent in the middle of a COPY holds its partition for
   await ended.promise;
 }, 20_000);
 
-test("next_offset never goes back within a generation, and high_water never at all", async () => {
+test("next_offset never decreases within a generation, and high_water never decreases", async () => {
   const partition = freshPartition();
   const claim = await takeOver(suite.db, { ...partition, owner: "a" });
   await persistBatch(suite.db, claim, batchOf(partition.topic, 0n, 10));
-  await persistBatch(suite.db, claim, batchOf(partition.topic, 0n, 4)); // redelivered in other portions
+  await persistBatch(suite.db, claim, batchOf(partition.topic, 0n, 4)); // A partial redelivery.
   expect(await checkpointOf(partition.topic)).toMatchObject({ next_offset: 10, high_water: 10, records: 14 });
 
-  // As a restart of the group does it.
+  // Simulate a restart of the group.
   await suite.db.pool.query(
     "update consumer.checkpoint set generation = generation + 1, epoch = epoch + 1, next_offset = 3 where topic = $1",
     [partition.topic],
@@ -233,7 +233,7 @@ test("next_offset never goes back within a generation, and high_water never at a
   expect(await checkpointOf(partition.topic)).toMatchObject({ next_offset: 5, high_water: 10 });
 });
 
-test("a record that PostgreSQL refuses is a data error, and nothing of its batch is written", async () => {
+test("a record that PostgreSQL rejects is a data error, and nothing in its batch is written", async () => {
   const partition = freshPartition();
   const claim = await takeOver(suite.db, { ...partition, owner: "a" });
   const batch = batchOf(partition.topic, 0n, 3);
@@ -250,7 +250,7 @@ test("a backend killed between the rows and COMMIT leaves neither rows nor a che
   const partition = freshPartition();
   const claim = await takeOver(suite.db, { ...partition, owner: "a" });
   const batch = batchOf(partition.topic, 0n, 5);
-  // Deferred: it runs once COMMIT has come, after every statement of the transaction.
+  // A deferred trigger runs at COMMIT, after every statement of the transaction.
   await suite.db.pool.query(`
     create function public.die() returns trigger language plpgsql as $$
       begin perform pg_terminate_backend(pg_backend_pid()); perform pg_sleep(60); return null; end $$;
@@ -269,25 +269,22 @@ test("a backend killed between the rows and COMMIT leaves neither rows nor a che
 test.each([
   { when: "before", again: stored({ written: 4 }) },
   { when: "after", again: stored({ redelivered: 4 }) },
-] as const)(
-  "a batch whose connection is lost $when COMMIT ran may be offered again",
-  async ({ when, again }) => {
-    const partition = freshPartition();
-    const claim = await takeOver(suite.db, { ...partition, owner: "a" });
-    const batch = batchOf(partition.topic, 0n, 4);
-    await using proxy = await createProxy(suite.url);
-    await using db = openDatabase(proxy.url);
-    proxy.breakAt("commit", when);
-    expect(await failureOf(persistBatch(db, claim, batch))).toBeInstanceOf(CommitUnknownError);
-    expect(await offsetsOf(partition.topic)).toEqual(when === "after" ? [0, 1, 2, 3] : []);
+] as const)("a batch can be retried if its connection is lost $when COMMIT ran", async ({ when, again }) => {
+  const partition = freshPartition();
+  const claim = await takeOver(suite.db, { ...partition, owner: "a" });
+  const batch = batchOf(partition.topic, 0n, 4);
+  await using proxy = await createProxy(suite.url);
+  await using db = openDatabase(proxy.url);
+  proxy.breakAt("commit", when);
+  expect(await failureOf(persistBatch(db, claim, batch))).toBeInstanceOf(CommitUnknownError);
+  expect(await offsetsOf(partition.topic)).toEqual(when === "after" ? [0, 1, 2, 3] : []);
 
-    expect(await persistBatch(db, claim, batch)).toEqual(again);
-    expect(await offsetsOf(partition.topic)).toEqual([0, 1, 2, 3]);
-    expect(await checkpointOf(partition.topic)).toMatchObject({ next_offset: 4, high_water: 4, epoch: 1 });
-  },
-);
+  expect(await persistBatch(db, claim, batch)).toEqual(again);
+  expect(await offsetsOf(partition.topic)).toEqual([0, 1, 2, 3]);
+  expect(await checkpointOf(partition.topic)).toMatchObject({ next_offset: 4, high_water: 4, epoch: 1 });
+});
 
-test("after a lost COMMIT a new owner goes on from what was committed, and the old one is fenced", async () => {
+test("after a lost COMMIT, a new owner resumes from what was committed and the old owner is fenced", async () => {
   const partition = freshPartition();
   const claim = await takeOver(suite.db, { ...partition, owner: "a" });
   const batch = batchOf(partition.topic, 0n, 4);

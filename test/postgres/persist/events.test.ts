@@ -19,7 +19,7 @@ const insert = async (...events: StoredEvent[]): Promise<readonly StoredEvent[]>
   (await offer(...events)).written;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** A transaction that notes each statement, and how many bytes it carries. */
+/** Wraps a transaction to record the name and size of each statement. */
 function measured(tx: Tx, statements: { name: string; size: number }[]): Tx {
   return {
     query: (statement: Parameters<Tx["query"]>[0]) => {
@@ -35,7 +35,7 @@ function measured(tx: Tx, statements: { name: string; size: number }[]): Tx {
   } as Tx;
 }
 
-test("of events with one key the first stays, in one list and over several", async () => {
+test("the first event with a key is kept, within one insert and across inserts", async () => {
   const key = { id: "twice", time: "2026-11-30T10:00:00.123456Z" };
   const [a, b, c] = [1n, 2n, 3n].map((offset) =>
     sketchEvent({ ...key, offset, data: bytes(`data ${offset}`) }),
@@ -46,8 +46,8 @@ test("of events with one key the first stays, in one list and over several", asy
 });
 
 test.each<readonly [string, Partial<EventSketch>, { readonly differs: boolean }]>([
-  ["the same in every attribute", {}, { differs: false }],
-  ["its time is written in another way", { time: "2026-11-30T11:00:00.5+01:00" }, { differs: false }],
+  ["it is identical", {}, { differs: false }],
+  ["its time is formatted differently", { time: "2026-11-30T11:00:00.5+01:00" }, { differs: false }],
   ["its time differs by nanoseconds", { time: "2026-11-30T10:00:00.500000001Z" }, { differs: true }],
   ["its payload differs", { data: bytes("other") }, { differs: true }],
   ["it has no payload", { data: undefined }, { differs: true }],
@@ -56,7 +56,7 @@ test.each<readonly [string, Partial<EventSketch>, { readonly differs: boolean }]
   ["its media type differs", { datacontenttype: "text/html" }, { differs: true }],
   ["it has a schema", { dataschema: "https://acme.example/" }, { differs: true }],
   [
-    "its extensions stand in another order",
+    "its extensions are in a different order",
     {
       extensions: new Map([
         ["b", "2"],
@@ -75,8 +75,8 @@ test.each<readonly [string, Partial<EventSketch>, { readonly differs: boolean }]
     },
     { differs: true },
   ],
-  ["it has an extension less", { extensions: new Map([["a", "1"]]) }, { differs: true }],
-])("a repeat from elsewhere on the log is compared: %s", async (name, change, { differs }) => {
+  ["it lacks an extension", { extensions: new Map([["a", "1"]]) }, { differs: true }],
+])("a duplicate from another offset is compared: %s", async (name, change, { differs }) => {
   const sketch: EventSketch = {
     offset: 1n,
     id: name,
@@ -93,7 +93,7 @@ test.each<readonly [string, Partial<EventSketch>, { readonly differs: boolean }]
   await insert(first);
   const repeat = sketchEvent({ ...sketch, ...change, offset: 2n });
   const fresh = sketchEvent({ offset: 3n });
-  // What is read again has its own row, whatever else has changed.
+  // `first` is a redelivery.
   expect(await offer(first, repeat, fresh)).toEqual({
     written: [fresh],
     repeated: [
@@ -103,7 +103,7 @@ test.each<readonly [string, Partial<EventSketch>, { readonly differs: boolean }]
   });
 });
 
-test("what is all new costs one statement; what is read again is copied in vain, inserted in vain, and looked up", async () => {
+test("new events take one statement; redelivered events take a failed COPY, an INSERT and a lookup", async () => {
   const data = randomBytes(10_000);
   const events = Array.from({ length: 20 }, (_, index) => sketchEvent({ offset: BigInt(index), data }));
   const run = async (): Promise<{ name: string; size: number }[]> => {
@@ -115,14 +115,14 @@ test("what is all new costs one statement; what is read again is copied in vain,
   const again = await run();
   const names = ["first copy", "rollback to savepoint copied", "events.insert", "repeats.places"];
   expect(again.map(({ name }) => name)).toEqual(names);
-  // Without the payloads.
+  // The lookup does not send payloads.
   expect(again.at(-1)!.size).toBeLessThan(20 * 200);
 });
 
-test("writers at once that offer the same keys write each of them once, and every other offer is a repeat", async () => {
+test("concurrent writers store each key once and report the rest as duplicates", async () => {
   const time = "2026-11-30T10:00:00Z";
   const offers = Array.from({ length: 8 }, (_, writer) =>
-    // Of 120 keys each writer has 60, in the order of the log.
+    // Each writer has 60 consecutive keys, overlapping with the others.
     Array.from({ length: 60 }, (_key, index) =>
       sketchEvent({ id: `contended ${writer * 8 + index}`, time, partition: writer, offset: BigInt(index) }),
     ),
@@ -141,12 +141,12 @@ test("writers at once that offer the same keys write each of them once, and ever
   expect(rows.map(({ id }) => id as string)).toEqual(distinct);
 });
 
-test("an event has its terms and the form of its payload, whichever way it was inserted, and is found by the one of its id", async () => {
+test("COPY and INSERT both store an event's terms and payload form, and the event can be found by id", async () => {
   const events = [1n, 2n].map((offset) =>
     sketchEvent({ offset, id: `Termed-${offset}`, data: bytes('{"amount": 12.50, "name": "Ada Lovelace"}') }),
   );
   await insert(events[0]!);
-  await insert(...events); // one of them repeats, so neither is copied
+  await insert(...events); // One is a duplicate, so this uses INSERT.
   const { rows } = await suite.db.pool.query<{ id: string; terms: number[]; data_form: string }>(
     "select id, terms, data_form from events.event where terms @> $1::int4[] and id like 'Termed-%' order by id",
     [[...dataTerms(["amount"], 12.5), ...wordTerms("lovelace")]],
@@ -159,7 +159,7 @@ test("an event has its terms and the form of its payload, whichever way it was i
     expect((await getEvent(suite.db, { source: event.source, id: event.id }))?.event.event).toEqual(event);
 });
 
-test("the key is the instant to the microsecond, cut off and not rounded, however it is written", async () => {
+test("the key's time is truncated to microseconds, whatever its format", async () => {
   const at = (offset: bigint, time: string): StoredEvent => sketchEvent({ id: "instant", offset, time });
   const first = at(0n, "2026-11-30T10:00:00.123456Z");
   const same = [at(1n, "2026-11-30T11:00:00.123456000+01:00"), at(2n, "2026-11-30T10:00:00.123456999Z")];
@@ -167,7 +167,7 @@ test("the key is the instant to the microsecond, cut off and not rounded, howeve
   expect(await insert(first, ...same, next)).toEqual([first, next]);
 });
 
-test("an event without a time has the key of its accept time: a redelivery meets its row, another record does not", async () => {
+test("an event without a time is keyed by its accept time, so only a redelivery is a duplicate", async () => {
   const record = sketchEvent({ id: "timeless", offset: 1n, time: undefined, acceptTime: 1_796_000_000_123 });
   const other = sketchEvent({ id: "timeless", offset: 2n, time: undefined, acceptTime: 1_796_000_000_124 });
   expect(await insert(record)).toEqual([record]);
@@ -180,8 +180,8 @@ test.each([
   ["NUL in an attribute", { subject: "a\0b" }, "22021"],
   ["NUL in an extension", { extensions: new Map([["ext", "a\0b"]]) }, "22P05"],
   ["half of a surrogate pair in an extension", { extensions: new Map([["ext", "\ud800"]]) }, "22P02"],
-  ["a key longer than an index page takes", { source: randomBytes(6_000).toString("base64") }, "54000"],
-  ["an accept time beyond PostgreSQL's", { acceptTime: 9_300_000_000_000_000 }, "22008"],
+  ["a key too long for an index entry", { source: randomBytes(6_000).toString("base64") }, "54000"],
+  ["an accept time beyond PostgreSQL's range", { acceptTime: 9_300_000_000_000_000 }, "22008"],
   ["an accept time beyond 64 bits of microseconds", { acceptTime: Number.MAX_VALUE }, "22008"],
 ] as const)("%s is a data error", async (_, sketch, code) => {
   const failure = await insert(sketchEvent({ offset: 1n, ...sketch })).catch((error: unknown) => error);
@@ -189,7 +189,7 @@ test.each([
   expect(classify(failure)).toBe("data");
 });
 
-test("a month without a partition falls into the default one; without that it is an operations fault", async () => {
+test("an event without a monthly partition goes to the default one, and without that is an operational error", async () => {
   const event = sketchEvent({ offset: 1n, time: "1999-12-31T23:59:59Z" });
   await suite.db.pool.query("alter table events.event detach partition events.event_default");
   const failure = await insert(event).catch((error: unknown) => error);
@@ -199,7 +199,7 @@ test("a month without a partition falls into the default one; without that it is
   expect(await insert(event)).toEqual([event]);
 });
 
-test("large payloads go in several statements of the one transaction", async () => {
+test("large payloads are split over several statements in one transaction", async () => {
   const data = randomBytes(1024 * 1024);
   const events = Array.from({ length: 20 }, (_, index) => sketchEvent({ offset: BigInt(index), data }));
   const offerAll = async (): Promise<{ inserted: Inserted; names: string[]; largest: number }> => {
@@ -220,7 +220,7 @@ test("large payloads go in several statements of the one transaction", async () 
   expect(await insert(huge)).toEqual([huge]);
 });
 
-test("whatever an event holds comes back exactly, in lists and alone", async () => {
+test("any event round-trips exactly, through both search and lookup", async () => {
   const text = fc
     .string({ unit: "binary", minLength: 1, maxLength: 40 })
     .filter((value) => !value.includes("\0"));
@@ -275,7 +275,7 @@ test("whatever an event holds comes back exactly, in lists and alone", async () 
   await fc.assert(
     fc.asyncProperty(fc.array(stored, { minLength: 1, maxLength: 20 }), async (sketches) => {
       run++;
-      // An id and a partition of its own for each, so that none is a duplicate and a cursor leads to it alone.
+      // A unique id and partition for each event, so that there are no duplicates and a cursor selects exactly one.
       const events = sketches.map((each, index) => ({
         ...each,
         event: { ...each.event, id: `${run}/${index}/${each.event.id}` },

@@ -4,18 +4,20 @@ import { type Weir, startWeir } from "../../support/weir.ts";
 import { accepted, type Bench, eventRecord, openBench } from "../../workers/bench.ts";
 import { type Clients, createClients } from "../clients.ts";
 
-/** A consumer group with its topic, its database and whatever servers a test starts for it. */
+/** A consumer group with its topic, its database and the servers that a test starts for it. */
 export interface Fleet extends AsyncDisposable {
   readonly bench: Bench;
   /** The resource name of the group. */
   readonly name: string;
-  /** Starts a server; the token of its clients is for alice. */
+  /** Starts a server whose clients act as alice. */
   startServer(options?: Parameters<typeof startWeir>[0]): Promise<Weir & { readonly clients: Clients }>;
-  /** Publishes as many events on a partition, written at these times where they are given. */
+  /** Publishes a number of events to a partition, or one event per given timestamp. */
   publish(partition: number, events: number | readonly number[]): Promise<void>;
 }
 
-/** A fleet without server and worker; its topic has three partitions, and what it stands on is as for {@link openBench}. */
+/**
+ * A cluster with no servers or workers yet. Takes the arguments of {@link openBench}, with three partitions by default.
+ */
 export async function openFleet(...on: Parameters<typeof openBench>): Promise<Fleet> {
   const stack = new AsyncDisposableStack();
   const [partitions = 3, postgres] = on;
@@ -51,7 +53,7 @@ export async function openFleet(...on: Parameters<typeof openBench>): Promise<Fl
   };
 }
 
-/** What the audit says of a group's log; rejects where an offset is not accounted for, or is so twice. */
+/** Audits the log and returns its totals. Rejects if any offset is unaccounted or contradicted. */
 export async function auditClean({ accounting }: Clients): Promise<{ stored: bigint; skipped: bigint }> {
   const total = { stored: 0n, skipped: 0n };
   for await (const each of accounting.auditLog({})) {
@@ -66,7 +68,7 @@ export async function auditClean({ accounting }: Clients): Promise<{ stored: big
   return total;
 }
 
-/** The audit's entry of the last call. */
+/** The audit entry of the last call. */
 export async function newestEntry({ audit }: Clients): Promise<AuditEntry> {
   const { auditEntries } = await audit.listAuditEntries({ pageSize: 1 });
   return auditEntries[0]!;

@@ -18,7 +18,7 @@ import { openTail, type OpenTail, positionOf, untilOffset } from "../tail/tailin
 
 const soon = { timeout: 20_000, interval: 50 };
 const wait = { seconds: 25n, nanos: 0 };
-/** When the events of partition 0 were written: a second apart. */
+/** The timestamps of the events in partition 0, one second apart. */
 const TIMES = Array.from({ length: 10 }, (_, index) => Date.now() - 60_000 + index * 1_000);
 
 const resources = new AsyncDisposableStack();
@@ -42,13 +42,13 @@ async function get(): Promise<Consumer> {
   return consumer!;
 }
 
-/** Until the store has so many rows, and nothing is left to be read. */
+/** Waits until the lag is 0, then checks the number of rows. */
 async function untilStored(rows: number): Promise<void> {
   await vi.waitFor(async () => expect((await get()).lag).toBe(0n), soon);
   expect(await fleet.bench.rows()).toBe(rows);
 }
 
-/** Plans a restart, and does it; what was planned is what is done. */
+/** Plans a restart, executes it, and checks that it followed the plan. */
 async function restart(target: RestartTarget): Promise<RestartConsumerResponse> {
   const { name } = fleet;
   const { seeks } = await clients.consumers.restartConsumer({ name, target });
@@ -57,18 +57,18 @@ async function restart(target: RestartTarget): Promise<RestartConsumerResponse> 
   return done;
 }
 
-/** How many records the workers have stored or met again. */
+/** How many records the workers have processed, including redeliveries. */
 async function handled(): Promise<number> {
   const each = await Promise.all(workers.map((worker) => worker.metrics("weir_persist_records_total")));
   return each.flat().reduce((sum, records) => sum + records, 0);
 }
 
 describe("a consumer group", () => {
-  test("that is not there within the wait is so told, and the command stands for who comes then", async () => {
+  test("without workers times out a wait, and the command applies to workers that start later", async () => {
     const { name } = fleet;
     expect(await get()).toMatchObject({ desiredState: DesiredState.RUNNING, changedBy: "" });
     await clients.consumers.stopConsumer({ name, wait });
-    // Nobody is there to start.
+    // There are no workers yet.
     const short = { seconds: 0n, nanos: 300_000_000 };
     expect(await rejectionOf(clients.consumers.startConsumer({ name, wait: short }))).toMatchObject({
       code: Code.DeadlineExceeded,
@@ -86,7 +86,7 @@ describe("a consumer group", () => {
     await untilStored(20);
   });
 
-  test("is told of as it is: its workers, its partitions, and how far it has come", async () => {
+  test("reports its workers, partitions and progress", async () => {
     const summary = async () => {
       const { members } = await get();
       return {
@@ -116,21 +116,21 @@ describe("a consumer group", () => {
         { partition: 1, committed: 10n, stored: 10n, worker: owner },
         { partition: 2, logEnd: 0n, lag: 0n },
       ]);
-    // Of an empty partition nothing is stored, and that is not 0.
+    // An empty partition has no offsets, rather than 0.
     const { stored, committed, divergence } = (await get()).partitions[2]!;
     expect([stored, committed, divergence]).toEqual([undefined, undefined, undefined]);
     const { consumers } = await clients.consumers.listConsumers({});
     expect(consumers).toMatchObject([{ name: fleet.name, lag: 0n }]);
   });
 
-  test("that Weir does not know is NOT_FOUND, and every fault of a request is told at once", async () => {
+  test("that is unknown is NOT_FOUND, and all violations in a request are reported together", async () => {
     const missing = clients.consumers.getConsumer({ name: "consumers/nobody" });
     expect(await rejectionOf(missing)).toMatchObject({ code: Code.NotFound, reason: "CONSUMER_NOT_FOUND" });
     const wrong = clients.consumers.pauseConsumer({ name: "nobody", wait: { seconds: 61n, nanos: 0 } });
     expect((await rejectionOf(wrong)).violations.map(({ field }) => field)).toEqual(["name", "wait"]);
   });
 
-  test("is paused, resumed, stopped and started, each again without a change; what comes meanwhile waits", async () => {
+  test("can be paused, stopped and started; a repeated command changes nothing, and new events wait", async () => {
     const { name } = fleet;
     const paused = await clients.consumers.pauseConsumer({ name, wait });
     expect(paused).toMatchObject({
@@ -180,7 +180,7 @@ describe("a restart", () => {
     tail = resources.use(await openTail(clients, { start, heartbeatInterval: { seconds: 1n } }));
   });
 
-  test("is a plan unless the caller says otherwise: nothing is stopped or moved", async () => {
+  test("is a dry run by default, which stops and moves nothing", async () => {
     const { name } = fleet;
     const before = await get();
     const { seeks, consumer } = await clients.consumers.restartConsumer({
@@ -203,7 +203,7 @@ describe("a restart", () => {
     expect((await get()).restart).toBeUndefined();
   });
 
-  test("from the log's start reads all again and stores nothing twice", async () => {
+  test("from the log start rereads everything and stores nothing twice", async () => {
     const before = await handled();
     const { consumer, seeks } = await restart({ case: "earliest", value: {} });
     expect(seeks.map(({ to }) => to)).toEqual([0n, 0n, 0n]);
@@ -217,13 +217,13 @@ describe("a restart", () => {
     expect(await auditClean(clients)).toEqual({ stored: 25n, skipped: 0n });
   });
 
-  test("from a time, or from offsets, reads again from there alone", async () => {
+  test("from a time or from explicit offsets rereads only from there", async () => {
     const before = await handled();
     const since = TIMES[7]! - 1;
     const time = { seconds: BigInt(Math.floor(since / 1_000)), nanos: (since % 1_000) * 1_000_000 };
     const target: RestartTarget = { case: "time", value: time };
     const { seeks } = await restart(target);
-    // What is in partition 1 was all written later.
+    // Everything in partition 1 is newer.
     expect(seeks).toMatchObject([{ to: 7n, repeated: 8n }, { to: 0n, repeated: 10n }, { to: 0n }]);
     await untilStored(25);
     await expect.poll(handled, soon).toBe(before + 18);
@@ -236,7 +236,7 @@ describe("a restart", () => {
     expect(await auditClean(clients)).toEqual({ stored: 25n, skipped: 0n });
   });
 
-  test("at the log's end passes over what was not read, which is recorded and can be read after all", async () => {
+  test("at the log end records unread offsets as skips, which a later restart can still read", async () => {
     const { name } = fleet;
     await clients.consumers.pauseConsumer({ name, wait });
     await fleet.publish(0, 4);
@@ -253,7 +253,7 @@ describe("a restart", () => {
     expect(await auditClean(clients)).toEqual({ stored: 29n, skipped: 0n });
   });
 
-  test("where the store has come to brings a group back exactly whose offsets Kafka has forgotten", async () => {
+  test("at the checkpoints restores a group whose offsets Kafka has lost", async () => {
     const { name, bench } = fleet;
     await clients.consumers.stopConsumer({ name, wait });
     await bench.forgetGroup();
@@ -273,7 +273,7 @@ describe("a restart", () => {
     expect(await auditClean(clients)).toEqual({ stored: 32n, skipped: 0n });
   });
 
-  test("is passed by an open tail: it has shown each event once, but for what it was passed over with", async () => {
+  test("does not disturb an open tail, which shows each event once except those that were skipped", async () => {
     shown.push(...(await tail.events(3)).map(positionOf));
     const passed = [15, 16, 17, 18].map((offset) => `0:${offset}`);
     const all = [19, 13].flatMap((end, partition) =>
@@ -282,7 +282,7 @@ describe("a restart", () => {
     expect(shown.toSorted()).toEqual(all.filter((place) => !passed.includes(place)).toSorted());
   });
 
-  test("is refused with every fault of its target, and nothing is stopped", async () => {
+  test("with an invalid target reports every violation and stops nothing", async () => {
     const { name } = fleet;
     const offsets = [
       { partition: 3, offset: 0n },
@@ -302,7 +302,7 @@ describe("a restart", () => {
     expect((await rejectionOf(clients.consumers.restartConsumer({ name }))).violations).toMatchObject([
       { field: "target" },
     ]);
-    // The year mistyped: it would pass over all that was not read.
+    // A mistyped year would skip everything unread.
     const nextYear = { seconds: BigInt(Math.floor(Date.now() / 1_000) + 31_536_000), nanos: 0 };
     const future = clients.consumers.restartConsumer({ name, target: { case: "time", value: nextYear } });
     expect((await rejectionOf(future)).violations).toMatchObject([
@@ -311,7 +311,7 @@ describe("a restart", () => {
     expect((await get()).desiredState).toBe(DesiredState.RUNNING);
   });
 
-  test("waits for a stranger in the group, who is named; a second one is refused, and a stop gives it up", async () => {
+  test("waits for a foreign member and names it; a second restart is rejected, and a stop abandons the first", async () => {
     const { name, bench } = fleet;
     const { generation } = await get();
     await using stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
@@ -348,7 +348,7 @@ describe("a restart", () => {
   });
 });
 
-test("checkpoints are forgotten only of a group that is stopped; it goes on at Kafka's offsets, and all stays accounted for", async () => {
+test("checkpoints can be cleared only for a stopped group, which resumes at Kafka's offsets with everything accounted for", async () => {
   const { name, bench } = fleet;
   const clear = (dryRun: boolean) => clients.consumers.clearCheckpoints({ name, dryRun });
   for (const dryRun of [true, false])
@@ -361,14 +361,14 @@ test("checkpoints are forgotten only of a group that is stopped; it goes on at K
     { partition: 2, stored: 0n },
   ]);
   expect((await get()).partitions[0]!.stored).toBe(19n);
-  // Somebody else has read on by the group's name: what the store does not have would never be stored.
+  // Simulate another consumer advancing the group's offset past a record that is not stored.
   await fleet.publish(0, 1);
   await bench.broker.admin.moveOffsets(bench.group, bench.events, new Map([[0, 20n]]));
   for (const dryRun of [true, false])
     expect(await rejectionOf(clear(dryRun))).toMatchObject({
       code: Code.FailedPrecondition,
       reason: "OFFSETS_AHEAD",
-      message: expect.stringContaining("is stored up to 19, and Kafka says 20") as string,
+      message: expect.stringContaining("is stored up to 19, but Kafka's offset is 20") as string,
     });
   expect((await get()).partitions[0]!.stored).toBe(19n);
   await bench.broker.admin.moveOffsets(bench.group, bench.events, new Map([[0, 19n]]));
@@ -385,7 +385,7 @@ test("checkpoints are forgotten only of a group that is stopped; it goes on at K
   expect(await auditClean(clients)).toEqual({ stored: 33n, skipped: 0n });
 });
 
-test("a topic made anew is read from where a restart says; where the store has come to is no place on it", async () => {
+test("a recreated topic can be restarted from its log start, but not from the old checkpoints", async () => {
   const { name, bench } = fleet;
   await clients.consumers.stopConsumer({ name, wait });
   await bench.broker.recreateTopic(bench.events, 3);
@@ -395,7 +395,7 @@ test("a topic made anew is read from where a restart says; where the store has c
   const stored: RestartTarget = { case: "stored", value: {} };
   const refused = await rejectionOf(clients.consumers.restartConsumer({ name, target: stored }));
   expect(refused).toMatchObject({ reason: "INVALID_TARGET" });
-  expect(refused.violations[0]!.description).toContain("is not of this log: the topic was made anew");
+  expect(refused.violations[0]!.description).toContain("does not match the log: the topic was recreated");
   const earliest: RestartTarget = { case: "earliest", value: {} };
   await restart(earliest);
   await untilStored(35);

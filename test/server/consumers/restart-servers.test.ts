@@ -12,7 +12,7 @@ import { type Clients, rejectionOf } from "../clients.ts";
 import { beginRestart, lastRestart } from "#postgres/consumers/restarts.ts";
 import { type RestartStep } from "#postgres/consumers/restarts.ts";
 
-// A restart outlives the server that was asked for it: each step is ended by another one.
+// A restart survives the server that began it: another server can finish any step.
 
 const soon = { timeout: 40_000, interval: 50 };
 const wait = { seconds: 25n, nanos: 0 };
@@ -30,7 +30,7 @@ afterAll(() => resources.disposeAsync());
 const step = async (): Promise<RestartStep | undefined> =>
   (await lastRestart(fleet.bench.db, fleet.bench.group))?.step;
 
-/** Restarts the group from its start by a server that is killed once the restart has come to a step. */
+/** Begins a restart from the log start, and kills its server once it reaches the given step. */
 async function killAt(at: RestartStep): Promise<void> {
   const victim = await fleet.startServer();
   await victim.clients.consumers.restartConsumer({
@@ -52,11 +52,11 @@ async function untilRestarted(generation: bigint): Promise<void> {
 }
 
 test(
-  "a server is killed while the members leave, while the offsets are moved, and while the group starts",
+  "a restart completes although its server is killed at each step: draining, moving and starting",
   { timeout: 120_000 },
   async () => {
     const { bench } = fleet;
-    // Nobody is there to start.
+    // There are no workers yet.
     await killAt("STARTING");
     await using _worker = bench.work();
     await untilRestarted(2n);
@@ -75,7 +75,7 @@ test(
   },
 );
 
-test("with Kafka away a group is told of by what the store knows, commands are taken, and no restart stops it", async () => {
+test("without Kafka, a group is described from the database, commands still work, and a restart is rejected", async () => {
   const { name, bench } = fleet;
   await using _worker = bench.work();
   const get = async () => (await survivor.consumers.getConsumer({ name })).consumer;
@@ -102,7 +102,7 @@ test("with Kafka away a group is told of by what the store knows, commands are t
   await apart.resumeConsumer({ name });
 });
 
-test("a group that is not left is stopped, with who is in it and the step in the record, and nothing is moved", async () => {
+test("if a member does not leave, the restart fails naming it and the step, and the group stops with its offsets unchanged", async () => {
   const { bench } = fleet;
   await using _worker = bench.work();
   await using stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
@@ -141,7 +141,7 @@ test("a group that is not left is stopped, with who is in it and the step in the
   expect(after.partitions.map(({ stored }) => stored)).toEqual(before.partitions.map(({ stored }) => stored));
 });
 
-test("a restart that the store does not take is given up, with why, and the group can be told what to do again", async () => {
+test("a restart that the database rejects is abandoned with the reason, and the group accepts commands again", async () => {
   const { bench, name } = fleet;
   const runner = createRestartRunner({
     database: bench.db,
@@ -165,7 +165,7 @@ test("a restart that the store does not take is given up, with why, and the grou
   };
   const other = `${bench.group}.other`;
   await run(other);
-  // Before Kafka's offsets are moved: without a checkpoint the group would go on at them.
+  // It must fail before Kafka's offsets move, because a group without checkpoints would resume at them.
   await expect
     .poll(() => lastRestart(bench.db, other), soon)
     .toMatchObject({
@@ -194,7 +194,7 @@ test("a restart that the store does not take is given up, with why, and the grou
   });
 });
 
-test("who waits for a restart is told what holds it up, and that it was given up also where another has begun since", async () => {
+test("a waiting caller learns what blocks the restart, and that it was abandoned even if another has begun since", async () => {
   const { bench, name } = fleet;
   await using stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
   await expect.poll(() => stranger.consumer.assignment.length, soon).toBeGreaterThan(0);
@@ -210,7 +210,7 @@ test("who waits for a restart is told what holds it up, and that it was given up
   expect(await restart(300)).toMatchObject({
     reason: "DEADLINE_EXCEEDED",
     message: expect.stringMatching(
-      /being restarted still \(DRAINING\).* strangers have to be stopped/,
+      /still being restarted \(DRAINING\).* foreign members must be stopped/,
     ) as string,
   });
   await survivor.consumers.stopConsumer({ name });
@@ -218,7 +218,7 @@ test("who waits for a restart is told what holds it up, and that it was given up
   const waiting = restart(25_000);
   const isOpen = async () => (await lastRestart(bench.db, bench.group))?.endedAt === undefined;
   await expect.poll(isOpen, soon).toBe(true);
-  // Both between two looks.
+  // Make both changes between two polls.
   await bench.db.pool.query(`
     update consumer.restart set ended_at = now(), reason = 'RESTART_ENDED', error = 'given up' where ended_at is null;
     insert into consumer.restart (id, group_id, step, started_by, target, seeks, ended_at)

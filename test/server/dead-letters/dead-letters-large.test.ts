@@ -11,7 +11,7 @@ const TOPIC_LIMIT = 2 * 1024 * 1024;
 
 const text = (value: string): Buffer => Buffer.from(value);
 
-test("a list has no more of hostile names than it may, and they are found by their beginning", async () => {
+test("oversized attributes are truncated in lists and can be found by prefix", async () => {
   const source = `/hostile/${"x".repeat(1_880_000)}`;
   const records = Array.from({ length: 5 }, (_, index) => ({
     value: text("1"),
@@ -34,19 +34,19 @@ test("a list has no more of hostile names than it may, and they are found by the
     expect(detail.length).toBeLessThan(2_100);
   }
   expect((await list(`source:"/hostile/xxx*"`)).deadLetters).toHaveLength(5);
-  // It is not the event of the cut name.
+  // The truncated value does not match as an exact value.
   expect((await list(`source="/hostile/${"x".repeat(1_015)}"`)).deadLetters).toHaveLength(0);
   const { deadLetter } = await suite.clients.deadLetters.getDeadLetter({ name: deadLetters[0]!.name });
   expect(Buffer.from(deadLetter!.record!.headers[2]!.value!).toString()).toBe(source);
 }, 60_000);
 
-test("what is too large to be replayed is known beforehand, and stops no other", async () => {
+test("a record too large to replay is reported in the plan and does not block the others", async () => {
   const reason = "UNKNOWN_MODE";
   const headers = Array.from({ length: 600_000 }, (): RecordHeader => ["", null]);
   const before = Number((await suite.clients.deadLetters.getDeadLetterDepth({})).total);
   const [large, many, small] = await publish(suite.weir, [
     { value: Buffer.alloc(TOPIC_LIMIT - 100) },
-    // 1.2 MB on the log.
+    // 1.2 MB in Kafka.
     { headers },
     { value: Buffer.from("small") },
   ]);
@@ -59,7 +59,7 @@ test("what is too large to be replayed is known beforehand, and stops no other",
         name: suite.nameOf(large!),
         action: ReplayAction.TOO_LARGE,
         attempt: 0,
-        why: expect.stringMatching(/takes 2097\d{3} bytes, and topic .* takes 2097152\.$/) as string,
+        why: expect.stringMatching(/is 2097\d{3} bytes, but the limit of topic .* is 2097152\.$/) as string,
       },
       { name: suite.nameOf(many!), action: ReplayAction.REPLAY },
       { name: suite.nameOf(small!), action: ReplayAction.REPLAY },

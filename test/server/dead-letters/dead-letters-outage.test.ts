@@ -17,8 +17,8 @@ async function replayed(): Promise<number> {
   return row!.count;
 }
 
-test("a replay that a broker's death stops midway says where, and run again goes on from there", async () => {
-  // Of one key, so that the log's order is the letters'. The first event of each is refused by the store for now.
+test("a replay interrupted by a broker crash reports where it stopped, and a second call continues from there", async () => {
+  // All events have one key, so they stay in order. The database rejects them for now.
   const mend = await publishRefused(suite.weir, LETTERS);
   await suite.untilListed(LETTERS);
   await mend();
@@ -62,7 +62,7 @@ test("a replay that a broker's death stops midway says where, and run again goes
     { timeout: 40_000, interval: 100 },
   );
 
-  // Every letter is on the log again in order; one whose outcome was unknown perhaps twice, which is a repeat.
+  // Every record was republished in order. One with an unknown outcome may appear twice.
   const again = (await readTopic(suite.weir.brokers, suite.weir.topic)).filter(({ headers }) =>
     headers.some(([name]) => name === "weir-replay-of"),
   );
@@ -78,11 +78,11 @@ test("a replay that a broker's death stops midway says where, and run again goes
   });
 }, 180_000);
 
-test("a call that its server's death cuts off stays in the audit as started", async () => {
+test("a call interrupted by a server crash stays STARTED in the audit trail", async () => {
   await publish(suite.weir, [{ value: Buffer.from("no event") }]);
   await suite.untilListed(LETTERS + 1);
   const { deadLetters } = suite.clients;
-  // The brokers take questions and answer none, so that the call is under way for a while.
+  // The broker stops responding, which keeps the call in progress.
   broker().proxy.mode = "stall";
   const cut = deadLetters.replayDeadLetters({ dryRun: false }).then(
     () => "answered",

@@ -19,11 +19,11 @@ const suite = usePoisoned();
 beforeAll(() => publishPoison(suite), 90_000);
 
 describe("a replay", () => {
-  test("is a plan unless the caller says otherwise, and publishes nothing", async () => {
+  test("is a dry run by default, which publishes nothing", async () => {
     const end = await suite.logEnd();
     const all = await suite.clients.deadLetters.replayDeadLetters({});
     expect(all).toMatchObject({ published: 0, skipped: 0, stoppedAt: "", dryRun: true, truncated: false });
-    // The oldest first.
+    // Oldest first.
     expect(all.plan.map(({ name }) => name)).toEqual([suite.nameOf(0), suite.nameOf(0, 1), suite.nameOf(1)]);
     expect(all.plan).toMatchObject(
       all.plan.map(() => ({ action: ReplayAction.REPLAY, attempt: 1, outcome: ReplayOutcome.UNSPECIFIED })),
@@ -36,7 +36,7 @@ describe("a replay", () => {
     expect(await suite.logEnd()).toBe(end);
   });
 
-  test("refuses names together with a choice, and too many", async () => {
+  test("rejects names combined with a selection, and too many names", async () => {
     const refusal = await rejectionOf(
       suite.clients.deadLetters.replayDeadLetters({
         names: ["x", ...Array<string>(200).fill(suite.nameOf(0))],
@@ -53,12 +53,12 @@ describe("a replay", () => {
     ]);
   });
 
-  test("of names is all or nothing, and tells every name that cannot be", async () => {
+  test("by name is all or nothing, and reports every name that cannot be replayed", async () => {
     await suite.insertLetter({ offset: 7_000, topic: "other.topic" });
     await suite.insertLetter({ offset: 7_001, group: "other.group" });
     await suite.insertLetter({ offset: 7_002, attempt: 3 });
     await suite.insertLetter({ offset: 7_003 });
-    // A letter that stands where the index says and speaks of another topic.
+    // A dead letter at the indexed position that names a different topic.
     const forged = encodeDeadLetter({
       reason: "MALFORMED",
       detail: "",
@@ -105,7 +105,7 @@ describe("a replay", () => {
     expect(refusal).toMatchObject({ code: Code.FailedPrecondition, reason: "REPLAY_SET_UNSATISFIABLE" });
     expect(refusal.violations.map(({ field }) => field).toSorted()).toEqual(names.slice(1, 7).toSorted());
     expect(await suite.logEnd()).toBe(end);
-    // Chosen by reason they are passed over, one by one.
+    // When selected by reason, they are skipped individually.
     const chosen = await suite.clients.deadLetters.replayDeadLetters({ reason: "MALFORMED" });
     expect(chosen.plan.map(({ action }) => action)).toEqual([
       ReplayAction.REPLAY,
@@ -117,9 +117,9 @@ describe("a replay", () => {
     await sql(suite.weir, 'delete from consumer.dead_letter where "offset" between 7000 and 7005');
   });
 
-  test("of a record that fails again and again makes a new letter each time, up to the budget", async () => {
+  test("of a record that keeps failing creates a new dead letter each time, up to the limit", async () => {
     await suite.untilListed(3);
-    // By the SDK, whose calls are served by the short way (server/rpc/fast-path.ts).
+    // Use the SDK, whose calls take the fast path (server/rpc/fast-path.ts).
     const sdk = createWeirAdminClient({ baseUrl: suite.weir.baseUrl, token: () => suite.weir.token() });
     for (const attempt of [1, 2, 3]) {
       const run = await sdk.deadLetters.replayDeadLetters({
@@ -163,7 +163,7 @@ describe("a replay", () => {
     ]);
     expect(original.value).toEqual(POISON[0]!.value);
     expect(original.timestamp).toBe(POISON[0]!.timestamp);
-    // A letter that was replayed is marked, and can be replayed by its name until the budget is spent.
+    // A replayed dead letter is marked, and can still be replayed by name up to the limit.
     const { deadLetter } = await suite.clients.deadLetters.getDeadLetter({ name: suite.nameOf(0) });
     expect(deadLetter!.replays).toBe(1);
     expect(deadLetter!.replayTime).toBeDefined();
@@ -173,7 +173,7 @@ describe("a replay", () => {
     expect(plan).toMatchObject([{ action: ReplayAction.REPLAY, attempt: 2 }]);
   }, 60_000);
 
-  test("of the same letters by six calls and a redrive at once publishes each letter once", async () => {
+  test("by six concurrent calls and a redrive publishes each dead letter once", async () => {
     const before = Number((await suite.clients.deadLetters.getDeadLetterDepth({})).total);
     const headers: RecordHeader[] = [["content-type", bytes("application/cloudevents+json")]];
     await publish(
@@ -186,7 +186,7 @@ describe("a replay", () => {
       reason: "MALFORMED",
     });
     expect(plan).toHaveLength(40);
-    // Without the letters that the calls' replays become, some of them before the redrive begins.
+    // Exclude the new dead letters that the replays create, some of them before the redrive starts.
     const filter = `partition = 0 AND offset <= ${Math.max(...plan.map(({ name }) => Number(name.split(":").at(-1))))}`;
     const run = () =>
       suite.clients.deadLetters.replayDeadLetters({ names: plan.map(({ name }) => name), dryRun: false });
@@ -219,7 +219,7 @@ describe("a replay", () => {
     expect(rows.map(({ replays: times }) => times)).toEqual(Array(40).fill(1));
   }, 60_000);
 
-  test("after a fix stores what could not be stored, once, in the order of its key", async () => {
+  test("after a fix stores the rejected events once, in order per key", async () => {
     await sql(
       suite.weir,
       `create function break() returns trigger language plpgsql as $$ begin
@@ -267,7 +267,7 @@ describe("a replay", () => {
       "select id from events.event where source = '/unlucky' order by partition, \"offset\"",
     );
     expect(rows.map(({ id }) => id)).toEqual(events.map(({ id }) => id));
-    // None is left that was never replayed.
+    // All have been replayed.
     expect(await suite.clients.deadLetters.replayDeadLetters({ reason: "UNPERSISTABLE" })).toMatchObject({
       plan: [],
     });

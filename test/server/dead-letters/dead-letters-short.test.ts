@@ -6,9 +6,9 @@ import { sql, usePoisoned } from "./poison.ts";
 
 const suite = usePoisoned(() => ({ env: { WEIR_DEAD_LETTER_SCAN_TIME: "10ms" } }));
 
-test("a plan of letters that take long to be looked for ends short, and its tokens lead to all", async () => {
+test("a plan that runs out of time is truncated, and its page tokens reach every dead letter", async () => {
   const count = 150;
-  // Their place is not known, so each is searched for.
+  // Their positions are unknown, so each has to be searched for.
   await sql(
     suite.weir,
     `insert into consumer.dead_letter (time, record_time, "offset", partition, attempt, group_id, topic, letter_topic, reason, detail)

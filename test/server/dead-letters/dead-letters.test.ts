@@ -14,7 +14,7 @@ const suite = usePoisoned();
 describe("dead letters", () => {
   beforeAll(() => publishPoison(suite), 90_000);
 
-  test("are counted by partition, with what the topic holds", async () => {
+  test("are counted by partition, along with the records in the dead-letter topic", async () => {
     expect(await suite.clients.deadLetters.getDeadLetterDepth({})).toMatchObject({
       topic: suite.weir.topic,
       partitions: [
@@ -36,7 +36,7 @@ describe("dead letters", () => {
     );
   });
 
-  test("are listed, the last set aside first, and what can be said of each is", async () => {
+  test("are listed newest first, with their indexed fields", async () => {
     const { deadLetters, scanned, truncated, nextPageToken } =
       await suite.clients.deadLetters.listDeadLetters({});
     expect(deadLetters.map(({ name }) => name)).toEqual([
@@ -71,7 +71,7 @@ describe("dead letters", () => {
     expect(Buffer.from(malformed!.preview)).toEqual(POISON[1]!.value.subarray(0, 512));
   });
 
-  test("are listed page by page and by reason, and a token is bound to its question", async () => {
+  test("can be paged and selected by reason, and a page token is tied to its query", async () => {
     const { deadLetters: api } = suite.clients;
     const first = await api.listDeadLetters({ pageSize: 2 });
     const second = await api.listDeadLetters({ pageSize: 2, pageToken: first.nextPageToken });
@@ -97,7 +97,7 @@ describe("dead letters", () => {
     ]);
   });
 
-  test("are listed by what they are filtered by, and a token is bound to the filter", async () => {
+  test("can be filtered, and a page token is tied to its filter", async () => {
     const { deadLetters: api } = suite.clients;
     const listed = async (filter: string): Promise<string[]> =>
       (await api.listDeadLetters({ filter })).deadLetters.map(({ name }) => name);
@@ -106,7 +106,7 @@ describe("dead letters", () => {
     expect(await listed("time < now-1h")).toEqual([]);
     const first = await api.listDeadLetters({ filter: "time >= now-1h", pageSize: 2 });
     const second = { pageSize: 2, pageToken: first.nextPageToken };
-    // Another way to write the same.
+    // The same filter, written differently.
     expect((await api.listDeadLetters({ ...second, filter: "(time>=now-1h)" })).deadLetters).toHaveLength(1);
     const bound = await rejectionOf(api.listDeadLetters({ ...second, filter: "time >= now-2h" }));
     expect(bound).toMatchObject({ reason: "INVALID_PAGE_TOKEN" });
@@ -118,7 +118,7 @@ describe("dead letters", () => {
     ]);
   });
 
-  test("are given whole, byte for byte", async () => {
+  test("are returned in full, byte for byte", async () => {
     for (const [record, name] of [
       [POISON[0]!, suite.nameOf(0)],
       [POISON[1]!, suite.nameOf(0, 1)],
@@ -134,7 +134,7 @@ describe("dead letters", () => {
     }
   });
 
-  test("are found by their key where their place is not known or not theirs", async () => {
+  test("are found by key if their indexed position is missing or wrong", async () => {
     const rows = await sql(
       suite.weir,
       'update consumer.dead_letter set letter_offset = null where "offset" = 1 and partition = 0 returning 1',
@@ -148,7 +148,7 @@ describe("dead letters", () => {
     }
   });
 
-  test("that are not there, or no longer, are said not to be", async () => {
+  test("are NOT_FOUND if they never existed or have left the topic", async () => {
     const { deadLetters: api } = suite.clients;
     expect(await rejectionOf(api.getDeadLetter({ name: "deadLetters/x" }))).toMatchObject({
       code: Code.InvalidArgument,
@@ -170,7 +170,7 @@ describe("dead letters", () => {
     await sql(suite.weir, 'delete from consumer.dead_letter where "offset" = 5000');
   });
 
-  test("of others, and what others wrote to the topic, are listed as foreign and given as they are", async () => {
+  test("written by other producers are listed as foreign and returned unchanged", async () => {
     const [offset] = await publish(
       suite.weir,
       [{ key: bytes("k"), value: bytes("not ours") }],
@@ -196,8 +196,8 @@ describe("dead letters", () => {
   });
 });
 
-describe("who may", () => {
-  test("read needs admin.read, replay admin.write", async () => {
+describe("authorisation", () => {
+  test("reading needs admin.read, and replaying needs admin.write", async () => {
     const reader = createClients(suite.weir.baseUrl, await suite.weir.token({ scope: "admin.read" }));
     const other = createClients(
       suite.weir.baseUrl,

@@ -12,7 +12,7 @@ import { readTopic } from "../../support/topic.ts";
 import { startWeir, type Weir, type WeirOptions } from "../../support/weir.ts";
 import { type Clients, createClients } from "../clients.ts";
 
-/** Puts records on a topic of a Weir, in their order, as somebody else may, and answers their offsets. */
+/** Publishes raw records in order, as another producer might, and returns their offsets. */
 export async function publish(
   weir: Pick<Weir, "brokers" | "topic">,
   records: readonly Partial<OutgoingRecord>[],
@@ -42,7 +42,7 @@ export async function publish(
   });
 }
 
-/** Runs one statement on a Weir's database. */
+/** Runs one statement on a test server's database. */
 export async function sql<R extends pg.QueryResultRow>(
   { databaseUrl }: Pick<Weir, "databaseUrl">,
   text: string,
@@ -59,7 +59,7 @@ export async function sql<R extends pg.QueryResultRow>(
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
-/** Three records that are no events: two of partition 0 and one of 1, which has 2,000 bytes. */
+/** Three records that are not events: two on partition 0, and one of 2,000 bytes on partition 1. */
 export const POISON: readonly [PoisonRecord, PoisonRecord, PoisonRecord] = [
   {
     partition: 0,
@@ -82,7 +82,7 @@ export const POISON: readonly [PoisonRecord, PoisonRecord, PoisonRecord] = [
 
 type PoisonRecord = Partial<OutgoingRecord> & { readonly value: Uint8Array };
 
-/** Publishes {@link POISON}, each once the one before is a dead letter. */
+/** Publishes {@link POISON}, waiting for each record to be dead-lettered before the next. */
 export async function publishPoison(suite: Poisoned): Promise<void> {
   for (const [index, record] of POISON.entries()) {
     await publish(suite.weir, [record]);
@@ -90,7 +90,10 @@ export async function publishPoison(suite: Poisoned): Promise<void> {
   }
 }
 
-/** Has the store refuse every event, publishes so many of one key, numbered by id and value, and answers the way back. */
+/**
+ * Makes the database reject every event, then publishes `count` numbered events with one key. Returns a function that
+ * undoes the rejection.
+ */
 export async function publishRefused(weir: Weir, count: number): Promise<() => Promise<void>> {
   await sql(
     weir,
@@ -115,7 +118,7 @@ export async function publishRefused(weir: Weir, count: number): Promise<() => P
   return async () => void (await sql(weir, "drop trigger broken on events.event"));
 }
 
-/** A suite's {@link Poisoned} on a broker of its own, whose requests are given up soon. */
+/** Like {@link usePoisoned}, on a dedicated broker with short timeouts. */
 export function usePoisonedBroker(): { readonly suite: Poisoned; readonly broker: () => OwnBroker } {
   let broker: OwnBroker;
   beforeAll(async () => {
@@ -127,31 +130,31 @@ export function usePoisonedBroker(): { readonly suite: Poisoned; readonly broker
   return { suite, broker: () => broker };
 }
 
-/** What a suite about dead letters works with: a Weir with workers, and its dead letters. */
+/** The fixture for dead-letter tests: a server, its workers and helpers. */
 export interface Poisoned {
   readonly weir: Weir;
   readonly clients: Clients;
-  /** The group that the workers fail as. */
+  /** The workers' consumer group. */
   readonly group: string;
   nameOf(offset: bigint | number, partition?: number, topic?: string, group?: string): string;
-  /** Resolves when so many dead letters are in the index. */
+  /** Resolves when the index has `count` dead letters. */
   untilListed(count: number): Promise<void>;
-  /** How many records the topic of the events has. */
+  /** The number of records in the events topic. */
   logEnd(): Promise<number>;
-  /** Puts a letter into the index alone. */
+  /** Inserts an index row without a record in the dead-letter topic. */
   insertLetter(letter: InsertedLetter): Promise<void>;
 }
 
 interface InsertedLetter {
   readonly offset: number;
-  /** In the dead-letter topic, partition 0; not known unless it is given. */
+  /** The offset in partition 0 of the dead-letter topic; unknown by default. */
   readonly letterOffset?: number | bigint;
   readonly topic?: string;
   readonly group?: string;
   readonly attempt?: number;
 }
 
-/** A Weir with workers for a suite. */
+/** Starts a server with workers for the suite. */
 export function usePoisoned(options: () => WeirOptions = () => ({})): Poisoned {
   let weir: Weir;
   let clients: Clients;

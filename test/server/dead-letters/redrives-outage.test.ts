@@ -14,13 +14,13 @@ async function count(from: string): Promise<number> {
   return row!.count;
 }
 
-test("a redrive that a broker's death stops goes on by itself, without a gap: each event is a row once", async () => {
-  // The store takes none of them for now.
+test("a redrive resumes by itself after a broker crash, and every event is stored once", async () => {
+  // The database rejects them for now.
   const mend = await publishRefused(suite.weir, LETTERS);
   const { deadLetters } = suite.clients;
   const seen = async (name: string): Promise<Redrive> => {
     const { redrive: found } = await deadLetters.getRedrive({ name });
-    if (found === undefined) throw new Error("an answer without a redrive");
+    if (found === undefined) throw new Error("the response has no redrive");
     return found;
   };
   await vi.waitFor(async () => expect(await count("consumer.dead_letter")).toBe(LETTERS), {
@@ -52,7 +52,7 @@ test("a redrive that a broker's death stops goes on by itself, without a gap: ea
     headers.some(([header]) => header === "weir-replay-of"),
   );
   const first = [...new Set(again.map(({ value }) => Number(String(value))))];
-  // In the order of the key, what came twice (at most a chunk) counted once.
+  // In order, ignoring the records published twice (at most one chunk).
   expect(first).toEqual(Array.from({ length: LETTERS }, (_, n) => n));
   expect(again.length).toBeLessThanOrEqual(LETTERS + 1_000);
 }, 300_000);

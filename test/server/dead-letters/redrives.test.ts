@@ -22,7 +22,7 @@ beforeAll(async () => {
 
 async function seen({ name }: Pick<Redrive, "name">): Promise<Redrive> {
   const { redrive } = await suite.clients.deadLetters.getRedrive({ name });
-  if (redrive === undefined) throw new Error("an answer without a redrive");
+  if (redrive === undefined) throw new Error("the response has no redrive");
   return redrive;
 }
 
@@ -32,7 +32,7 @@ async function newestEntry() {
 }
 
 describe("a redrive", () => {
-  test("is a count unless the caller says otherwise: by action, and nothing starts", async () => {
+  test("is a dry run by default, which counts outcomes and starts nothing", async () => {
     await suite.insertLetter({ offset: 8_000, topic: "other.topic" });
     await suite.insertLetter({ offset: 8_001, attempt: 3 });
     const end = await suite.logEnd();
@@ -61,7 +61,7 @@ describe("a redrive", () => {
     await sql(suite.weir, 'delete from consumer.dead_letter where "offset" >= 8000');
   });
 
-  test("is run by the workers, and a letter that it makes is left for another", async () => {
+  test("is run by the workers, and does not replay the dead letters that it causes", async () => {
     const { redrive } = await suite.clients.deadLetters.startRedrive({
       reason: "UNKNOWN_MODE",
       dryRun: false,
@@ -72,7 +72,7 @@ describe("a redrive", () => {
     const done = await seen(redrive!);
     expect(done).toMatchObject({ error: "", counts: { replayed: 30n } });
     expect(done.endTime).toBeDefined();
-    // They fail once more: their letters come after the snapshot.
+    // They fail again, and the new dead letters are newer than the snapshot.
     await suite.untilListed(60);
     expect((await suite.clients.deadLetters.getDeadLetterDepth({})).replayed).toBe(30n);
     expect(await newestEntry()).toMatchObject({
@@ -82,7 +82,7 @@ describe("a redrive", () => {
     });
   });
 
-  test("is refused while another has not ended, by its name; and is paused, resumed and cancelled", async () => {
+  test("blocks a second redrive while it is open, and can be paused, resumed and cancelled", async () => {
     const { deadLetters } = suite.clients;
     const { redrive } = await deadLetters.startRedrive({ maxPerSecond: 5, dryRun: false });
     const { name } = redrive!;
@@ -118,7 +118,7 @@ describe("a redrive", () => {
     }
   });
 
-  test("is listed, those started last first, page by page", async () => {
+  test("is listed newest first, page by page", async () => {
     const { deadLetters } = suite.clients;
     const all = (await deadLetters.listRedrives({})).redrives.map(({ name }) => name);
     expect(all).toHaveLength(2);
@@ -129,7 +129,7 @@ describe("a redrive", () => {
     expect([...first.redrives, ...second.redrives].map(({ name }) => name)).toEqual(all);
   });
 
-  test("is refused with every fault, and by name where there is none", async () => {
+  test("reports every violation in a request, and rejects invalid or unknown names", async () => {
     const { deadLetters } = suite.clients;
     const start = await rejectionOf(
       deadLetters.startRedrive({ filter: "tags:x", reason: "NONE", maxPerSecond: -1 }),
@@ -150,7 +150,7 @@ describe("a redrive", () => {
     }
   });
 
-  test("is read with admin.read, and written with admin.write alone", async () => {
+  test("needs admin.read to read and admin.write to change", async () => {
     const reader = createClients(
       suite.weir.baseUrl,
       await suite.weir.token({ scope: "admin.read" }),

@@ -10,7 +10,7 @@ import { silentLogger } from "../../support/logger.ts";
 
 const suite = useDatabase();
 
-test("what was found is planned whole, however long it took to find it", async () => {
+test("dead letters that were found are planned even after the time limit", async () => {
   await suite.db.pool.query(`
     insert into consumer.dead_letter
       (time, record_time, "offset", partition, attempt, replays, group_id, topic, letter_topic, reason, detail)
