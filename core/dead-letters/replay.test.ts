@@ -100,14 +100,14 @@ describe("a plan", () => {
 });
 
 describe("the replay order", () => {
-  const places = (...list: readonly (readonly [partition: number, offset: bigint])[]) =>
+  const positions = (...list: readonly (readonly [partition: number, offset: bigint])[]) =>
     list.map(([partition, offset]) => ({ group: "g", topic: "t", partition, offset }));
 
   test("follows the candidates, but is by offset within a partition", () => {
-    const given = places([0, 40n], [1, 9n], [0, 17n], [0, 18n], [1, 2n]);
+    const given = positions([0, 40n], [1, 9n], [0, 17n], [0, 18n], [1, 2n]);
     const steps = given.map((letter) => ({ letter }));
     expect(inReplayOrder(steps).map(({ letter }) => letter)).toEqual(
-      places([0, 17n], [1, 2n], [0, 18n], [0, 40n], [1, 9n]),
+      positions([0, 17n], [1, 2n], [0, 18n], [0, 40n], [1, 9n]),
     );
     expect(steps[0]).toMatchObject({ letter: { offset: 40n } });
   });

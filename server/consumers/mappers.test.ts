@@ -33,10 +33,10 @@ test("a joining worker is not a foreign member, although it does not know its me
   ];
   const worker = { memberId: "a", state: "RUNNING", gone: false } as const;
   const joining = { memberId: "", state: "STARTING", gone: false } as const;
-  const strangers = (...members: Parameters<typeof findForeignMembers>[1]): readonly string[] =>
+  const foreignIds = (...members: Parameters<typeof findForeignMembers>[1]): readonly string[] =>
     findForeignMembers(joined, members, "weir").map(({ id }) => id);
-  expect(strangers(worker, joining)).toEqual(["c"]);
+  expect(foreignIds(worker, joining)).toEqual(["c"]);
   // Workers of another installation have the same client id.
-  expect(strangers(worker)).toEqual(["b", "c"]);
-  expect(strangers(worker, { ...joining, gone: true })).toEqual(["b", "c"]);
+  expect(foreignIds(worker)).toEqual(["b", "c"]);
+  expect(foreignIds(worker, { ...joining, gone: true })).toEqual(["b", "c"]);
 });

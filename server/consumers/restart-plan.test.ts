@@ -19,7 +19,7 @@ function checkpoint(partition: number, nextOffset: bigint | undefined, logId = "
 }
 
 /** Three partitions with offsets from 100 to 200. */
-function ground(
+function offsetState(
   checkpoints: readonly Checkpoint[],
   committed: readonly (readonly [number, bigint])[] = [],
 ): OffsetState {
@@ -28,14 +28,14 @@ function ground(
   return { topic: TOPIC, log, checkpoints, committed: new Map(committed) };
 }
 
-const faultsOf = (plan: ReturnType<typeof planRestart>) =>
+const violationsOf = (plan: ReturnType<typeof planRestart>) =>
   plan.ok ? [] : plan.violations.map(({ field, reason }) => [field, reason]);
 
 describe("a restart plan", () => {
   test("for STORED uses the checkpoints, or the log start if there is none, whatever Kafka committed", () => {
     const plan = planRestart(
       { kind: "STORED" },
-      ground([checkpoint(0, 150n), checkpoint(1, 50n)], [[2, 170n]]),
+      offsetState([checkpoint(0, 150n), checkpoint(1, 50n)], [[2, 170n]]),
     );
     expect(plan).toMatchObject({
       ok: true,
@@ -50,11 +50,11 @@ describe("a restart plan", () => {
 
   test("reports each partition whose checkpoint is from another log or beyond the log end", () => {
     const known = [checkpoint(0, 150n, "former"), checkpoint(1, 201n), checkpoint(2, 150n, "")];
-    expect(faultsOf(planRestart({ kind: "STORED" }, ground(known)))).toEqual(
+    expect(violationsOf(planRestart({ kind: "STORED" }, offsetState(known)))).toEqual(
       Array(3).fill(["stored", "INVALID_TARGET"]),
     );
     // A checkpoint from another log gives no `from`.
-    expect(planRestart({ kind: "LATEST" }, ground(known))).toMatchObject({
+    expect(planRestart({ kind: "LATEST" }, offsetState(known))).toMatchObject({
       ok: true,
       value: [
         { from: undefined, to: 200n },
@@ -69,7 +69,7 @@ describe("a restart plan", () => {
       [0, 120n],
       [1, undefined],
     ]);
-    const plan = planRestart({ kind: "TIME", offsets }, ground([checkpoint(0, 150n)]));
+    const plan = planRestart({ kind: "TIME", offsets }, offsetState([checkpoint(0, 150n)]));
     expect(plan).toMatchObject({ ok: true, value: [{ to: 120n }, { to: 200n }, { to: 200n }] });
   });
 
@@ -78,7 +78,7 @@ describe("a restart plan", () => {
       { topic: "", partition: 2, offset: 200n },
       { topic: TOPIC, partition: 0, offset: 100n },
     ];
-    const plan = planRestart({ kind: "EXPLICIT", offsets }, ground([checkpoint(0, 150n)]));
+    const plan = planRestart({ kind: "EXPLICIT", offsets }, offsetState([checkpoint(0, 150n)]));
     expect(plan).toMatchObject({
       ok: true,
       value: [
@@ -95,14 +95,14 @@ describe("a restart plan", () => {
       { topic: "", partition: 0, offset: 99n },
       { topic: "", partition: 0, offset: 201n },
     ];
-    expect(faultsOf(planRestart({ kind: "EXPLICIT", offsets }, ground([])))).toEqual([
+    expect(violationsOf(planRestart({ kind: "EXPLICIT", offsets }, offsetState([])))).toEqual([
       ["explicit.offsets[0].topic", "INVALID_TARGET"],
       ["explicit.offsets[1].partition", "INVALID_TARGET"],
       ["explicit.offsets[2].offset", "INVALID_TARGET"],
       ["explicit.offsets[3].partition", "INVALID_TARGET"],
       ["explicit.offsets[3].offset", "INVALID_TARGET"],
     ]);
-    expect(faultsOf(planRestart({ kind: "EXPLICIT", offsets: [] }, ground([])))).toEqual([
+    expect(violationsOf(planRestart({ kind: "EXPLICIT", offsets: [] }, offsetState([])))).toEqual([
       ["explicit.offsets", "INVALID_TARGET"],
     ]);
   });

@@ -142,11 +142,11 @@ describe("the audit trail", () => {
     await suite.untilListed(2);
     const [before, name] = [await suite.logEnd(), suite.nameOf(1)];
     await sql(suite.weir, "alter table admin.audit_entry rename to lost_entry");
-    const refused = await rejectionOf(
+    const rejection = await rejectionOf(
       suite.clients.deadLetters.replayDeadLetters({ names: [name], dryRun: false }),
     );
-    expect(refused).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
-    expect(refused.retryAfterMs).toBeGreaterThan(0);
+    expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
+    expect(rejection.retryAfterMs).toBeGreaterThan(0);
     await sql(suite.weir, "alter table admin.lost_entry rename to audit_entry");
     expect(await suite.logEnd()).toBe(before);
     expect(await suite.clients.deadLetters.replayDeadLetters({ names: [name], dryRun: false })).toMatchObject(

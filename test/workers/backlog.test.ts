@@ -14,20 +14,20 @@ test("a paused group reports its current lag, also from a worker that starts dur
   const lagOf = (partition: number): string =>
     `weir_consumer_lag{group="${group}",topic="${events}",partition="${partition}"}`;
   const states = async () => (await listMembers(db, group)).map(({ state }) => state);
-  const tell = (command: GroupCommand) =>
+  const send = (command: GroupCommand) =>
     transaction(db, (tx) => commandGroup(tx, { group, command, by: "alice" }));
 
   {
     await using worker = bench.work();
     await expect.poll(states, soon).toEqual(["RUNNING"]);
-    await tell("PAUSE");
+    await send("PAUSE");
     await expect.poll(states, soon).toEqual(["PAUSED"]);
     await bench.publish(...eventRecords(bench, 7));
     await expect.poll(() => worker.metric(lagOf(0)), soon).toBe(7);
 
-    await tell("RESUME");
+    await send("RESUME");
     await expect.poll(() => bench.rows(), soon).toBe(7);
-    await tell("PAUSE");
+    await send("PAUSE");
     await expect.poll(states, soon).toEqual(["PAUSED"]);
     expect(await worker.metric(lagOf(0))).toBe(0);
   }

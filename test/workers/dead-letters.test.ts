@@ -181,11 +181,11 @@ test.each<readonly [string, readonly RecordHeader[]]>([
       brokers: [...bench.broker.connection.brokers],
       logLevel: kafkajs.logLevel.NOTHING,
     });
-    const stranger = kafka.producer();
-    await stranger.connect();
+    const foreignProducer = kafka.producer();
+    await foreignProducer.connect();
     const message = { key: null, value: null, headers, partition: 0 } as unknown as Message;
-    await stranger.send({ topic: bench.events, messages: [message] });
-    await stranger.disconnect();
+    await foreignProducer.send({ topic: bench.events, messages: [message] });
+    await foreignProducer.disconnect();
     await bench.publish(...eventRecords(bench, 1));
     await using _worker = bench.work();
     await expect.poll(() => bench.committed(0), soon).toBe(2n);

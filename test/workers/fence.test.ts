@@ -94,7 +94,7 @@ test("a fenced worker takes the partition over again if Kafka still assigns it",
   await bench.publish(...eventRecords(bench, 5));
   await using worker = bench.work();
   await expect.poll(() => bench.committed(0), soon).toBe(5n);
-  const stranger = await takeOver(bench.db, {
+  const otherClaim = await takeOver(bench.db, {
     group: bench.group,
     topic: bench.events,
     partition: 0,
@@ -106,7 +106,7 @@ test("a fenced worker takes the partition over again if Kafka still assigns it",
   expect(await bench.rows()).toBe(10);
   expect(await worker.metric('weir_persist_records_total{outcome="duplicate"}')).toBe(0);
   const { rows } = await bench.db.pool.query<{ epoch: string }>("select epoch from consumer.checkpoint");
-  expect(BigInt(rows[0]!.epoch)).toBeGreaterThan(stranger.epoch);
+  expect(BigInt(rows[0]!.epoch)).toBeGreaterThan(otherClaim.epoch);
 });
 
 test("a running worker rereads records that the database lost in a restore or failover", async () => {

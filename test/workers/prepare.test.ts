@@ -71,14 +71,14 @@ test("gives up after the time limit, with one error per unavailable service", as
   const connection = { ...brokerConnection("127.0.0.1:1"), connectTimeoutMs: 200, requestTimeoutMs: 500 };
   await using admin = kafkaClient.createAdmin({ connection, log: createRecordingLogger() });
   const databaseUrl = "postgres://weir:weir@127.0.0.1:1/weir";
-  const faults = await prepare({
+  const errors = await prepare({
     databaseUrl,
     admin,
     topics: topicSettings(),
     waitMs: 600,
     log: createRecordingLogger(),
   });
-  expect(faults).toEqual([
+  expect(errors).toEqual([
     expect.stringMatching(/^PostgreSQL did not become available within 0\.6 s: .*ECONNREFUSED/),
     expect.stringMatching(/^Kafka did not become available within 0\.6 s: .*127\.0\.0\.1:1/),
   ]);
@@ -98,8 +98,8 @@ test("does not retry permanent errors, and reports both services", async () => {
     waitMs: 600_000,
     log: createRecordingLogger(),
   });
-  const faults = await preparing;
-  expect(faults).toEqual([
+  const errors = await preparing;
+  expect(errors).toEqual([
     expect.stringContaining('"no_such_database" does not exist'),
     expect.stringContaining(`${topics.events} has 5 partitions and 2 are configured`),
   ]);

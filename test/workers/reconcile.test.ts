@@ -219,8 +219,8 @@ test("points a row at the latest copy of its dead letter, never an earlier one",
   // A later dead letter with the same name but a different record is not a copy.
   await publish(bench, [second, letterOf(bench, 1n)]);
   await reconcile(NOW, NEVER);
-  const places = async (): Promise<unknown[]> => (await index(bench)).map((row) => row["letter_offset"]);
-  expect(await places()).toEqual(["0", "3", "2"]);
+  const offsets = async (): Promise<unknown[]> => (await index(bench)).map((row) => row["letter_offset"]);
+  expect(await offsets()).toEqual(["0", "3", "2"]);
   expect(await count("moved")).toBe(1);
   expect(await count("foreign")).toBe(1);
   // The other columns still come from the first copy.
@@ -236,12 +236,12 @@ test("points a row at the latest copy of its dead letter, never an earlier one",
   };
   const halfway = reconciling(bench, upToOne);
   await expect(halfway.reconcile(new Date(NOW.getTime() + 48 * 3_600_000), NEVER)).rejects.toThrow("away");
-  expect(await places()).toEqual(["0", "3", "2"]);
+  expect(await offsets()).toEqual(["0", "3", "2"]);
   expect(await halfway.count("moved")).toBe(0);
   await reconcile(new Date(NOW.getTime() + 48 * 3_600_000), NEVER);
   await bench.db.pool.query("update consumer.dead_letter set letter_partition = null, letter_offset = null");
   await reconcile(new Date(NOW.getTime() + 96 * 3_600_000), NEVER);
-  expect(await places()).toEqual(["0", "3", "2"]);
+  expect(await offsets()).toEqual(["0", "3", "2"]);
 });
 
 test("leaves a dead letter to the persist role until the checkpoint has passed its record", async () => {

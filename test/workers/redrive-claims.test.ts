@@ -6,12 +6,12 @@ import {
   letters,
   replayedIds,
   run,
-  seen,
+  currentRedrive,
   soon,
   start,
   unreplayed,
   upTo,
-} from "./redriving.ts";
+} from "./redrive-fixture.ts";
 
 /** The number of sessions waiting for a lock. */
 async function waiting({ db }: Bench): Promise<number> {
@@ -60,7 +60,7 @@ test("a worker that loses its lease while publishing still marks the dead letter
       },
     },
   });
-  await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
   expect(await replayedIds(bench)).toEqual(upTo(3));
   expect(await unreplayed(bench)).toBe(0);
   expect(await running.metric('weir_redrive_chunks_total{outcome="fenced"}')).toBe(1);

@@ -7,15 +7,15 @@ import {
   createProducer,
   idOf,
   letters,
-  order,
+  redriveRequest,
   replayedIds,
   run,
-  seen,
+  currentRedrive,
   soon,
   start,
   unreplayed,
   upTo,
-} from "./redriving.ts";
+} from "./redrive-fixture.ts";
 
 test("replays and marks every dead letter once and in order, except those created after it started", async () => {
   await using bench = await openBench();
@@ -31,8 +31,8 @@ test("replays and marks every dead letter once and in order, except those create
   const redrive = await start(bench);
   await insert(9_000, 0, bench.events);
   await using running = run(bench);
-  await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
-  const done = await seen(bench, redrive);
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
+  const done = await currentRedrive(bench, redrive);
   expect(done.counts).toEqual({ REPLAYED: 1_200, BUDGET_EXHAUSTED: 1, FOREIGN_TOPIC: 1 });
   expect(done.error).toBeUndefined();
   expect(done.endedAt).toBeGreaterThan(done.startedAt);
@@ -53,7 +53,7 @@ test("uses PostgreSQL's clock, not the workers', to decide which dead letters ex
     `update consumer.dead_letter set time = time - interval '1 hour', recorded_at = now() where "offset" = 0`,
   );
   await using _running = run(bench);
-  await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
   expect(await replayedIds(bench)).toEqual([1, 2, 3]);
 });
 
@@ -63,7 +63,7 @@ test("replays only dead letters with the given reason", async () => {
   await bench.db.pool.query(`update consumer.dead_letter set reason = 'MALFORMED' where "offset" % 2 = 0`);
   const redrive = await start(bench, { reason: "MALFORMED" });
   await using _running = run(bench);
-  await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
   expect(await replayedIds(bench)).toEqual([0, 2, 4, 6, 8]);
 });
 
@@ -83,7 +83,7 @@ test("replays only dead letters that match its filter, with `now` as its start t
     `update consumer.dead_letter set time = time - interval '1 hour' where "offset" in (6, 8)`,
   );
   await using _running = run(bench);
-  await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
   expect(await replayedIds(bench)).toEqual([6, 8]);
 });
 
@@ -93,15 +93,15 @@ test("completes even if the dead-letter topic now has fewer partitions", async (
   await bench.db.pool.query(`update consumer.dead_letter set letter_partition = 5 where "offset" % 2 = 0`);
   const redrive = await start(bench);
   await using _running = run(bench);
-  await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
-  expect((await seen(bench, redrive)).counts).toEqual({ REPLAYED: 2, UNDECODABLE: 2 });
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
+  expect((await currentRedrive(bench, redrive)).counts).toEqual({ REPLAYED: 2, UNDECODABLE: 2 });
 });
 
 test("allows one open redrive per group, and returns its id to a second attempt", async () => {
   await using bench = await openBench();
   const first = await start(bench);
-  expect(await startRedrive(bench.db, order(bench))).toEqual({ begun: undefined, open: first.id });
-  expect((await startRedrive(bench.db, order(bench, { group: "another" }))).begun).toBeDefined();
+  expect(await startRedrive(bench.db, redriveRequest(bench))).toEqual({ begun: undefined, open: first.id });
+  expect((await startRedrive(bench.db, redriveRequest(bench, { group: "another" }))).begun).toBeDefined();
   await controlRedrive(bench.db, bench.group, first.id, "CANCELLED");
   await start(bench);
 });
@@ -111,8 +111,8 @@ test("respects its rate limit", async () => {
   await letters(bench, 150);
   const redrive = await start(bench, { maxPerSecond: 50 });
   await using _running = run(bench);
-  await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
-  const { startedAt, endedAt } = await seen(bench, redrive);
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
+  const { startedAt, endedAt } = await currentRedrive(bench, redrive);
   // The third chunk of 50 is due two seconds after the first.
   expect(Number(endedAt! - startedAt) / 1e6).toBeGreaterThan(1.9);
   expect(await unreplayed(bench)).toBe(0);
@@ -123,11 +123,11 @@ test("pausing, resuming and cancelling take effect within one chunk", async () =
   await letters(bench, 200);
   const redrive = await start(bench, { maxPerSecond: 10 });
   await using _running = run(bench);
-  const replayed = async (): Promise<number> => (await seen(bench, redrive)).counts.REPLAYED ?? 0;
+  const replayed = async (): Promise<number> => (await currentRedrive(bench, redrive)).counts.REPLAYED ?? 0;
   await expect.poll(replayed, soon).toBeGreaterThan(0);
   const before = await replayed();
   await controlRedrive(bench.db, bench.group, redrive.id, "PAUSED");
-  await expect.poll(async () => (await seen(bench, redrive)).owner, soon).toBeUndefined();
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).owner, soon).toBeUndefined();
   const paused = await replayed();
   expect(paused - before).toBeLessThanOrEqual(10);
   expect((await replayedIds(bench)).length).toBe(paused);
@@ -136,8 +136,8 @@ test("pausing, resuming and cancelling take effect within one chunk", async () =
   const cancelled = await controlRedrive(bench.db, bench.group, redrive.id, "CANCELLED");
   // A new redrive can only complete once the worker has stopped running the old one.
   const next = await start(bench);
-  await expect.poll(async () => (await seen(bench, next)).state, soon).toBe("COMPLETED");
-  const end = await seen(bench, redrive);
+  await expect.poll(async () => (await currentRedrive(bench, next)).state, soon).toBe("COMPLETED");
+  const end = await currentRedrive(bench, redrive);
   expect(end.state).toBe("CANCELLED");
   expect(end.endedAt).toBe(cancelled!.endedAt);
   expect((end.counts.REPLAYED ?? 0) - cancelled!.counts.REPLAYED!).toBeLessThanOrEqual(10);
@@ -159,7 +159,7 @@ test("stops after the current chunk when paused or cancelled, even at full speed
     };
     await using running = run(bench, { producer: { publish } });
     await expect.poll(() => running.lines(), soon).toContain("Stopped running a redrive");
-    const { state, counts, owner, cursor } = await seen(bench, redrive);
+    const { state, counts, owner, cursor } = await currentRedrive(bench, redrive);
     expect({ state, counts, published }).toEqual({
       state: to,
       counts: { REPLAYED: 1_000 },
@@ -176,10 +176,12 @@ test("only one of two workers runs it, and a worker that loses its lease stops",
   const redrive = await start(bench, { maxPerSecond: 50 });
   await using one = run(bench);
   await using other = run(bench);
-  await expect.poll(async () => (await seen(bench, redrive)).counts.REPLAYED ?? 0, soon).toBeGreaterThan(0);
-  expect((await seen(bench, redrive)).epoch).toBe(1n);
+  await expect
+    .poll(async () => (await currentRedrive(bench, redrive)).counts.REPLAYED ?? 0, soon)
+    .toBeGreaterThan(0);
+  expect((await currentRedrive(bench, redrive)).epoch).toBe(1n);
   await bench.db.pool.query("update admin.redrive set epoch = epoch + 1, owner = 'x', lease_until = null");
-  await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
   const fenced = 'weir_redrive_chunks_total{outcome="fenced"}';
   expect((await one.metric(fenced)) + (await other.metric(fenced))).toBe(1);
   const ids = await replayedIds(bench);
@@ -191,32 +193,34 @@ test("waits while Kafka accepts nothing, reports the dead letter and the reason,
   await using bench = await openBench();
   await letters(bench, 40);
   const redrive = await start(bench, { maxPerSecond: 10 });
-  let isAway = false;
+  let isUnavailable = false;
   await using producer = createProducer(bench, bench.events);
   await using _running = run(bench, {
     producer: {
       // From the middle of a chunk, publish to a topic that does not exist.
       publish: (record, signal) =>
         producer.publish(
-          isAway && idOf(record).endsWith("5") ? { ...record, topic: "not-there" } : record,
+          isUnavailable && idOf(record).endsWith("5") ? { ...record, topic: "not-there" } : record,
           signal,
         ),
     },
   });
-  await expect.poll(async () => (await seen(bench, redrive)).counts.REPLAYED ?? 0, soon).toBeGreaterThan(0);
-  isAway = true;
   await expect
-    .poll(async () => (await seen(bench, redrive)).error, soon)
+    .poll(async () => (await currentRedrive(bench, redrive)).counts.REPLAYED ?? 0, soon)
+    .toBeGreaterThan(0);
+  isUnavailable = true;
+  await expect
+    .poll(async () => (await currentRedrive(bench, redrive)).error, soon)
     .toMatch(
       /^Kafka did not accept the record of deadLetters\/.*5: this producer is not configured for topic not-there$/,
     );
-  const { state, cursor, failures } = await seen(bench, redrive);
+  const { state, cursor, failures } = await currentRedrive(bench, redrive);
   expect(state).toBe("RUNNING");
   expect(failures).toBeGreaterThan(0);
   expect(cursor!.offset % 10n).toBe(9n);
-  isAway = false;
-  await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
-  expect(await seen(bench, redrive)).toMatchObject({ error: undefined, counts: { REPLAYED: 40 } });
+  isUnavailable = false;
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
+  expect(await currentRedrive(bench, redrive)).toMatchObject({ error: undefined, counts: { REPLAYED: 40 } });
   expect(new Set(await replayedIds(bench))).toEqual(new Set(upTo(40)));
 });
 
@@ -238,8 +242,8 @@ test("counts and skips records that Kafka rejects or that are too large to repla
         ),
     },
   });
-  await expect.poll(async () => (await seen(bench, redrive)).state, soon).toBe("COMPLETED");
-  expect(await seen(bench, redrive)).toMatchObject({
+  await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
+  expect(await currentRedrive(bench, redrive)).toMatchObject({
     error: undefined,
     counts: { REPLAYED: 35, REFUSED: 4, TOO_LARGE: 1 },
   });

@@ -22,7 +22,7 @@ const KEEP: Retention = { age: { months: 5, days: 0 }, drop: false, logMs: 7 * 2
 
 interface Running extends AsyncDisposable {
   readonly log: RecordingLogger;
-  readonly fault: string | undefined;
+  readonly unhealthyReason: string | undefined;
   metric(name: string): Promise<number>;
 }
 
@@ -34,7 +34,7 @@ function maintain(db: Database, retention?: Retention, now: () => Date = () => N
   const running = role.run(stopping.signal);
   return {
     log,
-    get fault() {
+    get unhealthyReason() {
       return role.unhealthyReason;
     },
     async metric(name) {
@@ -131,7 +131,7 @@ test("removes nothing unless retention is set", async () => {
   await using stack = new AsyncDisposableStack();
   const db = await filled(stack);
   await using running = maintain(db);
-  await expect.poll(() => running.fault, soon).toBeUndefined();
+  await expect.poll(() => running.unhealthyReason, soon).toBeUndefined();
   expect((await months(db)).detached).toEqual([]);
   expect((await months(db)).attached).toContain("2020_10");
 });
@@ -176,7 +176,7 @@ test("a worker whose clock is ahead removes nothing early", async () => {
   const before = await months(db);
   const ahead = new Date(Date.now() + 366 * 24 * 3_600_000);
   await using running = maintain(db, { ...KEEP, drop: true }, () => ahead);
-  await expect.poll(() => running.fault, soon).toBeUndefined();
+  await expect.poll(() => running.unhealthyReason, soon).toBeUndefined();
   expect((await months(db)).attached).toEqual(expect.arrayContaining(before.attached));
 });
 
@@ -188,7 +188,7 @@ test("removes nothing early if all clocks are ahead of the newest event", async 
   await expect
     .poll(() => running.metric('weir_store_retention_partitions_total{outcome="dropped"}'), soon)
     .toBe(3);
-  await expect.poll(() => running.fault, soon).toBeUndefined();
+  await expect.poll(() => running.unhealthyReason, soon).toBeUndefined();
   expect((await months(db)).attached[0]).toBe("2021_01");
   expect(running.log.lines).toContainEqual([
     "warn",
@@ -206,14 +206,14 @@ test("an open reader delays retention, which is retried", async () => {
   await using running = maintain(db, KEEP);
   try {
     await expect
-      .poll(() => running.fault, soon)
+      .poll(() => running.unhealthyReason, soon)
       .toContain("retention: canceling statement due to lock timeout");
   } finally {
     await reader.query("rollback");
     reader.release();
   }
   await expect.poll(() => running.metric("weir_store_partitions_detached"), soon).toBe(3);
-  expect(running.fault).toBeUndefined();
+  expect(running.unhealthyReason).toBeUndefined();
 });
 
 test("deletes expired duplicate rows and keeps the others", async () => {

@@ -12,16 +12,18 @@ test("waits for an unavailable database, logs each reason once, and then continu
   await using proxy = await createProxy(database.url);
   await proxy.cut();
   await using db = openDatabase(proxy.url);
-  const asking = vi.spyOn(db.probes, "query");
+  const query = vi.spyOn(db.probes, "query");
   const log = createRecordingLogger();
   const gate = createSchemaGate(db, log);
   const stop = new AbortController();
   const running = gate.run(stop.signal);
 
-  await expect.poll(() => asking.mock.calls.length, soon).toBeGreaterThan(3);
+  await expect.poll(() => query.mock.calls.length, soon).toBeGreaterThan(3);
   const warnings = (): readonly unknown[] => log.lines.filter(([level]) => level === "warn");
-  const away = "Cannot read the database schema yet";
-  expect(warnings()).toEqual([["warn", away, { reason: expect.stringContaining("ECONNREFUSED") as string }]]);
+  const unavailable = "Cannot read the database schema yet";
+  expect(warnings()).toEqual([
+    ["warn", unavailable, { reason: expect.stringContaining("ECONNREFUSED") as string }],
+  ]);
 
   await proxy.restore();
   await gate.ready;
@@ -45,8 +47,11 @@ test("accepts a newer schema with a warning, both at startup and while running",
   expect(gate.ahead).toMatch(/^the schema is newer .*unknown migrations: 9998_later\.sql\): /);
   await apply("9999_latest.sql");
   await expect.poll(() => gate.ahead, soon).toContain("9998_later.sql, 9999_latest.sql");
-  const told = log.lines.filter(([level]) => level === "warn").map(([, , fields]) => fields);
-  expect(told).toEqual([{ unknown: ["9998_later.sql"] }, { unknown: ["9998_later.sql", "9999_latest.sql"] }]);
+  const warned = log.lines.filter(([level]) => level === "warn").map(([, , fields]) => fields);
+  expect(warned).toEqual([
+    { unknown: ["9998_later.sql"] },
+    { unknown: ["9998_later.sql", "9999_latest.sql"] },
+  ]);
   stop.abort();
   await running;
 });

@@ -94,8 +94,8 @@ test("a record dead-lettered twice keeps its first row, which points to the late
 test("a dead letter can be indexed whatever its record contains", async () => {
   const claim = await claimFresh();
   const long = "x".repeat(100_000);
-  const hostile = { source: "\0", id: long, type: "\ud800", subject: "a\0b" };
-  const event = sketchEvent({ offset: 0n, ...hostile, time: "0001-01-01T00:00:00Z" });
+  const malformed = { source: "\0", id: long, type: "\ud800", subject: "a\0b" };
+  const event = sketchEvent({ offset: 0n, ...malformed, time: "0001-01-01T00:00:00Z" });
   const deadLetters = [
     letterOf(claim, 0n, { detail: "\0\ud800", principal: "\0", event, recordTime: Number.MAX_SAFE_INTEGER }),
     letterOf(claim, 1n, { recordTime: -Number.MAX_SAFE_INTEGER, value: new Uint8Array(), attempt: 999_999 }),
@@ -186,9 +186,9 @@ test("a fenced or rejected batch writes nothing to any table", async () => {
     id: claim.topic,
     time: "2026-11-30T10:00:00Z",
   });
-  const repeat = { ...event, position: { ...event.position, offset: 1n } };
+  const duplicate = { ...event, position: { ...event.position, offset: 1n } };
   const batch = {
-    events: [event, repeat],
+    events: [event, duplicate],
     deadLetters: [letterOf(claim, 2n)],
     skips: [{ from: 3n, to: 4n, kind: "NO_RECORD" as const }],
     nextOffset: 4n,

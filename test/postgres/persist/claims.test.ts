@@ -126,14 +126,14 @@ test("a former owner is fenced: it writes neither rows nor a checkpoint", async 
 test("a claim with the wrong generation, epoch, partition or group is fenced", async () => {
   const partition = freshPartition();
   const claim = await takeOver(suite.db, { ...partition, owner: "a" });
-  const strangers: Claim[] = [
+  const invalidClaims: Claim[] = [
     { ...claim, generation: claim.generation - 1n },
     { ...claim, epoch: claim.epoch + 1n },
     { ...claim, partition: 4 },
     { ...claim, group: "other" },
   ];
-  for (const stranger of strangers)
-    expect(await persistBatch(suite.db, stranger, batchOf(partition.topic, 0n, 1))).toEqual({
+  for (const invalid of invalidClaims)
+    expect(await persistBatch(suite.db, invalid, batchOf(partition.topic, 0n, 1))).toEqual({
       outcome: "fenced",
     });
   expect(await offsetsOf(partition.topic)).toEqual([]);
@@ -143,9 +143,9 @@ test("a second group cannot store a topic until the first group's checkpoints ar
   const partition = freshPartition();
   const first = await takeOver(suite.db, { ...partition, owner: "a" });
   const another = { ...partition, group: "o'ther", owner: "b" };
-  const refusal = await takeOver(suite.db, another).catch((error: unknown) => error);
-  expect(refusal).toBeInstanceOf(OtherGroupError);
-  const { message } = refusal as Error;
+  const rejection = await takeOver(suite.db, another).catch((error: unknown) => error);
+  expect(rejection).toBeInstanceOf(OtherGroupError);
+  const { message } = rejection as Error;
   expect(message).toContain("consumer group weir.persist.v1 stores");
   expect(await persistBatch(suite.db, first, batchOf(partition.topic, 0n, 10))).toEqual(
     stored({ written: 10 }),
@@ -190,14 +190,14 @@ test("a takeover waits for the batch in flight and starts after it", async () =>
 });
 
 test("a takeover terminates a worker's session that has stalled in the middle of a COPY", async () => {
-  const place = freshPartition();
-  const former = await takeOver(suite.db, { ...place, owner: "a" });
+  const partition = freshPartition();
+  const former = await takeOver(suite.db, { ...partition, owner: "a" });
   const frozen = new pg.Client({ connectionString: suite.url, application_name: "weir workers" });
   const ended = Promise.withResolvers<void>();
   frozen.on("error", () => ended.resolve());
   await frozen.connect();
   await frozen.query("begin");
-  await frozen.query("update consumer.checkpoint set records = 1 where topic = $1", [place.topic]);
+  await frozen.query("update consumer.checkpoint set records = 1 where topic = $1", [partition.topic]);
   await frozen.query("create temporary table copied (a text)");
   // PostgreSQL waits for COPY data that never comes, and none of its timeouts covers that.
   const asked = Promise.withResolvers<void>();
@@ -205,9 +205,9 @@ test("a takeover terminates a worker's session that has stalled in the middle of
   frozen.query(Object.assign(copy, { handleCopyInResponse: () => asked.resolve() }));
   await asked.promise;
 
-  const claim = await takeOver(suite.db, { ...place, owner: "b" });
+  const claim = await takeOver(suite.db, { ...partition, owner: "b" });
   expect(claim.epoch).toBe(former.epoch + 1n);
-  expect(await checkpointOf(place.topic)).toMatchObject({ owner: "b", records: 0 });
+  expect(await checkpointOf(partition.topic)).toMatchObject({ owner: "b", records: 0 });
   await ended.promise;
 }, 20_000);
 

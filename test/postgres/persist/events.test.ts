@@ -91,14 +91,14 @@ test.each<readonly [string, Partial<EventSketch>, { readonly differs: boolean }]
   };
   const first = sketchEvent(sketch);
   await insert(first);
-  const repeat = sketchEvent({ ...sketch, ...change, offset: 2n });
+  const duplicate = sketchEvent({ ...sketch, ...change, offset: 2n });
   const fresh = sketchEvent({ offset: 3n });
   // `first` is a redelivery.
-  expect(await offer(first, repeat, fresh)).toEqual({
+  expect(await offer(first, duplicate, fresh)).toEqual({
     written: [fresh],
     repeated: [
       { event: first, isSamePosition: true, differs: false },
-      { event: repeat, isSamePosition: false, differs },
+      { event: duplicate, isSamePosition: false, differs },
     ],
   });
 });

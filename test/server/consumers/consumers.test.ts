@@ -13,7 +13,7 @@ import { type RestartTarget } from "../../../sdk/admin.ts";
 import { consume } from "../../kafka/consuming.ts";
 import { startWorkerProcess, type WorkerProcess } from "../../workers/process.ts";
 import { type Clients, createClients, rejectionOf } from "../clients.ts";
-import { auditClean, type Fleet, newestEntry, openFleet } from "./consumer-fleet.ts";
+import { auditClean, type Cluster, newestEntry, openCluster } from "./cluster.ts";
 import { openTail, type OpenTail, positionOf, untilOffset } from "../tail/tailing.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
@@ -22,35 +22,35 @@ const wait = { seconds: 25n, nanos: 0 };
 const TIMES = Array.from({ length: 10 }, (_, index) => Date.now() - 60_000 + index * 1_000);
 
 const resources = new AsyncDisposableStack();
-let fleet: Fleet;
+let cluster: Cluster;
 let clients: Clients;
 let bob: Clients;
 let workers: readonly WorkerProcess[];
 
 beforeAll(async () => {
-  fleet = resources.use(await openFleet());
-  const server = await fleet.startServer();
+  cluster = resources.use(await openCluster());
+  const server = await cluster.startServer();
   ({ clients } = server);
   bob = createClients(server.baseUrl, await server.token({ sub: "bob" }));
-  await fleet.publish(0, TIMES);
-  await fleet.publish(1, 10);
+  await cluster.publish(0, TIMES);
+  await cluster.publish(1, 10);
 });
 afterAll(() => resources.disposeAsync());
 
 async function get(): Promise<Consumer> {
-  const { consumer } = await clients.consumers.getConsumer({ name: fleet.name });
+  const { consumer } = await clients.consumers.getConsumer({ name: cluster.name });
   return consumer!;
 }
 
 /** Waits until the lag is 0, then checks the number of rows. */
 async function untilStored(rows: number): Promise<void> {
   await vi.waitFor(async () => expect((await get()).lag).toBe(0n), soon);
-  expect(await fleet.bench.rows()).toBe(rows);
+  expect(await cluster.bench.rows()).toBe(rows);
 }
 
 /** Plans a restart, executes it, and checks that it followed the plan. */
 async function restart(target: RestartTarget): Promise<RestartConsumerResponse> {
-  const { name } = fleet;
+  const { name } = cluster;
   const { seeks } = await clients.consumers.restartConsumer({ name, target });
   const done = await clients.consumers.restartConsumer({ name, target, dryRun: false, wait });
   expect(done.seeks).toEqual(seeks);
@@ -65,7 +65,7 @@ async function handled(): Promise<number> {
 
 describe("a consumer group", () => {
   test("without workers times out a wait, and the command applies to workers that start later", async () => {
-    const { name } = fleet;
+    const { name } = cluster;
     expect(await get()).toMatchObject({ desiredState: DesiredState.RUNNING, changedBy: "" });
     await clients.consumers.stopConsumer({ name, wait });
     // There are no workers yet.
@@ -80,7 +80,7 @@ describe("a consumer group", () => {
       observedState: ConsumerState.UNSPECIFIED,
     });
     const start = (): Promise<WorkerProcess> =>
-      startWorkerProcess(fleet.bench, { WEIR_WORKER_ROLES: "persist" });
+      startWorkerProcess(cluster.bench, { WEIR_WORKER_ROLES: "persist" });
     workers = await Promise.all([start(), start(), start(), start()]);
     for (const worker of workers) resources.use(worker);
     await untilStored(20);
@@ -98,7 +98,7 @@ describe("a consumer group", () => {
     await expect.poll(summary, soon).toEqual({ running: 4, partitions: [0, 1, 2], records: 20n });
     const consumer = await get();
     expect(consumer).toMatchObject({
-      name: fleet.name,
+      name: cluster.name,
       desiredState: DesiredState.RUNNING,
       generation: 1n,
       changedBy: "alice",
@@ -120,7 +120,7 @@ describe("a consumer group", () => {
     const { stored, committed, divergence } = (await get()).partitions[2]!;
     expect([stored, committed, divergence]).toEqual([undefined, undefined, undefined]);
     const { consumers } = await clients.consumers.listConsumers({});
-    expect(consumers).toMatchObject([{ name: fleet.name, lag: 0n }]);
+    expect(consumers).toMatchObject([{ name: cluster.name, lag: 0n }]);
   });
 
   test("that is unknown is NOT_FOUND, and all violations in a request are reported together", async () => {
@@ -131,7 +131,7 @@ describe("a consumer group", () => {
   });
 
   test("can be paused, stopped and started; a repeated command changes nothing, and new events wait", async () => {
-    const { name } = fleet;
+    const { name } = cluster;
     const paused = await clients.consumers.pauseConsumer({ name, wait });
     expect(paused).toMatchObject({
       changed: true,
@@ -150,10 +150,10 @@ describe("a consumer group", () => {
     });
     const again = await clients.consumers.pauseConsumer({ name });
     expect(again).toMatchObject({ changed: false, from: DesiredState.PAUSED });
-    await fleet.publish(0, 5);
+    await cluster.publish(0, 5);
     expect(await get()).toMatchObject({ lag: 5n, partitions: [{ lag: 5n, worker: "" }, {}, {}] });
     expect((await get()).oldestAge).not.toEqual(expect.objectContaining({ seconds: 0n, nanos: 0 }));
-    expect(await fleet.bench.rows()).toBe(20);
+    expect(await cluster.bench.rows()).toBe(20);
 
     expect(await bob.consumers.stopConsumer({ name, wait })).toMatchObject({
       changed: true,
@@ -181,7 +181,7 @@ describe("a restart", () => {
   });
 
   test("is a dry run by default, which stops and moves nothing", async () => {
-    const { name } = fleet;
+    const { name } = cluster;
     const before = await get();
     const { seeks, consumer } = await clients.consumers.restartConsumer({
       name,
@@ -237,16 +237,16 @@ describe("a restart", () => {
   });
 
   test("at the log end records unread offsets as skips, which a later restart can still read", async () => {
-    const { name } = fleet;
+    const { name } = cluster;
     await clients.consumers.pauseConsumer({ name, wait });
-    await fleet.publish(0, 4);
+    await cluster.publish(0, 4);
     const latest: RestartTarget = { case: "latest", value: {} };
     const { seeks } = await restart(latest);
     expect(seeks).toMatchObject([{ from: 15n, to: 19n, skipped: 4n }, { skipped: 0n }, { skipped: 0n }]);
     await untilStored(25);
     expect(await auditClean(clients)).toEqual({ stored: 25n, skipped: 4n });
     shown.push(...(await tail.events(25)).map(positionOf));
-    await untilOffset(tail, fleet.bench.events, [0, 19n]);
+    await untilOffset(tail, cluster.bench.events, [0, 19n]);
     const target: RestartTarget = { case: "explicit", value: { offsets: [{ partition: 0, offset: 15n }] } };
     await restart(target);
     await untilStored(29);
@@ -254,10 +254,10 @@ describe("a restart", () => {
   });
 
   test("at the checkpoints restores a group whose offsets Kafka has lost", async () => {
-    const { name, bench } = fleet;
+    const { name, bench } = cluster;
     await clients.consumers.stopConsumer({ name, wait });
     await bench.forgetGroup();
-    await fleet.publish(1, 3);
+    await cluster.publish(1, 3);
     const [first] = (await get()).partitions;
     expect([first!.committed, first!.stored]).toEqual([undefined, 19n]);
     const before = await handled();
@@ -279,22 +279,22 @@ describe("a restart", () => {
     const all = [19, 13].flatMap((end, partition) =>
       Array.from({ length: end }, (_, at) => `${partition}:${at}`),
     );
-    expect(shown.toSorted()).toEqual(all.filter((place) => !passed.includes(place)).toSorted());
+    expect(shown.toSorted()).toEqual(all.filter((position) => !passed.includes(position)).toSorted());
   });
 
   test("with an invalid target reports every violation and stops nothing", async () => {
-    const { name } = fleet;
+    const { name } = cluster;
     const offsets = [
       { partition: 3, offset: 0n },
       { partition: 0, offset: 20n },
       { partition: 0, offset: 1n },
     ];
     const target: RestartTarget = { case: "explicit", value: { offsets } };
-    const refused = await rejectionOf(
+    const rejection = await rejectionOf(
       clients.consumers.restartConsumer({ name, target, dryRun: false, wait }),
     );
-    expect(refused).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_TARGET" });
-    expect(refused.violations.map(({ field }) => field)).toEqual([
+    expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_TARGET" });
+    expect(rejection.violations.map(({ field }) => field)).toEqual([
       "explicit.offsets[0].partition",
       "explicit.offsets[1].offset",
       "explicit.offsets[2].partition",
@@ -312,17 +312,17 @@ describe("a restart", () => {
   });
 
   test("waits for a foreign member and names it; a second restart is rejected, and a stop abandons the first", async () => {
-    const { name, bench } = fleet;
+    const { name, bench } = cluster;
     const { generation } = await get();
-    await using stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
+    await using foreignMember = consume(bench.broker, bench.events, {}, { group: bench.group });
     await expect.poll(async () => (await get()).strangers, soon).toEqual(["weir-test (127.0.0.1)"]);
     const target: RestartTarget = { case: "earliest", value: {} };
     const calls = await Promise.allSettled(
       [clients, bob].map(({ consumers }) => consumers.restartConsumer({ name, target, dryRun: false })),
     );
     expect(calls.map(({ status }) => status).toSorted()).toEqual(["fulfilled", "rejected"]);
-    const refused = calls.find((call) => call.status === "rejected")!;
-    expect(await rejectionOf(Promise.reject(refused.reason as Error))).toMatchObject({
+    const rejection = calls.find((call) => call.status === "rejected")!;
+    expect(await rejectionOf(Promise.reject(rejection.reason as Error))).toMatchObject({
       reason: "RESTART_OPEN",
     });
     expect(await rejectionOf(clients.consumers.startConsumer({ name }))).toMatchObject({
@@ -341,7 +341,7 @@ describe("a restart", () => {
       step: RestartStep.DRAINING,
       error: expect.stringContaining("alice has stopped the group") as string,
     });
-    await stranger.stop();
+    await foreignMember.stop();
     expect((await get()).generation).toBe(generation);
     await clients.consumers.startConsumer({ name, wait });
     await untilStored(32);
@@ -349,7 +349,7 @@ describe("a restart", () => {
 });
 
 test("checkpoints can be cleared only for a stopped group, which resumes at Kafka's offsets with everything accounted for", async () => {
-  const { name, bench } = fleet;
+  const { name, bench } = cluster;
   const clear = (dryRun: boolean) => clients.consumers.clearCheckpoints({ name, dryRun });
   for (const dryRun of [true, false])
     expect(await rejectionOf(clear(dryRun))).toMatchObject({ reason: "GROUP_HAS_MEMBERS" });
@@ -362,7 +362,7 @@ test("checkpoints can be cleared only for a stopped group, which resumes at Kafk
   ]);
   expect((await get()).partitions[0]!.stored).toBe(19n);
   // Simulate another consumer advancing the group's offset past a record that is not stored.
-  await fleet.publish(0, 1);
+  await cluster.publish(0, 1);
   await bench.broker.admin.moveOffsets(bench.group, bench.events, new Map([[0, 20n]]));
   for (const dryRun of [true, false])
     expect(await rejectionOf(clear(dryRun))).toMatchObject({
@@ -386,16 +386,16 @@ test("checkpoints can be cleared only for a stopped group, which resumes at Kafk
 });
 
 test("a recreated topic can be restarted from its log start, but not from the old checkpoints", async () => {
-  const { name, bench } = fleet;
+  const { name, bench } = cluster;
   await clients.consumers.stopConsumer({ name, wait });
   await bench.broker.recreateTopic(bench.events, 3);
-  await fleet.publish(0, 2);
+  await cluster.publish(0, 2);
   await clients.consumers.startConsumer({ name });
   await expect.poll(async () => (await get()).observedState, soon).toBe(ConsumerState.FAILED);
   const stored: RestartTarget = { case: "stored", value: {} };
-  const refused = await rejectionOf(clients.consumers.restartConsumer({ name, target: stored }));
-  expect(refused).toMatchObject({ reason: "INVALID_TARGET" });
-  expect(refused.violations[0]!.description).toContain("does not match the log: the topic was recreated");
+  const rejection = await rejectionOf(clients.consumers.restartConsumer({ name, target: stored }));
+  expect(rejection).toMatchObject({ reason: "INVALID_TARGET" });
+  expect(rejection.violations[0]!.description).toContain("does not match the log: the topic was recreated");
   const earliest: RestartTarget = { case: "earliest", value: {} };
   await restart(earliest);
   await untilStored(35);

@@ -86,11 +86,11 @@ describe("dead letters", () => {
     expect(chosen.scanned).toBe(1n);
     const bound = api.listDeadLetters({ reason: "MALFORMED", pageToken: first.nextPageToken });
     expect(await rejectionOf(bound)).toMatchObject({ reason: "INVALID_PAGE_TOKEN" });
-    const refusal = await rejectionOf(
+    const rejection = await rejectionOf(
       api.listDeadLetters({ filter: "data.x > 5", reason: "BAD", pageSize: -1 }),
     );
-    expect(refusal.code).toBe(Code.InvalidArgument);
-    expect(refusal.violations.map(({ field, reason }) => `${field} ${reason}`).toSorted()).toEqual([
+    expect(rejection.code).toBe(Code.InvalidArgument);
+    expect(rejection.violations.map(({ field, reason }) => `${field} ${reason}`).toSorted()).toEqual([
       "filter INVALID_FILTER",
       "page_size INVALID_PAGE_SIZE",
       "reason INVALID_REQUEST",
@@ -110,8 +110,8 @@ describe("dead letters", () => {
     expect((await api.listDeadLetters({ ...second, filter: "(time>=now-1h)" })).deadLetters).toHaveLength(1);
     const bound = await rejectionOf(api.listDeadLetters({ ...second, filter: "time >= now-2h" }));
     expect(bound).toMatchObject({ reason: "INVALID_PAGE_TOKEN" });
-    const refusal = await rejectionOf(api.listDeadLetters({ filter: 'word tags:a type = "unclosed' }));
-    expect(refusal.violations.map(({ description }) => description)).toEqual([
+    const rejection = await rejectionOf(api.listDeadLetters({ filter: 'word tags:a type = "unclosed' }));
+    expect(rejection.violations.map(({ description }) => description)).toEqual([
       expect.stringMatching(/^At 0: Full-text/),
       expect.stringMatching(/^At 5: The field tags .* Available fields: id, source, type, subject, time,/),
       expect.stringMatching(/^At 19: Missing closing quote/),

@@ -94,7 +94,7 @@ export async function publishPoison(suite: Poisoned): Promise<void> {
  * Makes the database reject every event, then publishes `count` numbered events with one key. Returns a function that
  * undoes the rejection.
  */
-export async function publishRefused(weir: Weir, count: number): Promise<() => Promise<void>> {
+export async function publishRejected(weir: Weir, count: number): Promise<() => Promise<void>> {
   await sql(
     weir,
     `create function break() returns trigger language plpgsql as $$ begin

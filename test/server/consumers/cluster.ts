@@ -5,7 +5,7 @@ import { accepted, type Bench, eventRecord, openBench } from "../../workers/benc
 import { type Clients, createClients } from "../clients.ts";
 
 /** A consumer group with its topic, its database and the servers that a test starts for it. */
-export interface Fleet extends AsyncDisposable {
+export interface Cluster extends AsyncDisposable {
   readonly bench: Bench;
   /** The resource name of the group. */
   readonly name: string;
@@ -18,7 +18,7 @@ export interface Fleet extends AsyncDisposable {
 /**
  * A cluster with no servers or workers yet. Takes the arguments of {@link openBench}, with three partitions by default.
  */
-export async function openFleet(...on: Parameters<typeof openBench>): Promise<Fleet> {
+export async function openCluster(...on: Parameters<typeof openBench>): Promise<Cluster> {
   const stack = new AsyncDisposableStack();
   const [partitions = 3, postgres] = on;
   const bench = stack.use(await openBench(partitions, postgres));

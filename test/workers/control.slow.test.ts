@@ -13,7 +13,7 @@ import { transaction } from "#postgres/db/tx.ts";
 
 import { holdBack } from "../postgres/hold-back.ts";
 import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
-import { type Fleet, openFleet } from "../server/consumers/consumer-fleet.ts";
+import { type Cluster, openCluster } from "../server/consumers/cluster.ts";
 import { createServiceFolder, type LocalPostgres, startLocalPostgres } from "../support/local-services.ts";
 import { type Bench, eventRecords } from "./bench.ts";
 import { startWorkerProcess, type WorkerProcess } from "./process.ts";
@@ -26,7 +26,7 @@ const PERSIST = { WEIR_WORKER_ROLES: "persist", WEIR_DATABASE_STATEMENT_TIMEOUT:
 
 const resources = new AsyncDisposableStack();
 let postgres: LocalPostgres;
-let fleet: Fleet;
+let cluster: Cluster;
 let bench: Bench;
 let consumers: Clients["consumers"];
 let bob: Clients["consumers"];
@@ -38,10 +38,10 @@ beforeAll(async () => {
   resources.defer(remove);
   postgres = await startLocalPostgres(folder);
   resources.defer(postgres.stop);
-  fleet = resources.use(await openFleet(PARTITIONS, postgres.urlOf("postgres")));
-  ({ bench } = fleet);
+  cluster = resources.use(await openCluster(PARTITIONS, postgres.urlOf("postgres")));
+  ({ bench } = cluster);
   resources.defer(() => Promise.all(workers.map((worker) => worker[Symbol.asyncDispose]())).then(() => {}));
-  const [server] = await Promise.all([fleet.startServer(), startWorkers(4)]);
+  const [server] = await Promise.all([cluster.startServer(), startWorkers(4)]);
   ({ consumers } = server.clients);
   bob = createClients(server.baseUrl, await server.token({ sub: "bob" })).consumers;
 }, 60_000);
@@ -54,10 +54,10 @@ async function startWorkers(count: number): Promise<void> {
   );
 }
 
-const living = async (): Promise<GroupMember[]> =>
+const liveMembers = async (): Promise<GroupMember[]> =>
   (await listMembers(bench.db, bench.group)).filter(({ gone }) => !gone);
 async function states(): Promise<MemberState[]> {
-  return (await living()).map(({ state }) => state);
+  return (await liveMembers()).map(({ state }) => state);
 }
 
 /** Publishes to all partitions while the work runs. */
@@ -100,7 +100,7 @@ async function expectAllStored(): Promise<void> {
 }
 
 test("a pause under load makes every worker leave and keeps new workers out until the group is resumed", async () => {
-  const { name } = fleet;
+  const { name } = cluster;
   await expect.poll(states, soon).toEqual(Array(4).fill("RUNNING"));
   await underLoad(async () => {
     const before = await bench.rows();
@@ -147,7 +147,7 @@ test("a pause under load makes every worker leave and keeps new workers out unti
 }, 120_000);
 
 test("concurrent commands from two operators are applied one after the other", async () => {
-  const { name } = fleet;
+  const { name } = cluster;
   const calls = [consumers, bob, consumers, bob].flatMap((operator) => [
     operator.pauseConsumer({ name }),
     operator.resumeConsumer({ name }),
@@ -162,7 +162,7 @@ test("concurrent commands from two operators are applied one after the other", a
 });
 
 test("a waiting pause that is superseded fails and names the newer command", async () => {
-  const { name } = fleet;
+  const { name } = cluster;
   await expect.poll(states, soon).toEqual(Array(4).fill("RUNNING"));
   const storing = await holdBack(bench.db, "consumer.checkpoint", "update of records");
   await bench.publish(...eventRecords(bench, 10));
@@ -184,9 +184,9 @@ test("a waiting pause that is superseded fails and names the newer command", asy
 
 /** Waits for a new heartbeat with this state from every worker, then checks that they have stopped consuming. */
 async function untilAllAre(state: "PAUSED" | "STOPPED"): Promise<void> {
-  const { name } = fleet;
+  const { name } = cluster;
   const now = BigInt(Date.now()) * 1_000n;
-  const heardOf = async () => (await living()).filter(({ heartbeatAt }) => heartbeatAt > now);
+  const heardOf = async () => (await liveMembers()).filter(({ heartbeatAt }) => heartbeatAt > now);
   await expect.poll(heardOf, soon).toMatchObject(Array(4).fill({ state }));
   expect((await consumers.getConsumer({ name })).consumer).toMatchObject({
     desiredState: DesiredState[state],
@@ -197,7 +197,7 @@ async function untilAllAre(state: "PAUSED" | "STOPPED"): Promise<void> {
 }
 
 test("a paused group stays paused through a database crash, until it is resumed", async () => {
-  const { name } = fleet;
+  const { name } = cluster;
   await underLoad(async () => {
     await consumers.pauseConsumer({ name, wait });
     await postgres.kill();
@@ -215,7 +215,7 @@ test("a paused group stays paused through a database crash, until it is resumed"
 }, 120_000);
 
 test("an acknowledged stop survives a database crash that happens before the workers act on it", async () => {
-  const { name } = fleet;
+  const { name } = cluster;
   await underLoad(async () => {
     await consumers.stopConsumer({ name });
     await postgres.kill();
@@ -227,10 +227,10 @@ test("an acknowledged stop survives a database crash that happens before the wor
 }, 120_000);
 
 test("a restart completes although a worker is killed at each step: draining, moving and starting", async () => {
-  const { name } = fleet;
+  const { name } = cluster;
   const step = async () => (await lastRestart(bench.db, bench.group))?.step;
   await expect
-    .poll(async () => (await living()).map(({ partitions }) => partitions.length), soon)
+    .poll(async () => (await liveMembers()).map(({ partitions }) => partitions.length), soon)
     .toEqual([1, 1, 1, 1]);
   const generation = (await consumers.getConsumer({ name })).consumer!.generation + 1n;
   await underLoad(async () => {
@@ -266,7 +266,9 @@ test("a restart completes although a worker is killed at each step: draining, mo
   });
   await expectAllStored();
   // The killed workers stay in the list without partitions, like the one from the earlier test.
-  await expect.poll(living, soon).toMatchObject([{ state: "RUNNING", generation, partitions: [0, 1, 2, 3] }]);
+  await expect
+    .poll(liveMembers, soon)
+    .toMatchObject([{ state: "RUNNING", generation, partitions: [0, 1, 2, 3] }]);
   const { members } = (await consumers.getConsumer({ name })).consumer!;
   expect(members.map(({ partitions }) => partitions)).toEqual([[0, 1, 2, 3], [], [], [], []]);
 }, 120_000);
@@ -274,7 +276,7 @@ test("a restart completes although a worker is killed at each step: draining, mo
 test("a worker that is suspended during a restart is fenced when it resumes, and continues from the new offsets", async () => {
   const { group, events: topic } = bench;
   const [worker] = workers;
-  await expect.poll(async () => (await living())[0]?.partitions.length, soon).toBe(PARTITIONS);
+  await expect.poll(async () => (await liveMembers())[0]?.partitions.length, soon).toBe(PARTITIONS);
   await underLoad(() => sleep(500));
   await expectAllStored();
   process.kill(worker!.child.pid, "SIGSTOP");
@@ -292,7 +294,7 @@ test("a worker that is suspended during a restart is fenced when it resumes, and
   await command("MOVED");
   await underLoad(() => sleep(200));
   process.kill(worker!.child.pid, "SIGCONT");
-  await expect.poll(living, soon).toMatchObject([{ state: "RUNNING", generation }]);
+  await expect.poll(liveMembers, soon).toMatchObject([{ state: "RUNNING", generation }]);
   await expectAllStored();
   expect((await worker!.metrics('weir_persist_records_total{outcome="redelivered"}'))[0]).toBeGreaterThan(0);
 }, 120_000);

@@ -7,7 +7,7 @@ import { createRecordingLogger } from "../../kafka/broker.ts";
 import { consume } from "../../kafka/consuming.ts";
 import { holdBack } from "../../postgres/hold-back.ts";
 import { createRestartRunner } from "../../../server/consumers/restart-runner.ts";
-import { openFleet, auditClean, type Fleet } from "./consumer-fleet.ts";
+import { openCluster, auditClean, type Cluster } from "./cluster.ts";
 import { type Clients, rejectionOf } from "../clients.ts";
 import { beginRestart, lastRestart } from "#postgres/consumers/restarts.ts";
 import { type RestartStep } from "#postgres/consumers/restarts.ts";
@@ -18,23 +18,23 @@ const soon = { timeout: 40_000, interval: 50 };
 const wait = { seconds: 25n, nanos: 0 };
 
 const resources = new AsyncDisposableStack();
-let fleet: Fleet;
+let cluster: Cluster;
 let survivor: Clients;
 beforeAll(async () => {
-  fleet = resources.use(await openFleet());
-  survivor = (await fleet.startServer()).clients;
-  await fleet.publish(0, 10);
+  cluster = resources.use(await openCluster());
+  survivor = (await cluster.startServer()).clients;
+  await cluster.publish(0, 10);
 });
 afterAll(() => resources.disposeAsync());
 
 const step = async (): Promise<RestartStep | undefined> =>
-  (await lastRestart(fleet.bench.db, fleet.bench.group))?.step;
+  (await lastRestart(cluster.bench.db, cluster.bench.group))?.step;
 
 /** Begins a restart from the log start, and kills its server once it reaches the given step. */
 async function killAt(at: RestartStep): Promise<void> {
-  const victim = await fleet.startServer();
+  const victim = await cluster.startServer();
   await victim.clients.consumers.restartConsumer({
-    name: fleet.name,
+    name: cluster.name,
     target: { case: "earliest", value: {} },
     dryRun: false,
   });
@@ -44,10 +44,10 @@ async function killAt(at: RestartStep): Promise<void> {
 }
 
 async function untilRestarted(generation: bigint): Promise<void> {
-  const get = async () => (await survivor.consumers.getConsumer({ name: fleet.name })).consumer;
+  const get = async () => (await survivor.consumers.getConsumer({ name: cluster.name })).consumer;
   await expect.poll(get, soon).toMatchObject({ generation, lag: 0n, restart: { error: "" } });
   await expect.poll(step, soon).toBe("COMPLETED");
-  expect(await fleet.bench.rows()).toBe(10);
+  expect(await cluster.bench.rows()).toBe(10);
   expect(await auditClean(survivor)).toEqual({ stored: 10n, skipped: 0n });
 }
 
@@ -55,16 +55,16 @@ test(
   "a restart completes although its server is killed at each step: draining, moving and starting",
   { timeout: 120_000 },
   async () => {
-    const { bench } = fleet;
+    const { bench } = cluster;
     // There are no workers yet.
     await killAt("STARTING");
     await using _worker = bench.work();
     await untilRestarted(2n);
 
-    const stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
-    await expect.poll(() => stranger.consumer.assignment.length, soon).toBeGreaterThan(0);
+    const foreignMember = consume(bench.broker, bench.events, {}, { group: bench.group });
+    await expect.poll(() => foreignMember.consumer.assignment.length, soon).toBeGreaterThan(0);
     await killAt("DRAINING");
-    await stranger.stop();
+    await foreignMember.stop();
     await untilRestarted(3n);
 
     {
@@ -76,11 +76,11 @@ test(
 );
 
 test("without Kafka, a group is described from the database, commands still work, and a restart is rejected", async () => {
-  const { name, bench } = fleet;
+  const { name, bench } = cluster;
   await using _worker = bench.work();
   const get = async () => (await survivor.consumers.getConsumer({ name })).consumer;
   await expect.poll(get, soon).toMatchObject({ observedState: ConsumerState.RUNNING });
-  const apart = (await fleet.startServer({ brokers: "127.0.0.1:1", until: "listening" })).clients.consumers;
+  const apart = (await cluster.startServer({ brokers: "127.0.0.1:1", until: "listening" })).clients.consumers;
   const { consumer } = await apart.getConsumer({ name });
   expect(consumer).toMatchObject({
     observedState: ConsumerState.RUNNING,
@@ -103,11 +103,11 @@ test("without Kafka, a group is described from the database, commands still work
 });
 
 test("if a member does not leave, the restart fails naming it and the step, and the group stops with its offsets unchanged", async () => {
-  const { bench } = fleet;
+  const { bench } = cluster;
   await using _worker = bench.work();
-  await using stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
-  await expect.poll(() => stranger.consumer.assignment.length, soon).toBeGreaterThan(0);
-  const before = (await survivor.consumers.getConsumer({ name: fleet.name })).consumer!;
+  await using foreignMember = consume(bench.broker, bench.events, {}, { group: bench.group });
+  await expect.poll(() => foreignMember.consumer.assignment.length, soon).toBeGreaterThan(0);
+  const before = (await survivor.consumers.getConsumer({ name: cluster.name })).consumer!;
   const runner = createRestartRunner({
     database: bench.db,
     admin: bench.broker.admin,
@@ -136,13 +136,13 @@ test("if a member does not leave, the restart fails naming it and the step, and 
         error: expect.stringContaining("weir-test (127.0.0.1)") as string,
       },
     });
-  const after = (await survivor.consumers.getConsumer({ name: fleet.name })).consumer!;
+  const after = (await survivor.consumers.getConsumer({ name: cluster.name })).consumer!;
   expect(after).toMatchObject({ desiredState: 3, generation: before.generation });
   expect(after.partitions.map(({ stored }) => stored)).toEqual(before.partitions.map(({ stored }) => stored));
 });
 
 test("a restart that the database rejects is abandoned with the reason, and the group accepts commands again", async () => {
-  const { bench, name } = fleet;
+  const { bench, name } = cluster;
   const runner = createRestartRunner({
     database: bench.db,
     admin: bench.broker.admin,
@@ -195,9 +195,9 @@ test("a restart that the database rejects is abandoned with the reason, and the 
 });
 
 test("a waiting caller learns what blocks the restart, and that it was abandoned even if another has begun since", async () => {
-  const { bench, name } = fleet;
-  await using stranger = consume(bench.broker, bench.events, {}, { group: bench.group });
-  await expect.poll(() => stranger.consumer.assignment.length, soon).toBeGreaterThan(0);
+  const { bench, name } = cluster;
+  await using foreignMember = consume(bench.broker, bench.events, {}, { group: bench.group });
+  await expect.poll(() => foreignMember.consumer.assignment.length, soon).toBeGreaterThan(0);
   const restart = (millis: number) =>
     rejectionOf(
       survivor.consumers.restartConsumer({

@@ -18,15 +18,15 @@ test("a plan that runs out of time is truncated, and its page tokens reach every
   const names = new Set<string>();
   let [calls, pageToken] = [0, ""];
   do {
-    const answer = await suite.clients.deadLetters.replayDeadLetters({ reason: "MALFORMED", pageToken });
-    expect(answer.plan.length).toBeGreaterThan(0);
-    expect(answer.truncated).toBe(answer.nextPageToken !== "");
-    for (const { name, action } of answer.plan) {
+    const response = await suite.clients.deadLetters.replayDeadLetters({ reason: "MALFORMED", pageToken });
+    expect(response.plan.length).toBeGreaterThan(0);
+    expect(response.truncated).toBe(response.nextPageToken !== "");
+    for (const { name, action } of response.plan) {
       expect(action).toBe(ReplayAction.UNDECODABLE);
       names.add(name);
     }
     calls += 1;
-    pageToken = answer.nextPageToken;
+    pageToken = response.nextPageToken;
   } while (pageToken !== "");
   expect(names.size).toBe(count);
   expect(calls).toBeGreaterThan(1);

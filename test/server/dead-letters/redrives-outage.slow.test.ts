@@ -3,7 +3,7 @@ import { expect, test, vi } from "vitest";
 import { type Redrive, RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
 import { readTopic } from "../../support/topic.ts";
-import { publishRefused, sql, usePoisonedBroker } from "./poison.ts";
+import { publishRejected, sql, usePoisonedBroker } from "./poison.ts";
 
 const LETTERS = 2_000;
 
@@ -16,7 +16,7 @@ async function count(from: string): Promise<number> {
 
 test("a redrive resumes by itself after a broker crash, and every event is stored once", async () => {
   // The database rejects them for now.
-  const mend = await publishRefused(suite.weir, LETTERS);
+  const mend = await publishRejected(suite.weir, LETTERS);
   const { deadLetters } = suite.clients;
   const seen = async (name: string): Promise<Redrive> => {
     const { redrive: found } = await deadLetters.getRedrive({ name });

@@ -3,7 +3,7 @@ import { expect, test, vi } from "vitest";
 import { ReplayOutcome } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
 import { readTopic } from "../../support/topic.ts";
-import { publish, publishRefused, sql, usePoisonedBroker } from "./poison.ts";
+import { publish, publishRejected, sql, usePoisonedBroker } from "./poison.ts";
 
 const LETTERS = 150;
 
@@ -19,7 +19,7 @@ async function replayed(): Promise<number> {
 
 test("a replay interrupted by a broker crash reports where it stopped, and a second call continues from there", async () => {
   // All events have one key, so they stay in order. The database rejects them for now.
-  const mend = await publishRefused(suite.weir, LETTERS);
+  const mend = await publishRejected(suite.weir, LETTERS);
   await suite.untilListed(LETTERS);
   await mend();
 

@@ -37,11 +37,11 @@ test.each([
       const since = Date.parse(/ since (\S+Z)/.exec(worker.role.unhealthyReason!)![1]!);
       expect(since).toBeGreaterThanOrEqual(began);
       expect(worker.persist.inFlight).toMatchObject([{ since }]);
-      await expect.poll(() => told(worker.log.lines), soon).toHaveLength(1);
+      await expect.poll(() => stallWarnings(worker.log.lines), soon).toHaveLength(1);
     }
     await expect.poll(() => bench.checkpoint(0), soon).toBe(4n);
     await expect.poll(() => worker.role.unhealthyReason, soon).toBeUndefined();
-    expect(told(worker.log.lines)).toHaveLength(1);
+    expect(stallWarnings(worker.log.lines)).toHaveLength(1);
   },
   60_000,
 );
@@ -70,13 +70,13 @@ test("reports that another producer's open transaction is blocking a partition",
   await expect
     .poll(() => worker.role.unhealthyReason, soon)
     .toMatch(/records from offset 2 on have been waiting since \S+Z for the end of an open transaction/);
-  await expect.poll(() => told(worker.log.lines), soon).toHaveLength(1);
+  await expect.poll(() => stallWarnings(worker.log.lines), soon).toHaveLength(1);
   await open.commit();
   await expect.poll(() => bench.checkpoint(0), soon).toBe(7n);
   await expect.poll(() => worker.role.unhealthyReason, soon).toBeUndefined();
 }, 60_000);
 
-function told(lines: readonly (readonly [string, string, unknown])[]): readonly unknown[] {
+function stallWarnings(lines: readonly (readonly [string, string, unknown])[]): readonly unknown[] {
   return lines.filter(
     ([level, message]) => level === "warn" && message === "Records are waiting to be stored",
   );

@@ -38,7 +38,7 @@ export async function letters(
 }
 
 /** A request to redrive every dead letter at the maximum rate. */
-export function order(bench: Bench, change: Partial<NewRedrive> = {}): NewRedrive {
+export function redriveRequest(bench: Bench, change: Partial<NewRedrive> = {}): NewRedrive {
   const id = randomUUID();
   return {
     id,
@@ -53,7 +53,7 @@ export function order(bench: Bench, change: Partial<NewRedrive> = {}): NewRedriv
 
 /** Starts a redrive, without a role to run it. */
 export async function start(bench: Bench, change: Partial<NewRedrive> = {}): Promise<Redrive> {
-  const { begun } = await startRedrive(bench.db, order(bench, change));
+  const { begun } = await startRedrive(bench.db, redriveRequest(bench, change));
   if (begun === undefined) throw new Error("another redrive is open");
   return begun;
 }
@@ -120,7 +120,7 @@ export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Run
 }
 
 /** The current state of a redrive. */
-export async function seen(bench: Bench, { id }: Redrive): Promise<Redrive> {
+export async function currentRedrive(bench: Bench, { id }: Redrive): Promise<Redrive> {
   const redrive = await getRedrive(bench.db, bench.group, id);
   if (redrive === undefined) throw new Error("the redrive was not found");
   return redrive;

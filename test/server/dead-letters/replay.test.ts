@@ -37,15 +37,15 @@ describe("a replay", () => {
   });
 
   test("rejects names combined with a selection, and too many names", async () => {
-    const refusal = await rejectionOf(
+    const rejection = await rejectionOf(
       suite.clients.deadLetters.replayDeadLetters({
         names: ["x", ...Array<string>(200).fill(suite.nameOf(0))],
         reason: "MALFORMED",
         limit: -1,
       }),
     );
-    expect(refusal.code).toBe(Code.InvalidArgument);
-    expect(refusal.violations.map(({ field }) => field).toSorted()).toEqual([
+    expect(rejection.code).toBe(Code.InvalidArgument);
+    expect(rejection.violations.map(({ field }) => field).toSorted()).toEqual([
       "limit",
       "names",
       "names",
@@ -101,9 +101,11 @@ describe("a replay", () => {
         [names[6], ReplayAction.NOT_FOUND],
       ]),
     );
-    const refusal = await rejectionOf(suite.clients.deadLetters.replayDeadLetters({ names, dryRun: false }));
-    expect(refusal).toMatchObject({ code: Code.FailedPrecondition, reason: "REPLAY_SET_UNSATISFIABLE" });
-    expect(refusal.violations.map(({ field }) => field).toSorted()).toEqual(names.slice(1, 7).toSorted());
+    const rejection = await rejectionOf(
+      suite.clients.deadLetters.replayDeadLetters({ names, dryRun: false }),
+    );
+    expect(rejection).toMatchObject({ code: Code.FailedPrecondition, reason: "REPLAY_SET_UNSATISFIABLE" });
+    expect(rejection.violations.map(({ field }) => field).toSorted()).toEqual(names.slice(1, 7).toSorted());
     expect(await suite.logEnd()).toBe(end);
     // When selected by reason, they are skipped individually.
     const chosen = await suite.clients.deadLetters.replayDeadLetters({ reason: "MALFORMED" });
