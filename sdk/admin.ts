@@ -27,28 +27,31 @@ export {
 } from "./gen/weir/admin/v1/dead_letter_pb.ts";
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
-/** Where RestartConsumer has a group go on. */
+/** Where RestartConsumer makes a consumer group resume. */
 export type RestartTarget = NonNullable<MessageInitShape<typeof RestartConsumerRequestSchema>["target"]>;
 
-/** Weir's services for operators, apart from those of producers and readers so that a page loads only what it uses. */
+/** Weir's services for operators. They have their own entry point so that a page loads only what it uses. */
 export interface WeirAdminClient {
   /** Proves that every event is accounted for: auditLog. */
   readonly accounting: Client<typeof AccountingService>;
-  /** What people did through these services: listAuditEntries. */
+  /** The audit trail of admin actions: listAuditEntries. */
   readonly audit: Client<typeof AuditService>;
-  /** What stores the events, as a whole: getConsumer, pauseConsumer, restartConsumer and others. */
+  /** Controls the consumer groups that store events: getConsumer, pauseConsumer, restartConsumer and others. */
   readonly consumers: Client<typeof ConsumerAdminService>;
-  /** What could not be stored, and its way back: listDeadLetters, getDeadLetter, replayDeadLetters, startRedrive and others. */
+  /**
+   * Inspects and replays records that could not be stored: listDeadLetters, getDeadLetter, replayDeadLetters,
+   * startRedrive and others.
+   */
   readonly deadLetters: Client<typeof DeadLetterAdminService>;
-  /** What came in lately, summed up: getOverview, which wants the scope `events.read`. */
+  /** A summary of recent traffic: getOverview. Requires the scope `events.read`. */
   readonly overview: Client<typeof OverviewService>;
 }
 
 /**
- * A client of Weir's admin services, as `createWeirClient` is one of the others. The token needs the scope `admin.read`,
- * and `admin.write` for what changes anything. A long read, such as auditLog, wants a longer `timeoutMs`.
+ * Creates a client for Weir's admin services. The token needs the scope `admin.read`, and `admin.write` to change
+ * anything. Long reads, such as auditLog, need a longer `timeoutMs`.
  *
- * Throws a TypeError where baseUrl is not an absolute http or https URL, where the token cannot stand in a header, and where
+ * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
  * timeoutMs is NaN.
  *
  * @example

@@ -7,25 +7,25 @@ import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
-/** Which events, and in what order, as the request of searchEvents has them. */
+/** Selects and orders events, like the searchEvents request. */
 export interface EventQuery {
-  /** Weir's filter language; all events without it. */
+  /** An expression in Weir's filter language. Default: all events. */
   readonly filter?: string | undefined;
   /** "time desc" (the default: newest first) or "time". */
   readonly orderBy?: string | undefined;
-  /** How many events a page has; 50 by default, 500 at most. */
+  /** Events per page. Default 50, maximum 500. */
   readonly pageSize?: number | undefined;
 }
 
-/** Weir's services. Every method of the contract is a function: `weir.search.getEvent({ name })`. */
+/** Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. */
 export interface WeirClient {
-  /** Takes events in: createEvent, batchCreateEvents, validateEvent. For many of them, a publisher does it best. */
+  /** Accepts events: createEvent, batchCreateEvents, validateEvent. To send many events, use a publisher. */
   readonly ingest: Client<typeof IngestService>;
-  /** Finds events: searchEvents, getEvent, exportEvents; getEventJourney tells where one is, stored or not. */
+  /** Finds events: searchEvents, getEvent, exportEvents. getEventJourney locates an event even if it is not stored. */
   readonly search: Client<typeof SearchService>;
   /**
-   * The events that match, without their data, however many pages of searchEvents they take: each is asked for when it is
-   * come to. To have them with their data, use `search.exportEvents`.
+   * Yields all matching events, without their data. Pages are fetched as the loop reaches them. To get the data too,
+   * use `search.exportEvents`.
    *
    * @example
    * ```ts
@@ -34,8 +34,8 @@ export interface WeirClient {
    */
   events(query?: EventQuery, options?: CallOptions): AsyncIterable<Event>;
   /**
-   * A publisher, which gathers events into batches, keeps their order by key and repeats what may be repeated. It is to be
-   * closed. Throws a RangeError for a limit below 1.
+   * Creates a publisher, which batches events, keeps their order per key and retries transient failures. Close it when
+   * you are done. Throws a RangeError for a limit below 1.
    *
    * @example
    * ```ts
@@ -47,11 +47,11 @@ export interface WeirClient {
 }
 
 /**
- * A client of Weir for Node.js (20 or later) and browsers: the Connect protocol in protobuf over fetch. Nothing is sent
- * until a method is called, and but for publishers there is nothing to close. A call that fails rejects with a
- * ConnectError, which `weirErrorOf` reads; nothing is tried again by itself but by a publisher.
+ * Creates a Weir client for Node.js (20 or later) and browsers. It speaks the Connect protocol in binary protobuf over
+ * fetch. Nothing is sent until a method is called, and only publishers need closing. A failed call rejects with a
+ * ConnectError, which `weirErrorOf` decodes. Only publishers retry automatically.
  *
- * Throws a TypeError where baseUrl is not an absolute http or https URL, where the token cannot stand in a header, and where
+ * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
  * timeoutMs is NaN.
  *
  * @example

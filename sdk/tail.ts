@@ -9,15 +9,15 @@ export { type Tail, type TailOptions } from "./tail/follow.ts";
 export { TailError } from "./tail/tail-error.ts";
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
-/** Follows events, apart from the other clients so that a page loads only what it uses. */
+/** Follows events live. It has its own entry point so that a page loads only what it uses. */
 export interface WeirTailClient {
   /**
-   * The events that match, as they are stored: each once, those of a key in their order, without an end. It goes on by itself
-   * where a connection breaks or a server stops, and is read at the pace of the loop. Nothing is asked for before the loop
-   * begins, and leaving it closes the stream.
+   * Yields matching events as they are stored: each event once, in order per key, indefinitely. It reconnects if the
+   * connection breaks or the server stops, and reads at the pace of the loop. The stream opens when the loop starts and
+   * closes when it exits.
    *
-   * Throws a TypeError where more than one beginning is given, or a time that is none. The loop throws a {@link TailError}
-   * where trying again would not help.
+   * Throws a TypeError if both `fromTime` and `last` are given, or `fromTime` is invalid. The loop throws a {@link
+   * TailError} if a retry would not help.
    *
    * @example
    * ```ts
@@ -28,10 +28,10 @@ export interface WeirTailClient {
 }
 
 /**
- * A client that follows events, as `createWeirClient` is one that publishes and finds them. The token needs the scope
- * `events.read`; where it is a function, it is asked each time that a stream is opened.
+ * Creates a client that follows events. The token needs the scope `events.read`. A token function is called each time a
+ * stream is opened.
  *
- * Throws a TypeError where baseUrl is not an absolute http or https URL, where the token cannot stand in a header, and where
+ * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
  * timeoutMs is NaN.
  */
 export function createWeirTailClient(options: WeirClientOptions): WeirTailClient {

@@ -1,17 +1,17 @@
-/** A timer that is set further ahead, in milliseconds, rings at once. */
+/** The longest delay that setTimeout supports. A longer one fires immediately. */
 export const MAX_TIMER_MS: number = 2 ** 31 - 1;
 
-/** What was set to happen later. */
+/** A timer handle, in Node.js or a browser. */
 export type Timer = ReturnType<typeof setTimeout>;
 
-/** Timers that can be stopped together, so that none outlives what it is for. */
+/** A set of timers that can be cleared together, so that none outlives its owner. */
 export interface Timers {
   set(ms: number, callback: () => void): Timer;
   clear(timer: Timer | undefined): void;
   clearAll(): void;
 }
 
-/** No timers yet. */
+/** Creates an empty set of timers. */
 export function createTimers(): Timers {
   const running = new Set<Timer>();
   const clear = (timer: Timer | undefined): void => {

@@ -11,7 +11,7 @@ const ORDER = {
   time: "2026-11-01T09:30:00Z",
 } as const;
 
-/** The event as the other side reads it. */
+/** Returns the event as a receiver would decode it. */
 function sent(init: Partial<CloudEventInit>): CloudEvent {
   return fromBinary(CloudEventSchema, toBinary(CloudEventSchema, cloudEvent({ ...ORDER, ...init })));
 }
@@ -54,7 +54,7 @@ test("carries every attribute in its CloudEvents type", () => {
   ]);
 });
 
-test("leaves out what was not given", () => {
+test("omits attributes that were not given", () => {
   const event = sent({ subject: undefined, extensions: undefined });
   expect(Object.keys(event.attributes)).toEqual(["time"]);
   expect(event.data.case).toBeUndefined();
@@ -72,7 +72,7 @@ test.each([
   expect(attributeOf(sent({ time }), "time")).toBe(utc);
 });
 
-test("gives data back byte for byte, and tells empty from none", () => {
+test("returns data byte for byte, and distinguishes empty data from no data", () => {
   const bytes = new Uint8Array([0x00, 0xff, 0xc3, 0x28]);
   expect(dataOf(sent({ data: bytes }))).toEqual(bytes);
   expect(dataOf(sent({ data: "grün" }))).toEqual(new TextEncoder().encode("grün"));
@@ -97,12 +97,12 @@ test.each<[string, Partial<CloudEventInit>]>([
   ["id", { id: "\ud800" }],
   ["note", { extensions: { note: "\udc00" } }],
   ["data", { data: "\ud800" }],
-])("refuses to alter %s silently (%o)", (name, init) => {
+])("throws instead of silently altering %s (%o)", (name, init) => {
   expect(() => sent(init)).toThrow(new RegExp(`^${name} `));
   expect(() => sent(init)).toThrow(TypeError);
 });
 
-test("keeps an extension of any name, be it one of JavaScript's own", () => {
+test("keeps extensions named after built-in JavaScript properties", () => {
   const extensions = JSON.parse('{"__proto__": "kept", "constructor": "kept"}') as Record<string, string>;
   expect(attributeOf(sent({ extensions }), "constructor")).toBe("kept");
   expect(Object.keys(cloudEvent({ ...ORDER, extensions }).attributes)).toContain("__proto__");

@@ -7,17 +7,22 @@ import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/clou
 /** The value of an extension attribute: text, a 32-bit integer, a boolean, a time (to the millisecond) or bytes. */
 export type ExtensionValue = string | number | boolean | Date | Uint8Array;
 
-/** What an event is made of. Weir requires id, source, type and time; nothing is filled in for you. */
+/**
+ * The attributes and payload of an event. Weir requires id, source, type and time; none of them is filled in for you.
+ */
 export interface CloudEventInit {
-  /** Identifies the event within its source: the same source, id and time again is the same event, stored once. */
+  /**
+   * Identifies the event within its source. Events with the same source, id and time are duplicates and are stored
+   * once.
+   */
   readonly id: string;
   /** Where it happened, a URI reference such as "/shop/checkout". */
   readonly source: string;
   /** What happened, such as "com.acme.order.placed". */
   readonly type: string;
-  /** When it happened: a Date, or RFC 3339 text where milliseconds are not enough. It is sent in UTC. */
+  /** When it happened: a Date, or an RFC 3339 string for sub-millisecond precision. It is sent in UTC. */
   readonly time: Date | string;
-  /** What it happened to, within the source. Events of one source and subject stay in order. */
+  /** What it happened to, within the source. Events with the same source and subject stay in order. */
   readonly subject?: string | undefined;
   /** The media type of data, such as "application/json". */
   readonly datacontenttype?: string | undefined;
@@ -29,7 +34,7 @@ export interface CloudEventInit {
   readonly extensions?: Readonly<Record<string, ExtensionValue>> | undefined;
 }
 
-const OWN_FIELD = [
+const STANDARD_ATTRIBUTES = [
   "id",
   "source",
   "specversion",
@@ -44,11 +49,11 @@ const OWN_FIELD = [
 type Attribute = CloudEvent["attributes"][string]["attr"];
 
 /**
- * The message for an event, to hand to `ingest.createEvent`.
+ * Builds the event message to pass to `ingest.createEvent`.
  *
- * Throws a TypeError, naming the attribute, for what a message cannot carry: a time that is neither a valid Date nor
- * RFC 3339 text, a number that is no 32-bit integer, text with a lone surrogate, an extension named as an attribute of
- * CloudEvents itself. Everything else is the server's to check.
+ * Throws a TypeError that names the attribute if the message cannot carry a value: a time that is neither a valid Date
+ * nor an RFC 3339 string, a number that is not a 32-bit integer, text with a lone surrogate, or an extension named
+ * after a standard CloudEvents attribute. The server validates everything else.
  *
  * @example
  * ```ts
@@ -77,7 +82,8 @@ export function cloudEvent(init: CloudEventInit): CloudEvent {
     ]);
   }
   for (const [name, value] of Object.entries(init.extensions ?? {})) {
-    if (OWN_FIELD.includes(name)) throw new TypeError(`${name} is no extension: give it beside extensions`);
+    if (STANDARD_ATTRIBUTES.includes(name))
+      throw new TypeError(`${name} is a standard attribute: set it outside extensions`);
     attributes.push([name, { attr: extensionAttribute(name, value) }]);
   }
   return create(CloudEventSchema, {
@@ -91,8 +97,8 @@ export function cloudEvent(init: CloudEventInit): CloudEvent {
 }
 
 /**
- * The payload as bytes, exactly as its producer sent it; undefined where the event has none, which differs from empty.
- * Of a protobuf payload (proto_data) it is the message's own bytes.
+ * Returns the payload bytes exactly as the producer sent them, or undefined if the event has no payload (which differs
+ * from an empty one). For a protobuf payload (proto_data), returns the bytes of the packed message.
  *
  * @example
  * ```ts
@@ -114,8 +120,8 @@ export function dataOf(event: CloudEvent | undefined): Uint8Array | undefined {
 }
 
 /**
- * An attribute's value as its CloudEvents string: subject, time (RFC 3339, UTC), datacontenttype, dataschema or an
- * extension; undefined where the event does not have it.
+ * Returns the CloudEvents string form of subject, time (RFC 3339, UTC), datacontenttype, dataschema or an extension, or
+ * undefined if the event does not have that attribute.
  *
  * @example
  * ```ts
@@ -175,13 +181,13 @@ function dataField(data: Uint8Array | string | undefined): CloudEvent["data"] {
 }
 
 /**
- * Whether all text in a message, however deep, has UTF-8: a lone surrogate has none, and encoding would silently put U+FFFD
- * in its place, so that two ids could become one.
+ * Whether every string in a message, at any depth, can be encoded as UTF-8. Encoding silently replaces a lone surrogate
+ * with U+FFFD, which could turn two different ids into the same one.
  */
 export function isWellFormed(value: unknown): boolean {
   if (typeof value === "string") return value.isWellFormed();
   if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return true;
-  // Every event comes by here: no list is made of what it has.
+  // This runs for every event, so avoid allocating an array of entries.
   for (const name in value) {
     if (!name.isWellFormed() || !isWellFormed((value as Record<string, unknown>)[name])) return false;
   }
@@ -189,6 +195,7 @@ export function isWellFormed(value: unknown): boolean {
 }
 
 function wellFormed(name: string, text: string): string {
-  if (!text.isWellFormed()) throw new TypeError(`${name} holds a lone surrogate, which has no UTF-8`);
+  if (!text.isWellFormed())
+    throw new TypeError(`${name} contains a lone surrogate, which cannot be encoded as UTF-8`);
   return text;
 }

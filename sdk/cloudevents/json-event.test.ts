@@ -8,7 +8,7 @@ const text = (bytes: Uint8Array | undefined): string => new TextDecoder().decode
 const encoded = (json: string): Uint8Array => new TextEncoder().encode(json);
 const indented = (json: string): string => JSON.stringify(JSON.parse(json), undefined, "\r\n\t");
 
-test("reads every attribute, and JSON data as they are written", () => {
+test("parses every attribute, and keeps JSON data exactly as written", () => {
   const data = '{"total": 12345678901234567890, "rate": 1.0e3, "rate": null}';
   const { event } = parseCloudEvent(`{"specversion":"1.0","id":"1","source":"/shop","type":"t","subject":"s",
     "time":"2026-11-01T10:30:00.123456789+01:00","dataschema":"https://a.example/s","flag":true,"n":-7,"data":${data}}`);
@@ -41,7 +41,7 @@ test.each([
   expect(formatCloudEvent(event!)).toBe(json);
 });
 
-test("reads bytes, and tells none from empty", () => {
+test("parses base64 data, and distinguishes no data from empty data", () => {
   const read = (member: string): Uint8Array | undefined =>
     dataOf(parseCloudEvent(`{"specversion":"1.0","id":"1","source":"/","type":"t"${member}}`).event);
   expect(read(',"data_base64":"AP8="')).toEqual(new Uint8Array([0x00, 0xff]));
@@ -49,7 +49,7 @@ test("reads bytes, and tells none from empty", () => {
   expect(read("")).toBeUndefined();
 });
 
-test("names every fault", () => {
+test("reports every violation", () => {
   const { event, violations } = parseCloudEvent('{"specversion":"0.3","id":"","source":"/","Bad":1}');
   expect(event).toBeUndefined();
   expect(violations?.map(({ field }) => field).toSorted()).toEqual(["Bad", "id", "specversion", "type"]);
@@ -57,7 +57,7 @@ test("names every fault", () => {
   expect(parseCloudEvent(new Uint8Array([0xff])).violations).toMatchObject([{ reason: "MALFORMED" }]);
 });
 
-test("gives back what was written, whatever the data", () => {
+test("round-trips any data", () => {
   fc.assert(
     fc.property(fc.uint8Array(), fc.string({ unit: "grapheme-ascii", minLength: 1 }), (bytes, id) => {
       const event = {
@@ -77,7 +77,7 @@ test("gives back what was written, whatever the data", () => {
   );
 });
 
-test("writes on one line what is read back, byte for byte, whatever the data", () => {
+test("formats any event as one line that parses back byte for byte", () => {
   const types = [undefined, "application/json", "text/plain", "application/octet-stream"];
   const payloads = fc.oneof(
     fc.uint8Array(),
@@ -113,7 +113,7 @@ test("writes on one line what is read back, byte for byte, whatever the data", (
   );
 });
 
-test("refuses to write what is no CloudEvent, and says why", () => {
+test("throws with the violations when formatting an invalid event", () => {
   const event = cloudEvent({ id: "", source: "/", type: "", time: new Date() });
   expect(() => formatCloudEvent(event)).toThrow(/id.*type/i);
 });

@@ -13,18 +13,18 @@ import {
   CloudEventSchema,
 } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 
-/** An event that was read, or every fault for which it is none. */
+/** A parsed event, or every violation that makes it invalid. */
 export type ParsedEvent =
   | { readonly event: CloudEvent; readonly violations?: undefined }
   | { readonly event?: undefined; readonly violations: readonly Violation[] };
 
-/** What has a field of its own in the message, and what is no text there. */
+/** Attributes that have their own field in the message, or are not stored as plain strings. */
 const OWN_FIELDS: readonly string[] = ["id", "source", "specversion", "type", "time"];
 
 /**
- * Reads an event in CloudEvents' JSON format, as text or as its UTF-8. JSON data are kept as they are written, byte for
- * byte, and so is `time`, as text where a protobuf timestamp would change it. Never throws. What it finds is what the
- * server would find; whether `time` is there and within the server's window is the server's to say.
+ * Parses an event in the CloudEvents JSON format, given as a string or UTF-8 bytes. JSON data is kept byte for byte.
+ * `time` is kept as a string if a protobuf timestamp would change its text. Never throws. It validates like the server,
+ * except that only the server checks that `time` is present and within the accepted window.
  *
  * @example
  * ```ts
@@ -70,12 +70,13 @@ export function parseCloudEvent(json: string | Uint8Array): ParsedEvent {
 }
 
 /**
- * Writes an event in CloudEvents' JSON format, on one line; `parseCloudEvent` gives it back, its payload byte for byte. The
- * payload is in `data` where that keeps every byte, else in `data_base64`; of a protobuf payload (proto_data) it is the
- * message's own bytes, whose type the format has no place for. `time` is that of the message: of an event that Weir has stored,
- * `timeText` is what the producer wrote.
+ * Formats an event as one line in the CloudEvents JSON format. `parseCloudEvent` restores it, with the payload byte for
+ * byte. The payload goes in `data` if that preserves every byte, otherwise in `data_base64`. A protobuf payload
+ * (proto_data) is written as the packed message's bytes; the format cannot carry its type. `time` comes from the
+ * message; for a stored event, `timeText` has the producer's original text.
  *
- * Throws a TypeError, naming every fault, for a message that is no CloudEvent, which no answer of Weir holds.
+ * Throws a TypeError listing every violation if the message is not a valid CloudEvent. Events returned by Weir are
+ * always valid.
  *
  * @example
  * ```ts
@@ -90,7 +91,7 @@ export function formatCloudEvent(event: CloudEvent): string {
   if (!decoded.ok) throw new TypeError(decoded.violations.map(({ description }) => description).join(" "));
   const { data } = decoded.value;
   const text = toStructuredJson(decoded.value);
-  // Line breaks of a JSON payload, the only ones there can be, belong to its bytes.
+  // Only a JSON payload can contain raw line breaks. They are part of its bytes, so they cannot be stripped.
   if (data === undefined || !/[\n\r]/.test(text)) return text;
   const head = toStructuredJson({ ...decoded.value, data: undefined }).slice(0, -1);
   return `${head},"data_base64":"${encodeBase64(data.bytes)}"}`;

@@ -1,40 +1,40 @@
 import { type Timer, type Timers } from "../timers.ts";
 
 /**
- * How long a place is kept for a producer that was told of it and has not published yet, in milliseconds; and before an
- * event was seen, when there is but one place at a time.
+ * How long a slot stays reserved for a producer that has not published yet. The wait is shorter before the first event,
+ * because only one slot is granted at a time then.
  */
 const RESERVATION_MS = 1_000;
 const FIRST_RESERVATION_MS = 10;
 
-/** How much a buffer holds, or may hold. */
+/** The current or maximum size of a buffer. */
 interface Size {
   readonly events: number;
   readonly bytes: number;
 }
 
-/** Places in a buffer, given to those who wait for one in the order of their asking. */
+/** Grants buffer slots to waiting producers, first come, first served. */
 export interface BufferSlots {
-  /** Whether the buffer itself has no room, whatever is kept. */
+  /** Whether the buffer is full, ignoring reservations. */
   readonly isFull: boolean;
-  /** Resolves when there is a place, which is then kept for a while. Never rejects. */
+  /** Resolves when a slot is free, and reserves it for a short time. Never rejects. */
   ready(): Promise<void>;
-  /** To be called when an event of so many bytes has taken a place: the longest kept, where one is. */
+  /** Call when an event of this size enters the buffer. It uses up the oldest reservation, if there is one. */
   take(bytes: number): void;
-  /** To be called when the buffer has become emptier. */
+  /** Call when an event leaves the buffer. */
   free(): void;
-  /** Lets everybody through, from now on. */
+  /** Lets all current and future waiters through. */
   open(): void;
 }
 
-/** The places of a buffer, whose size is asked for when it matters. */
+/** Creates the slots of a buffer whose current size is returned by `size`. */
 export function createBufferSlots(limits: Size, size: () => Size, timers: Timers): BufferSlots {
   const waiters = new Set<() => void>();
-  /** Until when each place that was given is kept, by performance.now(). */
+  /** When each reservation expires, by performance.now(). */
   const reservations: number[] = [];
   /**
-   * Of the largest event that was seen: what an event that is yet to come may have. Before the first, all there is; nothing
-   * where that has no end, for 0 times Infinity is NaN.
+   * The size assumed for a reserved slot: the largest event so far. Before the first event it is the whole buffer, or 0
+   * if the buffer is unlimited, because 0 * Infinity is NaN.
    */
   let largest = limits.bytes === Infinity ? 0 : limits.bytes;
   let hasSeenOne = false;
@@ -59,7 +59,9 @@ export function createBufferSlots(limits: Size, size: () => Size, timers: Timers
         ? timers.set(Math.max(0, reservations[0]! - now), expire)
         : undefined;
   };
-  /** By a timer alone: whoever was given a place in the turn before has had the time to take it, however long that took. */
+  /**
+   * Runs only from a timer, so that a producer woken earlier has had a chance to run, however busy the event loop was.
+   */
   const expire = (): void => {
     const now = performance.now();
     while (reservations.length > 0 && reservations[0]! <= now) reservations.shift();

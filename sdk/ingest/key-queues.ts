@@ -1,49 +1,49 @@
-/** Something that waits to be sent. */
+/** An item waiting to be sent. */
 export interface Queued {
-  /** What has the same key keeps its order. */
+  /** Items with the same key stay in order. */
   readonly key: string;
   readonly bytes: number;
 }
 
-/** How much a batch may have. */
+/** The maximum size of a batch. */
 export interface BatchLimits {
   events: number;
   bytes: number;
 }
 
 /**
- * What waits to be sent, a lane for each key. A lane of which something was taken is closed until it is opened again, so
- * that nothing of it is under way twice.
+ * One FIFO queue per key. Taking from a queue closes it until it is reopened, so a key is never in two requests at
+ * once.
  */
 export interface KeyQueues<T extends Queued> {
-  /** How much waits in open lanes. */
+  /** The total size of the open queues. */
   readonly open: Readonly<BatchLimits>;
-  /** To the end of its lane. */
+  /** Appends an item to its key's queue. */
   add(item: T): void;
   /**
-   * The next batch, out of the open lanes in turn, whole lanes first come first served; these are closed then. Within the
-   * limits, but for a single larger item; empty where no lane is open.
+   * Takes the next batch, draining open queues in the order they became ready, and closes those queues. Only a single
+   * oversized item can exceed the limits. The batch is empty if no queue is open.
    */
   take(limits: Readonly<BatchLimits>): T[];
-  /** To the front of their lanes, in the order given: what was taken and is to be taken again. */
+  /** Puts taken items back at the front of their queues, in the given order. */
   requeue(items: readonly T[]): void;
-  /** Opens the lanes of these keys. */
+  /** Reopens the queues of these keys. */
   reopen(keys: Iterable<string>): void;
-  /** Takes something out for good, wherever it waits; nothing happens where it does not. */
+  /** Removes an item from its queue. Does nothing if it is not queued. */
   remove(item: T): void;
 }
 
 interface KeyQueue<T> extends BatchLimits {
-  /** In order, with what was withdrawn since they were last sifted. */
+  /** In order. Includes removed items until the next compaction. */
   items: T[];
   isOpen: boolean;
 }
 
-/** Lanes, all empty and open. */
+/** Creates an empty set of queues. */
 export function createKeyQueues<T extends Queued>(): KeyQueues<T> {
   const queues = new Map<string, KeyQueue<T>>();
   const waiting = new Set<T>();
-  /** The open lanes in which something waits, the longest open first. */
+  /** The open, non-empty queues, in the order they became ready. */
   const ready = new Set<KeyQueue<T>>();
   const open: BatchLimits = { events: 0, bytes: 0 };
 
@@ -67,7 +67,7 @@ export function createKeyQueues<T extends Queued>(): KeyQueues<T> {
     open.events -= queue.events;
     open.bytes -= queue.bytes;
   };
-  /** A lane that is open and empty is as good as none. */
+  /** Marks an open queue as ready, or drops it if it is empty. */
   const updateReady = (key: string, queue: KeyQueue<T>): void => {
     if (!queue.isOpen) return;
     if (queue.events > 0) ready.add(queue);
@@ -129,7 +129,7 @@ export function createKeyQueues<T extends Queued>(): KeyQueues<T> {
       const queue = queues.get(item.key);
       if (queue === undefined || !waiting.has(item)) return;
       count(queue, item, -1);
-      // Not each by itself: a buffer that is given up whole would take time by the square of its size.
+      // Compact lazily. Splicing out each item would make cancelling a whole buffer quadratic.
       if (queue.items.length > 2 * queue.events)
         queue.items = queue.items.filter((each) => waiting.has(each));
       updateReady(item.key, queue);

@@ -6,68 +6,70 @@ import { type Queued } from "./key-queues.ts";
 import { PublishError, type PublishReason } from "./publish-error.ts";
 import { MAX_TIMER_MS, type Timer, type Timers } from "../timers.ts";
 
-/** An event that was handed in. */
+/** An event passed to `publish`. */
 export interface Entry extends Queued {
-  /** Those that were added between the same two flushes. */
+  /** The events added between the same two flushes. */
   flushGroup: FlushGroup | undefined;
-  /** The event alone as a request: encoded once, however often it is sent. */
+  /** A batch request with only this event, encoded once and reused for retries. */
   readonly request: Uint8Array;
   readonly resolve: (receipt: Receipt) => void;
   readonly reject: (error: PublishError) => void;
-  /** What is to be undone once it is settled. */
+  /** Cleanup to run when the event settles. */
   readonly release: (() => void) | undefined;
-  /** When it is given up, by performance.now(). */
+  /** When the event times out, by performance.now(). */
   deadline: number;
-  /** Whether the deadline was put off, for a time in which nothing ran. */
+  /** Whether the deadline was extended because the process was suspended. */
   isExtended: boolean;
   attempts: number;
-  /** Whether it is in a call now. */
+  /** Whether the event is in a running call. */
   isInFlight: boolean;
-  /** Whether an earlier call may have published it. */
+  /** Whether an earlier call may have published the event. */
   isUnknown: boolean;
-  /** The last that was said of it. */
   lastError: WeirError | undefined;
 }
 
-/** Events that were added one after another. */
+/** The events added between two flushes. */
 export interface FlushGroup {
-  /** How many of them have not ended. */
+  /** How many have not settled. */
   remaining: number;
-  /** To be done once they have ended, and all before them. */
+  /** Called once this group and all earlier groups have settled. */
   onSettled(this: void): void;
 }
 
-/** The events that have neither a receipt nor a refusal yet. */
+/** Tracks the events that have been neither acknowledged nor rejected. */
 export interface PendingEvents {
   readonly size: { readonly events: number; readonly bytes: number };
   readonly entries: ReadonlySet<Entry>;
   add(entry: Entry): void;
-  /** Ends an event with its receipt; nothing happens where it has ended before, as with `refuse`. */
+  /** Settles an event with its receipt. Like `reject`, does nothing if the event has already settled. */
   accept(entry: Entry, receipt: Receipt): void;
   reject(entry: Entry, reason: PublishReason, text: string): void;
-  /** Calls `act` once all of these, which have not ended yet, have; no more once what it returns was called. For some few at a time. */
+  /**
+   * Calls `callback` once all these pending entries have settled. Returns a function that cancels this. Every settling
+   * event checks every watcher, so keep them few.
+   */
   whenSettled(entries: Iterable<Entry>, callback: () => void): () => void;
-  /** Calls `act` once all that there are now have ended, of which there are some. */
+  /** Calls `callback` once all currently pending events have settled. There must be at least one. */
   whenAllSettled(callback: () => void): void;
 }
 
-/** What it takes to keep the unsettled events. */
+/** Options of {@link createPendingEvents}. */
 export interface PendingEventsOptions {
   readonly timers: Timers;
-  /** How long after `add` an event is given up, in milliseconds. */
+  /** How long after `add` an event times out. */
   readonly timeoutMs: number;
-  /** Gives an event up. */
+  /** Must settle the event. */
   readonly onTimeout: (entry: Entry) => void;
-  /** Told of every end. */
+  /** Called whenever an event settles. */
   readonly onSettled: () => void;
-  /** Told of every refusal; it does not throw. */
+  /** Called for every rejected event. Must not throw. */
   readonly onRejected: (error: PublishError) => void;
 }
 
-/** A timer that rings so much too late did not run meanwhile, and nor did anything else. */
+/** A timer that fires this late means that the whole process was suspended. */
 const SUSPENDED_MS = 2_000;
 
-/** No events yet. */
+/** Creates an empty tracker. */
 export function createPendingEvents({
   timers,
   timeoutMs,
@@ -75,15 +77,15 @@ export function createPendingEvents({
   onSettled,
   onRejected,
 }: PendingEventsOptions): PendingEvents {
-  /** In the order of their deadlines. */
+  /** In deadline order. */
   const entries = new Set<Entry>();
-  /** What is to be done when all entries of a set have ended. */
+  /** Callbacks to run when every entry in a set has settled. */
   const watchers = new Map<Set<Entry>, () => void>();
-  /** All that has not ended is in these; what comes next joins the last. */
+  /** Every pending event belongs to one group. New events join the last. */
   const flushGroups: [FlushGroup, ...FlushGroup[]] = [{ remaining: 0, onSettled: () => undefined }];
   let bytes = 0;
   let timer: Timer | undefined;
-  /** When the timer is to ring. */
+  /** When the timer should fire. */
   let due = 0;
 
   const settle = (entry: Entry): boolean => {
@@ -112,8 +114,8 @@ export function createPendingEvents({
   const expire = (): void => {
     timer = undefined;
     const now = performance.now();
-    // A laptop slept, or a debugger held everything: nobody has tried to send meanwhile, and the time begins anew. Once for each: where timers
-    // are always late, as in hidden tabs, nothing would ever be given up.
+    // After a laptop sleeps or a debugger pauses, nothing has been attempted, so restart the timeout. Do it only once
+    // per event: in hidden tabs timers are always late, and events would never time out.
     if (now - due > SUSPENDED_MS) {
       for (const entry of entries) {
         if (!entry.isExtended) entry.deadline = now + timeoutMs;

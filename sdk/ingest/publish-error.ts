@@ -3,28 +3,29 @@ import { type WeirError } from "../rpc/error.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 
 /**
- * Why an event was not acknowledged: Weir's own reason where it had the last word, else the publisher's.
+ * Why an event was not acknowledged: Weir's reason if the last error came from Weir, otherwise one of the publisher's
+ * own.
  *
- * - `BUFFER_FULL`: the buffer had no room, and `onFull` is "refuse".
- * - `CLOSED`: the publisher was closed before.
- * - `CANCELLED`: a signal was raised.
- * - `DEADLINE_EXCEEDED`: `timeoutMs` passed and there was no answer.
- * - `UNREACHABLE`: `timeoutMs` passed, or a repeat is no use, and the last answer was not Weir's.
+ * - `BUFFER_FULL`: the buffer was full and `onFull` is "refuse".
+ * - `CLOSED`: the publisher was already closed.
+ * - `CANCELLED`: a signal was aborted.
+ * - `DEADLINE_EXCEEDED`: `timeoutMs` passed without any response.
+ * - `UNREACHABLE`: the last error did not come from Weir, and either `timeoutMs` passed or a retry would not help.
  */
 export type PublishReason = Reason | "BUFFER_FULL" | "CLOSED" | "UNREACHABLE" | (string & {});
 
-/** What `publish` rejects with. */
+/** The error that `publish` rejects with. */
 export class PublishError extends Error {
   override readonly name = "PublishError";
   readonly reason: PublishReason;
   /**
-   * "refused": the event was not published. "unknown": it may have been; publish it again, with the same id and time, and
-   * it is stored once.
+   * "refused": the event was not published. "unknown": it may have been. Publishing it again with the same id and time
+   * is safe, because it is stored once.
    */
   readonly outcome: "refused" | "unknown";
-  /** The event as it was handed in. */
+  /** The event that was passed to `publish`. */
   readonly event: CloudEvent;
-  /** The last answer that the event had, with every violation; undefined where it had none. */
+  /** The last error received for the event, with every violation, or undefined if there was none. */
   readonly answer: WeirError | undefined;
 
   constructor(
@@ -36,8 +37,10 @@ export class PublishError extends Error {
       answer?: WeirError | undefined;
     },
   ) {
-    const outcome = details.outcome === "refused" ? "was not published" : "may have been published";
-    super(`Event ${JSON.stringify(event.id)} of ${JSON.stringify(event.source)} ${outcome}: ${details.text}`);
+    const summary = details.outcome === "refused" ? "was not published" : "may have been published";
+    super(
+      `Event ${JSON.stringify(event.id)} from ${JSON.stringify(event.source)} ${summary}: ${details.text}`,
+    );
     this.reason = details.reason;
     this.outcome = details.outcome;
     this.event = event;

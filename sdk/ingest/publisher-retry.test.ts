@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import {
   accept,
-  type Answer,
+  type Responder,
   event,
   failure,
   failureWithRetry,
@@ -11,19 +11,19 @@ import {
   numbers,
   outcome,
   outcomes,
-  rig,
+  createTestPublisher,
   status,
   UNAVAILABLE,
   UNKNOWN,
-  type Verdict,
+  type Result,
 } from "../testing/publisher.ts";
 
 afterEach(() => vi.useRealTimers());
 
-describe("a publisher repeats", () => {
-  test("the events that may pass later, and those of their key behind them, but no others", async () => {
+describe("publisher retries", () => {
+  test("retries transient failures, and holds back only later events with the same key", async () => {
     let isDown = true;
-    const { publisher, log, calls } = rig((ids) =>
+    const { publisher, log, calls } = createTestPublisher((ids) =>
       ids.map((id) => (id.startsWith("a") && id !== "a0" && isDown ? UNAVAILABLE : "receipt")),
     );
     const publish = (id: string): Promise<string> =>
@@ -32,7 +32,7 @@ describe("a publisher repeats", () => {
     await expect.poll(() => log).toEqual(["a0", "b0", "b1"]);
     const second = ["a3", "b2"].map(publish);
     await expect.poll(() => log).toContain("b2");
-    // A repeat of the first that wait may take it along, but it never goes ahead of them.
+    // a3 may share a batch with the retried events, but never overtakes them.
     expect(calls.filter((ids) => ids.includes("a3") && !ids.includes("a1"))).toEqual([]);
     isDown = false;
     await Promise.all([...first, ...second]);
@@ -40,12 +40,12 @@ describe("a publisher repeats", () => {
   });
 
   test.each([
-    ["of Weir with a delay", failureWithRetry()],
-    ["of Weir's deadline", failure(Code.DeadlineExceeded, "DEADLINE_EXCEEDED")],
-    ["of a proxy", new ConnectError("bad gateway", Code.Unavailable)],
-    ["of the network", new TypeError("fetch failed")],
-  ])("a whole call after an answer %s", async (_, error) => {
-    const { publisher, calls, log } = rig((ids, call) => {
+    ["a Weir error with a retry delay", failureWithRetry()],
+    ["Weir's deadline", failure(Code.DeadlineExceeded, "DEADLINE_EXCEEDED")],
+    ["a proxy error", new ConnectError("bad gateway", Code.Unavailable)],
+    ["a network error", new TypeError("fetch failed")],
+  ])("retries the whole call after %s", async (_, error) => {
+    const { publisher, calls, log } = createTestPublisher((ids, call) => {
       if (call === 1) throw error;
       return accept(ids, call);
     });
@@ -55,16 +55,18 @@ describe("a publisher repeats", () => {
   });
 
   test.each([
-    ["its faults", INVALID, "refused INVALID_ATTRIBUTES"],
+    ["invalid attributes", INVALID, "refused INVALID_ATTRIBUTES"],
     ["its time", status(Code.OutOfRange, "TIME_OUT_OF_WINDOW"), "refused TIME_OUT_OF_WINDOW"],
     [
-      "what an operator must cure",
+      "a problem that an operator must fix",
       status(Code.Unavailable, "PRODUCER_UNAVAILABLE"),
       "refused PRODUCER_UNAVAILABLE",
     ],
-    ["a fault of the server", status(Code.Internal, "INTERNAL"), "unknown INTERNAL"],
-  ])("nothing that is refused for %s, and goes on with its key", async (_, verdict, expected) => {
-    const { publisher, calls, log } = rig((ids) => ids.map((id) => (id === "1" ? verdict : "receipt")));
+    ["an internal server error", status(Code.Internal, "INTERNAL"), "unknown INTERNAL"],
+  ])("does not retry an event rejected for %s, and continues with its key", async (_, result, expected) => {
+    const { publisher, calls, log } = createTestPublisher((ids) =>
+      ids.map((id) => (id === "1" ? result : "receipt")),
+    );
     const receipts = numbers(3).map((id) => publisher.publish(event(id)));
     expect(await outcomes(receipts)).toEqual(["0", expected, "2"]);
     expect(calls).toHaveLength(1);
@@ -72,9 +74,9 @@ describe("a publisher repeats", () => {
   });
 
   test.each([Code.Unauthenticated, Code.PermissionDenied, Code.Unimplemented])(
-    "no call that is refused with code %i",
+    "does not retry a call rejected with code %i",
     async (code) => {
-      const { publisher, calls } = rig(() => {
+      const { publisher, calls } = createTestPublisher(() => {
         throw failure(code, "SCOPE_MISSING");
       });
       expect(await outcome(publisher.publish(event(1)))).toBe("refused SCOPE_MISSING");
@@ -82,27 +84,27 @@ describe("a publisher repeats", () => {
     },
   );
 
-  test("a call whose token has expired, where each call has a token of its own", async () => {
+  test("retries after an expired token only if each call gets a fresh token", async () => {
     const expired = failure(Code.Unauthenticated, "TOKEN_EXPIRED");
-    const answer: Answer = (ids, call) => {
+    const respond: Responder = (ids, call) => {
       if (call < 3) throw expired;
       return accept(ids, call);
     };
-    const fresh = rig(answer, {}, true);
+    const fresh = createTestPublisher(respond, {}, true);
     expect(await outcomes(numbers(3).map((id) => fresh.publisher.publish(event(id))))).toEqual([
       "0",
       "1",
       "2",
     ]);
-    const fixed = rig(answer, {}, false);
+    const fixed = createTestPublisher(respond, {}, false);
     expect(await outcome(fixed.publisher.publish(event(1)))).toBe("refused TOKEN_EXPIRED");
     expect(fixed.calls).toHaveLength(1);
   });
 
-  test("later and later, never sooner than the server asks for, and with one call at a time", async () => {
+  test("backs off for at least the server's delay, with one call at a time", async () => {
     vi.useFakeTimers();
     const times: number[] = [];
-    const { publisher } = rig(
+    const { publisher } = createTestPublisher(
       () => {
         times.push(Date.now());
         throw failureWithRetry(1_000);
@@ -113,7 +115,7 @@ describe("a publisher repeats", () => {
     const settled = outcomes(receipts);
     await vi.advanceTimersByTimeAsync(31_000);
     expect(await settled).toEqual(numbers(10).map(() => "refused PRODUCER_UNAVAILABLE"));
-    // Four at first, then one after each pause of a second and more.
+    // Four calls at first, then one after each pause of at least a second.
     const pauses = times.slice(4).map((time, index) => time - times[index + 3]!);
     expect(Math.min(...pauses)).toBeGreaterThanOrEqual(1_000);
     expect(times.length).toBeLessThanOrEqual(4 + 30);
@@ -122,9 +124,9 @@ describe("a publisher repeats", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
-  test("keeps the order of every key, and each receipt to its event, whatever is answered", async () => {
+  test("keeps the order per key and matches receipts to events, for any responses", async () => {
     vi.useFakeTimers();
-    const verdict = fc.constantFrom<Verdict | "call">(
+    const result = fc.constantFrom<Result | "call">(
       "receipt",
       "receipt",
       UNAVAILABLE,
@@ -135,22 +137,22 @@ describe("a publisher repeats", () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.nat(3), { maxLength: 60 }),
-        fc.array(verdict, { maxLength: 80 }),
+        fc.array(result, { maxLength: 80 }),
         async (keys, script) => {
-          const answers = [...script];
-          const { publisher, log } = rig(
+          const remaining = [...script];
+          const { publisher, log } = createTestPublisher(
             (ids) => {
-              // As the server does: a key goes no further in this batch once one of it could not be taken.
+              // Like the server: once an event fails transiently, later events with its key in the batch fail too.
               const held = new Set<string>();
-              const verdicts = ids.map((id): Verdict => {
-                const next = answers.shift() ?? "receipt";
+              const eventResults = ids.map((id): Result => {
+                const next = remaining.shift() ?? "receipt";
                 if (next === "call") throw failureWithRetry();
                 const key = id.split(":")[0]!;
                 if (held.has(key)) return UNAVAILABLE;
                 if (next === UNAVAILABLE || next === UNKNOWN) held.add(key);
                 return next;
               });
-              return verdicts;
+              return eventResults;
             },
             { batchEvents: 5 },
           );

@@ -13,61 +13,68 @@ import { createSender } from "./sender.ts";
 import { createTimers } from "../timers.ts";
 import { createPendingEvents, type Entry } from "./pending-events.ts";
 
-/** How a publisher gathers, buffers and gives up. */
+/** Batching, buffering and timeout options of a publisher. */
 export interface PublisherOptions {
-  /** How many events a batch has at most. Default 256, which is as many as Weir takes. */
+  /** Maximum events per batch. Default 256, which is Weir's limit. */
   readonly batchEvents?: number | undefined;
-  /** How many bytes a batch has at most, but for a single larger event. Default 1,000,000; Weir takes 8 MiB. */
+  /** Maximum bytes per batch; a larger event is sent alone. Default 1,000,000. Weir's limit is 8 MiB. */
   readonly batchBytes?: number | undefined;
   /** How long an event waits for others to share its batch, in milliseconds. Default 5. */
   readonly lingerMs?: number | undefined;
-  /** How many events the buffer has room for, those under way among them. Default 10,000. */
+  /** Buffer capacity in events, including those in flight. Default 10,000. */
   readonly bufferEvents?: number | undefined;
-  /** How many bytes the buffer has room for. Default 32 MiB. */
+  /** Buffer capacity in bytes. Default 32 MiB. */
   readonly bufferBytes?: number | undefined;
   /**
-   * What becomes of an event that finds no room. "wait", the default: it is taken, and waits its turn with the others;
-   * awaiting its receipt, or `ready()` before the next, is what keeps the buffer within its bounds. "refuse": `publish`
-   * rejects at once with BUFFER_FULL, and the bounds hold by themselves.
+   * What `publish` does when the buffer is full. "wait" (the default) queues the event anyway, so await its receipt or
+   * `ready()` to keep the buffer within its limits. "refuse" rejects immediately with BUFFER_FULL, so the limits always
+   * hold.
    */
   readonly onFull?: "wait" | "refuse" | undefined;
-  /** How long an event is tried before it is given up, in milliseconds. Default 120,000. */
+  /** How long to keep retrying an event, in milliseconds. Default 120,000. */
   readonly timeoutMs?: number | undefined;
-  /** Told of every event that is not acknowledged. The promise of its `publish` then needs no handler of its own. */
+  /**
+   * Called for every event that is not acknowledged. If it is set, the promises from `publish` need no rejection
+   * handler.
+   */
   readonly onRefused?: ((error: PublishError) => void) | undefined;
-  /** Raised, it ends the publisher at once: calls are broken off, and what is not settled is CANCELLED. */
+  /**
+   * Aborting it stops the publisher immediately: running calls are aborted and pending events are rejected with
+   * CANCELLED.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Publishes events in batches, and repeats what may be repeated. */
+/** Publishes events in batches, and retries transient failures. */
 export interface Publisher extends AsyncDisposable {
   /**
-   * Resolves with the receipt once the event is on the log. Rejects with a PublishError where it was refused, or given up
-   * while its fate was unknown.
+   * Resolves with the receipt once the event is on the log. Rejects with a PublishError if the event was rejected, or
+   * if the publisher gave up without knowing the outcome.
    *
-   * Events of one key (the extension partitionkey, else source and subject) go onto the log in the order of the calls:
-   * while one of them is repeated, those after it wait. One that is refused or given up holds back none.
+   * Events with the same key (the partitionkey extension, otherwise source and subject) reach the log in call order:
+   * while one is being retried, later ones wait. An event that is rejected or times out does not block the others.
    *
-   * The signal ends the wait. An event that was not sent by then never will be; of one that was, the fate is unknown.
+   * Aborting the signal ends the wait. An event that has not been sent by then never will be; if it was sent, its
+   * outcome is unknown.
    */
   publish(event: CloudEvent, options?: { readonly signal?: AbortSignal | undefined }): Promise<Receipt>;
   /**
-   * Resolves when the buffer has room, for those who ask in the order of their asking: each has a place of its own, which
-   * is kept for a second. So however many producers await it, each before it publishes, the buffer keeps its bounds (of
-   * the bytes, but for the last event). Never rejects.
+   * Resolves when the buffer has room, first come, first served, and reserves a slot for one second. If every producer
+   * awaits it before publishing, the buffer stays within its limits, except that the last event may exceed the byte
+   * limit. Never rejects.
    */
   ready(): Promise<void>;
-  /** Sends what is there without waiting for more, and resolves when each has a receipt or a refusal. Never rejects. */
+  /** Sends buffered events now, and resolves when each has been acknowledged or rejected. Never rejects. */
   flush(): Promise<void>;
-  /** Takes no further event, and flushes. `await using` ends with it. */
+  /** Stops accepting events and flushes. `await using` calls it. */
   close(): Promise<void>;
-  /** How much has neither a receipt nor a refusal yet. */
+  /** The events that have been neither acknowledged nor rejected yet. */
   readonly buffered: { readonly events: number; readonly bytes: number };
 }
 
 /**
- * A publisher over a client whose transport speaks protobuf. `hasFreshTokens`: every call has a token of its own. Throws a
- * RangeError for a limit that is none.
+ * Creates a publisher. The client's transport must use binary protobuf. `hasFreshTokens` means that each call gets a
+ * new token. Throws a RangeError for an invalid limit.
  */
 export function createPublisher(
   ingest: Client<typeof IngestService>,
@@ -76,14 +83,15 @@ export function createPublisher(
 ): Publisher {
   const { batchEvents = 256, batchBytes = 1_000_000, lingerMs = 5, timeoutMs = 120_000 } = options;
   const { bufferEvents = 10_000, bufferBytes = 2 ** 25, onFull = "wait", onRefused, signal: stop } = options;
-  const minimumOne = { batchEvents, batchBytes, timeoutMs, bufferEvents, bufferBytes };
-  for (const [name, value] of Object.entries({ ...minimumOne, lingerMs })) {
+  const numeric = { batchEvents, batchBytes, timeoutMs, bufferEvents, bufferBytes, lingerMs };
+  for (const [name, value] of Object.entries(numeric)) {
     const minimum = name === "lingerMs" ? 0 : 1;
     if (!(value >= minimum)) throw new RangeError(`${name} must be at least ${minimum}, not ${value}`);
-    if (name.endsWith("Events") && value % 1) throw new RangeError(`${name} must be whole, not ${value}`);
+    if (name.endsWith("Events") && value % 1)
+      throw new RangeError(`${name} must be an integer, not ${value}`);
   }
 
-  // On its own, so that what it throws is seen and breaks nothing here.
+  // In a microtask, so that an exception in the callback is reported without corrupting the publisher's state.
   const report = (error: PublishError): void => {
     if (onRefused !== undefined) queueMicrotask(() => onRefused(error));
   };
@@ -97,8 +105,8 @@ export function createPublisher(
     onTimeout(entry) {
       const last = entry.lastError;
       const reason = last === undefined ? "DEADLINE_EXCEEDED" : (last.reason ?? "UNREACHABLE");
-      const answer = last === undefined ? "there was no answer" : `the last answer was: ${last.message}`;
-      giveUp(entry, reason, `${String(timeoutMs)} ms have passed, and ${answer}`);
+      const detail = last === undefined ? "no response" : `last error: ${last.message}`;
+      giveUp(entry, reason, `timed out after ${String(timeoutMs)} ms (${detail})`);
     },
   });
   const limits = { events: batchEvents, bytes: batchBytes };
@@ -114,7 +122,7 @@ export function createPublisher(
   const end = (): void => {
     isClosed = true;
     slots.open();
-    for (const entry of pending.entries) giveUp(entry, "CANCELLED", "the publisher was ended by its signal");
+    for (const entry of pending.entries) giveUp(entry, "CANCELLED", "the publisher's signal was aborted");
     timers.clearAll();
   };
   const flush = async (): Promise<void> => {
@@ -127,7 +135,7 @@ export function createPublisher(
   const close = async (): Promise<void> => {
     isClosed = true;
     await flush();
-    // Whoever waits for a place would wait for a timer.
+    // Producers waiting for a slot depend on a timer that is about to be cleared.
     slots.open();
     timers.clearAll();
     stop?.removeEventListener("abort", end);
@@ -135,10 +143,10 @@ export function createPublisher(
   if (stop?.aborted === true) end();
   stop?.addEventListener("abort", end, { once: true });
 
-  /** Why an event cannot be taken. */
+  /** Returns why a new event must be rejected, or undefined if it can be queued. */
   const checkAdmission = (signal: AbortSignal | undefined): [PublishReason, string] | undefined => {
     if (signal?.aborted === true || stop?.aborted === true)
-      return ["CANCELLED", "the signal was raised before"];
+      return ["CANCELLED", "the signal was already aborted"];
     if (isClosed) return ["CLOSED", "the publisher is closed"];
     if (onFull === "refuse" && slots.isFull) return ["BUFFER_FULL", "the publisher's buffer is full"];
     return undefined;
@@ -154,7 +162,7 @@ export function createPublisher(
           return;
         }
         const rejection = checkAdmission(signal);
-        const cancel = (): void => giveUp(entry, "CANCELLED", "the signal was raised");
+        const cancel = (): void => giveUp(entry, "CANCELLED", "the signal was aborted");
         const entry: Entry = {
           ...encoded,
           resolve,
@@ -193,7 +201,8 @@ export function createPublisher(
 
 function encode(event: CloudEvent): Pick<Entry, "key" | "request" | "bytes"> | PublishError {
   try {
-    if (!isWellFormed(event)) throw new TypeError("it holds a lone surrogate, which has no UTF-8");
+    if (!isWellFormed(event))
+      throw new TypeError("it contains a lone surrogate, which is not valid in UTF-8");
     const request = toBinary(
       BatchCreateEventsRequestSchema,
       create(BatchCreateEventsRequestSchema, { events: [event] }),
@@ -205,7 +214,7 @@ function encode(event: CloudEvent): Pick<Entry, "key" | "request" | "bytes"> | P
   }
 }
 
-/** What the server takes for the event's partition key. */
+/** Derives the partition key in the same way as the server. */
 function keyOf(event: CloudEvent): string {
   const explicit = attributeOf(event, "partitionkey");
   if (explicit) return explicit;

@@ -13,26 +13,26 @@ import { type Timer, type Timers } from "../timers.ts";
 import { isUnsent } from "../rpc/unsent.ts";
 import { type Entry, type PendingEvents } from "./pending-events.ts";
 
-/** How many calls are under way at once, with events of different keys (docs/decisions/publisher.md). */
+/** Maximum concurrent calls. They never share a key (docs/decisions/publisher.md). */
 const CONCURRENCY = 4;
-/** A call is broken off after this many milliseconds, also where the client sets no deadline: few that hang would stop all. */
+/** Applies even if the client has no timeout, because a few hanging calls would block all sending. */
 const MAX_CALL_MS = 60_000;
-/** The number of BatchCreateEventsRequest.events. */
+/** The field number of BatchCreateEventsRequest.events. */
 const EVENTS_FIELD = 1;
 
-/** Sends what waits in lanes. */
+/** Sends queued events in batches. */
 export interface Sender {
-  /** To be called when something was added. */
+  /** Call after queueing an event. */
   wake(): void;
-  /** Sends what waits now without waiting for more. */
+  /** Sends queued events without waiting for `lingerMs`. */
   sendNow(): void;
 }
 
-/** What sending needs. */
+/** Options of {@link createSender}. */
 export interface SenderOptions {
-  /** Its transport speaks protobuf. */
+  /** Its transport must use binary protobuf. */
   readonly ingest: Client<typeof IngestService>;
-  /** Whether every call has a token of its own, so that an expired one is no reason to give up. */
+  /** Whether each call gets a new token, which makes an expired token worth a retry. */
   readonly hasFreshTokens: boolean;
   readonly queues: KeyQueues<Entry>;
   readonly pending: PendingEvents;
@@ -42,17 +42,17 @@ export interface SenderOptions {
 }
 
 /**
- * Sends batches, each event of which is settled by its own answer or put back to be sent again. Nothing of a key is sent
- * while something of it is under way or waits for its repeat. A call is broken off once all of its events have ended.
+ * Creates a sender. Each event in a batch is either settled by its own result or requeued. A key is not sent while one
+ * of its events is in flight or waiting for a retry. A call is aborted once all its events have settled.
  */
 export function createSender(options: SenderOptions): Sender {
   const { ingest, hasFreshTokens, queues, pending, timers, lingerMs } = options;
   const limits = { ...options.limits };
   const { open } = queues;
   let calls = 0;
-  /** How many calls have failed since the last that did not. */
+  /** Consecutive failed calls. */
   let failures = 0;
-  /** Whether what waits has waited long enough. */
+  /** Whether the queued events have lingered long enough. */
   let isDue = false;
   let linger: Timer | undefined;
   let pause: Timer | undefined;
@@ -60,7 +60,7 @@ export function createSender(options: SenderOptions): Sender {
   let pausedUntil = 0;
 
   const wake = (): void => {
-    // While Weir is in trouble, one call at a time finds out whether it still is.
+    // After a failure, probe with one call at a time until one succeeds.
     const maxCalls = failures > 0 ? 1 : CONCURRENCY;
     const isEnough = (): boolean => isDue || open.events >= limits.events || open.bytes >= limits.bytes;
     while (pause === undefined && calls < maxCalls && open.events > 0 && isEnough())
@@ -88,7 +88,8 @@ export function createSender(options: SenderOptions): Sender {
       entry.attempts += 1;
     }
     const request = create(BatchCreateEventsRequestSchema);
-    // Each is encoded: a request of one field, whose tag is a byte. On the wire the unknown fields are `events`.
+    // Each event is already encoded as a one-field request with a one-byte tag. Reuse those bytes as unknown fields,
+    // which are identical to `events` on the wire.
     request.$unknown = batch.map((entry) => ({
       no: EVENTS_FIELD,
       wireType: WireType.LengthDelimited,
@@ -97,7 +98,7 @@ export function createSender(options: SenderOptions): Sender {
     const call = new AbortController();
     const release = pending.whenSettled(batch, () => call.abort());
     const limit = timers.set(MAX_CALL_MS, () =>
-      call.abort(new ConnectError("no answer came in time", Code.DeadlineExceeded)),
+      call.abort(new ConnectError("the call timed out", Code.DeadlineExceeded)),
     );
     let failure: unknown;
     const response = await ingest
@@ -110,11 +111,11 @@ export function createSender(options: SenderOptions): Sender {
     const error = weirErrorOf(failure);
     if (error === undefined) handleResults(batch, response?.results ?? []);
     else handleCallError(batch, error, isUnsent(failure));
-    // What gathered meanwhile has waited long enough.
+    // Events queued during the call have lingered long enough.
     sendNow();
   };
 
-  /** Takes note of an event's error; false where that settles it. */
+  /** Records an event's error, and rejects the event unless the error is retryable. */
   const shouldRetry = (entry: Entry, error: WeirError, wasUnsent = false): boolean => {
     entry.lastError = error;
     entry.isUnknown ||= !wasUnsent && isOutcomeUnknown(error);
@@ -158,7 +159,7 @@ export function createSender(options: SenderOptions): Sender {
     if (pause === undefined) failures += 1;
     const pauseMs = backoffMs(failures, error.retryAfterMs);
     const until = performance.now() + pauseMs;
-    // Of calls that fail together, the longest pause that one of them asks for.
+    // If several calls fail together, the longest pause wins.
     if (pause !== undefined && until <= pausedUntil) return;
     timers.clear(pause);
     pausedUntil = until;
@@ -168,7 +169,7 @@ export function createSender(options: SenderOptions): Sender {
     });
   };
 
-  /** Where a batch was refused for its size alone, later ones are smaller. */
+  /** Halves the batch limit if the batch was rejected only for its size. Returns whether it did. */
   const shrink = (batch: readonly Entry[], { reason, metadata }: WeirError): boolean => {
     if (batch.length === 1 || (reason !== "TOO_LARGE" && reason !== "MESSAGE_TOO_LARGE")) return false;
     if (metadata["unit"] === "events") limits.events = Math.min(limits.events, batch.length >> 1);

@@ -5,13 +5,13 @@ import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "../gen/googl
 
 afterEach(() => void vi.useRealTimers());
 
-test("reads every detail of a refusal", () => {
+test("decodes every error detail", () => {
   const violation = {
     field: "event.id",
     description: "is empty: give the event an id",
     reason: "INVALID_ATTRIBUTES",
   };
-  const refusal = new ConnectError("The event is not one.", Code.InvalidArgument, undefined, [
+  const error = new ConnectError("The event is invalid.", Code.InvalidArgument, undefined, [
     {
       desc: ErrorInfoSchema,
       value: { reason: "INVALID_ATTRIBUTES", domain: "weir", metadata: { limit: "512" } },
@@ -22,9 +22,9 @@ test("reads every detail of a refusal", () => {
     },
     { desc: RetryInfoSchema, value: { retryDelay: { seconds: 2n, nanos: 1 } } },
   ]);
-  expect(weirErrorOf(refusal)).toEqual({
+  expect(weirErrorOf(error)).toEqual({
     code: Code.InvalidArgument,
-    message: "The event is not one.",
+    message: "The event is invalid.",
     reason: "INVALID_ATTRIBUTES",
     metadata: { limit: "512" },
     violations: [violation, { ...violation, field: "event.type" }],
@@ -32,7 +32,7 @@ test("reads every detail of a refusal", () => {
   });
 });
 
-test("gives no reason to an error that is not Weir's", () => {
+test("has no reason for an error that did not come from Weir", () => {
   const proxied = new ConnectError("bad gateway", Code.Unavailable, undefined, [
     { desc: ErrorInfoSchema, value: { reason: "UPSTREAM", domain: "proxy.example" } },
   ]);
@@ -52,7 +52,7 @@ test.each([
   ["Sun, 01 Nov 2026 09:30:30 GMT", 30_000],
   ["Sun, 01 Nov 2026 09:29:00 GMT", 0],
   ["soon", undefined],
-])("knows from Retry-After, %s, when a repeat can help", (header, retryAfterMs) => {
+])("takes the retry delay from Retry-After: %s", (header, retryAfterMs) => {
   vi.useFakeTimers({ now: Date.parse("2026-11-01T09:30:00Z") });
   const metadata = { "retry-after": header };
   expect(weirErrorOf(new ConnectError("", Code.Unavailable, metadata))).toMatchObject({ retryAfterMs });
@@ -61,7 +61,7 @@ test.each([
   expect(weirErrorOf(own)).toMatchObject({ retryAfterMs: 2_000 });
 });
 
-test("is undefined for what no call rejected with", () => {
+test("returns undefined for anything but a ConnectError", () => {
   expect(weirErrorOf(new TypeError("time is an invalid Date"))).toBeUndefined();
   expect(weirErrorOf(undefined)).toBeUndefined();
 });

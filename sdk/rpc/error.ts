@@ -2,29 +2,29 @@ import { type Code, ConnectError } from "@connectrpc/connect";
 import { type Reason } from "../../core/reason.ts";
 import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "../gen/google/rpc/error_details_pb.ts";
 
-/** What Weir says of a call that failed. */
+/** The details of a failed call. */
 export interface WeirError {
   /** The Connect code, such as Code.InvalidArgument. */
   readonly code: Code;
-  /** What was wrong and what to do, for the reader. */
+  /** What went wrong and what to do, for humans. */
   readonly message: string;
   /**
-   * The reason, for programs, from Weir's closed list (a later server may know more). undefined: the error is not
-   * Weir's own, as when the server was not reached or the deadline passed.
+   * The machine-readable reason, from Weir's fixed list (a newer server may add more). It is undefined if the error did
+   * not come from Weir, for example if the server was unreachable or the deadline passed.
    */
   readonly reason: Reason | (string & {}) | undefined;
-  /** What varies with the reason: limit, actual, unit. */
+  /** Details that depend on the reason, such as limit, actual and unit. */
   readonly metadata: Readonly<Record<string, string>>;
-  /** Every fault of the request, each with the path of its field; empty where the request is not at fault. */
+  /** Every violation in the request, with its field path. Empty if the request was valid. */
   readonly violations: readonly Violation[];
   /**
-   * A repeat can help after this many milliseconds, as the server says, or a proxy by Retry-After; undefined: neither says that it
-   * would.
+   * How many milliseconds to wait before retrying, from the server or a proxy's Retry-After header. It is undefined if
+   * neither suggested a retry.
    */
   readonly retryAfterMs: number | undefined;
 }
 
-/** One fault of one field of a request. */
+/** A problem with one field of a request. */
 export interface Violation {
   /** The path within the request, such as "event.attributes.time". */
   readonly field: string;
@@ -35,16 +35,15 @@ export interface Violation {
 }
 
 /**
- * Reads what a call rejected with; undefined where it is not the error of a call.
+ * Decodes the error of a failed call. Returns undefined for any other value.
  *
  * @example
  * ```ts
  * try {
  *   await weir.ingest.createEvent({ event });
  * } catch (error) {
- *   const refusal = weirErrorOf(error);
- *   if (refusal?.reason !== "PUBLISH_OUTCOME_UNKNOWN") throw error;
- *   await weir.ingest.createEvent({ event }); // a repeat is absorbed
+ *   if (weirErrorOf(error)?.reason !== "PUBLISH_OUTCOME_UNKNOWN") throw error;
+ *   await weir.ingest.createEvent({ event }); // safe: a duplicate is stored once
  * }
  * ```
  */
@@ -68,7 +67,7 @@ export function weirErrorOf(error: unknown): WeirError | undefined {
   };
 }
 
-/** What a proxy asks for that knows nothing of when Weir is back is obeyed for so long. */
+/** Caps Retry-After, because a proxy cannot know when Weir will be back. */
 const MAX_RETRY_AFTER_MS = 30_000;
 
 /** Retry-After is a number of seconds, or a date. */
@@ -78,10 +77,10 @@ function retryAfterMsOf(header: string | null): number | undefined {
   return Number.isNaN(ms) ? undefined : Math.min(Math.max(0, ms), MAX_RETRY_AFTER_MS);
 }
 
-/** The message, and what is beneath it: where the network fails Node.js says "fetch failed" alone, and keeps the rest as causes. */
+/** Appends the root cause, because Node.js reports every network error as just "fetch failed". */
 function messageOf({ rawMessage, cause }: ConnectError): string {
   const rootCause = cause instanceof Error ? cause.cause : undefined;
-  // A name with several addresses fails with one error for each, and none of its own.
+  // A host with several addresses fails with one error per address and no message of its own.
   const first: unknown = rootCause instanceof AggregateError ? rootCause.errors[0] : rootCause;
   return first instanceof Error && first.message !== "" ? `${rawMessage}: ${first.message}` : rawMessage;
 }

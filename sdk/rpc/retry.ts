@@ -2,11 +2,10 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { type WeirError, weirErrorOf } from "./error.ts";
 import { type Status } from "../gen/google/rpc/status_pb.ts";
 
-/** The first back-off, and the longest, in milliseconds. */
 const INITIAL_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 5_000;
 
-/** Codes of answers that are not Weir's own for which a repeat may find things changed. */
+/** Codes worth a retry if the error did not come from Weir. */
 const TRANSIENT_CODES: readonly Code[] = [
   Code.Canceled,
   Code.Unknown,
@@ -17,7 +16,7 @@ const TRANSIENT_CODES: readonly Code[] = [
   Code.Unavailable,
 ];
 
-/** Codes with which Weir says that it took nothing. */
+/** Codes for which Weir guarantees that nothing was published. */
 const NOT_PUBLISHED_CODES: readonly Code[] = [
   Code.InvalidArgument,
   Code.OutOfRange,
@@ -27,16 +26,19 @@ const NOT_PUBLISHED_CODES: readonly Code[] = [
   Code.ResourceExhausted,
 ];
 
-/** Reasons of UNAVAILABLE with which nothing was published. */
+/** UNAVAILABLE reasons for which Weir guarantees that nothing was published. */
 const NOT_PUBLISHED_REASONS: readonly string[] = [
   "PRODUCER_UNAVAILABLE",
   "KEYS_UNAVAILABLE",
   "BODY_CAPACITY",
 ];
 
-/** The error in an answer, as what a call that fails with it rejects with. */
+/** Decodes the status of one event in a batch response like the error of a failed call. */
 export function errorOfStatus(status: Status | undefined): WeirError {
-  const error = new ConnectError(status?.message ?? "The answer has no outcome for the event.", status?.code);
+  const error = new ConnectError(
+    status?.message ?? "The response has no result for the event.",
+    status?.code,
+  );
   error.details = (status?.details ?? []).map(({ typeUrl, value }) => ({
     type: typeUrl.slice(typeUrl.lastIndexOf("/") + 1),
     value,
@@ -45,8 +47,8 @@ export function errorOfStatus(status: Status | undefined): WeirError {
 }
 
 /**
- * Whether the same event may be taken if it is sent again, where `hasFreshTokens` with another token. That is always safe:
- * an event with the same source, id and time is stored once.
+ * Whether a retry may succeed. `hasFreshTokens` means that it would use a new token. Retrying is always safe, because
+ * events with the same source, id and time are stored once.
  */
 export function isRetryable({ code, reason, retryAfterMs }: WeirError, hasFreshTokens: boolean): boolean {
   if (reason === undefined) return TRANSIENT_CODES.includes(code);
@@ -54,13 +56,13 @@ export function isRetryable({ code, reason, retryAfterMs }: WeirError, hasFreshT
   return retryAfterMs !== undefined || reason === "DEADLINE_EXCEEDED";
 }
 
-/** Whether the error may stand for an event that is on the log all the same. */
+/** Whether the event may be on the log despite the error. */
 export function isOutcomeUnknown({ code, reason }: WeirError): boolean {
   if (reason === undefined) return TRANSIENT_CODES.includes(code);
   return !NOT_PUBLISHED_CODES.includes(code) && !NOT_PUBLISHED_REASONS.includes(reason);
 }
 
-/** How long to wait before the nth repeat: never less than the server asks for, and never in step with other clients. */
+/** The delay before a retry: the server's delay plus exponential backoff with full jitter. */
 export function backoffMs(attempt: number, retryAfterMs = 0): number {
   return retryAfterMs + Math.random() * Math.min(MAX_BACKOFF_MS, INITIAL_BACKOFF_MS * 2 ** attempt);
 }

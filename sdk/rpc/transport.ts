@@ -1,55 +1,72 @@
 import { Code, ConnectError, type Interceptor, type Transport } from "@connectrpc/connect";
+import { createConnectTransport } from "@connectrpc/connect-web";
 import { isWellFormed } from "../cloudevents/cloud-event.ts";
-import { createConnectTransport } from "../connect-transport.ts";
+import { MAX_TIMER_MS } from "../timers.ts";
+import { fetchOrThrow } from "./http-error.ts";
 import { markUnsent } from "./unsent.ts";
 
-/** What a client of Weir needs. */
+/** Options shared by all Weir clients. */
 export interface WeirClientOptions {
-  /** Where Weir answers: an absolute http or https URL, such as "http://127.0.0.1:8080"; a path in it is kept. */
+  /** Weir's absolute http or https URL, such as "http://127.0.0.1:8080". It may include a path prefix. */
   readonly baseUrl: string;
   /**
-   * The bearer token, or what gives one: it is asked before every call, so it can hand out a fresh one. Where it throws, the call
-   * fails, and publishers and tails ask again. To say that there will be none, as when a session is over, throw
-   * `new ConnectError("…", Code.Unauthenticated)` of `@connectrpc/connect`: that ends a tail, and refuses what is published.
+   * The bearer token, or a function that returns one. The function is called before every request, so it can refresh the
+   * token. If it throws, the call fails, and publishers and tails retry. If there will never be another token (the user has
+   * signed out, for example), throw `new ConnectError("…", Code.Unauthenticated)` from `@connectrpc/connect`: that ends a tail
+   * and rejects the events being published.
    */
   readonly token: string | (() => string | Promise<string>);
   /**
-   * How long a call may take, in milliseconds; 10,000 by default, and 0 or Infinity for as long as it likes. For one call:
-   * `{ timeoutMs }` after its request.
+   * The timeout of each call in milliseconds. Default 10,000; 0 or Infinity means no timeout. To override it for one call, pass
+   * `{ timeoutMs }` after the request.
    */
   readonly timeoutMs?: number | undefined;
 }
 
 /**
- * The Connect protocol in protobuf over fetch, with the token on every call.
+ * Creates a transport that speaks the Connect protocol in binary protobuf over fetch, and sends the token with every call.
  *
- * Throws a TypeError where baseUrl is not an absolute http or https URL, where the token cannot stand in a header, and where
- * timeoutMs is NaN.
+ * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or timeoutMs is NaN.
  */
-export function createTransport(options: WeirClientOptions): Transport {
-  if (!URL.canParse(options.baseUrl) || !/^https?:$/.test(new URL(options.baseUrl).protocol)) {
-    throw new TypeError(`baseUrl must be an absolute http or https URL, not "${options.baseUrl}"`);
+export function createTransport({ baseUrl, token, timeoutMs }: WeirClientOptions): Transport {
+  if (!URL.canParse(baseUrl) || !/^https?:$/.test(new URL(baseUrl).protocol)) {
+    throw new TypeError(`baseUrl must be an absolute http or https URL, not "${baseUrl}"`);
   }
-  if (typeof options.token === "string" && /[^\t -~]/.test(options.token.trim())) {
-    throw new TypeError("token must be one line of ASCII, as a header carries it");
+  if (typeof token === "string" && /[^\t -~]/.test(token.trim())) {
+    throw new TypeError("token must be one line of ASCII, because it is sent in an HTTP header");
   }
-  return createConnectTransport({
-    baseUrl: options.baseUrl,
-    interceptors: [bearer(options.token)],
-    defaultTimeoutMs: options.timeoutMs ?? 10_000,
+  const defaultTimeoutMs = normalizeTimeout(timeoutMs ?? 10_000);
+  const transport = createConnectTransport({
+    baseUrl,
+    useBinaryFormat: true,
+    fetch: fetchOrThrow,
+    interceptors: [prepareRequest(token), handleStreams],
   });
+  return {
+    unary: (method, signal, callTimeoutMs = defaultTimeoutMs, ...rest) =>
+      transport.unary(method, signal, normalizeTimeout(callTimeoutMs), ...rest),
+    stream: (method, signal, callTimeoutMs = defaultTimeoutMs, ...rest) =>
+      transport.stream(method, signal, normalizeTimeout(callTimeoutMs), ...rest),
+  };
 }
 
-function bearer(token: WeirClientOptions["token"]): Interceptor {
+/** Returns whole milliseconds that are valid for both a timer and the timeout header, or 0 for no timeout. */
+function normalizeTimeout(timeoutMs: number): number {
+  if (Number.isNaN(timeoutMs)) throw new TypeError("timeoutMs must be a number of milliseconds, not NaN");
+  return timeoutMs === Infinity ? 0 : Math.min(Math.ceil(timeoutMs), MAX_TIMER_MS);
+}
+
+/** Validates the request and adds the token. If either fails, the error is marked as unsent. */
+function prepareRequest(token: WeirClientOptions["token"]): Interceptor {
   return (next) => async (request) => {
     try {
       if (!request.stream && !isWellFormed(request.message)) {
         throw new ConnectError(
-          "The request holds a lone surrogate, which has no UTF-8.",
+          "The request contains a lone surrogate, which cannot be encoded as UTF-8.",
           Code.InvalidArgument,
         );
       }
-      const value = typeof token === "string" ? token : await beforeAbort(token, request.signal);
+      const value = typeof token === "string" ? token : await getToken(token, request.signal);
       request.header.set("authorization", `Bearer ${value}`);
     } catch (error) {
       throw markUnsent(error);
@@ -58,8 +75,8 @@ function bearer(token: WeirClientOptions["token"]): Interceptor {
   };
 }
 
-/** Connect's deadline raises the signal but does not end an interceptor: a token that never comes must not hang a call. */
-async function beforeAbort(token: () => string | Promise<string>, signal: AbortSignal): Promise<string> {
+/** Connect's deadline aborts the signal but does not interrupt an interceptor, so a stuck token function would hang the call. */
+async function getToken(token: () => string | Promise<string>, signal: AbortSignal): Promise<string> {
   signal.throwIfAborted();
   let abort = (): void => {};
   const aborted = new Promise<never>((_, reject) => {
@@ -69,7 +86,28 @@ async function beforeAbort(token: () => string | Promise<string>, signal: AbortS
   try {
     return await Promise.race([token(), aborted]);
   } finally {
-    // Where `token` throws, nobody listens to `aborted`: then it must not reject.
+    // If `token` throws synchronously, `aborted` has no handler and must never reject.
     signal.removeEventListener("abort", abort);
+  }
+}
+
+/** Gives two stream failures the codes that tell callers whether to retry. */
+const handleStreams: Interceptor = (next) => async (request) => {
+  const { name, methodKind } = request.method;
+  if (request.stream && methodKind !== "server_streaming") {
+    throw new ConnectError(`${name} takes a request stream, which fetch cannot send`, Code.Unimplemented);
+  }
+  const response = await next(request);
+  return response.stream ? { ...response, message: detectTruncation(response.message) } : response;
+};
+
+/** connect-web reports a body that ends in mid-message as INVALID_ARGUMENT, which would stop a tail from reconnecting. */
+async function* detectTruncation<T>(messages: AsyncIterable<T>): AsyncGenerator<T> {
+  try {
+    yield* messages;
+  } catch (error) {
+    if (!(error instanceof ConnectError) || error.isWireError || error.code !== Code.InvalidArgument)
+      throw error;
+    throw new ConnectError("The stream ended unexpectedly.", Code.Unknown, undefined, undefined, error);
   }
 }

@@ -5,7 +5,7 @@ test.each([
   ["connect", true],
   ["read", false],
   ["write", false],
-])("a network that is away at %s: nothing was sent is %s", (syscall, unsent) => {
+])("an unreachable network during %s counts as unsent: %s", (syscall, unsent) => {
   const cause = Object.assign(new Error(`${syscall} ENETUNREACH`), { code: "ENETUNREACH", syscall });
   expect(isUnsent(new TypeError("fetch failed", { cause }))).toBe(unsent);
 });

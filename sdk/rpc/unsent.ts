@@ -1,7 +1,10 @@
-/** What was thrown before its request could go out. */
+/** Errors thrown before their request was sent. */
 const unsent = new WeakSet<object>();
 
-/** Codes of Node.js for a connection that was not made: nothing went over it. Some are also those of one that broke, by what it did then. */
+/**
+ * Node.js error codes for a failed connect. Some also occur on an established connection; `syscall` tells the two
+ * apart.
+ */
 const NOT_CONNECTED: readonly unknown[] = [
   "ECONNREFUSED",
   "EHOSTUNREACH",
@@ -11,14 +14,16 @@ const NOT_CONNECTED: readonly unknown[] = [
   "UND_ERR_CONNECT_TIMEOUT",
 ];
 
-/** Notes that nothing was sent, as this was thrown before. Gives what is to be thrown on. */
+/** Marks an error as thrown before anything was sent. Returns the error to rethrow. */
 export function markUnsent(error: unknown): unknown {
   const marked = typeof error === "object" && error !== null ? error : new Error(String(error));
   unsent.add(marked);
   return marked;
 }
 
-/** Whether a call failed before anything of it was sent; false where that cannot be told, as in browsers. */
+/**
+ * Whether a call failed before anything was sent. Returns false if that is unknown, as for network errors in browsers.
+ */
 export function isUnsent(error: unknown): boolean {
   for (let cause = error; typeof cause === "object" && cause !== null; cause = (cause as Error).cause) {
     const { code, syscall } = cause as { readonly code?: unknown; readonly syscall?: unknown };

@@ -18,7 +18,7 @@ import {
 import { failure, failureWithRetry } from "../testing/publisher.ts";
 import { TailError } from "./tail-error.ts";
 
-// The transport stands in for network and server, so that every end can be had. test/sdk/tail.test.ts has the real ones.
+// A scripted transport lets these tests end a stream in every possible way. test/sdk/ and test/cli/ use a real server.
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
@@ -27,32 +27,39 @@ const opened = (cursor = "c0"): TailEventsResponse =>
   create(TailEventsResponseSchema, { message: { case: "opened", value: { cursor } } });
 const heartbeat = (cursor: string): TailEventsResponse =>
   create(TailEventsResponseSchema, { message: { case: "heartbeat", value: { cursor } } });
-/** Events by their places, such as "1.17". */
-function batch(cursor: string, ...places: readonly string[]): TailEventsResponse {
-  const events = places.map((place) => {
-    const [partition, offset] = place.split(".");
-    return { name: place, position: { topic: "t", partition: Number(partition), offset: BigInt(offset!) } };
+/** A batch of events at positions written as "partition.offset". */
+function batch(cursor: string, ...positions: readonly string[]): TailEventsResponse {
+  const events = positions.map((position) => {
+    const [partition, offset] = position.split(".");
+    return {
+      name: position,
+      position: { topic: "t", partition: Number(partition), offset: BigInt(offset!) },
+    };
   });
   return create(TailEventsResponseSchema, { message: { case: "batch", value: { events, cursor } } });
 }
 
-/** What a stream does: its messages, and then its error; without one it stays open and silent. */
+/** The messages of a stream, optionally followed by an error. Without an error it stays open and silent. */
 type Script = readonly (TailEventsResponse | Error)[];
 
-interface Rig {
+interface TestTail {
   readonly tail: Tail;
-  /** What each stream was asked for. */
+  /** The request of each stream. */
   readonly requests: TailEventsRequest[];
   /** How many messages were taken from the streams. */
   readonly sent: () => number;
-  /** What the callbacks were told. */
-  readonly told: string[];
+  /** What onOpen and onLost reported. */
+  readonly reported: string[];
 }
 
-/** A tail whose streams do what they are told, one after the other; after the last there is silence. */
-function rig(scripts: readonly Script[], options: TailOptions = {}, hasFreshTokens = false): Rig {
+/** A tail whose streams follow the scripts in order. Any further stream stays silent. */
+function createTestTail(
+  scripts: readonly Script[],
+  options: TailOptions = {},
+  hasFreshTokens = false,
+): TestTail {
   const requests: TailEventsRequest[] = [];
-  const told: string[] = [];
+  const reported: string[] = [];
   let sent = 0;
   const transport = createRouterTransport(({ rpc }) => {
     rpc(TailService.method.tailEvents, async function* (request, { signal }: HandlerContext) {
@@ -69,16 +76,16 @@ function rig(scripts: readonly Script[], options: TailOptions = {}, hasFreshToke
   const tail = createTail(
     service,
     {
-      onOpen: () => told.push("open"),
-      onLost: ({ reason, message }) => told.push(reason ?? message),
+      onOpen: () => reported.push("open"),
+      onLost: ({ reason, message }) => reported.push(reason ?? message),
       ...options,
     },
     hasFreshTokens,
   );
-  return { tail, requests, told, sent: () => sent };
+  return { tail, requests, reported, sent: () => sent };
 }
 
-/** Reads so many events, while time passes by itself. */
+/** Reads `count` events while advancing the fake clock. */
 async function read(tail: Tail, count: number): Promise<readonly string[]> {
   const names: string[] = [];
   const reading = (async () => {
@@ -98,9 +105,9 @@ async function whileTimePasses<T>(promise: Promise<T>): Promise<T> {
 const broken = new ConnectError("the connection broke", Code.Unavailable);
 
 describe("a tail", () => {
-  test("asks for what it was told to, and for gaps only where somebody hears of them", async () => {
+  test("sends its options, and allows gaps only if onGap is set", async () => {
     const fromTime = new Date(1_500);
-    const one = rig([[batch("c1", "0.1")]], {
+    const one = createTestTail([[batch("c1", "0.1")]], {
       filter: "type = a",
       fromTime,
       withData: true,
@@ -120,7 +127,7 @@ describe("a tail", () => {
     const gap = create(TailEventsResponseSchema, {
       message: { case: "gap", value: { missed: 7n, cursor: "c9", reason: "LAG", fromCursor: "c1" } },
     });
-    const other = rig([[opened(), gap, batch("c2", "0.1")]], {
+    const other = createTestTail([[opened(), gap, batch("c2", "0.1")]], {
       last: 5,
       onGap: ({ missed }) => gaps.push(missed),
     });
@@ -130,7 +137,7 @@ describe("a tail", () => {
   });
 
   test("has a cursor after each event, also within a message", async () => {
-    const { tail } = rig([
+    const { tail } = createTestTail([
       [opened(), batch("c1", "0.5", "2.1", "0.6", "1.9"), heartbeat("c2"), batch("c3", "0.7")],
     ]);
     expect(tail.cursor).toBeUndefined();
@@ -139,22 +146,22 @@ describe("a tail", () => {
     expect(cursors).toEqual(["c0~0.5", "c0~0.5~2.1", "c0~0.6~2.1", "c1", "c3"]);
   });
 
-  test("goes on with its cursor where a stream breaks off, and where another loop was left", async () => {
-    const { tail, requests, told } = rig([
+  test("resumes from its cursor after a broken stream, and in a later loop", async () => {
+    const { tail, requests, reported } = createTestTail([
       [opened(), batch("c1", "0.1", "0.2"), broken],
       [broken],
       [opened("c1"), batch("c2", "0.3", "0.4", "0.5")],
       [opened("c1~0.4"), batch("c2", "0.5")],
     ]);
     expect(await read(tail, 4)).toEqual(["0.1", "0.2", "0.3", "0.4"]);
-    expect(told).toEqual(["open", "the connection broke", "the connection broke", "open"]);
+    expect(reported).toEqual(["open", "the connection broke", "the connection broke", "open"]);
     expect(await read(tail, 1)).toEqual(["0.5"]);
     expect(requests.map(({ start }) => start.value)).toEqual([undefined, "c1", "c1", "c1~0.4"]);
   });
 
-  test("takes no message before the loop comes to it", async () => {
+  test("does not read ahead of the loop", async () => {
     const many = Array.from({ length: 100 }, (_, index) => batch(`c${index}`, `0.${index}`));
-    const { tail, sent } = rig([[opened(), ...many]]);
+    const { tail, sent } = createTestTail([[opened(), ...many]]);
     for await (const { name } of tail) {
       await vi.advanceTimersByTimeAsync(120_000);
       expect(sent()).toBeLessThanOrEqual(Number(name.slice(2)) + 3);
@@ -162,22 +169,25 @@ describe("a tail", () => {
     }
   });
 
-  test("takes a connection for lost on which there is not even a heartbeat", async () => {
-    const { tail, told, requests } = rig([[opened("c1")], [opened("c1"), batch("c2", "0.1")]], {
-      heartbeatMs: 5_000,
-    });
+  test("reconnects if even heartbeats stop", async () => {
+    const { tail, reported, requests } = createTestTail(
+      [[opened("c1")], [opened("c1"), batch("c2", "0.1")]],
+      {
+        heartbeatMs: 5_000,
+      },
+    );
     const began = Date.now();
     expect(await read(tail, 1)).toEqual(["0.1"]);
     expect(Date.now() - began).toBeGreaterThanOrEqual(12_000);
     expect(Date.now() - began).toBeLessThan(13_000);
-    expect(told).toEqual(["open", "Nothing was heard from the server, not even a heartbeat.", "open"]);
+    expect(reported).toEqual(["open", "The server stopped sending heartbeats.", "open"]);
     expect(requests).toHaveLength(2);
   });
 
-  test("waits longer from failure to failure, never less than the server asks for, and anew after progress", async () => {
+  test("backs off for at least the server's delay, and resets the backoff after progress", async () => {
     const times: number[] = [];
     const fails = Array.from({ length: 12 }, () => [broken]);
-    const { tail } = rig(
+    const { tail } = createTestTail(
       [...fails, [opened(), heartbeat("c1"), broken], [failureWithRetry(60_000)], [batch("c", "0.1")]],
       {
         onLost: () => times.push(Date.now()),
@@ -187,13 +197,13 @@ describe("a tail", () => {
     const waits = times.map((time, index) => (times[index + 1] ?? Date.now()) - time);
     expect(Math.max(...waits.slice(0, 13))).toBeLessThanOrEqual(5_050);
     expect(Math.max(...waits.slice(5, 12))).toBeGreaterThan(500);
-    // After the heartbeat it is tried soon.
+    // The heartbeat resets the backoff.
     expect(waits[12]).toBeLessThanOrEqual(150);
     expect(waits[13]).toBeGreaterThanOrEqual(60_000);
   });
 
-  test("does not try at once where it is told to wait for longer than timers can", async () => {
-    const { tail, requests } = rig([[failureWithRetry(2 ** 31)]]);
+  test("does not retry immediately if the retry delay exceeds the timer maximum", async () => {
+    const { tail, requests } = createTestTail([[failureWithRetry(2 ** 31)]]);
     const iterator = tail[Symbol.asyncIterator]();
     const waiting = iterator.next();
     await vi.advanceTimersByTimeAsync(60_000);
@@ -201,14 +211,14 @@ describe("a tail", () => {
     await Promise.all([waiting, iterator.return?.()]);
   });
 
-  test("tells nobody of a stream that had its time", async () => {
+  test("does not report a stream that reached its maximum lifetime", async () => {
     const due = failure(Code.DeadlineExceeded, "DEADLINE_EXCEEDED");
-    const { tail, told } = rig([
+    const { tail, reported } = createTestTail([
       [opened(), heartbeat("c1"), due],
       [opened(), batch("c2", "0.1")],
     ]);
     await read(tail, 1);
-    expect(told).toEqual(["open", "open"]);
+    expect(reported).toEqual(["open", "open"]);
   });
 
   test.each([
@@ -217,30 +227,30 @@ describe("a tail", () => {
     [failure(Code.DeadlineExceeded, "QUERY_TIMEOUT"), "QUERY_TIMEOUT"],
     [failure(Code.Unauthenticated, "TOKEN_EXPIRED"), "TOKEN_EXPIRED"],
     [new ConnectError("no such page", Code.Unimplemented), undefined],
-  ])("ends with what trying again does not help: %s", async (error, reason) => {
-    const { tail, requests } = rig([[error]]);
+  ])("throws if a retry would not help: %s", async (error, reason) => {
+    const { tail, requests } = createTestTail([[error]]);
     const thrown = await read(tail, 1).catch((cause: unknown) => cause);
     expect(thrown).toBeInstanceOf(TailError);
     expect(thrown).toMatchObject({ reason, oldestCursor: undefined });
     expect(requests).toHaveLength(1);
   });
 
-  test("says which cursor works where its own is too old", async () => {
-    const { tail } = rig([[failure(Code.OutOfRange, "CURSOR_EXPIRED", { oldest_cursor: "c7" })]], {
+  test("reports the oldest valid cursor if its own has expired", async () => {
+    const { tail } = createTestTail([[failure(Code.OutOfRange, "CURSOR_EXPIRED", { oldest_cursor: "c7" })]], {
       cursor: "c1",
     });
     await expect(read(tail, 1)).rejects.toMatchObject({ reason: "CURSOR_EXPIRED", oldestCursor: "c7" });
   });
 
-  test("goes on with a fresh token where one has expired", async () => {
+  test("reconnects with a fresh token after one expires", async () => {
     const expired = failure(Code.Unauthenticated, "TOKEN_EXPIRED");
-    const { tail } = rig([[expired], [opened(), batch("c1", "0.1")]], {}, true);
+    const { tail } = createTestTail([[expired], [opened(), batch("c1", "0.1")]], {}, true);
     expect(await read(tail, 1)).toEqual(["0.1"]);
   });
 
-  test("ends where the fresh tokens have expired as well, for five minutes", async () => {
+  test("throws after five minutes of nothing but expired tokens", async () => {
     const expired = Array.from({ length: 1_000 }, () => [failure(Code.Unauthenticated, "TOKEN_EXPIRED")]);
-    const { tail } = rig([[opened(), batch("c1", "0.1"), broken], ...expired], {}, true);
+    const { tail } = createTestTail([[opened(), batch("c1", "0.1"), broken], ...expired], {}, true);
     const startedAt = performance.now();
     await expect(read(tail, 2)).rejects.toMatchObject({ name: "TailError", reason: "TOKEN_EXPIRED" });
     expect(performance.now() - startedAt).toBeGreaterThan(300_000);
@@ -249,10 +259,10 @@ describe("a tail", () => {
   test.each([
     ["before the loop", 0, []],
     ["while it waits for an event", 100, [[opened()]]],
-    ["while it waits to try again", 100, [[failureWithRetry(60_000)]]],
-  ])("ends without an error when its signal is raised %s", async (_, afterMs, scripts) => {
+    ["while it waits to retry", 100, [[failureWithRetry(60_000)]]],
+  ])("ends without an error when its signal aborts %s", async (_, afterMs, scripts) => {
     const stop = new AbortController();
-    const { tail, requests } = rig(scripts, { signal: stop.signal });
+    const { tail, requests } = createTestTail(scripts, { signal: stop.signal });
     if (afterMs === 0) stop.abort();
     else setTimeout(() => stop.abort(), afterMs);
     const began = Date.now();
@@ -263,9 +273,9 @@ describe("a tail", () => {
 
   test.each([
     ["for an event", [[opened()]]],
-    ["to try again", [[failureWithRetry(60_000)]]],
-  ])("can be left through its iterator while it waits %s, and goes on later", async (_, scripts) => {
-    const { tail, requests } = rig([...scripts, [opened(), batch("c1", "0.1")]]);
+    ["to retry", [[failureWithRetry(60_000)]]],
+  ])("can be closed through its iterator while it waits %s, and resumed later", async (_, scripts) => {
+    const { tail, requests } = createTestTail([...scripts, [opened(), batch("c1", "0.1")]]);
     const iterator = tail[Symbol.asyncIterator]();
     const waiting = iterator.next();
     await vi.advanceTimersByTimeAsync(100);
@@ -277,16 +287,16 @@ describe("a tail", () => {
     expect(requests).toHaveLength(2);
   });
 
-  test("hands out nothing more once its signal is raised, and its cursor is where the loop was", async () => {
+  test("yields nothing after its signal aborts, and keeps the cursor of the last event", async () => {
     const stop = new AbortController();
-    const { tail } = rig([[opened(), batch("c1", "0.1", "0.2", "0.3")]], { signal: stop.signal });
+    const { tail } = createTestTail([[opened(), batch("c1", "0.1", "0.2", "0.3")]], { signal: stop.signal });
     const names: string[] = [];
     for await (const { name } of tail) if (names.push(name) === 2) stop.abort();
     expect([names, tail.cursor]).toEqual([["0.1", "0.2"], "c0~0.2"]);
   });
 
-  test("refuses two beginnings, and a time that is none", () => {
-    expect(() => rig([], { last: 1, fromTime: new Date() })).toThrow(TypeError);
-    expect(() => rig([], { fromTime: new Date("soon") })).toThrow(TypeError);
+  test("rejects two starting points, and an invalid date", () => {
+    expect(() => createTestTail([], { last: 1, fromTime: new Date() })).toThrow(TypeError);
+    expect(() => createTestTail([], { fromTime: new Date("soon") })).toThrow(TypeError);
   });
 });

@@ -15,59 +15,63 @@ import { TailError } from "./tail-error.ts";
 import { openTailStream } from "./stream.ts";
 import { MAX_TIMER_MS } from "../timers.ts";
 
-/** Which events a tail has, where it begins, and who is told of what befalls it. */
+/** The filter, starting point and callbacks of a tail. */
 export interface TailOptions {
-  /** Weir's filter language; all events without it. */
+  /** An expression in Weir's filter language. Default: all events. */
   readonly filter?: string | undefined;
-  /** Goes on after this cursor of an earlier tail, be it with another filter. Then `fromTime` and `last` say nothing. */
+  /**
+   * Resumes after the cursor of an earlier tail, which may have had a different filter. Overrides `fromTime` and
+   * `last`.
+   */
   readonly cursor?: string | undefined;
   /**
-   * Begins with the first event of each partition that was accepted at this time or later; all that stands after it on the log
-   * comes, replayed events that were accepted before, too. At most 60 s ahead. By default a tail begins with what is stored from
-   * now on.
+   * Starts each partition at the first event accepted at or after this time, which may be at most 60 s in the future.
+   * Everything later on the log follows, including replayed events that were accepted earlier. By default a tail starts
+   * with events stored from now on.
    */
   readonly fromTime?: Date | undefined;
-  /** Begins with the newest events that match: so many, 1 to 1,000, oldest first. */
+  /** Starts with this many of the newest matching events (1 to 1,000), oldest first. */
   readonly last?: number | undefined;
-  /** Whether events come with their data. Default false. */
+  /** Whether to include each event's data. Default false. */
   readonly withData?: boolean | undefined;
-  /** Raised, it ends the loop, without an error. */
+  /** Aborting it ends the loop without an error. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * For a live view: where the loop has fallen far behind, the tail is moved to the newest events, and this is told what was
-   * passed by before the loop gets the next one. Without it the loop gets every event, however late.
+   * For live views. If it is set and the loop falls far behind, the tail skips to the newest events and reports the gap
+   * here before yielding the next one. Without it, the loop gets every event, however late.
    */
   readonly onGap?: ((gap: TailGap) => void) | undefined;
-  /** Told that the stream is open: at first, and each time that it was opened again. */
+  /** Called when the stream opens, and after every reconnect. */
   readonly onOpen?: (() => void) | undefined;
-  /** Told why the stream broke off, or could not be opened. It is tried again, for as long as it takes. */
+  /** Called when the stream breaks or cannot be opened. The tail keeps retrying indefinitely. */
   readonly onLost?: ((error: WeirError) => void) | undefined;
   /**
-   * How long the server may be silent, in milliseconds: 1,000 to 60,000, 15,000 by default. After twice that and two seconds
-   * the connection is taken for lost.
+   * The heartbeat interval in milliseconds: 1,000 to 60,000, default 15,000. The connection counts as lost after twice
+   * this interval plus two seconds of silence.
    */
   readonly heartbeatMs?: number | undefined;
 }
 
-/** Events as they come. One loop at a time reads it; a later one goes on where the one before was left. */
+/** A live stream of events. Read it with one loop at a time; a later loop resumes where the previous one stopped. */
 export interface Tail extends AsyncIterable<Event> {
   /**
-   * Where to go on: after the event that the loop got last. Kept once that event is dealt with, and given to
-   * `tail({ cursor })` within the time of retention, it leaves nothing out and repeats nothing. undefined until the stream
-   * was open once.
+   * The position after the last event yielded. Save it after processing that event and pass it to `tail({ cursor })`
+   * within the retention period to resume without gaps or duplicates. It is undefined until the stream has opened once.
    */
   readonly cursor: string | undefined;
 }
 
 const DEFAULT_HEARTBEAT_MS = 15_000;
-/** What a heartbeat may be late, in milliseconds. */
+/** How late a heartbeat may be. */
 const HEARTBEAT_GRACE_MS = 2_000;
-/** Reasons of Weir's that have no RetryInfo and are not the request's fault. */
+/** Reasons that carry no RetryInfo but are not caused by the request. */
 const TRANSIENT_REASONS: readonly unknown[] = ["INTERNAL", "CANCELLED"];
-/** Where there were expired tokens alone for so long, no clock is a little behind: no fresh one will come. */
+/** If tokens keep arriving expired for this long, clock skew is not the cause and no valid one will come. */
 const MAX_EXPIRED_MS = 300_000;
 
-/** @param hasFreshTokens whether each stream has a token of its own, so that an expired one is no reason to give up. */
+/**
+ * Creates a tail. `hasFreshTokens` means that each stream gets a new token, which makes an expired token worth a retry.
+ */
 export function createTail(
   service: Client<typeof TailService>,
   options: TailOptions = {},
@@ -76,7 +80,7 @@ export function createTail(
   const { signal, onGap, onOpen, onLost, heartbeatMs = DEFAULT_HEARTBEAT_MS } = options;
   const request = requestOf(options, heartbeatMs);
   const silenceMs = 2 * heartbeatMs + HEARTBEAT_GRACE_MS;
-  /** The message that the loop is at, how many of its events it has got, and the cursor of the message before. */
+  /** The current message. `delivered` counts how many of its events the loop has received. */
   let message: Pick<TailBatch, "events"> & Pick<Tail, "cursor"> = { events: [], cursor: options.cursor };
   let delivered = 0;
   let previousCursor = options.cursor;
@@ -91,10 +95,10 @@ export function createTail(
     delivered = 0;
   }
 
-  /** The events for one loop, until `loop` is raised. */
+  /** Yields events for one loop until `loop` aborts. */
   async function* follow(loop: AbortSignal): AsyncGenerator<Event, void> {
     const isAborted = (): boolean => loop.aborted;
-    // What a loop before this one has left is asked for again.
+    // Drop the events that a previous loop did not consume. The new stream delivers them again.
     advanceTo([], undefined);
     let failures = 0;
     let expiredSince: number | undefined;
@@ -122,7 +126,7 @@ export function createTail(
         const mayBeFresh = hasFreshTokens && now - (expiredSince ?? now) < MAX_EXPIRED_MS;
         if (!isRetryable(end, mayBeFresh) && !TRANSIENT_REASONS.includes(end.reason))
           throw new TailError(end);
-        // A stream has its time; one that ended so is no loss.
+        // The server limits the lifetime of a stream, so reaching that limit is not a lost connection.
         const isRoutine = end.reason === "DEADLINE_EXCEEDED" && failures === 0;
         if (!isRoutine) onLost?.(end);
         await pause(isRoutine ? 0 : backoffMs(failures, end.retryAfterMs), loop);
@@ -133,7 +137,7 @@ export function createTail(
     }
   }
 
-  /** The same, until the tail's own signal is raised as well. */
+  /** Like `follow`, but also stops when the tail's own signal aborts. */
   async function* followUntil(loop: AbortController): AsyncGenerator<Event, void> {
     const leave = (): void => loop.abort();
     signal?.addEventListener("abort", leave);
@@ -154,7 +158,7 @@ export function createTail(
       const events = followUntil(loop);
       return {
         next: () => events.next(),
-        // A generator's own `return` would wait for the event that a `next` before it waits for.
+        // A generator's own `return` would wait for a pending `next`, which may never resolve.
         return() {
           loop.abort();
           return events.return();
@@ -169,7 +173,7 @@ type TailRequest = MessageInitShape<typeof TailEventsRequestSchema>;
 function requestOf(options: TailOptions, heartbeatMs: number): TailRequest {
   const { filter = "", fromTime, last, withData = false, onGap } = options;
   if (fromTime !== undefined && last !== undefined)
-    throw new TypeError("A tail begins at one place: give fromTime or last, not both");
+    throw new TypeError("Set either fromTime or last, not both");
   if (Number.isNaN(fromTime?.getTime())) throw new TypeError("fromTime is an invalid date");
   return {
     filter,
@@ -185,7 +189,10 @@ function startingAt(cursor: string | undefined, request: TailRequest): TailReque
   return cursor === undefined ? request : { ...request, start: { case: "cursor", value: cursor } };
 }
 
-/** The contract has it so: a cursor, and of each partition the last event since. */
+/**
+ * Builds a mid-batch cursor as the API defines it: the previous cursor, plus the last position since then in each
+ * partition.
+ */
 function cursorAfter(cursor: string | undefined, events: readonly Event[]): string | undefined {
   const last = new Map(events.map(({ position }) => [position?.partition, position?.offset]));
   const positions = Array.from(last, ([partition, offset]) => `~${String(partition)}.${String(offset)}`);

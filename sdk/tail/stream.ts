@@ -7,21 +7,21 @@ import {
   type TailService,
 } from "../gen/weir/v1/tail_pb.ts";
 
-/** What a stream of events gives next: a message, or why it has ended. */
+/** The next message of a stream, or the reason why it ended. */
 export type StreamResult =
   | { readonly message: TailEventsResponse["message"]; readonly end?: undefined }
   | { readonly end: WeirError };
 
-/** One stream of events, from its request to its end. */
+/** A single TailEvents call. */
 export interface TailStream {
-  /** The next message, which is asked for now and not before. Never rejects. */
+  /** Reads the next message on demand. Never rejects. */
   next(): Promise<StreamResult>;
   close(): void;
 }
 
 /**
- * Opens a stream. It ends where the signal is raised, and where nothing is heard for `silenceMs` while a message is waited
- * for: a connection whose other side has vanished says nothing by itself.
+ * Opens a stream. It ends when the signal aborts, or when `next` has waited `silenceMs` for a message, because a
+ * connection to a vanished peer reports no error.
  */
 export function openTailStream(
   service: Client<typeof TailService>,
@@ -46,10 +46,10 @@ export function openTailStream(
       }, silenceMs);
       try {
         const { done, value } = await messages.next();
-        return done === true ? endOf("The stream ended without a reason.") : { message: value.message };
+        return done === true ? endOf("The stream ended unexpectedly.") : { message: value.message };
       } catch (error) {
         return isSilent
-          ? endOf("Nothing was heard from the server, not even a heartbeat.")
+          ? endOf("The server stopped sending heartbeats.")
           : { end: weirErrorOf(ConnectError.from(error))! };
       } finally {
         clearTimeout(timer);

@@ -1,14 +1,17 @@
 import { type Reason } from "../../core/reason.ts";
 import { type WeirError } from "../rpc/error.ts";
 
-/** What a tail ends with where going on by itself would not help: the request, the token or its cursor is at fault. */
+/** Ends a tail when reconnecting would not help, because the request, token or cursor is invalid. */
 export class TailError extends Error {
   override readonly name = "TailError";
-  /** Weir's reason, such as INVALID_FILTER, SCOPE_MISSING or CURSOR_EXPIRED; undefined where the answer was not Weir's. */
+  /**
+   * Weir's reason, such as INVALID_FILTER, SCOPE_MISSING or CURSOR_EXPIRED, or undefined if the error did not come from
+   * Weir.
+   */
   readonly reason: Reason | (string & {}) | undefined;
-  /** With CURSOR_EXPIRED: the oldest cursor that works. What was before it is gone. */
+  /** For CURSOR_EXPIRED, the oldest valid cursor. Earlier events are gone. */
   readonly oldestCursor: string | undefined;
-  /** The whole answer, with every violation. */
+  /** The full error, with every violation. */
   readonly answer: WeirError;
 
   constructor(answer: WeirError) {

@@ -9,16 +9,15 @@ import { IngestService } from "../gen/weir/v1/ingest_pb.ts";
 import { PublishError } from "../ingest/publish-error.ts";
 import { createPublisher, type Publisher, type PublisherOptions } from "../ingest/publisher.ts";
 
-// For the tests: the transport stands in for network and server, so that every answer can be had. test/sdk/ has the real
-// ones.
+// Test fixtures: a publisher on a scripted transport, which can produce any response. test/sdk/ uses a real server.
 
-/** What becomes of one event: its receipt, or an error. */
-export type Verdict = "receipt" | Status;
-/** What becomes of a call: a verdict for each event, or the failure of all. */
-export type Answer = (ids: readonly string[], call: number) => Promise<Verdict[]> | Verdict[];
+/** The result for one event: a receipt or an error. */
+export type Result = "receipt" | Status;
+/** Returns a result for each event in a call, or throws to fail the whole call. */
+export type Responder = (ids: readonly string[], call: number) => Promise<Result[]> | Result[];
 
-export const accept: Answer = (ids) => ids.map(() => "receipt");
-export const hang: Answer = () => new Promise(() => {});
+export const accept: Responder = (ids) => ids.map(() => "receipt");
+export const hang: Responder = () => new Promise(() => {});
 
 export function status(code: Code, reason: string, retryMs?: number): Status {
   const info = anyPack(ErrorInfoSchema, create(ErrorInfoSchema, { reason, domain: "weir" }));
@@ -36,7 +35,7 @@ export function failure(code: Code, reason: string, metadata: Record<string, str
   return new ConnectError(`it is ${reason}`, code, undefined, [{ desc: ErrorInfoSchema, value }]);
 }
 
-export interface Rig {
+export interface TestPublisher {
   readonly publisher: Publisher;
   /** The ids of each call. */
   readonly calls: string[][];
@@ -44,16 +43,20 @@ export interface Rig {
   readonly log: string[];
 }
 
-export function rig(answer: Answer, options?: PublisherOptions, hasFreshTokens?: boolean): Rig {
+export function createTestPublisher(
+  respond: Responder,
+  options?: PublisherOptions,
+  hasFreshTokens?: boolean,
+): TestPublisher {
   const [calls, log]: [string[][], string[]] = [[], []];
   const transport = createRouterTransport(({ rpc }) => {
     rpc(IngestService.method.batchCreateEvents, async ({ events }) => {
       const ids = events.map(({ id }) => id);
       calls.push(ids);
-      const verdicts = await answer(ids, calls.length);
+      const eventResults = await respond(ids, calls.length);
       return {
-        results: verdicts.map((verdict, index) => {
-          if (verdict !== "receipt") return { outcome: { case: "error" as const, value: verdict } };
+        results: eventResults.map((result, index) => {
+          if (result !== "receipt") return { outcome: { case: "error" as const, value: result } };
           log.push(ids[index]!);
           return { outcome: { case: "receipt" as const, value: { name: ids[index]! } } };
         }),
@@ -70,7 +73,7 @@ export function event(id: number | string, init: Partial<CloudEventInit> = {}): 
 
 export const numbers = (count: number): number[] => Array.from({ length: count }, (_, index) => index);
 
-/** What a publish came to: the receipt's name, or outcome and reason. */
+/** Summarizes a publish: the receipt's name, or the error's outcome and reason. */
 export async function outcome(receipt: Promise<{ readonly name: string }>): Promise<string> {
   try {
     return (await receipt).name;
@@ -83,7 +86,7 @@ export async function outcome(receipt: Promise<{ readonly name: string }>): Prom
 export const outcomes = (receipts: readonly Promise<{ readonly name: string }>[]): Promise<string[]> =>
   Promise.all(receipts.map(outcome));
 
-/** A failure with a delay after which a repeat can help. */
+/** A retryable failure with a retry delay. */
 export function failureWithRetry(retryMs = 1): ConnectError {
   const error = failure(Code.Unavailable, "PRODUCER_UNAVAILABLE");
   error.details.push({ desc: RetryInfoSchema, value: { retryDelay: durationFromMs(retryMs) } });

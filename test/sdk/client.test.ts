@@ -30,7 +30,7 @@ beforeAll(async () => {
 });
 afterAll(() => weir[Symbol.asyncDispose]());
 
-function sketch(init: Partial<CloudEventInit> = {}): CloudEventInit {
+function eventInit(init: Partial<CloudEventInit> = {}): CloudEventInit {
   return { id: randomUUID(), source: "/sdk", type: "com.example.sdk", time: new Date(), ...init };
 }
 
@@ -38,7 +38,7 @@ test("publishes, finds and reads back, byte for byte", async () => {
   const data = new Uint8Array([0x00, 0xff, 0xc3, 0x28]);
   const time = "2026-11-29T10:30:00.123456+01:00";
   const extensions = { severitytext: "WARN", tags: "eu,retail", sequence: 7, due: new Date(0), digest: data };
-  const init = sketch({ data, time, subject: "order-17", datacontenttype: "image/png", extensions });
+  const init = eventInit({ data, time, subject: "order-17", datacontenttype: "image/png", extensions });
   const { receipt } = await client.ingest.createEvent({ event: cloudEvent(init) });
   const name = formatEventName(init.source, init.id);
   expect(receipt).toMatchObject({ name, partitionKey: "/sdk#order-17", stage: Stage.ACCEPTED });
@@ -63,10 +63,10 @@ test("publishes, finds and reads back, byte for byte", async () => {
   expect(events.map((each) => each.name)).toContain(name);
 });
 
-test("follows the pages of a search, and asks for none that nobody comes to", async () => {
+test("iterates over search pages, fetching each only when needed", async () => {
   const events = Array.from({ length: 5 }, (_, index) =>
     cloudEvent(
-      sketch({ id: `paged-${index}`, subject: "paged", time: new Date(Date.now() - index * 1_000) }),
+      eventInit({ id: `paged-${index}`, subject: "paged", time: new Date(Date.now() - index * 1_000) }),
     ),
   );
   await client.ingest.batchCreateEvents({ events });
@@ -90,41 +90,41 @@ test("follows the pages of a search, and asks for none that nobody comes to", as
   expect(await refused.catch(weirErrorOf)).toMatchObject({ reason: "INVALID_FILTER" });
 });
 
-test("reads every fault of a refusal out of the server's own answer", async () => {
-  const event = cloudEvent(sketch({ id: "", type: "", time: "2001-01-01T00:00:00Z" }));
-  const refusal = weirErrorOf(await client.ingest.createEvent({ event }).catch((error: unknown) => error));
-  expect(refusal?.violations.map(({ field }) => field)).toEqual(
+test("decodes every violation from the server's error", async () => {
+  const event = cloudEvent(eventInit({ id: "", type: "", time: "2001-01-01T00:00:00Z" }));
+  const rejection = weirErrorOf(await client.ingest.createEvent({ event }).catch((error: unknown) => error));
+  expect(rejection?.violations.map(({ field }) => field)).toEqual(
     expect.arrayContaining(["event.id", "event.type"]),
   );
-  expect(refusal).toMatchObject({
+  expect(rejection).toMatchObject({
     code: Code.InvalidArgument,
     reason: "INVALID_ATTRIBUTES",
     retryAfterMs: undefined,
   });
 });
 
-test("tells apart what a token lacks", async () => {
+test("distinguishes a missing scope from an invalid token", async () => {
   const reasons = async (token: string): Promise<unknown> =>
     createWeirClient({ baseUrl: weir.baseUrl, token })
-      .ingest.createEvent({ event: cloudEvent(sketch()) })
+      .ingest.createEvent({ event: cloudEvent(eventInit()) })
       .catch((error: unknown) => weirErrorOf(error)?.reason);
   expect(await reasons(await weir.token({ scope: "events.read" }))).toBe("SCOPE_MISSING");
   expect(await reasons("no.token.atall")).toBe("TOKEN_INVALID");
 });
 
-test("asks for the token before every call", async () => {
+test("calls the token function before every call", async () => {
   const tokens: string[] = [];
   const fresh = async (): Promise<string> => {
     tokens.push(await weir.token());
     return tokens.at(-1)!;
   };
   const own = createWeirClient({ baseUrl: weir.baseUrl, token: fresh });
-  await own.ingest.validateEvent({ event: cloudEvent(sketch()) });
-  await own.ingest.validateEvent({ event: cloudEvent(sketch()) });
+  await own.ingest.validateEvent({ event: cloudEvent(eventInit()) });
+  await own.ingest.validateEvent({ event: cloudEvent(eventInit()) });
   expect(tokens).toHaveLength(2);
 });
 
-test("a call ends at its deadline, be it the server or the token that does not come", async () => {
+test("a call times out if the server or the token function hangs", async () => {
   const silent = createServer(() => {});
   silent.listen(0, "127.0.0.1");
   await once(silent, "listening");
@@ -139,7 +139,7 @@ test("a call ends at its deadline, be it the server or the token that does not c
   silent.close();
 });
 
-test("refuses a base URL that is none", () => {
+test("rejects an invalid base URL", () => {
   for (const baseUrl of ["", "127.0.0.1:8080", "/api", "ftp://weir.example"]) {
     expect(() => createWeirClient({ baseUrl, token: "" })).toThrow(TypeError);
   }

@@ -1,24 +1,24 @@
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 
-/** A TCP proxy before a server, which fails as networks do. */
+/** A TCP proxy that injects network faults in front of a server. */
 export interface FaultProxy extends AsyncDisposable {
   /** Such as "http://127.0.0.1:40123". */
   readonly baseUrl: string;
-  /** Where connections go from now on: a base URL. */
+  /** Sends new connections to another base URL. */
   target(baseUrl: string): void;
-  /** Breaks every connection, whatever is on it. */
+  /** Destroys every connection. */
   cut(): void;
-  /** Passes the next request on and breaks its connection instead of passing the answer back. */
+  /** Forwards the next request, then destroys its connection instead of forwarding the response. */
   loseNextAnswer(): void;
-  /** Passes nothing on, in either direction, until `resume`. */
+  /** Stops forwarding in both directions until `resume`. */
   stall(): void;
   resume(): void;
-  /** How many there are now. */
+  /** The number of open connections. */
   readonly connections: number;
 }
 
-/** Starts a proxy before the server at a base URL. */
+/** Starts a proxy for the server at `baseUrl`. */
 export async function startFaultProxy(baseUrl: string): Promise<FaultProxy> {
   const pairs = new Set<readonly [Socket, Socket]>();
   let { port, hostname } = new URL(baseUrl);

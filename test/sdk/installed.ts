@@ -7,8 +7,7 @@ import { promisify } from "node:util";
 const run = promisify(execFile);
 const ROOT = join(import.meta.dirname, "../..");
 
-/** Programs may take this long, in milliseconds. */
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
 /** A customer's project, with the SDK as it would be published. */
 export interface ScratchProject extends Disposable {
@@ -17,13 +16,13 @@ export interface ScratchProject extends Disposable {
   readonly packed: readonly string[];
   /** Writes a file into the project. */
   write(name: string, content: string): void;
-  /** Runs a program in the project with the pinned Node first on the PATH; rejects, with its output, where it fails. */
+  /** Runs a program in the project, with the pinned Node.js first on the PATH. Rejects with its output if it fails. */
   run(command: string, args: readonly string[], env?: Readonly<Record<string, string>>): Promise<string>;
 }
 
 /**
- * Builds and packs the SDK and installs the tarball into a new project of plain Node, beside tarballs of its peers made
- * from this repository's own: nothing is fetched.
+ * Builds and packs the SDK, and installs the tarball into a new Node.js project. Its dependencies and peers are packed
+ * from this repository's node_modules, so nothing is downloaded.
  */
 export async function installPackedSdk(): Promise<ScratchProject> {
   const folder = mkdtempSync(join(tmpdir(), "weir-sdk-"));
@@ -32,19 +31,20 @@ export async function installPackedSdk(): Promise<ScratchProject> {
     const { stdout } = await run(command, args, {
       cwd: folder,
       env: { ...process.env, PATH: `${join(ROOT, "node_modules/.bin")}:${process.env["PATH"]}`, ...env },
-      timeout: PATIENCE_MS,
+      timeout: TIMEOUT_MS,
       maxBuffer: 16 * 1024 * 1024,
     });
     return stdout;
   };
   try {
-    // What an earlier build left behind would be packed, too.
+    // Stale files from an earlier build would be packed too.
     rmSync(join(ROOT, "sdk/dist"), { recursive: true, force: true });
     await inProject("tsc", ["-p", join(ROOT, "sdk/tsconfig.build.json")]);
-    const peers = Object.keys(
-      readJson<{ peerDependencies: object }>(join(ROOT, "sdk/package.json")).peerDependencies,
+    const { dependencies, peerDependencies } = readJson<Record<string, object>>(
+      join(ROOT, "sdk/package.json"),
     );
-    const sources = [join(ROOT, "sdk"), ...peers.map((name) => join(ROOT, "node_modules", name))];
+    const libraries = Object.keys({ ...dependencies, ...peerDependencies });
+    const sources = [join(ROOT, "sdk"), ...libraries.map((name) => join(ROOT, "node_modules", name))];
     const packs = JSON.parse(
       await inProject("npm", [
         "pack",
@@ -78,13 +78,13 @@ export async function installPackedSdk(): Promise<ScratchProject> {
   }
 }
 
-/** The blocks of TypeScript in the SDK's README, each a program of its own. */
+/** Returns the TypeScript blocks in the SDK's README. Each is a complete program. */
 export function readmeSnippets(): readonly string[] {
   const readme = readFileSync(join(ROOT, "sdk/README.md"), "utf8");
   return [...readme.matchAll(/```ts\n(.*?)```/gs)].map(([, snippet]) => snippet!);
 }
 
-/** The part of `npm pack --json`'s answer that is used. */
+/** The fields used from the output of `npm pack --json`. */
 interface Pack {
   readonly name: string;
   readonly filename: string;

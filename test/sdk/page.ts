@@ -8,21 +8,21 @@ import {
 } from "../../sdk/index.ts";
 import { createWeirTailClient } from "../../sdk/tail.ts";
 
-// What runs in the browser: the test bundles it and calls it there.
+// The code that the browser test bundles and runs in a page.
 
 /** What the page saw. */
 export interface Seen {
   /** How many events were acknowledged. */
   readonly acknowledged: number;
-  /** Outcome and reason of each that was not. */
+  /** The outcome and reason of each rejected event. */
   readonly refused: readonly string[];
-  /** The payload of one of them as it was found again, byte by byte. */
+  /** The payload bytes of one event, as read back. */
   readonly found: readonly number[];
-  /** Whether a search had it on its first page. */
+  /** Whether that event was on the first page of a search. */
   readonly isListed: boolean;
 }
 
-/** Publishes 1,000 events and one that is wrong, and finds one of them. */
+/** Publishes 1,000 valid events and an invalid one, then reads one back. */
 export async function publishAndFind(baseUrl: string, token: string): Promise<Seen> {
   const weir = createWeirClient({ baseUrl, token: () => Promise.resolve(token) });
   const source = `/browser/${crypto.randomUUID()}`;
@@ -57,8 +57,8 @@ export async function publishAndFind(baseUrl: string, token: string): Promise<Se
   }
 }
 
-/** What becomes of an event from an origin that Weir does not know. */
-export async function publishFromAfar(baseUrl: string, token: string): Promise<string> {
+/** Publishes one event and returns its outcome. */
+export async function publishOne(baseUrl: string, token: string): Promise<string> {
   const publisher = createWeirClient({ baseUrl, token }).publisher({ timeoutMs: 1_000 });
   try {
     await publisher.publish(cloudEvent({ id: "1", source: "/", type: "t", time: new Date() }));
@@ -68,19 +68,19 @@ export async function publishFromAfar(baseUrl: string, token: string): Promise<s
   }
 }
 
-/** What a page saw that followed events. */
+/** What a page saw while following events. */
 export interface Followed {
-  /** How many events were acknowledged, and how many different ones the tail showed. */
+  /** How many events were acknowledged, and how many distinct ones the tail yielded. */
   readonly acknowledged: number;
   readonly seen: number;
-  /** How many came that had come before, and how many after a later one of their partition. */
+  /** How many were duplicates, and how many arrived out of order within their partition. */
   readonly twice: number;
   readonly outOfOrder: number;
   /** How often the stream was lost. */
   readonly lost: number;
 }
 
-/** Publishes events and follows them meanwhile, until all have come. How many came so far is `window.seen`. */
+/** Publishes events while following them, until all have arrived. `window.seen` counts the arrivals. */
 export async function publishAndFollow(baseUrl: string, token: string, count: number): Promise<Followed> {
   const source = `/followed/${crypto.randomUUID()}`;
   let lost = 0;
@@ -112,7 +112,7 @@ export async function publishAndFollow(baseUrl: string, token: string, count: nu
     await using publisher = createWeirClient({ baseUrl, token }).publisher();
     for (let number = 0; number < count; number++) {
       await publisher.ready();
-      // Clocks that are up to an hour wrong.
+      // Simulates producer clocks that are off by up to an hour.
       const time = new Date(Date.now() + ((number * 7_919) % 7_200_000) - 3_600_000);
       const event = cloudEvent({ id: String(number), source, type: "t", time, subject: String(number % 50) });
       void publisher.publish(event).then(() => (acknowledged += 1));

@@ -4,34 +4,24 @@ import { type AddressInfo } from "node:net";
 import { gzipSync } from "node:zlib";
 
 import { create, type DescMessage, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import {
-  type CallOptions,
-  Code,
-  ConnectError,
-  createClient,
-  type Interceptor,
-  type Transport,
-} from "@connectrpc/connect";
-import { createConnectTransport as createTheirs } from "@connectrpc/connect-web";
+import { type CallOptions, Code, ConnectError, createClient } from "@connectrpc/connect";
 import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { ErrorInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { ExportEventsResponseSchema, GetEventResponseSchema, SearchService } from "#gen/weir/v1/search_pb.ts";
 
-import { type ConnectTransportOptions, createConnectTransport } from "../../sdk/connect-transport.ts";
+import { weirErrorOf } from "../../sdk/index.ts";
+import { createTransport } from "../../sdk/rpc/transport.ts";
+
+// How the SDK's transport maps raw HTTP responses, including those of proxies, to results and errors.
 
 let server: Server;
 let baseUrl: string;
 let respond: (response: ServerResponse) => void;
-let requests: unknown[] = [];
 beforeAll(async () => {
   server = createServer((request, response) => {
-    void request.toArray().then((chunks: Buffer[]) => {
-      requests.push([request.method, request.url, request.headers, Buffer.concat(chunks)]);
-      response.sendDate = false;
-      respond(response);
-    });
+    void request.toArray().then(() => respond(response));
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   baseUrl = `http://127.0.0.1:${String((server.address() as AddressInfo).port)}/base`;
@@ -43,46 +33,29 @@ afterAll(() => {
 
 type Kind = "unary" | "stream";
 
-/** What a caller, an interceptor around its call, and the server see of a call; last how it ended. */
-async function call(
-  transportOf: (options: ConnectTransportOptions) => Transport,
-  kind: Kind,
-  options?: CallOptions,
-): Promise<unknown[]> {
-  requests = [];
-  const seen: unknown[] = [];
-  const interceptor: Interceptor = (next) => async (request) => {
-    request.header.set("authorization", "Bearer token");
-    seen.push([request.method.name, request.url, request.requestMethod, request.stream]);
-    const response = await next(request);
-    seen.push([response.stream, response.method.name, response.service.typeName]);
-    return response;
-  };
-  const transport = transportOf({ baseUrl, interceptors: [interceptor], defaultTimeoutMs: 5_000 });
-  const { getEvent, exportEvents } = createClient(SearchService, transport);
-  const withHeaders: CallOptions = {
-    headers: { "x-own": "1" },
-    onHeader: (header) => seen.push(["header", ...header]),
-    onTrailer: (trailer) => seen.push(["trailer", ...trailer]),
-    ...options,
-  };
+const connect = (timeoutMs = 5_000) => createTransport({ baseUrl, token: "token", timeoutMs });
+
+/** Makes a call and reads the whole response. Returns its error, if it fails. */
+async function errorOf(kind: Kind, options?: CallOptions): Promise<ConnectError | undefined> {
+  const { getEvent, exportEvents } = createClient(SearchService, connect());
   try {
-    if (kind === "unary") seen.push(await getEvent({ name: "events/a:1" }, withHeaders));
-    else for await (const page of exportEvents({ filter: "type = t" }, withHeaders)) seen.push(page);
-    seen.push("completed");
+    if (kind === "unary") await getEvent({ name: "events/a:1" }, options);
+    else
+      for await (const page of exportEvents({ filter: "type = t" }, options))
+        expect(page.nextPageToken).toBe("next");
+    return undefined;
   } catch (error) {
     if (!(error instanceof ConnectError)) throw error;
-    const { code, details, metadata, isWireError, rawMessage } = error;
-    seen.push(
-      { details, metadata: [...metadata] },
-      isWireError ? `${Code[code]}: ${rawMessage}` : Code[code],
-    );
+    return error;
   }
-  return [...requests, ...seen];
 }
 
-const connectWebTransport = (options: ConnectTransportOptions): Transport =>
-  createTheirs({ ...options, useBinaryFormat: true });
+/** Makes a call and returns "completed", or the error code followed by the server's message, if it sent one. */
+async function call(kind: Kind, options?: CallOptions): Promise<string> {
+  const error = await errorOf(kind, options);
+  if (error === undefined) return "completed";
+  return error.isWireError ? `${Code[error.code]}: ${error.rawMessage}` : Code[error.code];
+}
 
 const bytes = <T extends DescMessage>(schema: T, init: MessageInitShape<T>): Uint8Array =>
   toBinary(schema, create(schema, init));
@@ -102,28 +75,28 @@ function envelope(flags: number, content: Uint8Array | string): Buffer {
 const PAGE = envelope(0, bytes(ExportEventsResponseSchema, { nextPageToken: "next" }));
 const END = envelope(2, '{"metadata": {"x-after": ["1", "2"]}}');
 
-const answer =
+const reply =
   (status: number, type: string, body?: Uint8Array | string, headers: object = {}) =>
   (response: ServerResponse): void =>
     void response.writeHead(status, { "content-type": type, "x-before": "1", ...headers }).end(body);
-const message = (body: Uint8Array, headers?: object) => answer(200, "application/proto", body, headers);
-const stream = (...parts: Uint8Array[]) => answer(200, "application/connect+proto", Buffer.concat(parts));
+const message = (body: Uint8Array, headers?: object) => reply(200, "application/proto", body, headers);
+const stream = (...parts: Uint8Array[]) => reply(200, "application/connect+proto", Buffer.concat(parts));
 
 test.each<[what: string, Kind, typeof respond, end: string]>([
   ["a message", "unary", message(EVENT, { "trailer-x-after": "2" }), "completed"],
   ["an empty message", "unary", message(Buffer.of()), "completed"],
   ["a message in gzip", "unary", message(gzipSync(EVENT), { "content-encoding": "gzip" }), "completed"],
-  ["bytes that are no message", "unary", message(Buffer.of(0xff)), "Internal"],
-  ["an error", "unary", answer(404, "application/json", JSON.stringify(ERROR)), "NotFound: no such event"],
+  ["an invalid message", "unary", message(Buffer.of(0xff)), "Internal"],
+  ["an error", "unary", reply(404, "application/json", JSON.stringify(ERROR)), "NotFound: no such event"],
   [
-    "an error of an unknown code",
+    "an error with an unknown code",
     "unary",
-    answer(503, "application/json", '{"code": "new"}'),
+    reply(503, "application/json", '{"code": "new"}'),
     "Unavailable: ",
   ],
-  ["a proxy's error", "unary", answer(502, "text/html", "<html>"), "Unavailable"],
-  ["another's page", "unary", answer(200, "text/html", "<html>"), "Unknown"],
-  ["a redirect", "unary", answer(302, "text/html", "", { location: "/elsewhere" }), "Unknown"],
+  ["a proxy's error", "unary", reply(502, "text/html", "<html>"), "Unavailable"],
+  ["an HTML page", "unary", reply(200, "text/html", "<html>"), "Unknown"],
+  ["a redirect", "unary", reply(302, "text/html", "", { location: "/elsewhere" }), "Unknown"],
   ["a connection that is cut", "unary", (response) => void response.destroy(), "Unknown"],
   ["messages", "stream", stream(PAGE, PAGE, END), "completed"],
   ["no messages", "stream", stream(END), "completed"],
@@ -133,10 +106,10 @@ test.each<[what: string, Kind, typeof respond, end: string]>([
     stream(PAGE, envelope(2, JSON.stringify({ error: ERROR }))),
     "NotFound: no such event",
   ],
-  ["an end that cannot be read", "stream", stream(PAGE, envelope(2, "<html>")), "Unknown"],
+  ["an invalid end-of-stream message", "stream", stream(PAGE, envelope(2, "<html>")), "Unknown"],
   ["a compressed message", "stream", stream(envelope(1, gzipSync("")), END), "Internal"],
-  ["a stream without its end", "stream", stream(PAGE), "Unknown"],
-  ["a proxy's error for a stream", "stream", answer(503, "text/html", "<html>"), "Unavailable"],
+  ["a stream without an end-of-stream message", "stream", stream(PAGE), "Unknown"],
+  ["a proxy's error for a stream", "stream", reply(503, "text/html", "<html>"), "Unavailable"],
   [
     "a stream that is cut within a message",
     "stream",
@@ -146,11 +119,59 @@ test.each<[what: string, Kind, typeof respond, end: string]>([
     },
     "Unknown",
   ],
-])("answers as connect-web does to %s", async (_, kind, answered, end) => {
-  respond = answered;
-  const ours = await call(createConnectTransport, kind);
-  expect(ours.at(-1)).toBe(end);
-  expect(ours).toEqual(await call(connectWebTransport, kind));
+  ["a stream that ends cleanly in mid-message", "stream", stream(PAGE, PAGE.subarray(0, 7)), "Unknown"],
+  [
+    "an INVALID_ARGUMENT at the end of a stream",
+    "stream",
+    stream(envelope(2, '{"error": {"code": "invalid_argument", "message": "bad filter"}}')),
+    "InvalidArgument: bad filter",
+  ],
+])("handles %s", async (_, kind, responder, end) => {
+  respond = responder;
+  expect(await call(kind)).toBe(end);
+});
+
+test("sends binary protobuf with the token under the base URL's path, and returns headers and trailers", async () => {
+  respond = message(EVENT, { "trailer-x-after": "2" });
+  const received = once(server, "request") as Promise<[IncomingMessage]>;
+  const seen: unknown[] = [];
+  const { event } = await createClient(SearchService, connect()).getEvent(
+    {},
+    {
+      headers: { "x-own": "1" },
+      onHeader: (header) => seen.push(header.get("x-before")),
+      onTrailer: (trailer) => seen.push(trailer.get("x-after")),
+    },
+  );
+  expect([event?.name, ...seen]).toEqual(["events/a:1", "1", "2"]);
+  const [{ method, url, headers }] = await received;
+  expect([method, url]).toEqual(["POST", "/base/weir.v1.SearchService/GetEvent"]);
+  expect(headers).toMatchObject({
+    authorization: "Bearer token",
+    "content-type": "application/proto",
+    "connect-timeout-ms": "5000",
+    "x-own": "1",
+  });
+});
+
+test.each<[where: string, Kind, typeof respond]>([
+  ["a unary response", "unary", reply(404, "application/json", JSON.stringify(ERROR))],
+  ["the response to a stream request", "stream", reply(404, "application/json", JSON.stringify(ERROR))],
+  ["the end of a stream", "stream", stream(PAGE, envelope(2, JSON.stringify({ error: ERROR })))],
+])("keeps the details and metadata of an error in %s", async (_, kind, responder) => {
+  respond = responder;
+  const error = await errorOf(kind);
+  expect(weirErrorOf(error)).toMatchObject({ code: Code.NotFound, reason: "EVENT_NOT_FOUND" });
+  expect(error?.metadata.get("x-before")).toBe("1");
+});
+
+test.each([
+  ["text/html", "<html>"],
+  ["application/json", '{"message": "Too long"}'],
+])("reports a proxy's HTTP 413 in %s as MESSAGE_TOO_LARGE", async (type, body) => {
+  respond = reply(413, type, body);
+  const error = weirErrorOf(await errorOf("unary"));
+  expect(error).toMatchObject({ code: Code.ResourceExhausted, reason: "MESSAGE_TOO_LARGE" });
 });
 
 test.each<[what: string, Kind, options: () => CallOptions, end: string]>([
@@ -158,14 +179,12 @@ test.each<[what: string, Kind, options: () => CallOptions, end: string]>([
   ["its deadline within a stream", "stream", () => ({ timeoutMs: 50 }), "DeadlineExceeded"],
   ["its caller", "unary", () => ({ signal: AbortSignal.timeout(50) }), "Canceled"],
   ["its caller within a stream", "stream", () => ({ signal: AbortSignal.timeout(50) }), "Canceled"],
-])("a call is ended by %s, as with connect-web", async (_, kind, options, end) => {
+])("a call is ended by %s", async (_, kind, options, end) => {
   respond = (response) => {
     if (kind === "stream")
       response.writeHead(200, { "content-type": "application/connect+proto" }).write(PAGE);
   };
-  // How far it comes before is chance.
-  expect((await call(createConnectTransport, kind, options())).at(-1)).toBe(end);
-  expect((await call(connectWebTransport, kind, options())).at(-1)).toBe(end);
+  expect(await call(kind, options())).toBe(end);
 });
 
 test.each([
@@ -173,49 +192,43 @@ test.each([
   [2 ** 31, "2147483647"],
   [Infinity, undefined],
   [0, undefined],
-])("a deadline of %d ms is sent as %s, and does not pass at once", async (timeoutMs, sent) => {
+])("a deadline of %d ms is sent as %s, and does not expire immediately", async (timeoutMs, sent) => {
   const deadlines: unknown[] = [];
   server.once("request", ({ headers }: IncomingMessage) => deadlines.push(headers["connect-timeout-ms"]));
   respond = message(EVENT);
-  expect((await call(createConnectTransport, "unary", { timeoutMs })).at(-1)).toBe("completed");
+  expect(await call("unary", { timeoutMs })).toBe("completed");
   expect(deadlines).toEqual([sent]);
 });
 
-test("a deadline that is no number is refused, for a call and for all", async () => {
-  const options = { baseUrl, interceptors: [], defaultTimeoutMs: 5_000 };
-  const { getEvent } = createClient(SearchService, createConnectTransport(options));
+test("rejects a timeout of NaN, for a call and for the client", async () => {
+  const { getEvent } = createClient(SearchService, connect());
   await expect(getEvent({}, { timeoutMs: Number.NaN })).rejects.toThrow(/^timeoutMs must be a number/);
-  expect(() => createConnectTransport({ ...options, defaultTimeoutMs: Number.NaN })).toThrow(TypeError);
+  expect(() => connect(Number.NaN)).toThrow(TypeError);
 });
 
-test.each(["[]", "{}", "null", "<html>"])(
-  "an error of another server, %s, is told by its status",
-  async (body) => {
-    respond = answer(401, "application/json", body);
-    expect((await call(createConnectTransport, "unary")).at(-1)).toBe("Unauthenticated");
-  },
-);
+test.each(["[]", "{}", "null", "<html>"])("uses the HTTP status if the error body is %s", async (body) => {
+  respond = reply(401, "application/json", body);
+  expect(await call("unary")).toBe("Unauthenticated");
+});
 
-test("a stream that is left is closed", async () => {
+test("leaving the loop closes the stream", async () => {
   const closed = new Promise((resolve) => {
     respond = (response) => {
       response.writeHead(200, { "content-type": "application/connect+proto" }).write(PAGE);
       response.on("close", resolve);
     };
   });
-  const transport = createConnectTransport({ baseUrl, interceptors: [], defaultTimeoutMs: 5_000 });
-  for await (const { nextPageToken } of createClient(SearchService, transport).exportEvents({})) {
+  for await (const { nextPageToken } of createClient(SearchService, connect()).exportEvents({})) {
     expect(nextPageToken).toBe("next");
     break;
   }
   await closed;
 });
 
-test("a method that takes a stream is refused by name", async () => {
-  const transport = createConnectTransport({ baseUrl, interceptors: [], defaultTimeoutMs: 5_000 });
-  const answers = createClient(IngestService, transport).streamEvents((async function* () {})());
-  await expect(answers[Symbol.asyncIterator]().next()).rejects.toMatchObject({
+test("rejects a client-streaming method by name", async () => {
+  const responses = createClient(IngestService, connect()).streamEvents((async function* () {})());
+  await expect(responses[Symbol.asyncIterator]().next()).rejects.toMatchObject({
     code: Code.Unimplemented,
-    rawMessage: "fetch cannot send the stream that StreamEvents takes",
+    rawMessage: "StreamEvents takes a request stream, which fetch cannot send",
   });
 });

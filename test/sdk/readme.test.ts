@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPackedSdk, readmeSnippets, type ScratchProject } from "./installed.ts";
 
-// The snippets of the README run as they stand, in a customer's project, against a real Weir.
+// Runs the README's snippets unchanged, in a customer's project, against a real Weir.
 
 const [first, second, third, fourth, ...more] = readmeSnippets();
 
@@ -24,7 +24,7 @@ async function run(snippet = ""): Promise<readonly string[]> {
   return (await project.run("node", ["snippet.ts"], env)).trimEnd().split("\n");
 }
 
-test("there are four", () => expect(more).toEqual([]));
+test("the README has four snippets", () => expect(more).toEqual([]));
 
 test("an event is published and read back", async () => {
   const lines = await run(first);
@@ -35,28 +35,28 @@ test("an event is published and read back", async () => {
   ]);
 });
 
-test("many are published, and the one that is too old is told", async () => {
+test("many events are published, and the one that is too old is reported", async () => {
   expect(await run(second)).toEqual([
     expect.stringMatching(
-      /^TIME_OUT_OF_WINDOW Event "[0-9a-f-]{36}" of "\/thermometers" was not published: /,
+      /^TIME_OUT_OF_WINDOW Event "[0-9a-f-]{36}" from "\/thermometers" was not published: /,
     ),
     "acknowledged: 999",
   ]);
 });
 
 test("events are found by a filter, counted and exported", async () => {
-  const [newest, inAll, ...exported] = await run(third);
+  const [newest, total, ...exported] = await run(third);
   expect(newest).toMatch(/^newest: events\/%2Fshop:[0-9a-f-]{36}$/);
-  expect(inAll).toBe("in all: 1, of com.acme.order.placed");
+  expect(total).toBe("total: 1, types: com.acme.order.placed");
   const events = exported.map((line) => JSON.parse(line) as { id: string; data: unknown });
   expect(events).toMatchObject([
     { id: newest!.slice(-36), type: "com.acme.order.placed", data: { amount: 120, currency: "EUR" } },
   ]);
 });
 
-test("events are followed, and a cursor says where to go on", async () => {
+test("events are followed, and the tail has a cursor to resume from", async () => {
   expect(await run(fourth)).toEqual([
     expect.stringMatching(/^followed: events\/%2Fshop:[0-9a-f-]{36}$/),
-    expect.stringMatching(/^goes on after [\w-]+$/),
+    expect.stringMatching(/^cursor: [\w-]+$/),
   ]);
 });

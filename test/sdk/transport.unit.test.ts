@@ -9,7 +9,7 @@ import { weirErrorOf } from "../../sdk/rpc/error.ts";
 import { event, numbers, outcome } from "../../sdk/testing/publisher.ts";
 import { createWeirTailClient } from "../../sdk/tail.ts";
 
-/** A port on 127.0.0.1 at which nothing answers. */
+/** Returns a port on 127.0.0.1 that nothing listens on. */
 async function closedPort(): Promise<number> {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
@@ -34,7 +34,7 @@ const tokens: [name: string, token: () => string | Promise<string>][] = [
 ];
 
 describe("a token function that", () => {
-  test.each(tokens)("%s fails its call alone, with nothing unhandled", async (_, token) => {
+  test.each(tokens)("%s fails only its own call, with no unhandled rejection", async (_, token) => {
     process.on("unhandledRejection", note);
     const weir = createWeirClient({ baseUrl: "http://127.0.0.1:1", token });
     const failed: unknown = await weir.ingest
@@ -42,13 +42,13 @@ describe("a token function that", () => {
       .catch((error: unknown) => error);
     expect(failed).toBeInstanceOf(ConnectError);
     expect((failed as ConnectError).rawMessage).toBe("no token yet");
-    // Node looks for rejections that nobody handles once the microtasks are done.
+    // Node.js reports unhandled rejections after the microtask queue drains.
     await new Promise(setImmediate);
     process.off("unhandledRejection", note);
     expect(unhandled).toEqual([]);
   });
 
-  test("does not come to an end ends with its call's deadline", async () => {
+  test("never resolves fails its call at the deadline", async () => {
     const weir = createWeirClient({ baseUrl: "http://127.0.0.1:1", token: () => new Promise(() => {}) });
     await expect(weir.ingest.createEvent({}, { timeoutMs: 50 })).rejects.toMatchObject({
       code: Code.DeadlineExceeded,
@@ -56,10 +56,10 @@ describe("a token function that", () => {
   });
 });
 
-test("a token function that says that there will be no token ends tails, and refuses what is published", async () => {
-  let asked = 0;
+test("a token function that throws UNAUTHENTICATED ends tails and rejects published events", async () => {
+  let calls = 0;
   const token = (): never => {
-    asked += 1;
+    calls += 1;
     throw new ConnectError("the session is over", Code.Unauthenticated);
   };
   const options = { baseUrl: "http://127.0.0.1:1", token };
@@ -70,18 +70,21 @@ test("a token function that says that there will be no token ends tails, and ref
     answer: { code: Code.Unauthenticated },
   });
   expect(await outcome(createWeirClient(options).publisher().publish(event(1)))).toBe("refused UNREACHABLE");
-  expect(asked).toBe(2);
+  expect(calls).toBe(2);
 });
 
-describe("an event that cannot have been sent is refused, not unknown:", () => {
-  const cases: [name: string, token: WeirClientOptions["token"]][] = [["no server answers", "t"], ...tokens];
+describe(`the outcome is "refused" if the event cannot have been sent:`, () => {
+  const cases: [name: string, token: WeirClientOptions["token"]][] = [
+    ["nothing is listening", "t"],
+    ...tokens,
+  ];
   test.each(cases)("%s", async (_, token) => {
     const baseUrl = `http://127.0.0.1:${String(await closedPort())}`;
     const publisher = createWeirClient({ baseUrl, token }).publisher({ timeoutMs: 400 });
     expect(await outcome(publisher.publish(event(1)))).toBe("refused UNREACHABLE");
   });
 
-  test("but for one whose connection was made", async () => {
+  test(`but "unknown" once a connection was made`, async () => {
     const server = createServer((request) => request.socket.destroy()).listen(0, "127.0.0.1");
     await once(server, "listening");
     const baseUrl = `http://127.0.0.1:${String((server.address() as AddressInfo).port)}`;
@@ -91,7 +94,7 @@ describe("an event that cannot have been sent is refused, not unknown:", () => {
   });
 });
 
-test("an error of a proxy says when it asks to be tried again", async () => {
+test("takes the retry delay from a proxy's Retry-After header", async () => {
   const server = createServer((_, response) => response.writeHead(429, { "retry-after": "30" }).end());
   await once(server.listen(0, "127.0.0.1"), "listening");
   const baseUrl = `http://127.0.0.1:${String((server.address() as AddressInfo).port)}`;
@@ -102,7 +105,7 @@ test("an error of a proxy says when it asks to be tried again", async () => {
   server.close();
 });
 
-test("a publisher that is closed leaves no request open, also where the client sets no deadline", async () => {
+test("a closed publisher leaves no request open, even if the client has no timeout", async () => {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const baseUrl = `http://127.0.0.1:${String((server.address() as AddressInfo).port)}`;
@@ -116,15 +119,20 @@ test("a publisher that is closed leaves no request open, also where the client s
   server.close();
 });
 
-test.each(["a\nb", "a\u0000", "tökén"])("refuses the token %j, which no header carries", (token) => {
-  expect(() => createWeirClient({ baseUrl: "http://127.0.0.1:1", token })).toThrow(/^token must be one line/);
-});
+test.each(["a\nb", "a\u0000", "tökén"])(
+  "rejects the token %j, which is not a valid header value",
+  (token) => {
+    expect(() => createWeirClient({ baseUrl: "http://127.0.0.1:1", token })).toThrow(
+      /^token must be one line/,
+    );
+  },
+);
 
-test("takes a token with white space around it, as files have", () => {
+test("accepts a token with surrounding whitespace, as read from a file", () => {
   expect(createWeirClient({ baseUrl: "http://127.0.0.1:1", token: "a\n" })).toBeDefined();
 });
 
-test("sends no text that has no UTF-8", async () => {
+test("does not send text that cannot be encoded as UTF-8", async () => {
   const weir = createWeirClient({ baseUrl: "http://127.0.0.1:1", token: "t" });
   const broken = Object.assign(cloudEvent({ id: "1", source: "/", type: "t", time: new Date() }), {
     id: "\ud800",
@@ -137,12 +145,12 @@ test("sends no text that has no UTF-8", async () => {
   for (const call of calls) {
     await expect(call).rejects.toMatchObject({
       code: Code.InvalidArgument,
-      rawMessage: "The request holds a lone surrogate, which has no UTF-8.",
+      rawMessage: "The request contains a lone surrogate, which cannot be encoded as UTF-8.",
     });
   }
 });
 
-test("publishes that share a signal have one listener of it, however many they are", async () => {
+test("publishes that share a signal add only one listener to it", async () => {
   const publisher = createWeirClient({ baseUrl: "http://127.0.0.1:1", token: "t" }).publisher();
   const controller = new AbortController();
   const { signal } = controller;

@@ -4,8 +4,8 @@ import { expect, test } from "vitest";
 
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 
-test.each(["127.0.0.1", "localhost"])("says why %s was not reached", async (host) => {
-  const server = createServer().listen(0);
+test.each(["127.0.0.1", "localhost"])("reports why %s is unreachable", async (host) => {
+  const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   server.close();

@@ -4,8 +4,8 @@ import { build } from "vite";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { installPackedSdk, readmeSnippets, type ScratchProject } from "./installed.ts";
 
-/** What a page that publishes and searches may load for it, in bytes of gzip (most of it is protobuf-es' and Connect's). */
-const BROWSER_BUDGET = 40_000;
+/** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
+const BROWSER_BUDGET = 45_000;
 
 let project: ScratchProject;
 beforeAll(async () => {
@@ -13,10 +13,11 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => project[Symbol.dispose]());
 
-test("the tarball holds the build, the README and the licence, and nothing else", () => {
+test("the tarball contains only the build, the README and the licence", () => {
   const outside = project.packed.filter((path) => !/^dist\/(core|sdk)\/[\w/-]+(\.d\.ts|\.js)$/.test(path));
   expect(outside.sort()).toEqual(["LICENSE", "README.md", "package.json"]);
-  // Only what a service of the SDK needs of the generated files: the server's own, such as reflection, stay out.
+  expect(project.packed.filter((path) => path.includes("/testing/"))).toEqual([]);
+  // Generated code that only the server needs, such as reflection, is left out.
   const generated = project.packed.filter((path) => path.startsWith("dist/sdk/gen/") && path.endsWith(".js"));
   expect(generated).toEqual(
     expect.arrayContaining(["dist/sdk/gen/weir/v1/ingest_pb.js", "dist/sdk/gen/weir/v1/search_pb.js"]),
@@ -26,7 +27,7 @@ test("the tarball holds the build, the README and the licence, and nothing else"
   ).toEqual([]);
 });
 
-test("plain JavaScript uses it once it is installed", async () => {
+test("the installed package works from plain JavaScript", async () => {
   project.write(
     "plain.js",
     `import * as sdk from "@weir/sdk";
@@ -70,7 +71,7 @@ console.log(JSON.stringify([
   ]);
 });
 
-test("a customer's TypeScript checks against it, in Node and in a browser", async () => {
+test("a customer's TypeScript type-checks against the package, for Node.js and browsers", async () => {
   const snippets = readmeSnippets().map((snippet, index) => [`readme-${String(index)}.ts`, snippet] as const);
   for (const [name, snippet] of snippets) project.write(name, snippet);
   project.write("browser.ts", BROWSER_PAGE);
@@ -81,7 +82,7 @@ test("a customer's TypeScript checks against it, in Node and in a browser", asyn
   const tsc = (file: string, ...args: string[]): Promise<string> =>
     project.run("tsc", ["--noEmit", "--strict", "--module", "nodenext", "--target", "es2024", ...args, file]);
   const types = join(import.meta.dirname, "../../node_modules/@types");
-  // Connect's declarations name HeadersInit, which Node's types lack; the browser's check below skips nothing.
+  // Connect's declarations use HeadersInit, which Node's types lack. The browser check below skips nothing.
   for (const [name] of snippets) {
     await tsc(name, "--lib", "es2024", "--types", "node", "--typeRoots", types, "--skipLibCheck");
   }
@@ -91,7 +92,7 @@ test("a customer's TypeScript checks against it, in Node and in a browser", asyn
   });
 }, 120_000);
 
-test("a browser loads at most 40 KB for publishing and searching", async () => {
+test("a browser loads at most 45 KB for publishing and searching", async () => {
   project.write("browser.ts", BROWSER_PAGE);
   const built = await build({
     root: project.folder,

@@ -24,7 +24,7 @@ beforeAll(async () => {
         ? script
         : '<script type="module">window.page = await import("/page.js")</script><title>A page</title>',
     );
-  }).listen(0);
+  }).listen(0, "127.0.0.1");
   await once(site, "listening");
   ({ port } = site.address() as AddressInfo);
   [browser, weir] = await Promise.all([
@@ -38,7 +38,7 @@ afterAll(async () => {
   await weir[Symbol.asyncDispose]();
 });
 
-/** The page's code, as a browser loads it. */
+/** Bundles the page's code for the browser. */
 async function bundle(): Promise<string> {
   const built = await build({
     configFile: false,
@@ -54,11 +54,10 @@ async function bundle(): Promise<string> {
 }
 
 /**
- * A Chromium: the one that WEIR_TEST_CHROMIUM names by its path, else the one in an npm package, which is for Linux on
- * x64 alone.
+ * Launches the Chromium at the path in WEIR_TEST_CHROMIUM, or else the one from npm, which supports only Linux on x64.
  */
 async function launch(): Promise<Browser | undefined> {
-  // As root there is no sandbox. The package's own arguments would switch off what CORS is for.
+  // The sandbox does not work as root. The package's default arguments would disable CORS checks.
   const args = ["--no-sandbox"];
   const installed = process.env["WEIR_TEST_CHROMIUM"];
   if (installed !== undefined) return await chromium.launch({ executablePath: installed, args });
@@ -67,7 +66,7 @@ async function launch(): Promise<Browser | undefined> {
   return await chromium.launch({ executablePath: await packaged.executablePath(), args });
 }
 
-/** Calls a function of the page in a new tab at a host name, which is the origin; meanwhile something may happen. */
+/** Calls a function from page.ts in a new tab. `host` determines the origin, and `meanwhile` runs concurrently. */
 async function call<Name extends keyof typeof page>(
   name: Name,
   host: string,
@@ -91,7 +90,7 @@ async function call<Name extends keyof typeof page>(
   return value;
 }
 
-test("a page of another origin publishes, searches and reads back", async ({ skip }) => {
+test("a cross-origin page publishes, searches and reads back", async ({ skip }) => {
   expect(await call("publishAndFind", "127.0.0.1", skip)).toEqual({
     acknowledged: 1_000,
     refused: ["refused TIME_OUT_OF_WINDOW"],
@@ -100,13 +99,11 @@ test("a page of another origin publishes, searches and reads back", async ({ ski
   });
 }, 60_000);
 
-test("a page of an origin that Weir does not know learns that it does not reach it", async ({ skip }) => {
-  expect(await call("publishFromAfar", "localhost", skip)).toBe("unknown UNREACHABLE");
+test("a page from an origin that Weir does not allow gets UNREACHABLE", async ({ skip }) => {
+  expect(await call("publishOne", "localhost", skip)).toBe("unknown UNREACHABLE");
 }, 60_000);
 
-test("a page follows 10,000 events through a kill of the server: none is missing, none comes twice", async ({
-  skip,
-}) => {
+test("a page follows 10,000 events across a server kill without gaps or duplicates", async ({ skip }) => {
   const COUNT = 10_000;
   const kill = async (tab: Page): Promise<void> => {
     await tab.waitForFunction(`window.seen > ${String(COUNT / 4)}`, undefined, {
