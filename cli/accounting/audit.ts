@@ -1,33 +1,23 @@
-import { parseArgs } from "node:util";
-
-import { weirErrorOf } from "../../sdk/index.ts";
-import { connectAdmin, CONNECTION_HELP, CONNECTION_OPTIONS } from "../command/connection.ts";
+import { createWeirAdminClient } from "../../sdk/admin.ts";
+import { positiveNumber } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { reportFailure } from "../command/failure.ts";
 import { openOutput } from "../output/output.ts";
 import { formatCount } from "../output/progress.ts";
 import { toTable } from "../output/table.ts";
-import { UsageError } from "../command/usage-error.ts";
 
-/** What `weir audit --help` prints. */
-export const AUDIT_HELP: string = `Usage: weir audit [options]
+interface Options extends ConnectionOptions {
+  readonly json?: true;
+  readonly timeout: number;
+}
 
-Holds the log against the store: every offset that the workers have passed must be a stored event, a duplicate, a dead
-letter or a recorded skip. Prints a line for each partition, every range of offsets that is none of them, every range that
-the store says two things of, and every partition whose log could not be held against the store.
-
-  --json             the same as JSON
-  --timeout SECONDS  how long it may take; 600 if not given
-${CONNECTION_HELP}
-The token needs the scope admin.read. Ends with 0 where every offset is accounted for, 1 where one is not or that cannot be
-said (a partition without a checkpoint, another log, a contradiction), 2 where the command is wrong, 3 where the audit did
-not come to its end.
-`;
-
-/** What the server says of a partition; offsets are numbers of JSON, exact up to 2^53. */
+/** One partition in the JSON report. Offsets are JSON numbers, so they are exact up to 2^53. */
 interface PartitionAudit {
   readonly partition: number;
   readonly logStart: number;
   readonly logEnd: number;
-  /** null where nothing of it was audited: it has no checkpoint, nothing of it was stored yet, or it is another log. */
+  /** null if the partition was not audited: it has no checkpoint, nothing was stored yet, or its log was recreated. */
   readonly highWater: number | null;
   readonly stored: number;
   readonly duplicates: number;
@@ -41,28 +31,40 @@ interface PartitionAudit {
   readonly unchecked: number;
 }
 
-/** "to" is one past the last. */
+/** `to` is exclusive. */
 interface OffsetRange {
   readonly from: number;
   readonly to: number;
 }
 
-const TIMEOUT_SECONDS = 600;
+/** Defines `weir audit`. */
+export function define(command: WeirCommand): void {
+  command
+    .description(
+      "Compare the log with the store. Every offset that the workers have processed must be a stored event, a duplicate, " +
+        "a dead letter or a recorded skip.\n\n" +
+        "Prints one line per partition, then any unaccounted or contradictory offset ranges, and any partitions that " +
+        "could not be audited.",
+    )
+    .option("--json", "print the report as JSON")
+    .option("--timeout <seconds>", "time limit for the audit", positiveNumber, 600)
+    .connectionOptions("the scope admin.read")
+    .exitCodes({
+      0: "every offset is accounted for",
+      1: "an offset is unaccounted for, or the audit is inconclusive",
+      2: "invalid arguments",
+      3: "the audit did not finish",
+    })
+    .handler(audit);
+}
 
-/** `weir audit`. Resolves with the exit code. */
-export async function audit(args: readonly string[]): Promise<number> {
-  const { values } = parseArgs({
-    args: [...args],
-    options: { ...CONNECTION_OPTIONS, json: { type: "boolean" }, timeout: { type: "string" } },
-  });
-  const seconds = Number(values.timeout ?? TIMEOUT_SECONDS);
-  if (!Number.isFinite(seconds) || seconds <= 0) throw new UsageError("--timeout: give a number of seconds.");
-  const { url, admin } = connectAdmin(values);
+async function audit(options: Options): Promise<number> {
+  const { url, client } = connect(options, createWeirAdminClient);
   const partitions: PartitionAudit[] = [];
-  const named = { group: "", topic: "" };
+  const subject = { group: "", topic: "" };
   try {
-    for await (const each of admin.accounting.auditLog({}, { timeoutMs: seconds * 1_000 })) {
-      Object.assign(named, { group: each.group, topic: each.topic });
+    for await (const each of client.accounting.auditLog({}, { timeoutMs: options.timeout * 1_000 })) {
+      Object.assign(subject, { group: each.group, topic: each.topic });
       partitions.push({
         partition: each.partition,
         logStart: Number(each.logStart),
@@ -81,16 +83,14 @@ export async function audit(args: readonly string[]): Promise<number> {
       });
     }
   } catch (error) {
-    const known = weirErrorOf(error);
-    if (known === undefined) throw error;
-    process.stderr.write(`The audit at ${url} did not come to its end: ${known.message}\n`);
+    reportFailure(error, `weir audit at ${url}`);
     return 3;
   }
   const unaccounted = partitions.reduce((sum, each) => sum + each.unaccounted, 0);
   const doubts = partitions.flatMap(doubtsOf);
-  const text = values.json
-    ? `${JSON.stringify({ ...named, unaccounted, doubts, partitions }, undefined, 2)}\n`
-    : told(named, partitions, unaccounted, doubts);
+  const text = options.json
+    ? `${JSON.stringify({ ...subject, unaccounted, doubts, partitions }, undefined, 2)}\n`
+    : formatReport(subject, partitions, unaccounted, doubts);
   await openOutput().write(text);
   return unaccounted === 0 && doubts.length === 0 ? 0 : 1;
 }
@@ -99,30 +99,30 @@ function toRange({ from, to }: { readonly from: bigint; readonly to: bigint }): 
   return { from: Number(from), to: Number(to) };
 }
 
-/** Why it cannot be said of a partition that all of it is accounted for, though no offset is known to be missing. */
+/** Returns the reasons why a partition's audit is inconclusive even if no offset is known to be missing. */
 function doubtsOf(each: PartitionAudit): string[] {
   const { partition, logStart, logEnd, highWater } = each;
   if (each.anotherLog)
     return [
-      `partition ${partition}: not audited: this is not the log that was read; /readyz of the workers says what to do`,
+      `partition ${partition}: not audited: this is not the log that the group read; see the workers' /readyz for what to do`,
     ];
   if (highWater === null && logEnd > logStart)
     return [
-      `partition ${partition}: not audited: the group has no checkpoint, or has stored nothing of it yet`,
+      `partition ${partition}: not audited: the group has no checkpoint, or has stored nothing from it yet`,
     ];
   const beyond =
     highWater !== null && highWater > logEnd
-      ? [`partition ${partition}: the log ends at ${logEnd}, and offsets up to ${highWater} were passed`]
+      ? [`partition ${partition}: the log ends at ${logEnd}, but the group has processed up to ${highWater}`]
       : [];
   const lost =
     highWater !== null && highWater < logStart
       ? [
-          `partition ${partition}: offsets ${highWater} to ${logStart - 1} have left the log, and the group had not come to them`,
+          `partition ${partition}: offsets ${highWater} to ${logStart - 1} were deleted from the log before the group read them`,
         ]
       : [];
   const contradicted = each.contradictedRanges.map(
     ({ from, to }) =>
-      `partition ${partition}: offsets ${from} to ${to - 1} are recorded as skipped, and as records as well`,
+      `partition ${partition}: offsets ${from} to ${to - 1} are recorded both as skipped and as processed`,
   );
   return [...beyond, ...lost, ...contradicted];
 }
@@ -131,7 +131,7 @@ const COLUMNS: readonly (readonly [title: string, of: (each: PartitionAudit) => 
   ["partition", ({ partition }) => String(partition)],
   ["log start", ({ logStart }) => formatCount(logStart)],
   ["log end", ({ logEnd }) => formatCount(logEnd)],
-  ["passed to", ({ highWater }) => (highWater === null ? "-" : formatCount(highWater))],
+  ["processed to", ({ highWater }) => (highWater === null ? "-" : formatCount(highWater))],
   ["stored", ({ stored }) => formatCount(stored)],
   ["duplicates", ({ duplicates }) => formatCount(duplicates)],
   ["dead letters", ({ deadLetters }) => formatCount(deadLetters)],
@@ -139,7 +139,7 @@ const COLUMNS: readonly (readonly [title: string, of: (each: PartitionAudit) => 
   ["unaccounted", ({ unaccounted }) => formatCount(unaccounted)],
 ];
 
-function told(
+function formatReport(
   { group, topic }: { readonly group: string; readonly topic: string },
   partitions: readonly PartitionAudit[],
   unaccounted: number,
@@ -149,7 +149,7 @@ function told(
     COLUMNS.map(([title]) => title),
     partitions.map((each) => COLUMNS.map(([, of]) => of(each))),
   );
-  const faults = partitions.flatMap((each) =>
+  const gaps = partitions.flatMap((each) =>
     each.unaccountedRanges.map(
       ({ from, to }) => `partition ${each.partition}: offsets ${from} to ${to - 1} are unaccounted for`,
     ),
@@ -158,14 +158,14 @@ function told(
     .filter((each) => each.unchecked > 0)
     .map(
       (each) =>
-        `partition ${each.partition}: ${formatCount(each.unchecked)} skipped offsets were not looked at on the log`,
+        `partition ${each.partition}: ${formatCount(each.unchecked)} skipped offsets were not checked against the log`,
     );
   const verdict =
     unaccounted > 0
       ? `${formatCount(unaccounted)} offsets are unaccounted for: events may be missing.`
       : doubts.length > 0
-        ? "It cannot be said that every offset is accounted for."
+        ? "The audit is inconclusive: some offsets could not be verified."
         : "Every offset is accounted for.";
-  const lines = [...table, "", ...faults, ...doubts, ...unchecked, verdict];
+  const lines = [...table, "", ...gaps, ...doubts, ...unchecked, verdict];
   return `${topic}, stored by ${group}\n\n${lines.join("\n")}\n`;
 }

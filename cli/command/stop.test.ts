@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { stopOnSignals } from "./stop.ts";
 
-test("stops at the first signal, takes one that comes at once for the same, and leaves a later one to end the process", () => {
+test("stops at the first signal, ignores an immediate duplicate, and lets a later one kill the process", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const signals = ["SIGINT", "SIGTERM"] as const;
@@ -10,10 +10,10 @@ test("stops at the first signal, takes one that comes at once for the same, and 
   {
     using stop = stopOnSignals();
     process.emit("SIGINT", "SIGINT");
-    expect(stop.signal.reason).toMatchObject({ message: "SIGINT came." });
+    expect(stop.signal.reason).toMatchObject({ message: "Received SIGINT." });
     process.emit("SIGINT", "SIGINT");
   }
-  // Where nobody listens, a signal ends the process.
+  // A signal without a listener kills the process.
   vi.advanceTimersByTime(499);
   for (const each of listeners()) expect(each).toHaveLength(1);
   vi.advanceTimersByTime(1);

@@ -1,16 +1,18 @@
-/** What ends a command before its end. */
+/** Stops a command early, on a signal or an error. */
 export interface Stop extends Disposable {
   readonly signal: AbortSignal;
   abort(reason: Error): void;
 }
 
 /**
- * One Ctrl-C may arrive twice: from the terminal, which signals the whole process group, and again from a parent, such
- * as npm, that passes it on.
+ * One Ctrl-C can arrive twice: from the terminal, which signals the whole process group, and from a parent such as npm
+ * that forwards it.
  */
 const DUPLICATE_SIGNAL_MS = 500;
 
-/** Stops at the first SIGINT or SIGTERM; a second one, the same or the other, ends the process, unless it comes at once. */
+/**
+ * Aborts on the first SIGINT or SIGTERM. A second signal kills the process, unless it follows the first immediately.
+ */
 export function stopOnSignals(): Stop {
   const controller = new AbortController();
   const signals = ["SIGINT", "SIGTERM"] as const;
@@ -20,14 +22,14 @@ export function stopOnSignals(): Stop {
   let removal: NodeJS.Timeout | undefined;
   const onSignal = (signal: NodeJS.Signals): void => {
     removal ??= setTimeout(removeListeners, DUPLICATE_SIGNAL_MS).unref();
-    controller.abort(new Error(`${signal} came.`));
+    controller.abort(new Error(`Received ${signal}.`));
   };
   for (const signal of signals) process.on(signal, onSignal);
   return {
     signal: controller.signal,
     abort: (reason) => controller.abort(reason),
     [Symbol.dispose]() {
-      // The command may be over before the same signal comes again.
+      // After a signal, keep listening: the command may finish before the duplicate arrives.
       if (removal === undefined) removeListeners();
     },
   };

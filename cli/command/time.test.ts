@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { formatTimestamp, parseTimestamp, parseTime } from "./time.ts";
 
-test("reads times with an offset alone", () => {
+test("parses only times that have a UTC offset", () => {
   expect(parseTime("2026-11-01T09:30:00Z")).toBe(Date.UTC(2026, 10, 1, 9, 30));
   expect(parseTime("2026-11-01T09:30Z")).toBe(Date.UTC(2026, 10, 1, 9, 30));
   expect(parseTime("2026-11-01T10:30:00.5+01:00")).toBe(Date.UTC(2026, 10, 1, 9, 30, 0, 500));
@@ -12,13 +12,13 @@ test("reads times with an offset alone", () => {
 });
 
 test.for(["2026-06-31T09:30:00Z", "2026-02-29T23:30-05:00", "2026-11-01T24:00:00Z"])(
-  "takes %s for no other day",
+  "rejects %s instead of rolling over to another day",
   (text) => {
-    expect(() => parseTime(text)).toThrow(`${text}: there is no such day`);
+    expect(() => parseTime(text)).toThrow(`${text} is not a valid date and time`);
   },
 );
 
-test("writes moments as they are read", () => {
+test("formats timestamps without losing digits", () => {
   const times = ["2026-11-01T09:30:00.000Z", "1969-12-31T23:59:59.123456Z", "2026-11-01T09:30:00.100000001Z"];
   for (const text of times) expect(formatTimestamp(parseTimestamp(text)!)).toBe(text);
 });

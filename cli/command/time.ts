@@ -2,34 +2,39 @@ import { UsageError } from "./usage-error.ts";
 
 const TIME = /^(\d{4}-\d{2}-\d{2}T\d{2}:\d{2}(?::\d{2})?)(?:\.(\d+))?(Z|[+-]\d{2}:\d{2})$/i;
 
-/** A moment, as the messages of Weir have it. */
+/** A protobuf timestamp. */
 export interface Timestamp {
-  /** Since 1970. */
+  /** Since the Unix epoch. */
   readonly seconds: bigint;
   readonly nanos: number;
 }
 
 /**
- * A time of RFC 3339 with all of its digits; undefined where the text is none. Throws a UsageError for a day that no calendar has.
- * A Date alone would read "10" as a day in 2001, the 31st of June as the 1st of July, and a time without an offset as one of this
- * machine's, and knows no microseconds.
+ * Parses an RFC 3339 time to the nanosecond. Returns undefined for any other text, and throws a UsageError for a date
+ * that does not exist. `Date` alone would read "10" as a day in 2001, June 31 as July 1 and a time without an offset as
+ * local time, and would drop microseconds.
  */
 export function parseTimestamp(text: string): Timestamp | undefined {
   const [, time, fraction = "", offset] = TIME.exec(text) ?? [];
   const millis = time === undefined ? Number.NaN : Date.parse(`${time}${offset!}`);
   if (Number.isNaN(millis)) return undefined;
   if (!new Date(`${time}Z`).toISOString().startsWith(time!.toUpperCase()))
-    throw new UsageError(`${text}: there is no such day, or no such time of day.`);
+    throw new UsageError(`${text} is not a valid date and time.`);
   return { seconds: BigInt(millis / 1_000), nanos: Number(fraction.slice(0, 9).padEnd(9, "0")) };
 }
 
-/** The same in milliseconds since 1970. */
+/** Like {@link parseTimestamp}, but returns milliseconds since the Unix epoch. */
 export function parseTime(text: string): number | undefined {
-  const moment = parseTimestamp(text);
-  return moment && Number(moment.seconds) * 1_000 + Math.floor(moment.nanos / 1_000_000);
+  const timestamp = parseTimestamp(text);
+  return timestamp && toDate(timestamp).getTime();
 }
 
-/** A moment as text, with all of its digits but at least the milliseconds. */
+/** Converts a timestamp to a Date, dropping anything below a millisecond. */
+export function toDate({ seconds, nanos }: Timestamp): Date {
+  return new Date(Number(seconds) * 1_000 + Math.floor(nanos / 1_000_000));
+}
+
+/** Formats a timestamp with all its significant digits, and at least milliseconds. */
 export function formatTimestamp({ seconds, nanos }: Timestamp): string {
   const second = new Date(Number(seconds) * 1_000).toISOString().slice(0, -".000Z".length);
   const digits = String(nanos).padStart(9, "0");

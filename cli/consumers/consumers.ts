@@ -1,234 +1,248 @@
-import { createInterface } from "node:readline/promises";
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
 
-import { type Consumer, type WeirAdminClient } from "../../sdk/admin.ts";
+import { InvalidArgumentError, Option } from "commander";
+
+import { type Consumer, createWeirAdminClient, type WeirAdminClient } from "../../sdk/admin.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
-import { connectAdmin, CONNECTION_HELP, CONNECTION_OPTIONS } from "../command/connection.ts";
-import { describeCleared, describeConsumer, describeConsumers, describePlan } from "./format.ts";
-import { openOutput } from "../output/output.ts";
-import { parseTarget } from "./restart-target.ts";
-import { failed } from "../search/search.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { confirm } from "../command/confirm.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { Code, hasCode, reportFailure } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
-import { UsageError } from "../command/usage-error.ts";
+import { openOutput } from "../output/output.ts";
+import { describeCleared, describeConsumer, describeConsumers, describePlan } from "./format.ts";
+import { parseTarget } from "./restart-target.ts";
 
-/** What `weir consumers --help` prints. */
-export const CONSUMERS_HELP: string = `Usage: weir consumers [list] [--watch]
-       weir consumers show GROUP [--watch]
-       weir consumers pause | resume | stop | start GROUP [--wait SECONDS]
-       weir consumers restart GROUP --to WHERE [--plan | --yes] [--wait SECONDS]
-       weir consumers clear-checkpoints GROUP [--plan | --yes]
-
-Shows how the consumer groups are, over all workers, and tells them what to do. What is paused or stopped stays so until it is
-resumed or started, whatever is restarted meanwhile. Each command also says the line of buf curl that does the same.
-
-restart has a group go on elsewhere. It shows the plan first, and asks. WHERE is one of
-  stored                  where the store has come to, also where Kafka has forgotten it
-  earliest                the log's start: all is read again, and stored once
-  latest                  the log's end: what was not read is passed over
-  2026-11-01T09:30:00Z    the first record accepted at this time or later
-  3=1200,4=0              these offsets by partition; the others go on where they are
-clear-checkpoints forgets how far the store has come; the group, which must be stopped, begins at Kafka's offsets next.
-
-  --watch            shows it anew every second, until Ctrl-C, also over a server that is away for a while
-  --plan             shows what would be done, and does nothing
-  --yes              does it without asking, for scripts
-  --wait SECONDS     how long to wait until the workers have done it, up to 60; 30 if not given
-${CONNECTION_HELP}
-The token needs the scope admin.read, and admin.write for what changes something. Exit code: 0 done; 1 not done, or not yet;
-2 the command is wrong; 3 it could not be found out.
-`;
-
-const ACTIONS = {
-  pause: ["PauseConsumer", "pauseConsumer"],
-  resume: ["ResumeConsumer", "resumeConsumer"],
-  stop: ["StopConsumer", "stopConsumer"],
-  start: ["StartConsumer", "startConsumer"],
-} as const;
-const MOST_WAIT_SECONDS = 60;
-/** What a call has beyond its wait. */
-const ANSWER_MS = 10_000;
-const WATCH_MS = 1_000;
-/** gRPC's codes of what is known not to be done: NOT_FOUND, FAILED_PRECONDITION. */
-const NOT_DONE: ReadonlySet<number> = new Set([5, 9]);
-
-interface Options {
-  readonly to?: string | undefined;
-  readonly plan?: boolean | undefined;
-  readonly yes?: boolean | undefined;
-  readonly watch?: boolean | undefined;
+interface Options extends ConnectionOptions {
+  readonly to?: string;
+  readonly plan?: true;
+  readonly yes?: true;
+  readonly watch?: true;
+  readonly wait?: number;
 }
 
-interface Job {
-  readonly admin: WeirAdminClient;
+interface Context {
+  readonly client: WeirAdminClient["consumers"];
   readonly url: string;
   readonly options: Options;
+  readonly group: string;
+  /** The group's resource name. */
+  readonly name: string;
   readonly waitSeconds: number;
 }
 
-/** `weir consumers`. Resolves with the exit code. */
-export async function consumers(args: readonly string[]): Promise<number> {
-  const { values: options, positionals } = parseArgs({
-    args: [...args],
-    allowPositionals: true,
-    options: {
-      ...CONNECTION_OPTIONS,
-      to: { type: "string" },
-      plan: { type: "boolean" },
-      yes: { type: "boolean" },
-      watch: { type: "boolean" },
-      wait: { type: "string" },
-    },
-  });
-  const [what = "list", group, ...more] = positionals;
-  if (more.length > 0 || (what === "list") !== (group === undefined))
-    throw new UsageError(
-      `Give ${what === "list" ? "no group" : "one group"}, as \`weir consumers\` lists them.`,
-    );
-  const waitSeconds = Number(options.wait ?? 30);
-  if (!(waitSeconds >= 0 && waitSeconds <= MOST_WAIT_SECONDS))
-    throw new UsageError(`--wait: give 0 to ${MOST_WAIT_SECONDS} seconds.`);
-  const work = workOf(what, `consumers/${encodeURIComponent(group ?? "")}`, options);
-  const { url, admin } = connectAdmin(options);
-  try {
-    return await work({ admin, url, options, waitSeconds });
-  } catch (error) {
-    const code = failed(error, `weir consumers ${what} at ${url}`);
-    const { code: status = 0, reason } = weirErrorOf(error) ?? {};
-    // The server says so where its wait has ended; where it does not answer, nothing is known.
-    return NOT_DONE.has(status) || reason === "DEADLINE_EXCEEDED" ? 1 : code;
+const ACTIONS = [
+  ["pause", "PauseConsumer", "pauseConsumer", "Pause a group until it is resumed"],
+  ["resume", "ResumeConsumer", "resumeConsumer", "Resume a paused group"],
+  ["stop", "StopConsumer", "stopConsumer", "Stop a group until it is started"],
+  ["start", "StartConsumer", "startConsumer", "Start a stopped group"],
+] as const;
+
+const DEFAULT_WAIT_SECONDS = 30;
+const MAX_WAIT_SECONDS = 60;
+/** Added to --wait to get the timeout of the call. */
+const RESPONSE_MARGIN_MS = 10_000;
+const WATCH_INTERVAL_MS = 1_000;
+const CLEAR_SCREEN = "\u001b[H\u001b[J";
+
+const EXIT_CODES = {
+  0: "done",
+  1: "not done, or not done yet",
+  2: "invalid arguments",
+  3: "the outcome is unknown",
+};
+const TARGETS_HELP = `
+Targets for --to:
+  stored                the store's checkpoint, even if Kafka has lost the offset
+  earliest              the start of the log: reread everything, store it once
+  latest                the end of the log: skip all unread records
+  2026-11-01T09:30:00Z  the first record accepted at or after this time
+  3=1200,4=0            these offsets, by partition; other partitions do not move`;
+
+/** Defines `weir consumers` and its subcommands. */
+export function define(command: WeirCommand): void {
+  command
+    .description(
+      "Show and control consumer groups across all workers. A paused or stopped group stays that way even if workers " +
+        "or servers restart. Each command also prints the equivalent buf curl command.",
+    )
+    .defaultSubcommand("list")
+    .helpCommand(false)
+    .exitCodes(EXIT_CODES);
+
+  const watch = new Option("--watch", "refresh every second until Ctrl-C, even across server outages");
+  const plan = new Option("--plan", "show what would change, and change nothing");
+  const yes = new Option("--yes", "do not ask for confirmation");
+  const to = new Option("--to <target>", "where the group resumes (required; see below)");
+  const wait = new Option(
+    "--wait <seconds>",
+    `how long to wait for the workers, up to ${MAX_WAIT_SECONDS} (default: ${DEFAULT_WAIT_SECONDS})`,
+  ).argParser(parseWait);
+
+  const add = (
+    usage: string,
+    description: string,
+    options: Option[],
+    run: (context: Context) => Promise<number>,
+  ) => {
+    const subcommand = command.command(usage).description(description);
+    for (const option of options) subcommand.addOption(option);
+    return subcommand
+      .connectionOptions(
+        options.includes(watch) ? "the scope admin.read" : "the scopes admin.read and admin.write",
+      )
+      .exitCodes(EXIT_CODES)
+      .handler((parsed: Options, group?: string) => execute(subcommand.name(), run, parsed, group));
+  };
+  add("list", "List all groups (the default)", [watch], list);
+  add("show <group>", "Show a group's workers and partitions", [watch], show);
+  for (const action of ACTIONS)
+    add(`${action[0]} <group>`, action[3], [wait], (context) => act(context, action));
+  add(
+    "restart <group>",
+    "Move a group to other offsets, after showing the plan",
+    [to, plan, yes, wait],
+    restart,
+  ).addHelpText("after", TARGETS_HELP);
+  add(
+    "clear-checkpoints <group>",
+    "Delete a stopped group's checkpoints, so that it next starts from Kafka's offsets",
+    [plan, yes],
+    clearCheckpoints,
+  );
+  acceptOptionsAnywhere(command);
+}
+
+/** Scripts may put any of the options before or after any subcommand, so the group parses them all. */
+function acceptOptionsAnywhere(group: WeirCommand): void {
+  const options = new Map(
+    group.commands.flatMap((each) => each.options).map((option) => [option.flags, option]),
+  );
+  for (const { flags, parseArg } of options.values()) {
+    const copy = new Option(flags).hideHelp();
+    group.addOption(parseArg === undefined ? copy : copy.argParser(parseArg));
   }
 }
 
-function workOf(what: string, name: string, { to }: Options): (job: Job) => Promise<number> {
-  if (Object.hasOwn(ACTIONS, what)) return (job) => act(job, what as keyof typeof ACTIONS, name);
-  switch (what) {
-    case "list":
-      return (job) =>
-        show(job, "ListConsumers", {}, async (call) =>
-          describeConsumers((await job.admin.consumers.listConsumers({}, call)).consumers),
-        );
-    case "show":
-      return (job) =>
-        show(job, "GetConsumer", { name }, async (call) =>
-          describeConsumer(known((await job.admin.consumers.getConsumer({ name }, call)).consumer)),
-        );
-    case "restart": {
-      const target = parseTarget(to);
-      return (job) => restart(job, name, target);
-    }
-    case "clear-checkpoints":
-      return (job) => clear(job, name);
-    default:
-      throw new UsageError(`There is no \`weir consumers ${what}\`.`);
-  }
+function parseWait(text: string): number {
+  const seconds = Number(text);
+  if (seconds >= 0 && seconds <= MAX_WAIT_SECONDS) return seconds;
+  throw new InvalidArgumentError(`Use 0 to ${MAX_WAIT_SECONDS} seconds.`);
 }
 
-async function show(
-  job: Job,
-  method: string,
-  request: object,
-  text: (call: { readonly signal?: AbortSignal }) => Promise<string>,
+async function execute(
+  subcommand: string,
+  run: (context: Context) => Promise<number>,
+  options: Options,
+  group = "",
 ): Promise<number> {
-  if (job.options.watch !== true) {
-    tellCurl(job, method, request);
-    await openOutput().write(await text({}));
+  const { url, client } = connect(options, createWeirAdminClient);
+  const name = `consumers/${encodeURIComponent(group)}`;
+  const waitSeconds = options.wait ?? DEFAULT_WAIT_SECONDS;
+  try {
+    return await run({ client: client.consumers, url, options, group, name, waitSeconds });
+  } catch (error) {
+    const code = reportFailure(error, `weir consumers ${subcommand} at ${url}`);
+    const weirError = weirErrorOf(error);
+    // Weir's own DEADLINE_EXCEEDED means that its wait ended. After any other timeout, the outcome is unknown.
+    const isNotDone =
+      hasCode(weirError, Code.NotFound, Code.FailedPrecondition) || weirError?.reason === "DEADLINE_EXCEEDED";
+    return isNotDone ? 1 : code;
+  }
+}
+
+function list(context: Context): Promise<number> {
+  return display(context, curlOf(context, "ListConsumers", {}), async (call) =>
+    describeConsumers((await context.client.listConsumers({}, call)).consumers),
+  );
+}
+
+function show(context: Context): Promise<number> {
+  const { client, name } = context;
+  return display(context, curlOf(context, "GetConsumer", { name }), async (call) =>
+    describeConsumer(consumerOf(await client.getConsumer({ name }, call))),
+  );
+}
+
+/** Prints what `render` returns, once or, with --watch, every second. */
+async function display(
+  { options, url }: Context,
+  curl: string,
+  render: (call: { readonly signal?: AbortSignal }) => Promise<string>,
+): Promise<number> {
+  if (!options.watch) {
+    process.stderr.write(curl);
+    await openOutput().write(await render({}));
     return 0;
   }
   using stop = stopOnSignals();
   const output = openOutput(stop.signal);
-  // What a terminal shows is cleared each time.
-  const clear = "\u001b[H\u001b[J";
-  const start = output.isTerminal ? clear + curlOf(job, method, request) : "";
-  if (!output.isTerminal) tellCurl(job, method, request);
+  const header = output.isTerminal ? CLEAR_SCREEN + curl : "";
+  if (!output.isTerminal) process.stderr.write(curl);
   const signal = AbortSignal.any([stop.signal, output.closed]);
-  const lost = (error: unknown): string => {
-    const known = weirErrorOf(error);
-    if (known === undefined) throw error;
-    return `${job.url} is asked again and again: ${known.message}\n`;
+  const describeError = (error: unknown): string => {
+    const weirError = weirErrorOf(error);
+    if (weirError === undefined) throw error;
+    return `Cannot reach ${url}, retrying: ${weirError.message}\n`;
   };
-  // The first answer tells whether the command is right; whatever fails after it may pass.
-  for (let now = await text({ signal }); !signal.aborted; now = await text({ signal }).catch(lost)) {
-    await output.write(`${start}${now}\n`);
-    await sleep(WATCH_MS, undefined, { signal }).catch(() => undefined);
+  // The first response proves that the arguments are valid, so later failures are treated as transient.
+  for (
+    let text = await render({ signal });
+    !signal.aborted;
+    text = await render({ signal }).catch(describeError)
+  ) {
+    await output.write(`${header}${text}\n`);
+    await sleep(WATCH_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
   }
   return output.end(0);
 }
 
-async function act(job: Job, what: keyof typeof ACTIONS, name: string): Promise<number> {
-  const { admin, waitSeconds } = job;
-  const [method, call] = ACTIONS[what];
-  tellCurl(job, method, { name, wait: `${waitSeconds}s` });
-  const answer = await admin.consumers[call]({ name, wait: toDuration(waitSeconds) }, timeoutOf(job));
+async function act(context: Context, [, rpc, method]: (typeof ACTIONS)[number]): Promise<number> {
+  const { client, name, waitSeconds } = context;
+  process.stderr.write(curlOf(context, rpc, { name, wait: `${waitSeconds}s` }));
+  const response = await client[method]({ name, wait: toDuration(waitSeconds) }, timeoutOf(context));
   await openOutput().write(
-    `${answer.changed ? "" : "Nothing had to be changed.\n"}${describeConsumer(known(answer.consumer))}`,
+    `${response.changed ? "" : "Nothing to change.\n"}${describeConsumer(consumerOf(response))}`,
   );
   return 0;
 }
 
-async function restart(
-  job: Job,
-  name: string,
-  { target, json }: ReturnType<typeof parseTarget>,
-): Promise<number> {
-  const { admin, waitSeconds, options } = job;
-  const plan = await admin.consumers.restartConsumer({ name, target, dryRun: true });
+async function restart(context: Context): Promise<number> {
+  const { client, group, name, waitSeconds, options } = context;
+  const { target, json } = parseTarget(options.to);
+  const plan = await client.restartConsumer({ name, target, dryRun: true });
   await openOutput().write(describePlan(plan.seeks));
   const request = { name, ...json, wait: `${waitSeconds}s`, dry_run: options.plan === true };
-  tellCurl(job, "RestartConsumer", request);
-  if (options.plan === true) return 0;
-  if (!(await isMeant(options, name))) return 1;
+  process.stderr.write(curlOf(context, "RestartConsumer", request));
+  if (options.plan) return 0;
+  if (!options.yes && !(await confirm(group))) return 1;
   const wait = toDuration(waitSeconds);
-  const done = await admin.consumers.restartConsumer({ name, target, wait, dryRun: false }, timeoutOf(job));
-  await openOutput().write(describeConsumer(known(done.consumer)));
+  const response = await client.restartConsumer({ name, target, wait, dryRun: false }, timeoutOf(context));
+  await openOutput().write(describeConsumer(consumerOf(response)));
   return 0;
 }
 
-async function clear(job: Job, name: string): Promise<number> {
-  const { admin, options } = job;
-  const { cleared } = await admin.consumers.clearCheckpoints({ name, dryRun: true });
+async function clearCheckpoints(context: Context): Promise<number> {
+  const { client, group, name, options } = context;
+  const { cleared } = await client.clearCheckpoints({ name, dryRun: true });
   await openOutput().write(describeCleared(cleared));
-  tellCurl(job, "ClearCheckpoints", { name, dry_run: options.plan === true });
-  if (options.plan === true) return 0;
-  if (!(await isMeant(options, name))) return 1;
-  await admin.consumers.clearCheckpoints({ name, dryRun: false });
-  await openOutput().write("They are forgotten.\n");
+  process.stderr.write(curlOf(context, "ClearCheckpoints", { name, dry_run: options.plan === true }));
+  if (options.plan) return 0;
+  if (!options.yes && !(await confirm(group))) return 1;
+  await client.clearCheckpoints({ name, dryRun: false });
+  await openOutput().write("Checkpoints cleared.\n");
   return 0;
 }
 
-/** Asks a person to type the group's name; who cannot be asked has to say --yes. */
-async function isMeant({ yes }: Options, name: string): Promise<boolean> {
-  if (yes === true) return true;
-  const { stdin: input, stderr: output } = process;
-  if (!input.isTTY || !output.isTTY) {
-    output.write("Nothing was changed: nobody can be asked here. Give --yes to do it.\n");
-    return false;
-  }
-  const group = decodeURIComponent(name.slice(name.indexOf("/") + 1));
-  using questions = createInterface({ input, output });
-  const typed = await questions.question(`Type ${group} to do it: `).catch((error: Error) => {
-    // Ctrl-C or Ctrl-D, which leave the line open.
-    if (error.name !== "AbortError") throw error;
-    output.write("\n");
-  });
-  const isTyped = typed?.trim() === group;
-  if (!isTyped) output.write("Nothing was changed.\n");
-  return isTyped;
-}
-
-/** Says on standard error how the same is done without this command. */
-function tellCurl(job: Job, method: string, request: object): void {
-  process.stderr.write(curlOf(job, method, request));
-}
-
-function curlOf({ url }: Job, method: string, request: object): string {
+/** Returns the buf curl command that makes the same call. */
+function curlOf({ url }: Context, rpc: string, request: object): string {
   const data = JSON.stringify(request).replaceAll("'", "'\\''");
   const service = `${url.replace(/\/$/, "")}/weir.admin.v1.ConsumerAdminService`;
-  return `npx buf curl -H "authorization: Bearer $WEIR_TOKEN" -d '${data}' ${service}/${method}\n\n`;
+  return `npx buf curl -H "authorization: Bearer $WEIR_TOKEN" -d '${data}' ${service}/${rpc}\n\n`;
 }
 
-function timeoutOf({ waitSeconds }: Job): { readonly timeoutMs: number } {
-  return { timeoutMs: waitSeconds * 1_000 + ANSWER_MS };
+function timeoutOf({ waitSeconds }: Context): { readonly timeoutMs: number } {
+  return { timeoutMs: waitSeconds * 1_000 + RESPONSE_MARGIN_MS };
 }
 
 function toDuration(seconds: number): { readonly seconds: bigint; readonly nanos: number } {
@@ -236,7 +250,7 @@ function toDuration(seconds: number): { readonly seconds: bigint; readonly nanos
   return { seconds: BigInt(whole), nanos: Math.round((seconds - whole) * 1e9) };
 }
 
-function known(consumer: Consumer | undefined): Consumer {
-  if (consumer === undefined) throw new Error("The server answered without the group.");
+function consumerOf({ consumer }: { readonly consumer?: Consumer | undefined }): Consumer {
+  if (consumer === undefined) throw new Error("The server's response has no consumer group.");
   return consumer;
 }

@@ -2,8 +2,8 @@ import { describe, expect, test } from "vitest";
 
 import { parseTarget } from "./restart-target.ts";
 
-describe("where a restart goes on", () => {
-  test("is a word, a time, or offsets by partition", () => {
+describe("a restart target", () => {
+  test("is a keyword, a time, or offsets by partition", () => {
     expect(parseTarget("stored")).toEqual({ target: { case: "stored", value: {} }, json: { stored: {} } });
     expect(parseTarget("2026-11-01T10:30:00.250+01:00")).toEqual({
       target: { case: "time", value: { seconds: 1_793_525_400n, nanos: 250_000_000 } },
@@ -41,11 +41,11 @@ describe("where a restart goes on", () => {
     "2026-11-01",
     "2026-11-01T09:30:00",
     "2026-13-01T00:00:00Z",
-  ])("%j says nothing of the kind", (to) => {
-    expect(() => parseTarget(to)).toThrow("--to: say where the group goes on");
+  ])("cannot be %j", (to) => {
+    expect(() => parseTarget(to)).toThrow("--to must be");
   });
 
-  test("is no day that a month does not have", () => {
-    expect(() => parseTarget("2026-06-31T09:30:00Z")).toThrow("there is no such day");
+  test("cannot be a date that does not exist", () => {
+    expect(() => parseTarget("2026-06-31T09:30:00Z")).toThrow("is not a valid date and time");
   });
 });

@@ -2,7 +2,7 @@ import { type RestartTarget } from "../../sdk/admin.ts";
 import { parseTime } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 
-/** Where a group is to go on, as the client takes it, and as JSON has it. */
+/** A restart target, in the SDK's form and in its JSON form. */
 export interface ParsedTarget {
   readonly target: RestartTarget;
   readonly json: object;
@@ -10,7 +10,7 @@ export interface ParsedTarget {
 
 const OFFSETS = /^\d{1,10}=\d{1,19}(,\d{1,10}=\d{1,19})*$/;
 
-/** What `--to` says. Throws a UsageError where that is nothing. */
+/** Parses the value of `--to`. Throws a UsageError if it is missing or invalid. */
 export function parseTarget(to: string | undefined): ParsedTarget {
   if (to === "stored" || to === "earliest" || to === "latest")
     return { target: { case: to, value: {} }, json: { [to]: {} } };
@@ -25,7 +25,7 @@ export function parseTarget(to: string | undefined): ParsedTarget {
   const millis = to === undefined ? undefined : parseTime(to);
   if (millis === undefined)
     throw new UsageError(
-      "--to: say where the group goes on: stored, earliest, latest, a time such as 2026-11-01T09:30:00Z, or 3=1200,4=0.",
+      "--to must be stored, earliest, latest, a time such as 2026-11-01T09:30:00Z, or offsets such as 3=1200,4=0.",
     );
   const seconds = Math.floor(millis / 1_000);
   const value = { seconds: BigInt(seconds), nanos: (millis - seconds * 1_000) * 1_000_000 };

@@ -1,19 +1,19 @@
-/** What a row has come to: all of its cells, or why it has none; neither while a cell goes on in the next line. */
+/** The row's cells or a syntax error. It has neither while a quoted cell continues on the next line. */
 export interface CsvStep {
   readonly cells?: readonly string[];
   readonly error?: string;
 }
 
-/** A row of CSV (RFC 4180), which is given line by line; lines end with "\n" or "\r\n". */
+/** Parses one CSV row (RFC 4180) line by line. Lines may end with "\n" or "\r\n". */
 export interface CsvRow {
-  /** The next line, without its "\n". */
+  /** Adds the next line, without its "\n". */
   add(line: string): CsvStep;
 }
 
-/** A row of which nothing was read. */
+/** Starts a new row. */
 export function createCsvRow(): CsvRow {
   const cells: string[] = [];
-  /** The text so far of a quoted cell that is not closed. */
+  /** The text so far of an unclosed quoted cell. */
   let quoted: string | undefined;
 
   return {
@@ -50,7 +50,7 @@ export function createCsvRow(): CsvRow {
         cells.push(quoted);
         quoted = undefined;
         if (at === line.length || line.slice(at) === "\r") return { cells };
-        if (line[at] !== ",") return { error: ERRORS.behind };
+        if (line[at] !== ",") return { error: ERRORS.afterQuote };
         at += 1;
       }
     },
@@ -58,10 +58,8 @@ export function createCsvRow(): CsvRow {
 }
 
 const ERRORS = {
-  inside:
-    'A quote stands within a cell that does not begin with one: write the cell as "…", with each quote in it twice.',
-  behind:
-    "Something stands between the quote that ends a cell and the comma after it: write each quote within the cell twice.",
+  inside: "An unquoted cell contains a quote. Enclose the cell in quotes, and double each quote inside it.",
+  afterQuote: "Unexpected text after a cell's closing quote. Double each quote inside the cell.",
 };
 
 function withoutReturn(cell: string, isLast: boolean): string {

@@ -1,68 +1,70 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
 
-import { type PublishError } from "../../sdk/index.ts";
-import { connect, CONNECTION_HELP, CONNECTION_OPTIONS } from "../command/connection.ts";
-import { createOutageNotice } from "./outage.ts";
+import { InvalidArgumentError } from "commander";
+
+import { createWeirClient, type PublishError } from "../../sdk/index.ts";
+import { positiveNumber } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { stopOnSignals } from "../command/stop.ts";
 import { openOutput } from "../output/output.ts";
 import { formatCount, formatRate, showProgress } from "../output/progress.ts";
-import { stopOnSignals } from "../command/stop.ts";
+import { createOutageNotice } from "./outage.ts";
 import { createTraffic, TRAFFIC_TYPES } from "./traffic.ts";
-import { UsageError } from "../command/usage-error.ts";
 
-/** The command's help. */
-export const GENERATE_HELP: string = `Usage: weir generate [options]
+interface Options extends ConnectionOptions {
+  readonly rate: number;
+  readonly count?: number;
+  /** In milliseconds. */
+  readonly duration?: number;
+  readonly types?: readonly string[];
+}
 
-Makes the events of a shop with a warehouse, at the rate asked for, until Ctrl-C. What has no answer then is waited for
-another two seconds.
-
-  --rate N           events a second; 10 by default
-  --count N          ends after so many events
-  --duration TIME    ends after this time, such as 30s, 5m or 1h
-  --types LIST       types of events, separated by commas; all of these by default:
-                     ${TRAFFIC_TYPES.join("\n                     ")}
-                     (any other type has plain events)
-${CONNECTION_HELP}
-At the end it says how many were acknowledged, and how long that took from the making of an event: the median, and
-what 99 of 100 were below.
-
-Exit code: 0 every event was acknowledged; 1 some were not; 2 it could not begin.
-`;
-
-/** How often events are made, in milliseconds: those that are due, together. */
+/** Each tick publishes all the events that are due. */
 const TICK_MS = 10;
-/** So long events without an answer are waited for after a signal. */
+/** How long to wait for outstanding responses after a signal. */
 const GRACE_MS = 2_000;
-const CHECK_MS = 250;
-/** So many of the latest times are kept. */
-const MAX_TIMES = 100_000;
+const OUTAGE_CHECK_MS = 250;
+/** Percentiles are computed from this many of the latest latencies. */
+const MAX_LATENCIES = 100_000;
 const UNITS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000 };
 
-/** `weir generate`. Resolves with the exit code. */
-export async function generate(args: readonly string[]): Promise<number> {
-  const { values } = parseArgs({
-    args: [...args],
-    options: {
-      ...CONNECTION_OPTIONS,
-      rate: { type: "string", default: "10" },
-      count: { type: "string" },
-      duration: { type: "string" },
-      types: { type: "string" },
-    },
-  });
-  const perSecond = positive("--rate", values.rate);
-  const most = values.count === undefined ? Infinity : positive("--count", values.count);
-  const lastMs = values.duration === undefined ? Infinity : duration(values.duration);
-  const types = values.types?.split(",").filter((type) => type !== "") ?? TRAFFIC_TYPES;
-  if (types.length === 0) throw new UsageError("--types: there is none.");
-  const { url, weir } = connect(values);
-  const make = createTraffic(types);
+/** Defines `weir generate`. */
+export function define(command: WeirCommand): void {
+  command
+    .description(
+      "Send sample events from a simulated shop and warehouse at a steady rate, until Ctrl-C. It then waits up to two " +
+        "seconds for outstanding responses.\n\n" +
+        "At the end, prints how many events were acknowledged, and the median and 99th percentile of their latency.",
+    )
+    .option("--rate <n>", "events per second", positiveNumber, 10)
+    .option("--count <n>", "stop after this many events", positiveNumber)
+    .option("--duration <time>", "stop after this time, such as 30s, 5m or 1h", parseDuration)
+    .option(
+      "--types <list>",
+      "comma-separated event types; unknown types get a minimal payload (default: all built-in types)",
+      parseTypes,
+    )
+    .connectionOptions("the scope events.write")
+    .addHelpText("after", `\nBuilt-in types:\n  ${TRAFFIC_TYPES.join("\n  ")}`)
+    .exitCodes({
+      0: "every event was acknowledged",
+      1: "some events were not acknowledged",
+      2: "invalid arguments",
+    })
+    .handler(generate);
+}
+
+async function generate(options: Options): Promise<number> {
+  const { rate, count = Infinity, duration = Infinity, types = TRAFFIC_TYPES } = options;
+  const { url, client } = connect(options, createWeirClient);
+  const nextEvent = createTraffic(types);
 
   using stop = stopOnSignals();
   const started = performance.now();
-  const times: number[] = [];
-  let [made, acknowledged, refused] = [0, 0, 0];
-  let first: PublishError | undefined;
+  const latencies: number[] = [];
+  let [sent, acknowledged, refused] = [0, 0, 0];
+  let firstError: PublishError | undefined;
   const elapsed = (): number => performance.now() - started;
   const line = (): string =>
     `${formatCount(acknowledged)} events acknowledged, ${formatCount(refused)} refused, ${formatRate(acknowledged, elapsed())}`;
@@ -70,24 +72,24 @@ export async function generate(args: readonly string[]): Promise<number> {
   const ended = new AbortController();
   {
     using _ = showProgress(process.stderr, line);
-    await using publisher = weir.publisher({ signal: ended.signal });
-    const checking = setInterval(() => outage.check(publisher.buffered.events > 0), CHECK_MS);
+    await using publisher = client.publisher({ signal: ended.signal });
+    const checking = setInterval(() => outage.check(publisher.buffered.events > 0), OUTAGE_CHECK_MS);
     stop.signal.addEventListener("abort", () => setTimeout(() => ended.abort(), GRACE_MS).unref());
-    while (made < most && elapsed() < lastMs && !stop.signal.aborted) {
-      const due = Math.min(most, Math.floor((elapsed() / 1_000) * perSecond) + 1);
-      while (made < due && !stop.signal.aborted) {
+    while (sent < count && elapsed() < duration && !stop.signal.aborted) {
+      const due = Math.min(count, Math.floor((elapsed() / 1_000) * rate) + 1);
+      while (sent < due && !stop.signal.aborted) {
         await publisher.ready();
         const at = performance.now();
-        made += 1;
-        publisher.publish(make()).then(
+        sent += 1;
+        publisher.publish(nextEvent()).then(
           () => {
-            times[acknowledged % MAX_TIMES] = performance.now() - at;
+            latencies[acknowledged % MAX_LATENCIES] = performance.now() - at;
             acknowledged += 1;
             outage.reset();
           },
           (error: PublishError) => {
             refused += 1;
-            first ??= error;
+            firstError ??= error;
           },
         );
       }
@@ -96,21 +98,21 @@ export async function generate(args: readonly string[]): Promise<number> {
     await publisher.close();
     clearInterval(checking);
   }
-  const sorted = times.toSorted((a, b) => a - b);
-  const within = (part: number): string => formatCount(sorted[Math.floor(sorted.length * part)] ?? 0);
-  await openOutput().write(`${line()}, median ${within(0.5)} ms, 99 % within ${within(0.99)} ms\n`);
-  if (first !== undefined) process.stderr.write(`The first refusal: ${first.message}\n`);
+  const sorted = latencies.toSorted((a, b) => a - b);
+  const percentile = (part: number): string => formatCount(sorted[Math.floor(sorted.length * part)] ?? 0);
+  await openOutput().write(`${line()}, median ${percentile(0.5)} ms, 99 % within ${percentile(0.99)} ms\n`);
+  if (firstError !== undefined) process.stderr.write(`First error: ${firstError.message}\n`);
   return refused > 0 ? 1 : 0;
 }
 
-function positive(option: string, text: string): number {
-  const value = Number(text);
-  if (text.trim() !== "" && value > 0 && Number.isFinite(value)) return value;
-  throw new UsageError(`${option} must be a number above 0, not ${JSON.stringify(text)}.`);
+function parseTypes(text: string): readonly string[] {
+  const types = text.split(",").filter((type) => type !== "");
+  if (types.length === 0) throw new InvalidArgumentError("List at least one type.");
+  return types;
 }
 
-function duration(text: string): number {
+function parseDuration(text: string): number {
   const [, digits, unit] = /^(\d+(?:\.\d+)?)([smh])$/.exec(text) ?? [];
   if (digits !== undefined && unit !== undefined) return Number(digits) * UNITS[unit]!;
-  throw new UsageError(`--duration must be a time such as 30s, 5m or 1h, not ${JSON.stringify(text)}.`);
+  throw new InvalidArgumentError("Use a duration such as 30s, 5m or 1h.");
 }

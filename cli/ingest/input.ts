@@ -5,19 +5,19 @@ import { promisify } from "node:util";
 
 import { UsageError } from "../command/usage-error.ts";
 
-/** What is to be sent. */
+/** The input of `weir send`. */
 export interface Input extends Disposable {
-  /** How many bytes there are; undefined where it is no file, and can be read but once. */
+  /** The size in bytes, or undefined for a pipe, which can be read only once. */
   readonly size: number | undefined;
-  /** Its bytes. They end, without an error, when the signal is raised. */
+  /** Yields the bytes, and ends without an error when the signal aborts. */
   read(signal: AbortSignal): AsyncIterable<Buffer>;
 }
 
 const CHUNK_BYTES = 256 * 1024;
 
 /**
- * Opens a file, a pipe or, for "-", standard input; of a pipe with a name the writer is waited for. Throws a UsageError
- * where it cannot be read.
+ * Opens a file, a named pipe (waiting for its writer) or, for "-", standard input. Throws a UsageError if it cannot be
+ * read.
  */
 export async function openInput(name: string): Promise<Input> {
   if (name === "-") return inputOf(process.stdin, undefined);
@@ -25,14 +25,14 @@ export async function openInput(name: string): Promise<Input> {
   try {
     fd = await promisify(open)(name, "r");
   } catch (error) {
-    throw new UsageError(`${name} cannot be read: ${(error as Error).message}`);
+    throw new UsageError(`Cannot read ${name}: ${(error as Error).message}`);
   }
   const stat = fstatSync(fd);
   if (stat.isFile()) return inputOf(createReadStream("", { fd, highWaterMark: CHUNK_BYTES }), stat.size);
-  // Unlike that of a file, the read of a socket can be broken off.
+  // A socket read can be aborted; a file read cannot.
   if (stat.isFIFO()) return inputOf(new Socket({ fd, readable: true, writable: false }), undefined);
   closeSync(fd);
-  throw new UsageError(`${name} cannot be read: it is neither a file nor a pipe.`);
+  throw new UsageError(`Cannot read ${name}: it is neither a file nor a pipe.`);
 }
 
 function inputOf(stream: Readable, size: number | undefined): Input {

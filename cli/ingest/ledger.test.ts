@@ -17,7 +17,7 @@ import { type Ledger, type LedgerFiles, type LedgerRecord, openLedger } from "./
 let folder: string;
 let files: LedgerFiles & { readonly state: string };
 beforeEach(() => {
-  // Nobody waits to see whether another run still lives: none does, unless a test says so.
+  // Skip the wait for another run's heartbeat. There is no other run unless a test simulates one.
   vi.spyOn(Atomics, "wait").mockReturnValue("timed-out");
   folder = mkdtempSync(join(tmpdir(), "weir-ledger-"));
   const [state, refused] = [join(folder, "state"), join(folder, "refused.ndjson")];
@@ -28,7 +28,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-const refusal = { reason: "TOO_LARGE", message: "it is too large", violations: [] };
+const rejection = { reason: "TOO_LARGE", message: "it is too large", violations: [] };
 const record = (text: string | number, line = 1): LedgerRecord => ({
   raw: Buffer.from(String(text)),
   line,
@@ -42,10 +42,10 @@ const refusedLines = (): number[] =>
         .filter((text) => text !== "")
         .map((text) => (JSON.parse(text) as { line: number }).line);
 
-test("counts what is settled without a gap before it", async () => {
+test("counts only the leading settled records", async () => {
   using ledger = openLedger(files);
   const [first, second, third] = [1, 2, 3].map((line) => ledger.open(record(line, line)));
-  third?.reject(refusal);
+  third?.reject(rejection);
   second?.acknowledge();
   expect(ledger.counts).toEqual({ records: 0, refused: 0 });
   expect(ledger.waiting).toBe(3);
@@ -53,16 +53,16 @@ test("counts what is settled without a gap before it", async () => {
   await ledger.oldestSettled;
   expect(ledger.counts).toEqual({ records: 3, refused: 1 });
   expect(ledger.waiting).toBe(0);
-  expect(JSON.parse(readFileSync(files.refused, "utf8"))).toEqual({ line: 3, ...refusal, record: "3" });
+  expect(JSON.parse(readFileSync(files.refused, "utf8"))).toEqual({ line: 3, ...rejection, record: "3" });
 });
 
-test("goes on where it was broken off, and forgets where it came to the end", () => {
+test("resumes an interrupted run, and deletes the state when finished", () => {
   {
     using ledger = openLedger(files);
     ledger.open(record("a", 1))?.acknowledge();
-    ledger.open(record("b", 2))?.reject(refusal);
+    ledger.open(record("b", 2))?.reject(rejection);
     ledger.open(record("c", 3));
-    ledger.open(record("d", 4))?.reject(refusal);
+    ledger.open(record("d", 4))?.reject(rejection);
     ledger.save();
   }
   using ledger = openLedger(files);
@@ -75,7 +75,7 @@ test("goes on where it was broken off, and forgets where it came to the end", ()
   expect(existsSync(files.state)).toBe(false);
 });
 
-test("refuses to go on with another input, a shorter one, or another server", () => {
+test("does not resume with a different input, a shorter input or another server", () => {
   const begin = (): Ledger => {
     const ledger = openLedger(files);
     for (const text of ["a", "b"]) ledger.open(record(text, 1))?.acknowledge();
@@ -85,17 +85,15 @@ test("refuses to go on with another input, a shorter one, or another server", ()
   begin();
   const other = openLedger(files);
   other.open(record("a", 1));
-  expect(() => other.open(record("x", 2))).toThrow(/not the one of which an earlier run has sent 2 records/);
+  expect(() => other.open(record("x", 2))).toThrow(/has changed since an earlier run sent 2 records/);
   const shorter = openLedger(files);
   shorter.open(record("a", 1));
   shorter.save();
-  expect(() => shorter.finish()).toThrow(/not the one/);
-  expect(() => openLedger({ ...files, url: "http://other" })).toThrow(
-    /An earlier run that sent to http:\/\/weir/,
-  );
+  expect(() => shorter.finish()).toThrow(/has changed/);
+  expect(() => openLedger({ ...files, url: "http://other" })).toThrow(/An earlier run to http:\/\/weir/);
 });
 
-test("refuses another input as often as it is given, and then goes on with the one that it knows", () => {
+test("rejects a different input every time, and still resumes with the original", () => {
   const send = (texts: readonly string[]): (string | undefined)[] => {
     using ledger = openLedger(files);
     return texts.map((text, index) => {
@@ -105,20 +103,20 @@ test("refuses another input as often as it is given, and then goes on with the o
     });
   };
   send(["a", "b"]);
-  for (let run = 0; run < 2; run++) expect(() => send(["x", "y", "z"])).toThrow(/not the one/);
+  for (let run = 0; run < 2; run++) expect(() => send(["x", "y", "z"])).toThrow(/has changed/);
   expect(send(["a", "b", "c"])).toEqual([undefined, undefined, "c"]);
 });
 
-test("counts what earlier runs have settled from the start, and knows it after one that passed over a part of it", () => {
+test("keeps earlier counts after a run that stopped while skipping settled records", () => {
   const play = (count: number): Ledger["counts"] => {
     using ledger = openLedger(files);
-    for (let line = 1; line <= count; line++) ledger.open(record(line, line))?.reject(refusal);
+    for (let line = 1; line <= count; line++) ledger.open(record(line, line))?.reject(rejection);
     return ledger.counts;
   };
   for (const count of [3, 1, 3]) expect(play(count)).toEqual({ records: 3, refused: 3 });
 });
 
-test("keeps what is there under the names of its files, and leaves none of its own where it has nothing to say", () => {
+test("preserves existing files, and leaves no empty refused file", () => {
   writeFileSync(files.refused, "mine\n");
   writeFileSync(join(folder, "refused-2.ndjson"), "");
   const before = readdirSync(folder);
@@ -131,36 +129,36 @@ test("keeps what is there under the names of its files, and leaves none of its o
   {
     using ledger = openLedger({ ...files, state: undefined });
     expect(ledger.refused).toBe(join(folder, "refused-3.ndjson"));
-    ledger.open(record(1))?.reject(refusal);
+    ledger.open(record(1))?.reject(rejection);
     ledger.save();
   }
   expect(readdirSync(folder)).toEqual([...before, "refused-3.ndjson"].toSorted());
   expect(readFileSync(files.refused, "utf8")).toBe("mine\n");
 });
 
-test("refuses a name that was asked for and that is taken, whatever by, and leaves nothing behind", () => {
+test("rejects an explicit refused file that already exists, and leaves nothing behind", () => {
   const asked = (refused: string): (() => Ledger) => {
     const path = join(folder, refused);
     return () => openLedger({ ...files, refused: path, isRefusedExplicit: true });
   };
   writeFileSync(join(folder, "input"), "{}\n");
-  for (const taken of ["input", ".", "state"]) expect(asked(taken)).toThrow(/is there already/);
-  expect(asked("state.new")).toThrow(/Name another/);
-  expect(asked("no/such/folder")).toThrow(/What is refused cannot be written down: ENOENT/);
+  for (const taken of ["input", ".", "state"]) expect(asked(taken)).toThrow(/already exists/);
+  expect(asked("state.new")).toThrow(/Choose another/);
+  expect(asked("no/such/folder")).toThrow(/Cannot create the file for refused records: ENOENT/);
   expect(readdirSync(folder)).toEqual(["input"]);
   expect(readFileSync(join(folder, "input"), "utf8")).toBe("{}\n");
 });
 
-test("leaves no file behind where its state cannot be taken down", () => {
+test("leaves no file behind if the state cannot be saved", () => {
   mkdirSync(`${files.state}.new`);
   expect(() => openLedger(files)).toThrow(/EISDIR/);
   expect(readdirSync(folder)).toEqual(["state.new"]);
 });
 
-test("refuses to go on with refusals that are gone, cut or changed, or under another name", () => {
+test("does not resume if the refused file is missing, truncated, modified or renamed", () => {
   {
     using ledger = openLedger(files);
-    for (const text of ["a", "b"]) ledger.open(record(text))?.reject(refusal);
+    for (const text of ["a", "b"]) ledger.open(record(text))?.reject(rejection);
     ledger.save();
   }
   const [state, written] = [files.state, files.refused].map((path) => readFileSync(path, "utf8"));
@@ -171,30 +169,30 @@ test("refuses to go on with refusals that are gone, cut or changed, or under ano
     `${written!}a note of mine\n`,
   ]) {
     writeFileSync(files.refused, wrong);
-    expect(() => openLedger(files)).toThrow(/it was changed/);
+    expect(() => openLedger(files)).toThrow(/was modified/);
     expect(readFileSync(files.refused, "utf8")).toBe(wrong);
   }
   writeFileSync(files.refused, written!);
   expect(() => openLedger({ ...files, refused: join(folder, "other"), isRefusedExplicit: true })).toThrow(
-    /an earlier run, which this one goes on with, wrote into .*refused\.ndjson/,
+    /the run being resumed wrote to .*refused\.ndjson/,
   );
   renameSync(files.refused, join(folder, "moved"));
-  expect(() => openLedger(files)).toThrow(/What an earlier run refused is not there/);
+  expect(() => openLedger(files)).toThrow(/Cannot open the refused records/);
   expect(readFileSync(files.state, "utf8")).toBe(state);
   renameSync(join(folder, "moved"), files.refused);
   openLedger(files)[Symbol.dispose]();
   expect(readFileSync(files.refused, "utf8")).toBe(written);
 });
 
-test("leaves a state alone that is none", () => {
+test("leaves an invalid state file untouched", () => {
   for (const wrong of ["", "{", "{}", "null", "[]", '{"url":5}']) {
     writeFileSync(files.state, wrong);
-    expect(() => openLedger(files)).toThrow(/is no state of a sending: delete it/);
+    expect(() => openLedger(files)).toThrow(/is not a valid progress file/);
     expect(readFileSync(files.state, "utf8")).toBe(wrong);
   }
 });
 
-test("has the state alone, also before one of another container, where process ids are the same", () => {
+test("locks the state against other runs, even if they have the same process id", () => {
   using first = openLedger(files);
   first.open(record("a"))?.acknowledge();
   const isWriting = (ledger: Ledger): void =>
@@ -207,7 +205,7 @@ test("has the state alone, also before one of another container, where process i
   vi.mocked(Atomics.wait).mockReturnValue("timed-out");
   using second = openLedger(files);
   expect(() => first.save()).toThrow(/Another run is sending this file/);
-  // It has still to pass over what the first has sent.
+  // The second run holds the lock even while it is skipping settled records.
   isWriting(second);
   expect(() => openLedger(files)).toThrow(/Another run is sending this file/);
 });
@@ -223,23 +221,23 @@ test("is not tied to a server to which nothing was sent", () => {
   expect(ledger.counts.records).toBe(0);
 });
 
-test("writes down the bytes of what is no UTF-8", () => {
+test("writes invalid UTF-8 as base64", () => {
   const raw = Buffer.from([0x7b, 0xff]);
   using ledger = openLedger(files);
-  ledger.open({ raw, line: 1, position: 2 })?.reject(refusal);
+  ledger.open({ raw, line: 1, position: 2 })?.reject(rejection);
   expect(JSON.parse(readFileSync(ledger.refused, "utf8"))).toEqual({
     line: 1,
-    ...refusal,
+    ...rejection,
     record_base64: raw.toString("base64"),
   });
 });
 
-test("takes back a refusal that was noted after the state was taken down", () => {
-  // It is not disposed of: the run was killed.
+test("drops rejections written after the last saved state", () => {
+  // Not disposed, to simulate a killed run.
   const killed = openLedger(files);
-  killed.open(record("a", 1))?.reject(refusal);
+  killed.open(record("a", 1))?.reject(rejection);
   killed.save();
-  killed.open(record("b", 2))?.reject(refusal);
+  killed.open(record("b", 2))?.reject(rejection);
   expect(refusedLines()).toEqual([1, 2]);
   using ledger = openLedger(files);
   ledger.open(record("a", 1));
@@ -247,7 +245,7 @@ test("takes back a refusal that was noted after the state was taken down", () =>
   expect(refusedLines()).toEqual([1]);
 });
 
-test("notes every refusal once, wherever runs are broken off", () => {
+test("records every rejection once, wherever runs are interrupted", () => {
   const run = fc.record({
     settled: fc.array(fc.boolean(), { maxLength: 12 }),
     save: fc.boolean(),
@@ -261,7 +259,7 @@ test("notes every refusal once, wherever runs are broken off", () => {
         const records = isBad.map((_, index) => ledger.open(record(index, index)));
         for (const [index, opened] of records.entries()) {
           if (settled[index] === false) continue;
-          if (isBad[index] === true) opened?.reject(refusal);
+          if (isBad[index] === true) opened?.reject(rejection);
           else opened?.acknowledge();
         }
         if (save) ledger.save();

@@ -7,7 +7,7 @@ import { createRefusedFile, LINE_START, type RefusedFile, reopenRefusedFile } fr
 import { openStateFile, type SendState, type StateFile } from "./send-state.ts";
 import { UsageError } from "../command/usage-error.ts";
 
-/** Why a record was refused. */
+/** Why a record was rejected. */
 export interface Rejection {
   readonly reason: string;
   readonly message: string;
@@ -18,54 +18,54 @@ export interface Rejection {
   }[];
 }
 
-/** How far a sending has come: every record up to a point has been acknowledged or refused. */
+/** How many leading records are settled (acknowledged or rejected), and how many of those were rejected. */
 export interface Counts {
   readonly records: number;
   readonly refused: number;
 }
 
-/** Keeps what became of the records of an input, so that a later run can go on where this one was broken off. */
+/** Tracks the outcome of each input record, so that a later run can resume an interrupted one. */
 export interface Ledger extends Disposable {
-  /** What earlier runs have settled. */
+  /** The counts from earlier runs. */
   readonly before: Counts;
   readonly counts: Counts;
-  /** Up to which byte of the input every record is settled. */
+  /** The byte offset in the input up to which every record is settled. */
   readonly position: number;
-  /** The file of refusals, which is there where there are any. */
+  /** The path of the refused file, which is kept only if a record was rejected. */
   readonly refused: string;
-  /** How many records are held, from the first that has no outcome. */
+  /** How many records are held in memory, starting with the oldest unsettled one. */
   readonly waiting: number;
-  /** How many bytes of the input these are. */
+  /** The total size of those records. */
   readonly waitingBytes: number;
-  /** Resolves with the outcome of the first record that has none; at once where all have. */
+  /** Resolves when the oldest unsettled record is settled or abandoned, or immediately if there is none. */
   readonly oldestSettled: Promise<void>;
   /**
-   * Opens the next record of the input, in order. undefined: an earlier run has settled it. Throws a UsageError where the
-   * input is not the one that the earlier run had.
+   * Registers the next input record. Returns undefined if an earlier run settled it. Throws a UsageError if the input
+   * differs from that run's.
    */
   open(record: LedgerRecord): OpenRecord | undefined;
   /**
-   * Takes down how far it has come: several times a second, since others see by it that the run lives. Throws what the file system
-   * says, and where another run has taken over.
+   * Saves the progress. Call it several times a second, because other runs use it as a heartbeat. Throws on a file
+   * system error, or if another run has taken over.
    */
   save(this: void): void;
-  /** Forgets the state, as there is nothing to go on with. Throws a UsageError where the earlier run had more records. */
+  /** Deletes the state after a complete run. Throws a UsageError if an earlier run had more records. */
   finish(): void;
 }
 
-/** A record of the input. */
+/** An input record. */
 export interface LedgerRecord {
   readonly raw: Buffer;
   readonly line: number;
-  /** How many bytes of the input have been read with it. */
+  /** The byte offset in the input just after this record. */
   readonly position: number;
 }
 
-/** A record whose outcome is awaited. Its methods throw where a refusal cannot be written down. */
+/** A record waiting for its outcome. The methods throw if the refused file cannot be written. */
 export interface OpenRecord {
   acknowledge(): void;
   reject(rejection: Rejection): void;
-  /** Ends the wait for its outcome, which is not known. */
+  /** Stops waiting, and leaves the outcome unknown. */
   abandon(): void;
 }
 
@@ -75,21 +75,21 @@ interface PendingRecord extends LedgerRecord {
   isSettled: boolean;
 }
 
-/** Where a ledger keeps what it knows. */
+/** The files that a ledger writes. */
 export interface LedgerFiles {
-  /** undefined: the input cannot be read twice, and nothing is kept. */
+  /** The state file, or undefined if the input cannot be read twice. */
   readonly state: string | undefined;
-  /** The file of refusals of a new sending. */
+  /** The refused file to use unless an earlier run already has one. */
   readonly refused: string;
-  /** Whether the user gave that name: then no other is taken in its place. */
+  /** Whether the user chose that name, in which case no other name is tried. */
   readonly isRefusedExplicit: boolean;
   readonly url: string;
 }
 
 /**
- * A ledger that takes its state down in a file, where one is named, and the refusals in another. What a run that was
- * broken off had settled is passed over. Throws a UsageError, and changes nothing, where the state is of another server or
- * another run has it, and where the refusals cannot be written without harm to what is there.
+ * Opens a ledger that saves its progress in the state file, if there is one, and rejected records in the refused file.
+ * It skips records that an interrupted run settled. Throws a UsageError, without changing anything, if the state
+ * belongs to another server or a running process, or if writing the refused file would destroy existing data.
  */
 export function openLedger(files: LedgerFiles): Ledger {
   const emptyHash = createHash("sha256").digest("hex");
@@ -118,10 +118,13 @@ export function openLedger(files: LedgerFiles): Ledger {
     throw error;
   }
   const hash = createHash("sha256");
-  /** Opened and not yet passed, in the order of the input. */
+  /** In input order, starting with the oldest unsettled record. */
   const pending: PendingRecord[] = [];
   let [records, refused, position, waitingBytes] = [start.records, start.refused, 0, 0];
-  /** So many of the settled records the input has still to show: until then it may be another one, of which nothing is saved. */
+  /**
+   * How many previously settled records must still be read. Until then the input may be a different one, so no progress
+   * is saved.
+   */
   let unverified = start.records;
   let isFinished = false;
 
@@ -139,9 +142,9 @@ export function openLedger(files: LedgerFiles): Ledger {
   };
   const inputChangedError = (): UsageError =>
     new UsageError(
-      `The input is not the one of which an earlier run has sent ${String(start.records)} records: delete ${String(files.state)} to send all of it.`,
+      `The input has changed since an earlier run sent ${String(start.records)} records. Delete ${String(files.state)} to send all of it.`,
     );
-  /** Passes the records that are settled up to the first that is not. */
+  /** Counts and drops the leading settled records. */
   const advance = (): void => {
     let settled = 0;
     try {
@@ -221,7 +224,7 @@ export function openLedger(files: LedgerFiles): Ledger {
         if (!isFinished)
           releaseState(state, isEmpty ? { ...currentState(), refusedFile: "" } : currentState());
       } catch {
-        // Another run has both files by now, or they cannot be written: what was saved last is what there is.
+        // Another run has taken over both files, or they cannot be written. The last saved state stands.
         return;
       }
       if (isEmpty) rmSync(refusedFile.path, { force: true });
@@ -229,19 +232,19 @@ export function openLedger(files: LedgerFiles): Ledger {
   };
 }
 
-/** The file of refusals, as the earlier run left it or new. */
+/** Reopens the refused file of an earlier run, or creates a new one. */
 function openRefusedFile(files: LedgerFiles, start: SendState, folder: string): RefusedFile {
   if (start.refusedFile === "") {
     if (resolve(files.refused) === resolve(`${String(files.state)}.new`)) {
-      throw new UsageError(
-        "--refused: the state of the sending is written by way of that file. Name another.",
-      );
+      throw new UsageError("--refused: that name is reserved for saving progress. Choose another.");
     }
     return createRefusedFile(files.refused, files.isRefusedExplicit);
   }
   const path = join(folder, start.refusedFile);
   if (files.isRefusedExplicit && resolve(path) !== resolve(files.refused)) {
-    throw new UsageError(`--refused: an earlier run, which this one goes on with, wrote into ${path}.`);
+    throw new UsageError(
+      `--refused: the run being resumed wrote to ${path}. Use that file, or omit the option.`,
+    );
   }
   const isNew = start.refusedBytes === 0 && !existsSync(path);
   return isNew
@@ -249,7 +252,7 @@ function openRefusedFile(files: LedgerFiles, start: SendState, folder: string): 
     : reopenRefusedFile(path, { bytes: start.refusedBytes, sha256: start.refusedSha256 });
 }
 
-/** A state of nothing is none. */
+/** Releases the state file, or deletes it if there is no progress to keep. */
 function releaseState(state: StateFile | undefined, last: SendState): void {
   if (last.records === 0) state?.remove();
   else state?.release(last);

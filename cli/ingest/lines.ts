@@ -1,25 +1,25 @@
-/** A line of an input. */
+/** One line of the input. */
 export interface Line {
-  /** From 1. */
+  /** Starts at 1. */
   readonly number: number;
-  /** Without what ends it; of a longer line than is held the first bytes. */
+  /** Without the newline. If the line is truncated, only its first bytes. */
   readonly bytes: Buffer;
-  /** Whether it is longer than is held. */
+  /** Whether the line exceeds MAX_RECORD_BYTES. */
   readonly isTruncated: boolean;
-  /** How many bytes of the input have been read with it. */
+  /** The byte offset in the input just after this line. */
   readonly position: number;
 }
 
-/** No line is held that is longer, nor a record of several lines; an event of Weir's is far smaller. */
+/** The most that is held in memory for one line or multi-line record. Weir's event size limit is far lower. */
 export const MAX_RECORD_BYTES: number = 16 * 1024 * 1024;
-/** So much is kept of a line that is longer. */
+/** How much of an oversized line is kept. */
 const KEPT_BYTES = 1024;
 const NEWLINE = 0x0a;
 
-/** The lines of an input, each as it ends ("\r" is in its bytes); what comes after the last newline is one where it is not empty. */
+/** Splits the input at "\n", keeping any "\r". Text after the last newline is a line unless it is empty. */
 export async function* readLines(input: AsyncIterable<Buffer>): AsyncGenerator<Line> {
   let [number, position] = [0, 0];
-  // The parts of a line that goes on in the next chunk.
+  // The parts of a line that spans chunks.
   let parts: Buffer[] = [];
   let [held, isTruncated] = [0, false];
   const add = (part: Buffer): void => {
@@ -33,7 +33,7 @@ export async function* readLines(input: AsyncIterable<Buffer>): AsyncGenerator<L
   };
   const end = (): Line => {
     number += 1;
-    const line = { number, bytes: Buffer.concat(parts), isCut: isTruncated, position };
+    const line = { number, bytes: Buffer.concat(parts), isTruncated, position };
     [parts, held, isTruncated] = [[], 0, false];
     return line;
   };

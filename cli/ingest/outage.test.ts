@@ -5,7 +5,7 @@ import { createOutageNotice } from "./outage.ts";
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => vi.useRealTimers());
 
-test("tells once of each silence of ten seconds in which something waits", () => {
+test("warns once when events have waited ten seconds without an acknowledgement", () => {
   const stream = new PassThrough({ encoding: "utf8" });
   const notice = createOutageNotice(stream as unknown as NodeJS.WriteStream, "http://weir");
   const after = (ms: number, isWaiting = true): unknown => {
@@ -13,12 +13,12 @@ test("tells once of each silence of ten seconds in which something waits", () =>
     notice.check(isWaiting);
     return stream.read();
   };
-  const told = "http://weir has acknowledged nothing for 10 s: trying on.\n";
+  const warning = "http://weir has acknowledged nothing for 10 s. Still retrying.\n";
   expect(after(9_999)).toBeNull();
-  expect(after(1)).toBe(told);
+  expect(after(1)).toBe(warning);
   expect(after(60_000)).toBeNull();
   notice.reset();
   expect(after(60_000, false)).toBeNull();
   expect(after(9_999)).toBeNull();
-  expect(after(1)).toBe(told);
+  expect(after(1)).toBe(warning);
 });

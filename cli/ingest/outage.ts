@@ -1,15 +1,14 @@
-/** So long nothing is heard from Weir before that is said, in milliseconds. */
 const SILENCE_MS = 10_000;
 
-/** Tells once of each time in which Weir does not answer, so that nobody has to wonder about a command that stands still. */
+/** Warns once per outage, so that the user knows why the command is making no progress. */
 export interface OutageNotice {
-  /** To be called at each outcome of an event. */
+  /** Call whenever an event is acknowledged. */
   reset(): void;
-  /** To be called from time to time. */
+  /** Call periodically, with whether any event is waiting for a response. */
   check(isWaiting: boolean): void;
 }
 
-/** A notice on a stream, of the server at a URL. */
+/** Creates a notice about the server at `url` that writes to `stream`. */
 export function createOutageNotice(stream: NodeJS.WriteStream, url: string): OutageNotice {
   let last = performance.now();
   let isReported = false;
@@ -22,9 +21,9 @@ export function createOutageNotice(stream: NodeJS.WriteStream, url: string): Out
       if (!isWaiting) last = performance.now();
       if (isReported || performance.now() - last < SILENCE_MS) return;
       isReported = true;
-      // The first two clear the line on which progress is shown.
+      // Clear the progress line first.
       const start = stream.isTTY ? "\r\u001b[K" : "";
-      stream.write(`${start}${url} has acknowledged nothing for 10 s: trying on.\n`);
+      stream.write(`${start}${url} has acknowledged nothing for 10 s. Still retrying.\n`);
     },
   };
 }

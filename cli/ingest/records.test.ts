@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { attributeOf, dataOf } from "../../sdk/index.ts";
 import { type Format, type InputRecord, readRecords } from "./records.ts";
 
-/** An input in chunks of so many bytes. */
+/** Yields the input in chunks of `size` bytes. */
 async function* chunks(input: Buffer | string, size: number): AsyncGenerator<Buffer> {
   const bytes = Buffer.from(input);
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
@@ -18,7 +18,7 @@ async function read(input: Buffer | string, format: Format, size = 7): Promise<I
 const line = (id: string): string =>
   `{"specversion":"1.0","id":"${id}","source":"/","type":"t","data":"grün"}`;
 
-test("reads a line after the other, whatever ends them, and passes over blank ones", async () => {
+test("reads lines with any line ending, and skips blank ones", async () => {
   const records = await read(`${line("a")}\r\n\n \n${line("b")}\nnonsense\n${line("c")}`, "ndjson");
   expect(records.map((record) => record.line)).toEqual([1, 4, 5, 6]);
   expect(records.map((record) => record.parse().event?.id)).toEqual(["a", "b", undefined, "c"]);
@@ -26,7 +26,7 @@ test("reads a line after the other, whatever ends them, and passes over blank on
   expect(records[0]?.raw.toString()).toBe(line("a"));
 });
 
-test("says that bytes are no UTF-8 instead of replacing them", async () => {
+test("reports invalid UTF-8 instead of replacing it", async () => {
   const [record] = await read(
     Buffer.concat([Buffer.from('{"id":"'), Buffer.from([0xff]), Buffer.from('"}\n')]),
     "ndjson",
@@ -39,7 +39,7 @@ test("says that bytes are no UTF-8 instead of replacing them", async () => {
   expect(row?.raw).toEqual(Buffer.from([0xff]));
 });
 
-test("gives the same lines however they are cut into chunks", async () => {
+test("yields the same lines for any chunk size", async () => {
   const lines = fc.array(fc.string({ unit: "binary" }).map((text) => text.replaceAll(/[\r\n]/g, "")));
   await fc.assert(
     fc.asyncProperty(lines, fc.integer({ min: 1, max: 9 }), async (texts, size) => {
@@ -54,7 +54,7 @@ test("gives the same lines however they are cut into chunks", async () => {
 });
 
 test.each(["ndjson", "csv"] as const)(
-  "refuses a line of %s without end, holds little of it, and goes on after it",
+  "rejects an oversized %s line, keeps only its start, and continues",
   async (format) => {
     const [before, after] = format === "ndjson" ? [line("a"), line("b")] : ["id,source,type\na,/,t", "b,/,t"];
     const giant = Buffer.alloc(40 * 1024 * 1024, "x");
@@ -70,7 +70,7 @@ test.each(["ndjson", "csv"] as const)(
   },
 );
 
-test("reads rows of attributes, quoted ones over several lines too", async () => {
+test("reads CSV rows, including quoted cells that span lines", async () => {
   const csv = `\ufeffid,source,type,time,severitytext,datacontenttype,data
 1,/shop,com.acme.order,2026-11-01T10:30:00.25+01:00,WARN,application/json,"{""a"": 1.0,
  ""b"": 12345678901234567890}"
@@ -93,7 +93,7 @@ test("reads rows of attributes, quoted ones over several lines too", async () =>
   ]);
   expect(dataOf(second?.event)).toBeUndefined();
   expect(third?.violations).toMatchObject([
-    { reason: "MALFORMED", description: "The row has 2 cells, and the header 7." },
+    { reason: "MALFORMED", description: "The row has 2 cells, but the header has 7." },
   ]);
   expect(records.map((record) => record.line)).toEqual([3, 4, 5]);
   expect(records[1]?.raw.toString()).toBe("2,/shop,com.acme.order,2026-11-01T09:30:00Z,,,");
@@ -101,21 +101,21 @@ test("reads rows of attributes, quoted ones over several lines too", async () =>
 
 test.each([
   ["", "The input is empty"],
-  ["id,Source\n", 'it has "Source"'],
-  ["id,id\n", 'it has "id"'],
-  ['id,"source\n1,2\n', "no CSV"],
-  ['id,sou"rce"\n', "no CSV"],
-])("refuses the CSV %j", async (csv, message) => {
+  ["id,Source\n", 'found "Source"'],
+  ["id,id\n", 'found "id"'],
+  ['id,"source\n1,2\n', "Invalid CSV header"],
+  ['id,sou"rce"\n', "Invalid CSV header"],
+])("rejects the CSV %j", async (csv, message) => {
   await expect(read(csv, "csv")).rejects.toThrow(message);
 });
 
-/** A row as RFC 4180 writes it. */
+/** Formats a row according to RFC 4180. */
 function rowOf(cells: readonly string[]): string {
   const written = cells.map((cell) => (/[",\n\r]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell));
   return written.join(",");
 }
 
-test("reads back every table that is written, however it is cut into chunks", async () => {
+test("round-trips any table for any chunk size", async () => {
   const cell = fc.string({ unit: fc.constantFrom("a", "ü", '"', ",", "\n", "\r", " ") });
   await fc.assert(
     fc.asyncProperty(
@@ -133,7 +133,7 @@ test("reads back every table that is written, however it is cut into chunks", as
   );
 });
 
-test("reads every row behind one whose quotes do not fit together", async () => {
+test("reads every row after one with unbalanced quotes", async () => {
   const good = (id: number): string => rowOf([`g${String(id)}`, "/", "t", "", 'two\nlines, "quoted"']);
   const bad = fc.constantFrom(
     '2,"a"b,/,t,',
@@ -154,21 +154,21 @@ test("reads every row behind one whose quotes do not fit together", async () => 
       const ids = records.flatMap((record) => record.parse().event?.id ?? []);
       const wanted = given.flatMap((each) => (typeof each === "number" ? [`g${String(each)}`] : []));
       expect(ids).toEqual(wanted);
-      // Nothing is passed over: all that was read is in the records.
+      // Nothing is skipped: the records cover the whole input.
       expect(records.map((record) => record.raw.toString()).join("\n")).toBe(rows.join("\n"));
     }),
   );
 });
 
-test("gives up the first line alone of a row that goes wrong", async () => {
+test("rejects only the first line of a malformed row", async () => {
   const csv = 'id,source,type\n1,"/,t\n2,/,t\n3,"/",t\n4,/,"t\n5,/,t\n';
   const records = await read(csv, "csv");
   expect(records.map((record) => record.parse().event?.id)).toEqual([undefined, "2", "3", undefined, "5"]);
   expect(records.map((record) => record.line)).toEqual([2, 3, 4, 5, 6]);
   expect(records[0]?.parse().violations).toMatchObject([
-    { description: expect.stringContaining("Something stands between the quote") as string },
+    { description: expect.stringContaining("after a cell's closing quote") as string },
   ]);
   expect(records[3]?.parse().violations).toMatchObject([
-    { description: expect.stringContaining("none ends it") as string },
+    { description: expect.stringContaining("has no closing quote") as string },
   ]);
 });

@@ -5,18 +5,18 @@ import { createCsvRow } from "./csv.ts";
 import { type Line, MAX_RECORD_BYTES, readLines } from "./lines.ts";
 import { UsageError } from "../command/usage-error.ts";
 
-/** One event of an input, or what should have been one. */
+/** One record of the input, which may or may not be a valid event. */
 export interface InputRecord {
-  /** The line of the input on which it ends, from 1. */
+  /** The number of its last line, starting at 1. */
   readonly line: number;
-  /** Its bytes, as they stand there; of one that is too long the first. */
+  /** The original bytes, truncated if the record is too long. */
   readonly raw: Buffer;
-  /** How many bytes of the input have been read with it. */
+  /** The byte offset in the input just after this record. */
   readonly position: number;
   parse(): ParsedEvent;
 }
 
-/** What an input is written in. */
+/** The input format. */
 export type Format = "ndjson" | "csv";
 
 const ATTRIBUTE_NAME = /^[a-z0-9]+$/;
@@ -24,19 +24,19 @@ const NEWLINE = Buffer.from("\n");
 const BYTE_ORDER_MARK = Buffer.from("\ufeff");
 
 const TOO_LONG: ParsedEvent = invalid(
-  "The line is longer than 16 MiB: is there one event on each line? What is kept of it are its first 1,024 bytes.",
+  "The line is longer than 16 MiB. Put one event on each line. Only the first 1,024 bytes are kept here.",
   "TOO_LARGE",
 );
 
 /**
- * The records of an input. One that is no event, whatever stands there, ends none of those after it. Throws a UsageError
- * for what is no such input at all.
+ * Yields the records of an input. An invalid record never affects later ones. Throws a UsageError if a CSV input has no
+ * valid header.
  */
 export function readRecords(input: AsyncIterable<Buffer>, format: Format): AsyncIterable<InputRecord> {
   return format === "csv" ? readCsv(readLines(input)) : readNdjson(readLines(input));
 }
 
-/** A CloudEvent in the JSON format on each line; blank lines are passed over. */
+/** One JSON CloudEvent per line. Blank lines are skipped. */
 async function* readNdjson(lines: AsyncIterable<Line>): AsyncGenerator<InputRecord> {
   for await (const line of lines) {
     if (line.bytes.toString("latin1").trim() === "" && !line.isTruncated) continue;
@@ -45,7 +45,7 @@ async function* readNdjson(lines: AsyncIterable<Line>): AsyncGenerator<InputReco
   }
 }
 
-/** A header of attribute names, `data` among them, and a row for each event; an empty cell is an absent attribute. */
+/** A header of attribute names (and `data`), then one row per event. An empty cell is an absent attribute. */
 async function* readCsv(lines: AsyncIterable<Line>): AsyncGenerator<InputRecord> {
   let names: readonly string[] | undefined;
   for await (const row of readRows(lines)) {
@@ -56,10 +56,10 @@ async function* readCsv(lines: AsyncIterable<Line>): AsyncGenerator<InputRecord>
     }
   }
   if (names === undefined)
-    throw new UsageError("The input is empty: CSV begins with a row of attribute names.");
+    throw new UsageError("The input is empty. CSV must start with a row of attribute names.");
 }
 
-/** The cells of a row, or why it has none. */
+/** A row's cells, or its syntax error. */
 interface Row {
   readonly lines: readonly Line[];
   readonly cells?: readonly string[];
@@ -67,14 +67,14 @@ interface Row {
 }
 
 /**
- * The rows of a table. Where quotes do not fit together nobody knows where the row was meant to end, so it is given up
- * with its first line alone, and the next begins on the line after: one stray quote does not take the rest along.
+ * Yields CSV rows. If quotes are unbalanced, the end of the row is unknown, so only its first line is rejected and
+ * parsing restarts on the next. That way one stray quote cannot swallow the rest of the file.
  */
 async function* readRows(lines: AsyncIterable<Line>): AsyncGenerator<Row> {
   let open: Line[] = [];
   let row = createCsvRow();
   let bytes = 0;
-  /** Ends the row, and gives its lines. */
+  /** Ends the row and returns its lines. */
   const end = (): readonly Line[] => {
     const ended = open;
     [open, row, bytes] = [[], createCsvRow(), 0];
@@ -85,7 +85,7 @@ async function* readRows(lines: AsyncIterable<Line>): AsyncGenerator<Row> {
     open.push(line);
     bytes += line.bytes.length;
     if (line.isTruncated || bytes > MAX_RECORD_BYTES)
-      yield* rejectRow("The row is longer than 16 MiB: is a quote missing?");
+      yield* rejectRow("The row is longer than 16 MiB. Check for a missing quote.");
     else if (!isUtf8(line.bytes)) yield* rejectRow("The row is not UTF-8.");
     else {
       const { cells, error } = row.add(line.bytes.toString("utf8"));
@@ -103,7 +103,7 @@ async function* readRows(lines: AsyncIterable<Line>): AsyncGenerator<Row> {
     yield* add(isFirst ? withoutBom(line) : line);
     isFirst = false;
   }
-  while (open.length > 0) yield* rejectRow("A quote begins a cell, and none ends it.");
+  while (open.length > 0) yield* rejectRow("A quoted cell has no closing quote.");
 }
 
 function recordOf(lines: readonly Line[], parse: () => ParsedEvent): InputRecord {
@@ -127,13 +127,13 @@ function invalid(description: string, reason: "MALFORMED" | "TOO_LARGE" = "MALFO
 }
 
 function headerOf({ cells = [], error }: Row): readonly string[] {
-  if (error !== undefined) throw new UsageError(`The input is no CSV: of the first row: ${error}`);
+  if (error !== undefined) throw new UsageError(`Invalid CSV header: ${error}`);
   const invalidName = cells.find(
     (name, index) => !ATTRIBUTE_NAME.test(name) || cells.indexOf(name) !== index,
   );
   if (invalidName !== undefined) {
     throw new UsageError(
-      `The input is no CSV: the first row must have names of attributes, each once, of lower-case letters and digits; it has ${JSON.stringify(invalidName)}`,
+      `Invalid CSV header: found ${JSON.stringify(invalidName)}. Attribute names must be unique and contain only lower-case letters and digits.`,
     );
   }
   return cells;
@@ -142,13 +142,13 @@ function headerOf({ cells = [], error }: Row): readonly string[] {
 function parseRow(names: readonly string[], { cells = [], error }: Row): ParsedEvent {
   if (error !== undefined) return invalid(error);
   if (cells.length !== names.length) {
-    return invalid(`The row has ${String(cells.length)} cells, and the header ${String(names.length)}.`);
+    return invalid(`The row has ${String(cells.length)} cells, but the header has ${String(names.length)}.`);
   }
   const given = names
     .map((name, index) => [name, cells[index] ?? ""] as const)
     .filter(([, cell]) => cell !== "");
   const members = given.map(([name, cell]) =>
-    // The payload is the cell's text, whatever its type says.
+    // The payload is the cell's text, whatever the content type.
     name === "data" ? ["data_base64", Buffer.from(cell).toString("base64")] : [name, cell],
   );
   return parseCloudEvent(JSON.stringify({ specversion: "1.0", ...Object.fromEntries(members) }));

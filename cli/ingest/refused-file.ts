@@ -4,27 +4,28 @@ import { parse, format } from "node:path";
 
 import { UsageError } from "../command/usage-error.ts";
 
-/** The file into which refusals are written. */
+/** The NDJSON file that lists rejected records (`--refused`). */
 export interface RefusedFile {
   readonly path: string;
   readonly bytes: number;
-  /** Of all that is in it. */
+  /** The hash of the whole file. */
   readonly sha256: string;
-  /** Appends a line. Throws what the file system says. */
+  /** Appends a line. Throws on a file system error. */
   write(line: string): void;
   close(): void;
 }
 
-/** What every line begins with. */
+/** The prefix of every line. */
 export const LINE_START = '{"line":';
 
-/** Names are tried so often before it is given up. */
+/** How many numbered names to try. */
 const MAX_NAMES = 1_000;
 const CHUNK_BYTES = 1024 * 1024;
 
 /**
- * Makes a new file, and never takes one that is there: where a name was asked for, that is a UsageError; else the next
- * free one is taken, such as "orders.refused-2.ndjson". Throws a UsageError where no file can be made there.
+ * Creates a new file, and never overwrites one. If the name is taken, it throws a UsageError for an explicit name, and
+ * otherwise uses the next free one, such as "orders.refused-2.ndjson". Also throws a UsageError if the file cannot be
+ * created.
  */
 export function createRefusedFile(path: string, isExplicit: boolean): RefusedFile {
   for (let number = 1; number <= MAX_NAMES; number++) {
@@ -33,22 +34,22 @@ export function createRefusedFile(path: string, isExplicit: boolean): RefusedFil
       return toRefusedFile(name, openSync(name, "wx"), { bytes: 0, hash: createHash("sha256") });
     } catch (error) {
       const { code, message } = error as NodeJS.ErrnoException;
-      if (code !== "EEXIST") throw new UsageError(`What is refused cannot be written down: ${message}`);
+      if (code !== "EEXIST") throw new UsageError(`Cannot create the file for refused records: ${message}`);
       if (isExplicit) {
         throw new UsageError(
-          `--refused: ${path} is there already, and nothing of it is overwritten. Name a file that is not there.`,
+          `--refused: ${path} already exists and will not be overwritten. Choose a new file name.`,
         );
       }
     }
   }
   throw new UsageError(
-    `${path} is there already, and ${String(MAX_NAMES)} like it: name another with --refused.`,
+    `${path} and its numbered variants up to ${String(MAX_NAMES)} already exist. Choose another name with --refused.`,
   );
 }
 
 /**
- * Opens the file of an earlier run again, as it was when that run's state was taken down: what it wrote after that is cut
- * off, since it is found again. Throws a UsageError where the file is not there, or is not what that run wrote.
+ * Reopens the file of an earlier run and truncates it to its size in the saved state, because later records will be
+ * processed again. Throws a UsageError if the file is missing or was modified.
  */
 export function reopenRefusedFile(
   path: string,
@@ -58,13 +59,15 @@ export function reopenRefusedFile(
   try {
     file = openSync(path, "r+");
   } catch (error) {
-    throw new UsageError(`What an earlier run refused is not there: ${(error as Error).message}. ${ADVICE}`);
+    throw new UsageError(
+      `Cannot open the refused records of the earlier run: ${(error as Error).message}. ${ADVICE}`,
+    );
   }
   const { hash, rest } = hashPrefix(file, saved.bytes);
   const isOwnOutput = rest.split("\n").every((line) => line.startsWith(LINE_START.slice(0, line.length)));
   if (hash.copy().digest("hex") !== saved.sha256 || !isOwnOutput) {
     closeSync(file);
-    throw new UsageError(`${path} is not what an earlier run wrote there: it was changed. ${ADVICE}`);
+    throw new UsageError(`${path} was modified after the earlier run wrote it. ${ADVICE}`);
   }
   closeSync(file);
   file = openSync(path, "a");
@@ -73,7 +76,7 @@ export function reopenRefusedFile(
 }
 
 const ADVICE =
-  "Put it back as it was, or delete the state beside the input to send all of that again, which does no harm.";
+  "Restore the file, or delete the .weir-send.json file next to the input to send everything again, which is safe.";
 
 function toRefusedFile(
   path: string,
@@ -100,7 +103,7 @@ function toRefusedFile(
   };
 }
 
-/** The hash of so many bytes, and the text after them. */
+/** Returns the hash of the first `bytes` bytes, and the text after them. */
 function hashPrefix(file: number, bytes: number): { readonly hash: Hash; readonly rest: string } {
   const hash = createHash("sha256");
   const chunk = Buffer.alloc(CHUNK_BYTES);

@@ -3,35 +3,35 @@ import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:
 
 import { UsageError } from "../command/usage-error.ts";
 
-/** How far a sending has come. */
+/** The saved progress of `weir send`. */
 export interface SendState {
   readonly url: string;
-  /** How many records of the input are settled, and how many of these were refused. */
+  /** How many input records are settled. `refused` of them were rejected. */
   readonly records: number;
   readonly refused: number;
-  /** Of the settled records' bytes, one after another: the same input begins with them. */
+  /** The hash of the settled records, used to check that a resumed run has the same input. */
   readonly sha256: string;
-  /** The file of refusals, seen from the folder of the state; "" where there is none. */
+  /** The refused file, relative to the state file's folder, or "" if there is none. */
   readonly refusedFile: string;
-  /** How long that file was at this point, and the SHA-256 of it. */
+  /** The size and hash of that file when the state was saved. */
   readonly refusedBytes: number;
   readonly refusedSha256: string;
 }
 
-/** The file of a state, which one run at a time has. */
+/** A state file, owned by one run at a time. */
 export interface StateFile {
-  /** What an earlier run left. */
+  /** The state left by an earlier run. */
   readonly found: SendState | undefined;
-  /** Throws a UsageError where another run has taken the file over, or what the file system says. */
+  /** Throws a UsageError if another run has taken over the file, or a file system error. */
   save(state: SendState): void;
-  /** Lets another run have it. */
+  /** Saves the state and unlocks the file. */
   release(state: SendState): void;
   remove(): void;
 }
 
 /**
- * A state with the mark of the run that is at it, which is another with each saving; "" where none is. Process ids would not do: in
- * two containers that share a folder they are the same.
+ * `mark` is a random value that the owner changes on every save, or "" if there is no owner. A process id would not
+ * work, because two containers that share a folder can have the same one.
  */
 interface StoredState extends SendState {
   readonly mark: string;
@@ -48,13 +48,13 @@ const FIELD_TYPES = {
   mark: "string",
 } satisfies Record<keyof StoredState, string>;
 
-/** A run that lives saves its state four times a second: one that does not for so long is dead. */
+/** A live run saves four times a second, so an owner that has not saved for this long is dead. */
 const STALE_MS = 3_000;
 const POLL_MS = 100;
 
 /**
- * Takes a state file, which is made where there is none; one that a run was killed at is watched for three seconds first. Throws a
- * UsageError where another run has it, where it cannot be made, and where what is there is no state, or that of a sending to
+ * Locks a state file, creating it if needed. If a killed run left it locked, this first waits three seconds for a
+ * heartbeat. Throws a UsageError if another run owns the file, or if it cannot be created, is invalid or belongs to
  * another server.
  */
 export function openStateFile(path: string, initial: SendState): StateFile {
@@ -62,7 +62,7 @@ export function openStateFile(path: string, initial: SendState): StateFile {
   if (found !== undefined && found.mark !== "" && isBeingUpdated(path, found.mark)) throw inUseError(path);
   if (found !== undefined && found.records > 0 && found.url !== initial.url) {
     throw new UsageError(
-      `An earlier run that sent to ${found.url} was broken off. Finish it with that --url, or delete ${path} to begin anew.`,
+      `An earlier run to ${found.url} was interrupted. Finish it with that --url, or delete ${path} to start over.`,
     );
   }
   let mark: string = randomUUID();
@@ -78,7 +78,7 @@ export function openStateFile(path: string, initial: SendState): StateFile {
     const { code, message } = error as NodeJS.ErrnoException;
     if (code === "EEXIST") throw inUseError(path);
     throw new UsageError(
-      `How far the sending is cannot be kept beside the file: ${message}. Send it as standard input: weir send - < FILE`,
+      `Cannot save progress next to the input file: ${message}. Send it on standard input instead: weir send - < FILE`,
     );
   }
   const assertOwner = (): void => {
@@ -100,8 +100,8 @@ export function openStateFile(path: string, initial: SendState): StateFile {
 }
 
 /**
- * Makes the file, of which there is none: of several runs that begin together one does. It is there whole, or not at all, but
- * where the file system has no links.
+ * Creates the file, so that only one of several concurrent runs succeeds. The file appears complete or not at all,
+ * unless the file system lacks hard links.
  */
 function createExclusively(path: string, state: StoredState): void {
   const temporary = `${path}.${state.mark}`;
@@ -120,10 +120,10 @@ function createExclusively(path: string, state: StoredState): void {
 }
 
 function inUseError(path: string): UsageError {
-  return new UsageError(`Another run is sending this file, and writes ${path}. Wait for its end.`);
+  return new UsageError(`Another run is sending this file and writing ${path}. Wait for it to finish.`);
 }
 
-/** Whether a run writes the file, of which this is the mark that was seen. */
+/** Whether the file's mark changes, which means that its owner is alive. */
 function isBeingUpdated(path: string, mark: string): boolean {
   const sleeper = new Int32Array(new SharedArrayBuffer(4));
   for (let waited = 0; waited < STALE_MS; waited += POLL_MS) {
@@ -139,12 +139,12 @@ function read(path: string): StoredState | undefined {
     text = readFileSync(path, "utf8");
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
-    throw new UsageError(`How far an earlier run came cannot be read: ${(error as Error).message}`);
+    throw new UsageError(`Cannot read the progress of the earlier run: ${(error as Error).message}`);
   }
   const state = parseState(text);
   if (state === undefined) {
     throw new UsageError(
-      `${path} is no state of a sending: delete it to send the whole input again, which does no harm.`,
+      `${path} is not a valid progress file. Delete it to send the whole input again, which is safe.`,
     );
   }
   return state;

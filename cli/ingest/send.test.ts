@@ -11,16 +11,16 @@ import { stopOnSignals } from "../command/stop.ts";
 
 const event: ParsedEvent = { event: cloudEvent({ id: "1", source: "/", type: "t", time: new Date() }) };
 const nonsense: ParsedEvent = {
-  violations: [{ field: "", description: "It is no JSON.", reason: "MALFORMED" }],
+  violations: [{ field: "", description: "Invalid JSON.", reason: "MALFORMED" }],
 };
 
 test.for([
-  ["20,000 records that are none", 20_000, 8, nonsense],
+  ["20,000 invalid records", 20_000, 8, nonsense],
   ["64 MiB of events", 4, 16 * 1024 * 1024, event],
-] as const)("holds %s, and no more, until the first has its outcome", async ([, count, size, parsed]) => {
+] as const)("holds at most %s while the oldest record is unsettled", async ([, count, size, parsed]) => {
   const folder = mkdtempSync(join(tmpdir(), "weir-send-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
-  const files = { state: undefined, refused: join(folder, "refused"), isRefusedAskedFor: true, url: "" };
+  const files = { state: undefined, refused: join(folder, "refused"), isRefusedExplicit: true, url: "" };
   using ledger = openLedger(files);
   using stop = stopOnSignals();
   const answer = Promise.withResolvers<Receipt>();

@@ -1,63 +1,74 @@
 import { extname, join, parse } from "node:path";
-import { parseArgs } from "node:util";
 
-import { type PublishError, type Publisher } from "../../sdk/index.ts";
-import { connect, CONNECTION_HELP, CONNECTION_OPTIONS } from "../command/connection.ts";
+import { Option } from "commander";
+
+import { createWeirClient, type PublishError, type Publisher } from "../../sdk/index.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { Code, hasCode } from "../command/failure.ts";
+import { type Stop, stopOnSignals } from "../command/stop.ts";
+import { openOutput } from "../output/output.ts";
+import { formatBar, formatCount, formatRate, showProgress } from "../output/progress.ts";
 import { openInput } from "./input.ts";
 import { type Ledger, openLedger } from "./ledger.ts";
 import { createOutageNotice, type OutageNotice } from "./outage.ts";
-import { openOutput } from "../output/output.ts";
-import { formatBar, formatCount, formatRate, showProgress } from "../output/progress.ts";
 import { type Format, type InputRecord, readRecords } from "./records.ts";
-import { type Stop, stopOnSignals } from "../command/stop.ts";
-import { UsageError } from "../command/usage-error.ts";
 
-/** The command's help. */
-export const SEND_HELP: string = `Usage: weir send FILE [options]
+interface Options extends ConnectionOptions {
+  readonly format?: Format;
+  readonly refused?: string;
+}
 
-Sends the events of a file, or of standard input where FILE is "-".
-
-  .ndjson, .jsonl    a CloudEvent in the JSON format on each line
-  .csv               a row of attribute names (and "data"), then a row for each event; an empty cell is an
-                     absent attribute
-
-  --format FORMAT    ndjson or csv, where the name does not tell; ndjson by default
-  --refused FILE     where what is refused goes, with the reason: a file that is not there yet. By default
-                     FILE.refused.ndjson (stdin.refused.ndjson of what comes through a pipe), or the next free
-                     name after it, such as FILE.refused-2.ndjson. It goes away where nothing was refused
-${CONNECTION_HELP}
-How far it has come is kept beside the file, in FILE.weir-send.json. When it was broken off, the same command goes
-on there. Sending something twice does no harm: Weir stores the same source, id and time once.
-
-Exit code: 0 every event was acknowledged; 1 some were refused; 2 it could not begin; 3 it was broken off.
-`;
-
-/** The codes of refusals that are for what the event is: INVALID_ARGUMENT and OUT_OF_RANGE. */
-const INVALID_EVENT_CODES: readonly number[] = [3, 11];
-/** The reasons that are: the one for an event that is alone too large to be read, the other for what cannot be sent. */
+/** Codes that mean that the event itself is invalid. */
+const INVALID_EVENT_CODES: readonly number[] = [Code.InvalidArgument, Code.OutOfRange];
+/** Reasons that mean the same: the event is too large even when sent alone, or cannot be encoded. */
 const INVALID_EVENT_REASONS: readonly string[] = ["MESSAGE_TOO_LARGE", "INVALID_ATTRIBUTES"];
-/** So many records, and bytes but for the last record, are held at most while the first of them waits for its outcome. */
+/** Limits on the records held while the oldest is unsettled. The last record may exceed the byte limit. */
 const MAX_WAITING = 20_000;
 const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 const SAVE_EVERY_MS = 250;
 
-/** `weir send`. Resolves with the exit code. */
-export async function send(args: readonly string[]): Promise<number> {
-  const { values, positionals } = parseArgs({
-    args: [...args],
-    allowPositionals: true,
-    options: { ...CONNECTION_OPTIONS, format: { type: "string" }, refused: { type: "string" } },
-  });
-  const [name, ...more] = positionals;
-  if (name === undefined || more.length > 0) throw new UsageError("Name one FILE, or - for standard input.");
-  const format = formatOf(name, values.format);
-  const { url, weir } = connect(values);
+/** Defines `weir send`. */
+export function define(command: WeirCommand): void {
+  command
+    .description(
+      "Send events from a file or standard input.\n\n" +
+        "NDJSON input (.ndjson, .jsonl) has one JSON CloudEvent per line. CSV input (.csv) has a header row of attribute " +
+        'names, optionally including "data", then one row per event; an empty cell is an absent attribute.\n\n' +
+        "Progress is saved in FILE.weir-send.json, so running the same command again resumes an interrupted run. Sending " +
+        "an event twice is safe: Weir stores each source, id and time once.",
+    )
+    .argument("<file>", 'the file to send, or "-" for standard input')
+    .addOption(
+      new Option(
+        "--format <format>",
+        "input format; by default csv for .csv files, otherwise ndjson",
+      ).choices(["ndjson", "csv"]),
+    )
+    .option(
+      "--refused <file>",
+      "a new file for refused records and their reasons, removed if it stays empty (default: FILE.refused.ndjson, or " +
+        "stdin.refused.ndjson for a pipe, numbered if the name is taken)",
+    )
+    .connectionOptions("the scope events.write")
+    .exitCodes({
+      0: "every event was acknowledged",
+      1: "some records were refused",
+      2: "invalid arguments or input",
+      3: "sending was interrupted",
+    })
+    .handler(send);
+}
+
+async function send(options: Options, name: string): Promise<number> {
+  const format = options.format ?? (extname(name).toLowerCase() === ".csv" ? "csv" : "ndjson");
+  const { url, client } = connect(options, createWeirClient);
   using input = await openInput(name);
   const state = input.size === undefined ? undefined : `${name}.weir-send.json`;
   using ledger = openLedger({
     state,
-    refused: values.refused ?? refusedFileOf(state && name),
-    isRefusedExplicit: values.refused !== undefined,
+    refused: options.refused ?? refusedFileOf(state && name),
+    isRefusedExplicit: options.refused !== undefined,
     url,
   });
 
@@ -81,13 +92,13 @@ export async function send(args: readonly string[]): Promise<number> {
   }, SAVE_EVERY_MS);
   try {
     using _ = showProgress(process.stderr, line);
-    await using publisher = weir.publisher({ signal: stop.signal });
+    await using publisher = client.publisher({ signal: stop.signal });
     for await (const record of readRecords(input.read(stop.signal), format)) {
       if (stop.signal.aborted) break;
       await sendRecord(record, { ledger, publisher, stop, outage });
     }
   } catch (error) {
-    // What the file system says, of the input or of what is written down.
+    // Only file system errors, from the input or the ledger, are expected here.
     if (!isSystemError(error)) throw error;
     stop.abort(error);
   } finally {
@@ -96,18 +107,18 @@ export async function send(args: readonly string[]): Promise<number> {
 
   if (stop.signal.aborted) stopOnError(ledger.save);
   else ledger.finish();
-  const where = ledger.counts.refused > 0 ? `What was refused, and why: ${ledger.refused}\n` : "";
+  const where = ledger.counts.refused > 0 ? `Refused records and reasons: ${ledger.refused}\n` : "";
   await openOutput().write(`${summarize(ledger, performance.now() - started)}\n${where}`);
   if (!stop.signal.aborted) return ledger.counts.refused > 0 ? 1 : 0;
   const next =
     state === undefined
-      ? "Send the whole input again: what Weir has already is stored once."
-      : "The same command goes on from there.";
-  process.stderr.write(`Broken off: ${(stop.signal.reason as Error).message}\n${next}\n`);
+      ? "Send the whole input again. Events that Weir already has are stored only once."
+      : "Run the same command again to resume.";
+  process.stderr.write(`Interrupted: ${(stop.signal.reason as Error).message}\n${next}\n`);
   return 3;
 }
 
-/** Hands one record in; resolves when the next may follow. */
+/** Publishes one record. Resolves when there is room for the next. */
 export async function sendRecord(
   record: InputRecord,
   to: {
@@ -153,10 +164,7 @@ export async function sendRecord(
 }
 
 function isInvalidEvent({ answer, reason }: PublishError): boolean {
-  return (
-    INVALID_EVENT_REASONS.includes(reason) ||
-    (answer !== undefined && INVALID_EVENT_CODES.includes(answer.code))
-  );
+  return INVALID_EVENT_REASONS.includes(reason) || hasCode(answer, ...INVALID_EVENT_CODES);
 }
 
 function summarize({ counts, before }: Ledger, ms: number): string {
@@ -165,14 +173,7 @@ function summarize({ counts, before }: Ledger, ms: number): string {
   return `${formatCount(records - refused)} events acknowledged, ${formatCount(refused)} refused, ${speed}`;
 }
 
-function formatOf(name: string, explicit: string | undefined): Format {
-  if (explicit === "ndjson" || explicit === "csv") return explicit;
-  if (explicit !== undefined)
-    throw new UsageError(`--format: ${explicit} is none; there are ndjson and csv.`);
-  return extname(name).toLowerCase() === ".csv" ? "csv" : "ndjson";
-}
-
-/** Such as "in/orders.refused.ndjson" of "in/orders.csv". */
+/** For example, "in/orders.refused.ndjson" for "in/orders.csv". */
 function refusedFileOf(name: string | undefined): string {
   if (name === undefined) return "stdin.refused.ndjson";
   const { dir, name: base } = parse(name);

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { attributeOf, dataOf } from "../../sdk/index.ts";
 import { createTraffic, TRAFFIC_TYPES } from "./traffic.ts";
 
-test("makes events of every type, whole and each its own", () => {
+test("generates complete, unique events of every type", () => {
   const make = createTraffic(TRAFFIC_TYPES);
   const events = Array.from({ length: 2_000 }, make);
   expect(new Set(events.map(({ type }) => type))).toEqual(new Set(TRAFFIC_TYPES));
@@ -13,7 +13,7 @@ test("makes events of every type, whole and each its own", () => {
   }
 });
 
-test("makes plain events of a type that it does not know", () => {
+test("generates minimal events for an unknown type", () => {
   const make = createTraffic(["com.example.mine"]);
   expect([make(), make()].map((event) => [event.type, new TextDecoder().decode(dataOf(event))])).toEqual([
     ["com.example.mine", '{"number":1}'],

@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 
 import { cloudEvent, dataOf, type Event, parseCloudEvent } from "../../sdk/index.ts";
-import { toJsonLine } from "../search/search.ts";
+import { toJsonLine } from "./event-json.ts";
 
-test("a line has the time as the producer wrote it", () => {
+test("keeps the time as the producer wrote it", () => {
   const event = cloudEvent({ id: "1", source: "/shop", type: "t", time: "2026-11-01T09:30:00.123456789Z" });
   const lineWith = (timeText: string): unknown =>
     JSON.parse(toJsonLine({ cloudEvent: event, timeText } as Event));
@@ -17,7 +17,7 @@ test.for([
   ["text/plain", "It\u0092s \u009b2J\u007f", "data"],
   ["application/json", '{"a":"\u009b2J"}', "data_base64"],
 ] as const)(
-  "a line of %s has no control characters, and the payload byte for byte",
+  "a line with %s data has no control characters, and keeps the payload byte for byte",
   ([datacontenttype, data, member]) => {
     const event = cloudEvent({ id: "1", source: "/", type: "t", time: new Date(), datacontenttype, data });
     const line = toJsonLine({ cloudEvent: event, timeText: "" } as Event);

@@ -11,7 +11,7 @@ function found(init: Partial<CloudEventInit> = {}, severity: Severity = Severity
   return { cloudEvent: event, severity, receiveTime } as Event;
 }
 
-describe("a row of events", () => {
+describe("an event row", () => {
   test("has time, severity, type, source, subject and id", () => {
     const row = createEventTable(200).row(found({ subject: "s-1" }, Severity.WARN));
     expect(stripVTControlCharacters(row).trimEnd().split(/ {2,}/)).toEqual([
@@ -24,7 +24,7 @@ describe("a row of events", () => {
     ]);
   });
 
-  test("is as wide as the terminal, whatever is in it, and its columns stand one below the other", () => {
+  test("fits the terminal and keeps its columns aligned, whatever the content", () => {
     const long = "x".repeat(500);
     for (const columns of [80, 81, 120, 237]) {
       const table = createEventTable(columns);
@@ -37,7 +37,7 @@ describe("a row of events", () => {
     }
   });
 
-  test("tells ids apart by their ends where there is no room for them", () => {
+  test("keeps the end of an id that does not fit", () => {
     const [a, b] = ["hello-1797724800-1", "hello-1797724800-2"].map((id) =>
       createEventTable(80).row(found({ id })),
     );
@@ -45,7 +45,7 @@ describe("a row of events", () => {
     expect(a).not.toBe(b);
   });
 
-  test("cannot be turned around, or move the cursor, by what is in it", () => {
+  test("replaces control and bidirectional characters", () => {
     const row = createEventTable(200).row(found({ subject: "a\u202eb\u2066", id: "1\u200f" }));
     expect(stripVTControlCharacters(row)).toMatch(/ a\ufffdb\ufffd +1\ufffd\n$/);
     const event = found();
@@ -53,7 +53,7 @@ describe("a row of events", () => {
     expect(createEventTable(200).row(event)).toContain("  a\ufffd[2Jb\ufffdc\ufffd  ");
   });
 
-  test("has the time of receipt where the event has none", () => {
+  test("shows the receive time if the event has no time", () => {
     const event = found();
     delete event.cloudEvent!.attributes["time"];
     expect(stripVTControlCharacters(createEventTable(100).row(event))).toMatch(/^1970-01-01T00:00:00\.001Z /);

@@ -1,21 +1,22 @@
 import { styleText } from "node:util";
 
 import { attributeOf, type Event, Severity } from "../../sdk/index.ts";
+import { toDate } from "../command/time.ts";
 import { withoutControls } from "./control-characters.ts";
 
-/** Events as the rows of a table. */
+/** Formats events as table rows. */
 export interface EventTable {
-  /** With the end of the line. */
+  /** Includes the trailing newline. */
   row(this: void, event: Event): string;
 }
 
 const TIME_WIDTH = 24;
 const SEVERITY_WIDTH = 5;
-/** What the two columns at the left take, with the spaces behind them. */
+/** The width of the time and severity columns, including their separators. */
 const LEFT_WIDTH = TIME_WIDTH + SEVERITY_WIDTH + 4;
 const MIN_WIDTH = 80;
 
-/** By the number of Severity. */
+/** Indexed by Severity. */
 const SEVERITY_NAMES = ["", "TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
 
 type Style = Parameters<typeof styleText>[0];
@@ -28,11 +29,11 @@ const STYLES: Partial<Record<Severity, Style>> = {
 };
 
 /**
- * Rows of time, severity, type, source, subject and id, cut to the terminal's width; coloured by severity, unless NO_COLOR
- * is set.
+ * Creates a table of time, severity, type, source, subject and id, truncated to the terminal's width. It is coloured by
+ * severity unless NO_COLOR is set.
  */
 export function createEventTable(columns: number): EventTable {
-  // The type and the source have most to say; the id is last, so that it is whole where there is room.
+  // Type and source are the most informative. The id comes last and takes the remaining width.
   const available = Math.max(columns, MIN_WIDTH) - LEFT_WIDTH;
   const [type, source, subject] = [0.34, 0.24, 0.18].map((part) => Math.floor(available * part));
   return {
@@ -58,19 +59,18 @@ export function createEventTable(columns: number): EventTable {
   };
 }
 
-/** To the millisecond, in UTC; of an event without time: when it was received. */
+/** The event's time, or its receive time if it has none. */
 function timeOf({ cloudEvent, receiveTime }: Event): string {
   const attr = cloudEvent?.attributes["time"]?.attr;
-  const { seconds, nanos } =
-    attr?.case === "ceTimestamp" ? attr.value : { seconds: 0n, nanos: 0, ...receiveTime };
-  return new Date(Number(seconds) * 1_000 + Math.floor(nanos / 1_000_000)).toISOString();
+  const time = attr?.case === "ceTimestamp" ? attr.value : { seconds: 0n, nanos: 0, ...receiveTime };
+  return toDate(time).toISOString();
 }
 
 function fit(text: string, width: number): string {
   return truncate(text, width).padEnd(width);
 }
 
-/** The text, or as much of its start or end as there is room for. Of many ids alike, the end tells them apart. */
+/** Truncates text to a width, keeping its start or its end. Similar ids usually differ at the end. */
 function truncate(given: string, width: number, kept: "start" | "end" = "start"): string {
   const text = withoutControls(given);
   if (text.length <= width) return text;

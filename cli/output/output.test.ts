@@ -3,8 +3,8 @@ import { openOutput, type Output } from "./output.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
-/** An output whose reader has gone away. */
-async function openLeft(stop: AbortSignal): Promise<Output> {
+/** Opens an output whose reader has closed the pipe. */
+async function openClosed(stop: AbortSignal): Promise<Output> {
   const error = Object.assign(new Error("write EPIPE"), { code: "EPIPE" });
   vi.spyOn(process.stdout, "write").mockImplementation((_: unknown, done: unknown) => {
     if (typeof done === "function") done(error);
@@ -15,11 +15,11 @@ async function openLeft(stop: AbortSignal): Promise<Output> {
   return output;
 }
 
-test("tells a reader that has gone of itself from one that the same Ctrl-C has ended, though that is seen first", async () => {
+test("distinguishes a reader that closed the pipe from one killed by the same Ctrl-C", async () => {
   const stop = new AbortController();
-  const output = await openLeft(stop.signal);
+  const output = await openClosed(stop.signal);
   expect(await output.wasClosedByReader()).toBe(true);
-  const isLeft = output.wasClosedByReader();
+  const wasClosed = output.wasClosedByReader();
   stop.abort();
-  expect(await isLeft).toBe(false);
+  expect(await wasClosed).toBe(false);
 });

@@ -1,36 +1,38 @@
 import { fstatSync, ftruncateSync, writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** Where a command writes what it finds. */
+/** A command's standard output. */
 export interface Output {
-  /** Whether people read it. */
   readonly isTerminal: boolean;
-  /** Whether what is written is on its way for a while, and lost where its reader ends meanwhile. */
+  /** Whether written text is buffered on its way to the reader, and lost if the reader exits. */
   readonly isPipe: boolean;
-  /** Raised when its reader has gone away, such as `head` once it has its lines. */
+  /** Aborted when the reader closes the pipe, as `head` does once it has enough lines. */
   readonly closed: AbortSignal;
   /**
-   * Writes text, at the pace of its reader. Resolves with whether all of it is written: it is not where the reader has gone away,
-   * or has not taken it a second after a stop. Rejects with an OutputError where it cannot be written; a file then has nothing of it.
+   * Writes text at the reader's pace. Resolves with false if the reader has closed the pipe, or has not taken the text
+   * within a second after a stop. Rejects with an OutputError if the write fails; a file then contains none of the
+   * text.
    */
   write(text: string): Promise<boolean>;
-  /** Whether its reader has gone away of itself, and not with the command: then whoever closed the pipe has what was wanted. */
+  /** Whether the reader closed the pipe because it had enough, rather than being stopped together with this command. */
   wasClosedByReader(): Promise<boolean>;
-  /** Gives the exit code back, or ends the process with it where that would go on waiting for a reader that stands still. */
+  /**
+   * Returns the exit code, or exits with it if unwritten output would keep the process waiting for a stalled reader.
+   */
   end(code: number): number;
 }
 
-/** Standard output cannot be written, such as on a full disk. */
+/** Standard output cannot be written, for example because the disk is full. */
 export class OutputError extends Error {
   override readonly name = "OutputError";
 }
 
-/** So long a reader has after a stop for what it is being given, in milliseconds: one that is only slow gets whole lines. */
+/** After a stop, a slow reader has this long to take the pending write, so that it gets whole lines. */
 const GRACE_MS = 1_000;
-/** Ctrl-C ends the reader as well, which may be seen so long before the signal. */
+/** Ctrl-C also kills the reader, and the closed pipe can be noticed this long before the signal. */
 const SIGNAL_DELAY_MS = 100;
 
-/** Standard output, for a command that the signal stops, if it has one. */
+/** Opens standard output. `stop` is the command's stop signal, if it has one. */
 export function openOutput(stop?: AbortSignal): Output {
   const { stdout } = process;
   const closed = new AbortController();
@@ -46,8 +48,8 @@ export function openOutput(stop?: AbortSignal): Output {
       new Promise((resolve, reject) => {
         abandonWrite = () => resolve(false);
         const end = (error?: NodeJS.ErrnoException | null): void => {
-          if (error?.code === "EPIPE") closed.abort(new Error("The reader has gone away."));
-          else if (error) reject(new OutputError(`Standard output cannot be written: ${error.message}`));
+          if (error?.code === "EPIPE") closed.abort(new Error("The reader closed the pipe."));
+          else if (error) reject(new OutputError(`Cannot write to standard output: ${error.message}`));
           resolve(!error);
         };
         if (isFile) end(appendAtomically(stdout.fd, text));
@@ -60,14 +62,17 @@ export function openOutput(stop?: AbortSignal): Output {
     end(code) {
       if (stdout.writableLength === 0) return code;
       process.stderr.write(
-        "The reader stands still: what it has got last may be cut, and comes again then.\n",
+        "The reader has stalled. Its last line may be incomplete, and will be repeated when you resume.\n",
       );
       process.exit(code);
     },
   };
 }
 
-/** Writes to the end of a file, or nothing: to half a line the next one would be added. Gives what the file system says. */
+/**
+ * Appends all of the text or none of it, so that a resumed run never continues a partial line. Returns the error, if
+ * any.
+ */
 function appendAtomically(file: number, text: string): NodeJS.ErrnoException | undefined {
   const bytes = Buffer.from(text);
   const { size } = fstatSync(file);
@@ -76,7 +81,7 @@ function appendAtomically(file: number, text: string): NodeJS.ErrnoException | u
     while (written < bytes.length) written += writeSync(file, bytes, written);
     return undefined;
   } catch (error) {
-    // Where others write there too, theirs stays.
+    // Do not truncate if another process has appended too.
     if (fstatSync(file).size === size + written) ftruncateSync(file, size);
     return error as NodeJS.ErrnoException;
   }

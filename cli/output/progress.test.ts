@@ -2,7 +2,7 @@ import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
 import { formatBar, formatCount, formatRate, showProgress } from "./progress.ts";
 
-/** A stream that is a terminal of a width, or none. */
+/** A terminal with this width, or a non-terminal stream. */
 function stream(columns: number | undefined): NodeJS.WriteStream {
   return Object.assign(new PassThrough({ encoding: "utf8" }), {
     isTTY: columns !== undefined,
@@ -12,7 +12,7 @@ function stream(columns: number | undefined): NodeJS.WriteStream {
 
 const written = (terminal: NodeJS.WriteStream): unknown => (terminal as unknown as PassThrough).read();
 
-test("writes one line over and over on a terminal, no longer than it is wide, and takes it away at the end", () => {
+test("redraws one line within the terminal's width, and clears it at the end", () => {
   const terminal = stream(11);
   {
     using _ = showProgress(terminal, () => "0123456789012345");
@@ -21,13 +21,13 @@ test("writes one line over and over on a terminal, no longer than it is wide, an
   expect(written(terminal)).toBe("\r\u001b[K");
 });
 
-test("writes nothing where there is no terminal", () => {
+test("writes nothing if the stream is not a terminal", () => {
   const file = stream(undefined);
   showProgress(file, () => "line")[Symbol.dispose]();
   expect(written(file)).toBeNull();
 });
 
-test("says how far it is, how many, how fast", () => {
+test("formats bars, counts and rates", () => {
   expect(formatBar(1, 4)).toBe("[######------------------]  25 %");
   expect(formatBar(0, 0)).toBe("[########################] 100 %");
   expect(formatBar(5, 4)).toBe("[########################] 100 %");

@@ -1,7 +1,7 @@
 const REDRAW_MS = 200;
 const BAR_WIDTH = 24;
 
-/** Shows what `line` gives, five times a second on one line, until it is disposed of; nothing where there is no terminal. */
+/** Redraws `line()` five times a second until disposed. Does nothing if the stream is not a terminal. */
 export function showProgress(stream: NodeJS.WriteStream, line: () => string): Disposable {
   if (!stream.isTTY) return { [Symbol.dispose]: () => {} };
   const clear = (): void => void stream.write("\r\u001b[K");
@@ -16,7 +16,7 @@ export function showProgress(stream: NodeJS.WriteStream, line: () => string): Di
   };
 }
 
-/** Such as "[######------------------]  25 %". */
+/** For example, "[######------------------]  25 %". */
 export function formatBar(done: number, total: number): string {
   const part = total === 0 ? 1 : Math.min(1, done / total);
   const filled = Math.round(part * BAR_WIDTH);
@@ -24,12 +24,12 @@ export function formatBar(done: number, total: number): string {
   return `[${"#".repeat(filled)}${"-".repeat(BAR_WIDTH - filled)}] ${percent} %`;
 }
 
-/** Such as "1,234,567". */
+/** For example, "1,234,567". */
 export function formatCount(value: number): string {
   return Math.round(value).toLocaleString("en");
 }
 
-/** How many there were in a second, such as "1,234/s". */
+/** Events per second, for example "1,234/s". */
 export function formatRate(events: number, ms: number): string {
   return `${formatCount(events / Math.max(ms / 1_000, 0.001))}/s`;
 }

@@ -1,40 +1,41 @@
 import { type Output } from "./output.ts";
 
-/** So much a pipe or a socket holds on the way to its reader, and the reader itself before it has dealt with it, about. */
+/** Roughly how much a pipe or socket and its reader can buffer without having processed it. */
 const PIPE_BYTES = 1024 * 1024;
 
-/** Where a command that writes to an output can go on another time, so that nothing is left out. */
+/** Tracks the position from which a later run can resume without missing any output. */
 export interface ResumePoint<Position> {
-  /** All that was written before it has arrived. */
+  /** Everything written before this position has reached the reader. */
   readonly position: Position;
-  /** What to say with it: that lines come again, or nothing. */
+  /** A warning that lines will be repeated, or "" if none will be. */
   readonly note: string;
-  /** Takes down a place that was reached by writing this text, or without any. */
+  /** Records a new position, and the text that was written to reach it. */
   advance(next: Position, text?: string): void;
 }
 
+/** Creates a resume point offset `start`. */
 export function createResumePoint<Position>(
   { isPipe }: Pick<Output, "isPipe">,
   start: Position,
 ): ResumePoint<Position> {
   const maxBuffered = isPipe ? PIPE_BYTES : 0;
-  let [place, written] = [start, 0];
-  /** The places since, each with how much was written before it. */
-  const later: { readonly place: Position; readonly at: number }[] = [];
+  let [position, written] = [start, 0];
+  /** Positions after the safe one, each with the number of bytes written before it. */
+  const later: { readonly position: Position; readonly offset: number }[] = [];
   return {
     get position() {
-      return place;
+      return position;
     },
     get note() {
       return later.length === 0
         ? ""
-        : "The last lines come again then: what is in a pipe is lost where its reader ends.\n";
+        : "The last lines will be repeated, because data left in a pipe is lost when its reader exits.\n";
     },
     advance(next, text = "") {
       written += Buffer.byteLength(text);
-      later.push({ place: next, at: written });
+      later.push({ position: next, offset: written });
       const arrived = Math.max(0, written - maxBuffered);
-      for (; later[0] !== undefined && later[0].at <= arrived; later.shift()) ({ place } = later[0]);
+      for (; later[0] !== undefined && later[0].offset <= arrived; later.shift()) ({ position } = later[0]);
     },
   };
 }

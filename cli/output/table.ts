@@ -1,6 +1,6 @@
 import { stripVTControlCharacters } from "node:util";
 
-/** Lines of a table, each column as wide as its widest cell; cells stand at the right unless the column's title ends with a space. */
+/** Lays out a table as lines. A column is right-aligned unless its title ends with a space. */
 export function toTable(titles: readonly string[], rows: readonly (readonly string[])[]): readonly string[] {
   const all = [titles, ...rows];
   const widthOf = (cell: string): number => stripVTControlCharacters(cell).length;

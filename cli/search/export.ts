@@ -1,123 +1,129 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { parseArgs } from "node:util";
 
-import { type WeirClient, type WeirError, weirErrorOf } from "../../sdk/index.ts";
-import { connect, CONNECTION_HELP, CONNECTION_OPTIONS } from "../command/connection.ts";
-import { type Output, openOutput } from "../output/output.ts";
-import { formatCount, formatRate, showProgress } from "../output/progress.ts";
-import { failed, oneFilter, toJsonLine } from "./search.ts";
+import { createWeirClient, type WeirClient, type WeirError, weirErrorOf } from "../../sdk/index.ts";
+import { filterArgument } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { Code, hasCode, reportFailure } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
+import { toJsonLine } from "../output/event-json.ts";
+import { openOutput, type Output } from "../output/output.ts";
+import { formatCount, formatRate, showProgress } from "../output/progress.ts";
 import { createResumePoint, type ResumePoint } from "../output/resume-point.ts";
 
-/** What `weir export --help` prints. */
-export const EXPORT_HELP: string = `Usage: weir export [FILTER] [options] > FILE.jsonl
+interface Options extends ConnectionOptions {
+  readonly oldest?: true;
+  readonly resume?: string;
+}
 
-Writes the stored events that match, with their data, as CloudEvents in the JSON format, one on each line: what
-\`weir send\` takes. FILTER is one argument, such as 'type = "com.acme.order.*" time >= now-7d'; docs/filter.md has the
-language. Without it: all events.
+/** Consecutive attempts without progress before giving up. The pause doubles after each one. */
+const MAX_ATTEMPTS = 6;
+const BASE_PAUSE_MS = 250;
+const TRANSIENT_CODES = [
+  Code.Canceled,
+  Code.Unknown,
+  Code.DeadlineExceeded,
+  Code.ResourceExhausted,
+  Code.Aborted,
+  Code.Internal,
+  Code.Unavailable,
+];
 
-  --oldest           the oldest first; else the newest
-  --resume TOKEN     goes on where an export was broken off, with the same FILTER and order
-${CONNECTION_HELP}
-Where the connection breaks, it goes on by itself. When it cannot, it says with which token the export goes on:
-\`>> FILE.jsonl\` then adds what is missing, each event once. Through a pipe the last ones come again, since what is in it
-is lost where its reader ends.
+/** Defines `weir export`. */
+export function define(command: WeirCommand): void {
+  command
+    .description(
+      "Export stored events with their data, newest first, as one JSON CloudEvent per line. weir send accepts the " +
+        "output.\n\n" +
+        "The export reconnects if the connection breaks. If it has to stop, it prints a token for --resume. Appending to " +
+        "the same file with >> then adds exactly the missing events. In a pipe, the last events are repeated, because data " +
+        "left in a pipe is lost when its reader exits.",
+    )
+    .addArgument(filterArgument('type = "com.acme.order.*" time >= now-7d'))
+    .option("--oldest", "export the oldest events first")
+    .option("--resume <token>", "resume an interrupted export with the same filter and order")
+    .connectionOptions("the scope events.read")
+    .exitCodes({
+      0: "all events were written",
+      2: "invalid arguments or filter",
+      3: "the export was interrupted",
+    })
+    .handler(exportEvents);
+}
 
-The token needs the scope events.read. Exit code: 0 all was written; 2 the command or its filter is wrong; 3 it was
-broken off.
-`;
-
-/** So often the export is tried again without having got on, with pauses that double from the first on. */
-const MAX_TRIES = 6;
-const FIRST_PAUSE_MS = 250;
-/** gRPC's codes of what may pass: CANCELLED, UNKNOWN, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED, ABORTED, INTERNAL, UNAVAILABLE. */
-const MAY_PASS: readonly number[] = [1, 2, 4, 8, 10, 13, 14];
-
-/** `weir export`. Resolves with the exit code. */
-export async function exportEvents(args: readonly string[]): Promise<number> {
-  const { values, positionals } = parseArgs({
-    args: [...args],
-    allowPositionals: true,
-    options: { ...CONNECTION_OPTIONS, oldest: { type: "boolean" }, resume: { type: "string" } },
-  });
-  const filter = oneFilter(positionals);
-  const { url, weir } = connect(values);
+async function exportEvents(options: Options, filter = ""): Promise<number> {
+  const { url, client } = connect(options, createWeirClient);
   using stop = stopOnSignals();
   const output = openOutput(stop.signal);
-  const orderBy = values.oldest ? "time" : "time desc";
-  const place = { filter, orderBy, pageToken: values.resume ?? "" };
-  const trail = createResumePoint(output, place.pageToken);
+  const request = { filter, orderBy: options.oldest ? "time" : "time desc", pageToken: options.resume ?? "" };
+  const resumePoint = createResumePoint(output, request.pageToken);
   const started = performance.now();
   let written = 0;
   let error: unknown;
   {
     const line = (): string =>
       `${formatCount(written)} events written, ${formatRate(written, performance.now() - started)}`;
-    // On a terminal the events themselves show it, and the line would stand between them.
+    // On a terminal, a progress line would be mixed in with the events.
     using _ = output.isTerminal ? undefined : showProgress(process.stderr, line);
-    error = await copy(
-      { weir, output, place, trail, signal: AbortSignal.any([stop.signal, output.closed]) },
-      (events) => {
-        written += events;
-      },
-    );
+    const signal = AbortSignal.any([stop.signal, output.closed]);
+    error = await copy({ client, output, request, resumePoint, signal }, (events) => (written += events));
   }
   if (await output.wasClosedByReader()) return 3;
   if (error === undefined) {
     if (process.stderr.isTTY) process.stderr.write(`${formatCount(written)} events written.\n`);
     return 0;
   }
-  const code = stop.signal.aborted ? 3 : failed(error, `The export at ${url}`);
-  if (place.pageToken !== "") {
-    const from = trail.position === "" ? "" : ` with --resume ${trail.position}`;
+  const code = stop.signal.aborted ? 3 : reportFailure(error, `weir export at ${url}`);
+  if (request.pageToken !== "") {
+    const flag = resumePoint.position === "" ? "" : ` with --resume ${resumePoint.position}`;
     process.stderr.write(
-      `Broken off after ${formatCount(written)} events. To go on: the same command${from} >> FILE\n${trail.note}`,
+      `Interrupted after ${formatCount(written)} events. To resume, run the same command${flag} >> FILE\n${resumePoint.note}`,
     );
   }
   return output.end(code);
 }
 
-/** A statement that took too long takes as long again. */
-function mayPass({ code, reason }: WeirError): boolean {
-  return MAY_PASS.includes(code) && reason !== "QUERY_TIMEOUT";
+/** A query that timed out would time out again. */
+function isTransient(error: WeirError): boolean {
+  return hasCode(error, ...TRANSIENT_CODES) && error.reason !== "QUERY_TIMEOUT";
 }
 
 interface Copy {
-  readonly weir: WeirClient;
+  readonly client: WeirClient;
   readonly output: Output;
-  /** The token moves on as events are written. */
-  readonly place: { readonly filter: string; readonly orderBy: string; pageToken: string };
-  readonly trail: ResumePoint<string>;
+  /** `pageToken` advances as events are written. */
+  readonly request: { readonly filter: string; readonly orderBy: string; pageToken: string };
+  readonly resumePoint: ResumePoint<string>;
   readonly signal: AbortSignal;
 }
 
-/** Writes events until there are no more, over broken connections; resolves with what ended it before. */
+/** Writes all remaining events, reconnecting as needed. Resolves with the error that stopped it early, if any. */
 async function copy(
-  { weir, output, place, trail, signal }: Copy,
+  { client, output, request, resumePoint, signal }: Copy,
   onWritten: (events: number) => void,
 ): Promise<unknown> {
-  for (let tries = 0; ;) {
+  for (let attempts = 0; ;) {
     try {
-      // The server bounds a stream's life; when that ends, it is opened again.
-      for await (const { events, nextPageToken } of weir.search.exportEvents(place, {
+      // The server limits the lifetime of a stream. Reaching that limit is retried like a broken connection.
+      for await (const { events, nextPageToken } of client.search.exportEvents(request, {
         signal,
         timeoutMs: 0,
       })) {
         const text = events.map(toJsonLine).join("");
         if (!(await output.write(text))) return signal.reason;
-        place.pageToken = nextPageToken;
-        trail.advance(nextPageToken, text);
+        request.pageToken = nextPageToken;
+        resumePoint.advance(nextPageToken, text);
         onWritten(events.length);
-        tries = 0;
+        attempts = 0;
       }
       return undefined;
     } catch (error) {
-      tries += 1;
-      const known = weirErrorOf(error);
-      if (signal.aborted || known === undefined || !mayPass(known) || tries >= MAX_TRIES) return error;
-      await sleep(Math.max(known.retryAfterMs ?? 0, FIRST_PAUSE_MS * 2 ** tries), undefined, {
-        signal,
-      }).catch(() => {});
+      attempts += 1;
+      const weirError = weirErrorOf(error);
+      if (signal.aborted || weirError === undefined || !isTransient(weirError) || attempts >= MAX_ATTEMPTS)
+        return error;
+      const pauseMs = Math.max(weirError.retryAfterMs ?? 0, BASE_PAUSE_MS * 2 ** attempts);
+      await sleep(pauseMs, undefined, { signal }).catch(() => {});
     }
   }
 }

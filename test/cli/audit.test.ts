@@ -17,7 +17,7 @@ const soon = { timeout: 20_000, interval: 100 };
 let weir: Weir;
 let db: pg.Client;
 beforeAll(async () => {
-  // Without the maintain role, which would put back what is taken away here.
+  // The maintain role would restore the rows that these tests delete.
   weir = await startWeir({ workers: true, env: { WEIR_WORKER_ROLES: "persist" } });
   db = new pg.Client({ connectionString: weir.databaseUrl });
   await db.connect();
@@ -27,7 +27,7 @@ afterAll(async () => {
   await weir[Symbol.asyncDispose]();
 });
 
-interface Told {
+interface Report {
   readonly unaccounted: number;
   readonly partitions: readonly Readonly<Record<string, unknown>>[];
 }
@@ -38,16 +38,19 @@ async function auditInto(shell: string, ...args: readonly string[]): Promise<Run
 }
 const audit = (...args: readonly string[]): Promise<Run> => auditInto('exec "$@"', ...args);
 
-async function auditJson(): Promise<Told & { readonly code: number | null }> {
+async function auditJson(): Promise<Report & { readonly code: number | null }> {
   const { code, stdout } = await audit("--json");
-  return { code, ...(JSON.parse(stdout) as Told) };
+  return { code, ...(JSON.parse(stdout) as Report) };
 }
 
 /** The sum of a count over all partitions. */
-const sum = ({ partitions }: Told, name: string): number =>
+const sum = ({ partitions }: Report, name: string): number =>
   partitions.reduce((total, each) => total + Number(each[name]), 0);
 
-/** Records of others on the log: no events, and a transaction that is given up (three records and the mark of it). */
+/**
+ * Writes records as a foreign producer: an aborted transaction (three records and its marker), and two committed
+ * non-events.
+ */
 async function writeForeign(partition: number): Promise<void> {
   const kafka = new kafkajs.Kafka({ brokers: [weir.brokers], logLevel: kafkajs.logLevel.NOTHING });
   const producer = kafka.producer({
@@ -67,24 +70,24 @@ async function writeForeign(partition: number): Promise<void> {
   await producer.disconnect();
 }
 
-test("an empty log is accounted for, and nothing of it was passed", async () => {
+test("an empty log is accounted for, and has no high-water mark", async () => {
   const { code, stdout } = await audit();
   expect(stdout).toContain("Every offset is accounted for.");
   expect(code).toBe(0);
-  const told = await auditJson();
+  const report = await auditJson();
   expect(
-    told.partitions.map(({ partition, highWater, logEnd }) => ({ partition, highWater, logEnd })),
+    report.partitions.map(({ partition, highWater, logEnd }) => ({ partition, highWater, logEnd })),
   ).toEqual([0, 1, 2].map((partition) => ({ partition, highWater: null, logEnd: 0 })));
 });
 
-test("a full disk is no offset that is unaccounted for", async () => {
+test("a full disk exits with 3, not with the code for unaccounted offsets", async () => {
   expect(await auditInto('exec "$@" > /dev/full')).toMatchObject({
     code: 3,
-    stderr: expect.stringContaining("Standard output cannot be written: ENOSPC") as string,
+    stderr: expect.stringContaining("Cannot write to standard output: ENOSPC") as string,
   });
 });
 
-test("every offset of the log is a row, a duplicate, a dead letter or a skip; what is none is told, with exit code 1", async () => {
+test("every offset is a stored event, duplicate, dead letter or skip; any other is reported with exit code 1", async () => {
   const client = createWeirClient({ baseUrl: weir.baseUrl, token: () => weir.token() });
   const events = Array.from({ length: 60 }, (_, index) =>
     cloudEvent({ id: String(index), source: `/audit/${index % 7}`, type: "t", time: new Date() }),
@@ -108,15 +111,15 @@ test("every offset of the log is a row, a duplicate, a dead letter or a skip; wh
   await client.ingest.createEvent({ event: changed });
   await writeForeign(1);
 
-  const ended = (told: Told): number => sum(told, "logEnd");
+  const ended = (report: Report): number => sum(report, "logEnd");
   await expect.poll(async () => ended(await auditJson()), soon).toBe(60 + 10 + 2 + 3 + 1 + 2 + 1);
   await expect.poll(async () => sum(await auditJson(), "highWater"), soon).toBe(79);
-  const told = await auditJson();
-  expect(told).toMatchObject({ code: 0, unaccounted: 0 });
-  const counts = ["stored", "duplicates", "deadLetters", "skipped"].map((name) => sum(told, name));
+  const report = await auditJson();
+  expect(report).toMatchObject({ code: 0, unaccounted: 0 });
+  const counts = ["stored", "duplicates", "deadLetters", "skipped"].map((name) => sum(report, name));
   expect(counts).toEqual([61, 11, 2, 5]);
 
-  // Offsets of three kinds are forgotten.
+  // Delete the rows for three kinds of offsets.
   const { rows } = await db.query<{ partition: number; offset: number }>(
     `delete from events.event where id in ('3', '10', '17') returning partition, "offset"::int as offset`,
   );
@@ -137,7 +140,7 @@ test("every offset of the log is a row, a duplicate, a dead letter or a skip; wh
   expect(code).toBe(1);
 });
 
-test("a skip over offsets that have rows is a contradiction, named, with exit code 1", async () => {
+test("reports a skip that overlaps stored records, with exit code 1", async () => {
   const { partitions } = await auditJson();
   const { partition, unaccounted } = partitions[0]!;
   await db.query("update consumer.checkpoint set next_offset = high_water");
@@ -151,21 +154,21 @@ test("a skip over offsets that have rows is a contradiction, named, with exit co
      select group_id, topic, partition, $2::bigint, $2 + 1, 'ELSEWHERE' from consumer.checkpoint where partition = $1`,
     [partition, offset],
   );
-  const told = await auditJson();
-  expect(told.code).toBe(1);
-  expect(told.partitions[0]).toMatchObject({
+  const report = await auditJson();
+  expect(report.code).toBe(1);
+  expect(report.partitions[0]).toMatchObject({
     contradicted: 1,
     contradictedRanges: [{ from: offset, to: offset + 1 }],
     unaccounted,
   });
   const { stdout } = await audit();
   expect(stdout).toContain(
-    `partition 0: offsets ${offset} to ${offset} are recorded as skipped, and as records as well`,
+    `partition 0: offsets ${offset} to ${offset} are recorded both as skipped and as processed`,
   );
   await db.query("delete from consumer.skip where partition = $1 and from_offset = $2", [partition, offset]);
 });
 
-test("a skip that says that the log has no record where it has one is found out on the log", async () => {
+test("detects a NO_RECORD skip at an offset that has a record", async () => {
   const before = (await auditJson()).partitions[0]!;
   const { rows } = await db.query<{ offset: number }>(
     `delete from events.event where partition = 0 and "offset" = (select max("offset") from events.event where partition = 0)
@@ -187,17 +190,17 @@ test("a skip that says that the log has no record where it has one is found out 
   expect(partitions[0]!["unaccountedRanges"]).toContainEqual({ from: offset, to: offset + 1 });
 });
 
-test("a log that is not the one that was read is not audited, and one that ends below what was passed is remarked", async () => {
+test("does not audit a recreated log", async () => {
   await db.query("update consumer.checkpoint set log_id = 'another' where partition = 0");
   const { stdout, code } = await audit();
-  expect(stdout).toMatch(/^partition 0: not audited: this is not the log that was read/m);
+  expect(stdout).toMatch(/^partition 0: not audited: this is not the log that the group read/m);
   expect(code).toBe(1);
   const { partitions } = await auditJson();
   expect(partitions[0]).toMatchObject({ highWater: null, anotherLog: true, unaccounted: 0 });
   await db.query("update consumer.checkpoint set log_id = null where partition = 0");
 });
 
-test("a log of a hundred thousand offsets is walked in steps, and a gap over a step's border is one", async () => {
+test("merges a gap across audit steps, and reports a high-water mark beyond the log end", async () => {
   await db.query(
     "update consumer.checkpoint set next_offset = next_offset + 100000, high_water = high_water + 100000 where partition = 1",
   );
@@ -205,27 +208,27 @@ test("a log of a hundred thousand offsets is walked in steps, and a gap over a s
   await db.query("delete from events.duplicate where partition = 1");
   const { partitions } = await auditJson();
   const { logStart, logEnd, highWater, unaccounted, unaccountedRanges } = partitions[1]!;
-  // Beyond its end nothing of this log was passed.
+  // Offsets beyond the log end do not count.
   expect(unaccountedRanges).toEqual([{ from: logStart, to: logEnd }]);
   expect(unaccounted).toBe(logEnd);
   const { stdout } = await audit();
   expect(stdout).toContain(
-    `partition 1: the log ends at ${String(logEnd)}, and offsets up to ${String(highWater)} were passed`,
+    `partition 1: the log ends at ${String(logEnd)}, but the group has processed up to ${String(highWater)}`,
   );
 });
 
-test("the audit needs its scope, and says when it did not come to its end", async () => {
+test("the audit needs its scope, and exits with 3 if it cannot finish", async () => {
   const token = await weir.token({ scope: "events.read" });
   const admin = createWeirAdminClient({ baseUrl: weir.baseUrl, token });
-  const told = admin.accounting.auditLog({})[Symbol.asyncIterator]();
-  await expect(told.next().catch(weirErrorOf)).resolves.toMatchObject({ reason: "SCOPE_MISSING" });
+  const report = admin.accounting.auditLog({})[Symbol.asyncIterator]();
+  await expect(report.next().catch(weirErrorOf)).resolves.toMatchObject({ reason: "SCOPE_MISSING" });
   const { code, stderr, stdout } = await audit("--token", token);
   expect([code, stdout]).toEqual([3, ""]);
   expect(stderr).toContain("lacks the scope admin.read");
   expect((await audit("--timeout", "soon")).code).toBe(2);
 });
 
-test("a partition without a checkpoint is not audited, and that is said, with exit code 1", async () => {
+test("reports a partition without a checkpoint as not audited, with exit code 1", async () => {
   await db.query("delete from consumer.checkpoint where partition = 0");
   const { code, stdout } = await audit();
   expect(stdout).toMatch(/^partition 0: not audited: the group has no checkpoint/m);
@@ -233,7 +236,7 @@ test("a partition without a checkpoint is not audited, and that is said, with ex
   expect(code).toBe(1);
 });
 
-test("records that left the log before the group came to them are told, with exit code 1", async () => {
+test("reports records deleted from the log before the group read them, with exit code 1", async () => {
   const { partitions } = await auditJson();
   await using broker = await openBroker(brokerConnection(weir.brokers));
   for (const { partition, logEnd } of partitions) {
@@ -250,7 +253,7 @@ test("records that left the log before the group came to them are told, with exi
   const { code, stdout } = await audit();
   const last = Number(partitions[1]!["logEnd"]) - 1;
   expect(stdout).toContain(
-    `partition 1: offsets 3 to ${last} have left the log, and the group had not come to them`,
+    `partition 1: offsets 3 to ${last} were deleted from the log before the group read them`,
   );
   expect(stdout).not.toContain("Every offset is accounted for.");
   expect(code).toBe(1);

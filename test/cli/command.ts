@@ -1,36 +1,64 @@
 import { spawn } from "node:child_process";
 import { join } from "node:path";
+import { stripVTControlCharacters } from "node:util";
 
-import { onTestFinished } from "vitest";
+import { onTestFinished, vi } from "vitest";
+
+import { type CommandEntry, runProgram } from "../../cli/command/program.ts";
+import { COMMANDS } from "../../cli/main.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 
-/** A run of the `weir` command. */
+/** A finished run of the `weir` command. */
 export interface Run {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** A run that goes on. */
+/** A running `weir` command. */
 export interface Running {
   readonly ended: Promise<Run>;
   kill(signal: NodeJS.Signals): void;
-  /** What it has written to standard output so far. */
+  /** Its standard output so far. */
   readonly written: string;
-  /** Reads no more of its standard output until it has ended, as a pager does. */
+  /** Stops reading its standard output until it exits, like a pager. */
   stall(): void;
-  /** How many bytes have come since, as far as there is room for them. */
+  /** How many bytes are buffered since `stall`. */
   readonly unread: number;
-  /** Closes its standard output, as `head` does once it has its lines. */
-  leave(): void;
-  /** Types this on its terminal, and nothing more: what comes later is not typed. */
+  /** Closes its standard output, as `head` does once it has enough lines. */
+  closeOutput(): void;
+  /** Types these keys on its terminal and closes the input. Later calls do nothing. */
   type(keys: string): void;
 }
 
+/** Runs the command in this process, which is much faster than starting one. Colours are stripped from its output. */
+export async function runInProcess(
+  args: readonly string[],
+  commands: readonly CommandEntry[] = COMMANDS,
+): Promise<Run> {
+  const written = { stdout: "", stderr: "" };
+  const spies = (["stdout", "stderr"] as const).map((stream) =>
+    vi.spyOn(process[stream], "write").mockImplementation((text: unknown, done?: unknown) => {
+      written[stream] += stripVTControlCharacters(String(text));
+      if (typeof done === "function") done();
+      return true;
+    }),
+  );
+  try {
+    const code = await runProgram(commands, args);
+    return { code, ...written };
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+  }
+}
+
 /**
- * Starts the command, in a folder, with an environment of its own and what it reads from standard input, which ends with
- * that unless it `staysOpen`. `shell` is a line of sh in which the command is "$@", such as `exec "$@" > FILE`. It does not outlive the test that starts it. One that `isOnTerminal` has a real one, on which both its outputs are written, and stays open.
+ * Starts the command with its own working directory and environment. It is killed when the test ends.
+ *
+ * - `input` is written to standard input, which is then closed unless `staysOpen` is set.
+ * - `shell` is a line of sh in which "$@" is the command, such as `exec "$@" > FILE`.
+ * - `isOnTerminal` runs it on a pseudo-terminal that receives both outputs, and keeps the input open.
  */
 export function startCommand(
   args: readonly string[],
@@ -76,14 +104,14 @@ export function startCommand(
     get unread() {
       return child.stdout.readableLength;
     },
-    leave: () => void child.stdout.destroy(),
+    closeOutput: () => void child.stdout.destroy(),
     type: (keys) => void (child.stdin.writableEnded || child.stdin.end(keys)),
   };
 }
 
 /**
- * The command line that runs another on a pseudo-terminal, by `script`, which every macOS and Debian has. That of macOS takes no
- * socket for its input, which is what Node.js gives; `cat` makes a pipe of it.
+ * Wraps a command in `script`, which provides a pseudo-terminal on macOS and Debian. Node.js passes a socket as input,
+ * which the macOS version rejects, so `cat` turns it into a pipe.
  */
 function onTerminal(command: readonly string[]): readonly string[] {
   const quoted = command.map((word) => `'${word.replaceAll("'", "'\\''")}'`).join(" ");

@@ -23,7 +23,7 @@ import { startWeir, type Weir } from "../support/weir.ts";
 import { type Run, type Running, startCommand } from "./command.ts";
 
 const COUNT = 2_000;
-/** Payloads of 20 KB, so that an export takes its time; every second one is of a type. */
+/** 20 KB payloads make an export slow enough to interrupt. The type alternates. */
 const EVENTS: readonly StoredEvent[] = Array.from({ length: COUNT }, (_, index) =>
   sketchEvent({
     id: `e${index}`,
@@ -71,12 +71,12 @@ async function openStreams(): Promise<number> {
   const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
   return Number(/^weir_streams_active (\d+)/m.exec(page)?.[1] ?? 0);
 }
-/** A command is a process that has to start first. */
+/** The timeout allows for process start-up on a busy machine. */
 const untilStreaming = (): Promise<void> =>
   expect.poll(openStreams, { interval: 5, timeout: 60_000 }).toBe(1);
 
 describe("weir search", () => {
-  test("prints what matches as lines of CloudEvents without data, the newest first, page after page", async () => {
+  test("prints matches as CloudEvents without data, newest first, across pages", async () => {
     const run = await start("search", "type = com.acme.even", "--limit", "601").ended;
     expect(run).toMatchObject({ code: 0, stderr: "" });
     expect(idsOf(run)).toEqual(newestFirst.filter((id) => Number(id.slice(1)) % 2 === 0).slice(0, 601));
@@ -87,7 +87,7 @@ describe("weir search", () => {
     expect(await start("search", "id = none").ended).toEqual({ code: 0, stdout: "", stderr: "" });
   });
 
-  test("says all that is wrong with a filter, and with the command", async () => {
+  test("reports every error in the filter, and invalid arguments", async () => {
     const { code, stderr, stdout } = await start("search", 'typ = "a" severity = BAD').ended;
     expect([code, stdout]).toEqual([2, ""]);
     expect(stderr).toMatch(/filter: At 0: .*Did you mean type\?.*\n.*filter: At 21: .*BAD/);
@@ -99,7 +99,7 @@ describe("weir search", () => {
   });
 });
 
-test("a fault of the command itself has an exit code of its own", async () => {
+test("an internal error exits with 70", async () => {
   const impossible = create(SearchEventsResponseSchema, { events: [{ cloudEvent: { id: "" } }] });
   const server = createServer((_, response) => {
     response
@@ -114,7 +114,7 @@ test("a fault of the command itself has an exit code of its own", async () => {
 });
 
 describe("weir export", () => {
-  /** A folder for a file of events, which exports write by lines of sh, the oldest first. */
+  /** Creates a folder in which exports, oldest first, are redirected to a file by a line of sh. */
   function makeFolder(): {
     readonly start: (shell: string, ...args: readonly string[]) => Running;
     readonly ids: () => string[];
@@ -128,7 +128,7 @@ describe("weir export", () => {
     };
   }
 
-  test("writes every event once, with its data byte for byte, over connections that break", async () => {
+  test("writes every event once, with its data byte for byte, across broken connections", async () => {
     const running = start("export");
     for (let cuts = 0; cuts < 3; cuts++) {
       await untilStreaming();
@@ -146,7 +146,7 @@ describe("weir export", () => {
     );
   }, 60_000);
 
-  test("broken off says how to go on, and in a file goes on without a gap or a repeat", async () => {
+  test("explains how to resume when interrupted, and resumes into a file without gaps or duplicates", async () => {
     const folder = makeFolder();
     const running = folder.start('exec "$@" > events.jsonl', "type = com.acme.*");
     await untilStreaming();
@@ -170,7 +170,7 @@ describe("weir export", () => {
     expect((await running.ended).stdout).toMatch(/^\{.*\}\r\n1 events written\.\r\n$/);
   });
 
-  test("ends by a signal though its reader stands still, and leaves out nothing that was not read", async () => {
+  test("stops on a signal even if the reader has stalled, and resumes without gaps", async () => {
     const running = start("export");
     await expect.poll(() => running.written.length, { timeout: 60_000 }).toBeGreaterThan(10_000_000);
     running.stall();
@@ -183,47 +183,47 @@ describe("weir export", () => {
     expect(new Set([...whole, ...idsOf(rest)])).toEqual(new Set(newestFirst));
   }, 60_000);
 
-  test("on a full disk says how to go on, and then the file has every event once, in whole lines", async () => {
+  test("explains how to resume after a full disk, and the file then has every event once, in whole lines", async () => {
     const folder = makeFolder();
-    // 10 MB, or 20 where sh counts in kilobytes.
+    // 10 MB, or 20 MB if sh counts in kilobytes.
     const first = await folder.start('ulimit -f 20000; exec "$@" > events.jsonl').ended;
     expect(first.code).toBe(3);
-    expect(first.stderr).toContain("Standard output cannot be written: EFBIG");
+    expect(first.stderr).toContain("Cannot write to standard output: EFBIG");
     const [, resume = ""] = /--resume (\S+) >> FILE/.exec(first.stderr) ?? [];
     const rest = await folder.start('exec "$@" >> events.jsonl', "--resume", resume).ended;
     expect(rest).toMatchObject({ code: 0, stderr: "" });
     expect(folder.ids()).toEqual(newestFirst.toReversed());
   }, 60_000);
 
-  /** Exports from a server that answers so. */
+  /** Starts an export from a server with this handler. */
   async function startFrom(
-    answer: ServiceImpl<typeof SearchService>["exportEvents"],
+    handler: ServiceImpl<typeof SearchService>["exportEvents"],
     ...args: readonly string[]
   ): Promise<Running> {
     const server = await startRpcServer({
-      routes: (router) => void router.service(SearchService, { exportEvents: answer }),
+      routes: (router) => void router.service(SearchService, { exportEvents: handler }),
     });
     onTestFinished(() => server[Symbol.asyncDispose]());
     return start("export", "--url", server.url, "--token", await createToken("events.read"), ...args);
   }
 
-  test("through a pipe goes on from before what its reader may not have got", async () => {
+  test("in a pipe, resumes from before anything that the reader may have missed", async () => {
     const event = cloudEvent({ id: "1", source: "/cli", type: "t", time: new Date() });
-    async function* answer(_: unknown, { signal }: HandlerContext) {
+    async function* handler(_: unknown, { signal }: HandlerContext) {
       yield { events: [{ cloudEvent: event }], nextPageToken: "after" };
       await once(signal, "abort");
     }
-    const running = await startFrom(answer, "--resume", "before");
+    const running = await startFrom(handler, "--resume", "before");
     await expect.poll(() => running.written, { timeout: 60_000 }).toContain("\n");
     running.kill("SIGINT");
     const { code, stderr } = await running.ended;
     expect(code).toBe(3);
     expect(stderr).toMatch(
-      /^Broken off after 1 events\. .* --resume before >> FILE\nThe last lines come again/,
+      /^Interrupted after 1 events\. .* --resume before >> FILE\nThe last lines will be repeated/,
     );
   });
 
-  test("does not repeat what took the server too long", async () => {
+  test("does not retry a query timeout", async () => {
     let calls = 0;
     const running = await startFrom(() => {
       calls += 1;
@@ -236,7 +236,7 @@ describe("weir export", () => {
     expect(calls).toBe(1);
   });
 
-  test("says what is wrong with its filter, its token and its order, and tries that once", async () => {
+  test("reports an invalid filter or resume token", async () => {
     expect(await start("export", "type =").ended).toMatchObject({ code: 2, stdout: "" });
     const refused = await start("export", "--resume", "made-up").ended;
     expect(refused).toMatchObject({

@@ -10,7 +10,7 @@ import { readTopic } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { type Run, type Running, startCommand } from "./command.ts";
 
-// What `weir send` does with the files of others, and with what is no file.
+// How `weir send` treats existing files, and inputs that are not regular files.
 
 let weir: Weir;
 let env: { readonly WEIR_URL: string; readonly WEIR_TOKEN: string };
@@ -26,7 +26,7 @@ beforeEach(() => {
 });
 
 const start = (...args: readonly string[]): Running => startCommand(["send", ...args], { cwd: folder, env });
-/** Sends what comes through standard input, which does not end. */
+/** Sends from a standard input that stays open. */
 const startOpen = (input: string, more: Partial<typeof env> = {}): Running =>
   startCommand(["send", "-"], { cwd: folder, env: { ...env, ...more }, input, staysOpen: true });
 const send = (...args: readonly string[]): Promise<Run> => start(...args).ended;
@@ -45,7 +45,7 @@ function lines(count: number, source: string): string {
   return Array.from({ length: count }, (_, number) => `${line(number)}\n`).join("");
 }
 
-/** How many events of a source are on the log, each id once. */
+/** Counts the distinct event ids from a source on the log. */
 async function numberOf(source: string): Promise<number> {
   const ids = new Set<string>();
   for (const { headers } of await readTopic(weir.brokers, weir.topic)) {
@@ -55,7 +55,7 @@ async function numberOf(source: string): Promise<number> {
   return ids.size;
 }
 
-test("never deletes or overwrites what it did not make", async () => {
+test("never deletes or overwrites a file that it did not create", async () => {
   write("orders.ndjson", lines(1, "/files"));
   write("orders.csv", "id\n1\n");
   write("orders.refused.ndjson", "of a run before\n");
@@ -65,7 +65,7 @@ test("never deletes or overwrites what it did not make", async () => {
   for (const taken of ["orders.ndjson", "notes.txt", "orders.ndjson.weir-send.json", "."]) {
     const run = await send("orders.ndjson", "--refused", taken);
     expect(run).toMatchObject({ code: 2, stdout: "" });
-    expect(run.stderr).toContain("is there already");
+    expect(run.stderr).toContain("already exists");
   }
   expect(await send("orders.ndjson")).toMatchObject({ code: 0, stderr: "" });
   expect(readdirSync(folder).toSorted()).toEqual(names);
@@ -73,7 +73,7 @@ test("never deletes or overwrites what it did not make", async () => {
 
   const refused = await send("orders.csv");
   expect(refused.code).toBe(1);
-  expect(refused.stdout).toContain("What was refused, and why: orders.refused-2.ndjson\n");
+  expect(refused.stdout).toContain("Refused records and reasons: orders.refused-2.ndjson\n");
   expect(JSON.parse(read("orders.refused-2.ndjson"))).toMatchObject({ line: 2, record: "1" });
   expect(names.map(read)).toEqual(before);
 });
@@ -81,12 +81,12 @@ test("never deletes or overwrites what it did not make", async () => {
 test.each([
   ["a folder", ["."], "neither a file nor a pipe"],
   [
-    "a place for refusals that is not there",
+    "a refused file in a missing folder",
     ["ok.ndjson", "--refused", "no/such/file"],
-    "What is refused cannot be written",
+    "Cannot create the file for refused records",
   ],
-  ["a file beside which nothing can be written", ["/proc/version"], "cannot be kept beside the file"],
-])("says at the start that %s is of no use", async (_, args, message) => {
+  ["a file in a read-only folder", ["/proc/version"], "Cannot save progress next to the input file"],
+])("rejects %s before sending anything", async (_, args, message) => {
   write("ok.ndjson", lines(1, "/files"));
   const run = await send(...args);
   expect(run).toMatchObject({ code: 2, stdout: "" });
@@ -95,7 +95,7 @@ test.each([
   expect(readdirSync(folder)).toEqual(["ok.ndjson"]);
 });
 
-test("is not kept from beginning anew by a state that there was no room for", async () => {
+test("can start over after the disk was too full for the state file", async () => {
   write("orders.ndjson", lines(1, "/files"));
   const full = { cwd: folder, env, shell: 'ulimit -f 0; exec "$@"' };
   const run = await startCommand(["send", "orders.ndjson"], full).ended;
@@ -104,7 +104,7 @@ test("is not kept from beginning anew by a state that there was no room for", as
   expect(await send("orders.ndjson")).toMatchObject({ code: 0, stderr: "" });
 });
 
-test("sends what comes through a pipe with a name, as of a process substitution", async () => {
+test("sends from a named pipe, as used by process substitution", async () => {
   const source = `/files/${randomUUID()}`;
   execFileSync("mkfifo", [join(folder, "pipe")]);
   const running = start("pipe");
@@ -115,7 +115,7 @@ test("sends what comes through a pipe with a name, as of a process substitution"
   expect(readdirSync(folder).toSorted()).toEqual(["pipe", "stdin.refused.ndjson"]);
 });
 
-test("stops by a signal, and for a token that is no good, while its input goes on", async () => {
+test("stops on a signal or an unauthorized token while the input is still open", async () => {
   const source = `/files/${randomUUID()}`;
   const running = startOpen(lines(3, source));
   await expect.poll(() => numberOf(source)).toBe(3);
@@ -123,7 +123,7 @@ test("stops by a signal, and for a token that is no good, while its input goes o
   const { code, stdout, stderr } = await running.ended;
   expect(code).toBe(3);
   expect(stdout).toMatch(/^3 events acknowledged/);
-  expect(stderr).toMatch(/^Broken off: SIGINT came\.\nSend the whole input again/);
+  expect(stderr).toMatch(/^Interrupted: Received SIGINT\.\nSend the whole input again/);
 
   const token = await weir.token({ scope: "events.read" });
   expect(await startOpen(lines(3, source), { WEIR_TOKEN: token }).ended).toMatchObject({
@@ -132,12 +132,12 @@ test("stops by a signal, and for a token that is no good, while its input goes o
   });
 });
 
-test("sends what stands around a record that is none, however large or broken that is", async () => {
+test("sends the records around an oversized or malformed one", async () => {
   const source = `/files/${randomUUID()}`;
   const time = new Date().toISOString();
   const [before, , after] = lines(3, source).split("\n");
   const giant = `{"data":"${"x".repeat(17 * 1024 * 1024)}"}`;
-  // Its protobuf is larger than a message may be, while its line is not longer than is read.
+  // The line is within the read limit, but its protobuf exceeds the message size limit.
   const many = Object.fromEntries(
     Array.from({ length: 40 }, (_, at) => [`x${String(at)}`, "y".repeat(420_000)]),
   );
@@ -154,39 +154,39 @@ test("sends what stands around a record that is none, however large or broken th
     csv("d"),
   ];
   writeFileSync(join(folder, "broken.csv"), Buffer.concat(rows.map((row) => Buffer.from(row))));
-  for (const [name, told] of [
+  for (const [name, summary] of [
     ["giant", "2 events acknowledged, 2 refused"],
     ["broken", "2 events acknowledged, 3 refused"],
   ] as const) {
     const run = await send(name === "giant" ? "giant.ndjson" : "broken.csv");
     expect([run.code, run.stderr]).toEqual([1, ""]);
-    expect(run.stdout).toContain(told);
+    expect(run.stdout).toContain(summary);
   }
   expect(await numberOf(source)).toBe(4);
 });
 
-test("is done by one of several runs that are begun together, and whole", async () => {
+test("only one of several concurrent runs sends the file at a time, and all of it arrives", async () => {
   const source = `/files/${randomUUID()}`;
   write("many.ndjson", `${lines(5_000, source)}nonsense\n`);
   const runs = await Promise.all([1, 2, 3].map(async () => await send("many.ndjson")));
-  const [ended, turnedAway] = [runs.filter(({ code }) => code === 1), runs.filter(({ code }) => code === 2)];
+  const [ended, lockedOut] = [runs.filter(({ code }) => code === 1), runs.filter(({ code }) => code === 2)];
   expect(ended.length).toBeGreaterThan(0);
-  expect(ended.length + turnedAway.length).toBe(3);
+  expect(ended.length + lockedOut.length).toBe(3);
   for (const { stderr } of ended) expect(stderr).toBe("");
-  for (const { stderr } of turnedAway) expect(stderr).toMatch(/^Another run is sending this file/);
+  for (const { stderr } of lockedOut) expect(stderr).toMatch(/^error: Another run is sending this file/);
   expect(await numberOf(source)).toBe(5_000);
 });
 
-test("ends well where nobody reads what it says", async () => {
+test("keeps its exit code if nothing reads its output", async () => {
   write("orders.ndjson", `nonsense\n${lines(1, "/files")}`);
   const command = `"${process.execPath}" "${join(import.meta.dirname, "../../cli/weir.mjs")}"`;
-  const told = (args: string): string =>
+  const stderrOf = (args: string): string =>
     spawnSync("bash", ["-c", `{ ${command} ${args}; echo "code $?" >&2; } | head -c 0`], {
       cwd: folder,
       env: { ...process.env, ...env },
       encoding: "utf8",
     }).stderr;
-  expect(told("send orders.ndjson")).toBe("code 1\n");
-  expect(told("--help")).toBe("code 0\n");
-  expect(told("nothing 2>&1")).toBe("code 2\n");
+  expect(stderrOf("send orders.ndjson")).toBe("code 1\n");
+  expect(stderrOf("--help")).toBe("code 0\n");
+  expect(stderrOf("nothing 2>&1")).toBe("code 2\n");
 });

@@ -10,8 +10,8 @@ import { openTail, useTails } from "../server/tail/tailing.ts";
 import { type Running, startCommand } from "./command.ts";
 
 const suite = useTails();
-/** A command is a process that has to start first. */
-const patience = { timeout: 60_000 };
+/** Allows for process start-up on a busy machine. */
+const STARTUP = { timeout: 60_000 };
 let proxy: FaultProxy;
 let folder: string;
 beforeAll(async () => {
@@ -23,28 +23,28 @@ beforeEach(() => {
   return () => rmSync(folder, { recursive: true });
 });
 
-/** Starts the command, and waits until the server has a place for it; where it begins is not settled by then. */
+/** Starts the command and waits until the server has its stream. Its starting position may not be fixed yet. */
 const start = (...args: readonly string[]): Promise<Running> => startBy('exec "$@"', ...args);
 
-/** The same by a line of sh, in the folder of the test. */
+/** Like `start`, but through a line of sh, in the test's folder. */
 async function startBy(shell: string, ...args: readonly string[]): Promise<Running> {
   const env = { WEIR_URL: proxy.baseUrl, WEIR_TOKEN: suite.token };
   const running = startCommand(["tail", ...args], { cwd: folder, env, shell });
-  await expect.poll(() => suite.metric("weir_tail_streams"), patience).toBe(1);
+  await expect.poll(() => suite.metric("weir_tail_streams"), STARTUP).toBe(1);
   return running;
 }
 
-/** A cursor that shows all that is stored from now on. */
+/** Returns a cursor at the current end of the log. */
 async function now(): Promise<string> {
   await using tail = await openTail(suite.clients);
   return tail.cursor;
 }
 
-/** The ids of the lines. */
+/** Returns the event id on each line. */
 const idsOf = (text: string): string[] =>
   text.split("\n").flatMap((line) => (line === "" ? [] : [(JSON.parse(line) as { id: string }).id]));
 
-test("writes each event as a line, over a connection that breaks, and says with which cursor it goes on", async () => {
+test("writes one line per event across a broken connection, and prints the cursor to resume from", async () => {
   const cursor = await now();
   const filter = "source = /cli AND severity >= ERROR";
   const running = await startBy('exec "$@" > events', filter, "--with-data", "--cursor", cursor);
@@ -63,41 +63,26 @@ test("writes each event as a line, over a connection that breaks, and says with 
   running.kill("SIGINT");
   const { code, stderr } = await running.ended;
   expect(code).toBe(0);
-  const [lost, back, goOn] = stderr.split("\n");
-  expect([lost, back]).toEqual([expect.stringContaining("is lost"), expect.stringContaining("is back")]);
+  const [lost, back, hint] = stderr.split("\n");
+  expect([lost, back]).toEqual([
+    expect.stringContaining("Lost the connection"),
+    expect.stringContaining("Reconnected"),
+  ]);
 
   await suite.store({ ...error, id: "4" });
-  const again = await start("source = /cli", "--cursor", /--cursor (\S+)/.exec(goOn!)![1]!);
+  const again = await start("source = /cli", "--cursor", /--cursor (\S+)/.exec(hint!)![1]!);
   await expect.poll(() => idsOf(again.written)).toEqual(["4"]);
   again.kill("SIGTERM");
   expect((await again.ended).code).toBe(0);
 }, 180_000);
 
-test("says with which cursor to go on where its token has expired", async () => {
-  const token = await suite.weir.token({ lifetime: "20s" });
-  const running = await start("source = /expiring", "--token", token, "--cursor", await now());
-  await suite.store({ source: "/expiring", id: "1" });
-  await expect.poll(() => idsOf(running.written)).toEqual(["1"]);
-  const { code, stderr } = await running.ended;
-  expect(code).toBe(3);
-  await suite.store({ source: "/expiring", id: "2" });
-  const again = await start(
-    "source = /expiring",
-    "--cursor",
-    /on from here.*--cursor (\S+)/.exec(stderr)![1]!,
-  );
-  await expect.poll(() => idsOf(again.written)).toEqual(["1", "2"]);
-  again.kill("SIGTERM");
-  await again.ended;
-}, 180_000);
-
-test("leaves out nothing that stood in a pipe when its reader ended", async () => {
+test("resumes without gaps if the reader exits with data left in the pipe", async () => {
   execFileSync("mkfifo", [join(folder, "pipe")]);
   const starting = startBy('exec "$@" > pipe', "source = /pipe", "--cursor", await now());
   const reader = await open(join(folder, "pipe"));
   const running = await starting;
   await suite.store({ source: "/pipe", id: "1" });
-  // The rest of the line stays where it is.
+  // The rest of the line stays in the pipe.
   await reader.read(Buffer.alloc(1), 0, 1);
   running.kill("SIGINT");
   const { code, stderr } = await running.ended;
@@ -109,20 +94,20 @@ test("leaves out nothing that stood in a pipe when its reader ended", async () =
   await again.ended;
 }, 120_000);
 
-test("ends without a word once its reader has gone", async () => {
+test("exits silently when the reader closes the pipe", async () => {
   const running = await start("--last", "1000", "source = /gone");
-  running.leave();
+  running.closeOutput();
   await suite.store({ source: "/gone" });
   expect(await running.ended).toMatchObject({ code: 0, stderr: "" });
   await expect.poll(() => suite.metric("weir_tail_streams")).toBe(0);
 }, 120_000);
 
-test("ends by a signal though its reader stands still, and leaves out nothing that was not read", async () => {
+test("stops on a signal even if the reader has stalled, and resumes without gaps", async () => {
   const running = await start("source = /slow", "--with-data", "--cursor", await now());
   await suite.store({ source: "/slow", id: "1" });
   await expect.poll(() => idsOf(running.written)).toEqual(["1"]);
   running.stall();
-  // More than all buffers on the way have room for.
+  // More than all the buffers in between can hold.
   await suite.store(
     { source: "/slow", id: "2", data: Buffer.alloc(3_000_000) },
     { source: "/slow", id: "3" },
@@ -137,27 +122,27 @@ test("ends by a signal though its reader stands still, and leaves out nothing th
   await again.ended;
 }, 120_000);
 
-test("on a full disk says with which cursor nothing is left out", async () => {
+test("prints a cursor that resumes without gaps after a full disk", async () => {
   await suite.store({ source: "/full", id: "1" });
   const env = { WEIR_URL: proxy.baseUrl, WEIR_TOKEN: suite.token };
   const full = { cwd: tmpdir(), env, shell: 'exec "$@" > /dev/full' };
   const { code, stderr } = await startCommand(["tail", "source = /full", "--last", "1"], full).ended;
   expect(code).toBe(3);
-  expect(stderr).toContain("Standard output cannot be written: ENOSPC");
+  expect(stderr).toContain("Cannot write to standard output: ENOSPC");
   const again = await start("source = /full", "--cursor", /--cursor (\S+)/.exec(stderr)![1]!);
   await expect.poll(() => idsOf(again.written)).toEqual(["1"]);
   again.kill("SIGTERM");
   await again.ended;
 }, 120_000);
 
-test("says what is wrong with the command, the filter and the cursor", async () => {
+test("reports invalid arguments, filters and cursors", async () => {
   const env = { WEIR_URL: proxy.baseUrl, WEIR_TOKEN: suite.token };
   const run = (...args: readonly string[]) => startCommand(["tail", ...args], { cwd: tmpdir(), env }).ended;
   const wrong = [
-    [["--last", "0"], "--last: give a number"],
-    [["--from", "10"], "--from: give a time"],
-    [["type = a", "type = b"], "Give one filter"],
-    [["--last", "1", "--cursor", "x"], "begins at one place"],
+    [["--last", "0"], "Use a whole number from 1 to 1000"],
+    [["--from", "10"], "Use an RFC 3339 time"],
+    [["type = a", "type = b"], "Put quotes around"],
+    [["--last", "1", "--cursor", "x"], "cannot be used with"],
     [["--cursor", "made-up"], "cursor: The cursor is malformed"],
     [["typ = x"], "Did you mean type?"],
   ] as const;

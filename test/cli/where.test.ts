@@ -7,7 +7,7 @@ import { GetEventJourneyResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { insertEvents } from "#postgres/persist/events.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { describeJourney, journeyAsJson } from "../../cli/journey/where.ts";
+import { describeJourney, journeyAsJson } from "../../cli/journey/format.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { type Run, startCommand } from "./command.ts";
@@ -49,20 +49,20 @@ test("prints the journey as lines of JSON in a pipe, by name and by source and i
   }
 });
 
-test("tells events of one name apart by their time, which it gives with all of its digits", async () => {
-  const told = async (time: string): Promise<readonly unknown[]> => {
+test("distinguishes events with the same name by their full-precision time", async () => {
+  const linesAt = async (time: string): Promise<readonly unknown[]> => {
     const { code, stdout } = await run("/shop", "twice", "--time", time);
     expect(code).toBe(0);
     return stdout.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line) as unknown]));
   };
-  const other = (await told("2026-11-01T10:30:00.123456+01:00")).at(-1) as { readonly otherTime: string };
+  const other = (await linesAt("2026-11-01T10:30:00.123456+01:00")).at(-1) as { readonly otherTime: string };
   expect(other).toEqual({ otherTime: "2026-11-01T09:30:00.123457Z" });
-  expect((await told(other.otherTime)).at(-1)).toEqual({ otherTime: "2026-11-01T09:30:00.123456Z" });
-  // Not this machine's own time.
+  expect((await linesAt(other.otherTime)).at(-1)).toEqual({ otherTime: "2026-11-01T09:30:00.123456Z" });
+  // A time without an offset is not read as local time.
   expect(await run("/shop", "twice", "--time", "2026-11-01T09:30:00.123456")).toMatchObject({ code: 2 });
 });
 
-test("says that nothing is known, and what is wrong with the command", async () => {
+test("exits with 1 for an unknown event, and with 2 for invalid arguments", async () => {
   const unseen = await run("/shop", "none");
   expect([unseen.code, unseen.stdout]).toEqual([1, ""]);
   expect(unseen.stderr).toContain("was not found among stored events");
@@ -80,7 +80,7 @@ test("says that nothing is known, and what is wrong with the command", async () 
 const time = (seconds: number) => ({ seconds: BigInt(seconds), nanos: 123_456_789 });
 const at = (offset: bigint) => ({ topic: "events", partition: 3, offset });
 
-test("a journey is told a line for each station, with what is known and what is not", () => {
+test("formats a journey with one line per station, followed by what is unknown", () => {
   const journey = create(GetEventJourneyResponseSchema, {
     stations: [
       { time: time(0), position: at(1n), station: { case: "accepted", value: { principal: "alice" } } },
@@ -116,19 +116,19 @@ test("a journey is told a line for each station, with what is known and what is 
   });
   expect(stripVTControlCharacters(describeJourney(journey))).toBe(
     `1970-01-01T00:00:00.123Z  accepted by alice events/3/1
-1970-01-01T00:00:01.123Z  set aside: UNPERSISTABLE, no\ufffd2J\ufffd (deadLetters/g:events:3:1) events/3/1
+1970-01-01T00:00:01.123Z  dead-lettered: UNPERSISTABLE, no\ufffd2J\ufffd (deadLetters/g:events:3:1) events/3/1
 1970-01-01T00:00:02.123Z  replayed by bob in redrives/1 events/3/9
-at a time unknown         replayed
+time unknown              replayed
 1970-01-01T00:00:03.123Z  stored events/3/9
-1970-01-01T00:00:04.123Z  came again, the same events/3/10
-1970-01-01T00:00:05.123Z  came again and differs: not stored events/3/11
-1970-01-01T00:00:06.123Z  passed over: LOST events/3/12
-1970-01-01T00:00:07.123Z  something that this version does not know
-in flight events/3/13; 1 to be consumed before it, 8 in its partition in all
+1970-01-01T00:00:04.123Z  identical duplicate events/3/10
+1970-01-01T00:00:05.123Z  duplicate with different content: not stored events/3/11
+1970-01-01T00:00:06.123Z  skipped: LOST events/3/12
+1970-01-01T00:00:07.123Z  unknown step (upgrade weir to see it)
+in flight events/3/13; 1 ahead of it, 8 unconsumed in its partition
 in flight events/3/14
-There is more of it than is shown.
-Not known: What the log has: Kafka cannot be reached.
-Another event has this name, of the time 1969-12-31T23:59:59.123456789Z: --time tells of it.
+The journey is truncated: not all steps are shown.
+Unknown: What the log has: Kafka cannot be reached.
+Another event with this name has the time 1969-12-31T23:59:59.123456789Z. Use --time to see it.
 `,
   );
   expect(journeyAsJson(journey)).toContain(String.raw`"detail":"no\u009b2J`);

@@ -1,0 +1,37 @@
+import { Argument, InvalidArgumentError } from "commander";
+
+import { parseTimestamp, type Timestamp } from "./time.ts";
+
+// Arguments and option parsers that several commands use.
+
+/** An optional filter expression. The handler receives a string, or undefined for all events. */
+export function filterArgument(example: string): Argument {
+  return new Argument(
+    "[filter]",
+    `one quoted filter, such as '${example}' (see docs/filter.md; default: all events)`,
+  );
+}
+
+/** Returns a parser for whole numbers from `min` to `max`. */
+export function integer(min: number, max: number = Infinity): (text: string) => number {
+  return (text) => {
+    const value = Number(text);
+    if (Number.isSafeInteger(value) && value >= min && value <= max) return value;
+    const range = max === Infinity ? `of at least ${min}` : `from ${min} to ${max}`;
+    throw new InvalidArgumentError(`Use a whole number ${range}.`);
+  };
+}
+
+/** Parses a finite number above 0. */
+export function positiveNumber(text: string): number {
+  const value = Number(text);
+  if (Number.isFinite(value) && value > 0) return value;
+  throw new InvalidArgumentError("Use a number above 0.");
+}
+
+/** Parses an RFC 3339 time. */
+export function timestamp(text: string): Timestamp {
+  const value = parseTimestamp(text);
+  if (value !== undefined) return value;
+  throw new InvalidArgumentError("Use an RFC 3339 time, such as 2026-11-01T09:30:00Z.");
+}

@@ -1,0 +1,68 @@
+import { Command, type ParseOptionsResult } from "commander";
+
+import { DEFAULT_URL } from "./connection.ts";
+
+/** A commander command with the conventions that all `weir` commands share. */
+export class WeirCommand extends Command {
+  /** The result of the handler that ran. It is set on the root command. */
+  exitCode = 0;
+  #defaultSubcommand: string | undefined;
+
+  override createCommand(name?: string): WeirCommand {
+    return new WeirCommand(name);
+  }
+
+  /** Adds --url and --token, and documents the scopes that the token needs. Pass the parsed options to `connect`. */
+  connectionOptions(scopes: string): this {
+    return this.option("--url <url>", `Weir's URL (default: $WEIR_URL, or ${DEFAULT_URL})`).option(
+      "--token <token>",
+      `bearer token with ${scopes} (default: $WEIR_TOKEN, which is safer because other users can see command lines)`,
+    );
+  }
+
+  /** Documents the exit codes at the end of the help. */
+  exitCodes(meanings: Readonly<Record<number, string>>): this {
+    const lines = Object.entries(meanings).map(([code, meaning]) => `  ${code.padEnd(3)} ${meaning}`);
+    return this.addHelpText("after", `\nExit codes:\n${lines.join("\n")}`);
+  }
+
+  /** Runs this subcommand if none is named. Unlike commander's `isDefault`, it keeps "did you mean" for misspelled names. */
+  defaultSubcommand(name: string): this {
+    this.#defaultSubcommand = name;
+    return this;
+  }
+
+  /**
+   * Sets the function that runs the command. It receives the options and the positional arguments, and resolves with the exit
+   * code. It may throw a UsageError (exit code 2), an OutputError (3) or the error of a failed call (see `reportFailure`).
+   */
+  handler<Options, Args extends unknown[]>(run: (options: Options, ...args: Args) => Promise<number>): this {
+    return this.action(async () => {
+      rootOf(this).exitCode = await run(this.optsWithGlobals() as Options, ...(this.processedArgs as Args));
+    });
+  }
+
+  override parseOptions(args: string[]): ParseOptionsResult {
+    this.#rejectMissingValues(args);
+    const parsed = super.parseOptions(args);
+    if (parsed.operands.length === 0 && this.#defaultSubcommand !== undefined)
+      parsed.operands.push(this.#defaultSubcommand);
+    return parsed;
+  }
+
+  /** Commander would take the next option as the value, so `--refused --format` would create a file named "--format". */
+  #rejectMissingValues(args: readonly string[]): void {
+    for (const [index, arg] of args.entries()) {
+      if (arg === "--") return;
+      const option = this.options.find(({ long, required }) => required && long === arg);
+      if (option !== undefined && /^-./.test(args[index + 1] ?? ""))
+        this.error(
+          `error: option '${option.flags}' needs a value. If it starts with a dash, write ${arg}=VALUE.`,
+        );
+    }
+  }
+}
+
+function rootOf(command: WeirCommand): WeirCommand {
+  return command.parent instanceof WeirCommand ? rootOf(command.parent) : command;
+}

@@ -1,0 +1,102 @@
+import { styleText } from "node:util";
+
+import {
+  type GetEventJourneyResponse,
+  type InFlight,
+  type LogPosition,
+  type Station,
+} from "../../sdk/index.ts";
+import { formatTimestamp, toDate } from "../command/time.ts";
+import { escapeControls, withoutControls } from "../output/control-characters.ts";
+import { formatCount } from "../output/progress.ts";
+
+/** Formats a journey as text, with one line per station. */
+export function describeJourney(journey: GetEventJourneyResponse): string {
+  const { stations, inFlight, otherTimes, truncated, unknown } = journey;
+  const lines = [
+    ...stations.map(stationLine),
+    ...inFlight.map(inFlightLine),
+    ...(truncated ? ["The journey is truncated: not all steps are shown."] : []),
+    ...unknown.map((sentence) => `Unknown: ${sentence}`),
+    ...otherTimes.map(
+      (time) => `Another event with this name has the time ${formatTimestamp(time)}. Use --time to see it.`,
+    ),
+  ];
+  return lines.map((line) => `${line}\n`).join("");
+}
+
+/** Formats a journey as JSON lines. */
+export function journeyAsJson(journey: GetEventJourneyResponse): string {
+  const { stations, inFlight, otherTimes, truncated, unknown } = journey;
+  const objects = [
+    ...stations.map(({ time, position, station }) => ({
+      ...(time && { time: toDate(time).toISOString() }),
+      position,
+      ...(station.case !== undefined && { [station.case]: station.value }),
+    })),
+    ...inFlight.map((each) => ({ inFlight: each })),
+    ...(truncated ? [{ truncated }] : []),
+    ...unknown.map((sentence) => ({ unknown: sentence })),
+    ...otherTimes.map((time) => ({ otherTime: formatTimestamp(time) })),
+  ];
+  return objects.map((object) => `${escapeControls(JSON.stringify(object, jsonValue))}\n`).join("");
+}
+
+/** Omits protobuf internals such as `$typeName`, and writes bigints as strings. */
+function jsonValue(name: string, value: unknown): unknown {
+  if (name.startsWith("$")) return undefined;
+  return typeof value === "bigint" ? String(value) : value;
+}
+
+function stationLine({ time, position, station }: Station): string {
+  const when = styleText("dim", time === undefined ? "time unknown".padEnd(24) : toDate(time).toISOString());
+  const location = position === undefined ? "" : ` ${styleText("dim", formatPosition(position))}`;
+  return `${when}  ${describeStation(station)}${location}`;
+}
+
+function describeStation(station: Station["station"]): string {
+  switch (station.case) {
+    case "accepted":
+      return `accepted${by(station.value.principal)}`;
+    case "stored":
+      return styleText("green", "stored");
+    case "duplicate":
+      return station.value.differs
+        ? styleText("yellow", "duplicate with different content: not stored")
+        : "identical duplicate";
+    case "deadLettered": {
+      const { reason, detail, attempt, deadLetter } = station.value;
+      const again = attempt === 0 ? "" : ` after replay ${attempt}`;
+      return `${styleText("red", `dead-lettered${again}`)}: ${reason}, ${withoutControls(detail)} (${deadLetter})`;
+    }
+    case "replayed": {
+      const { principal, cause } = station.value;
+      return `replayed${by(principal)}${cause === "" ? "" : ` in ${cause}`}`;
+    }
+    case "skipped":
+      return styleText("yellow", `skipped: ${station.value.kind}`);
+    case undefined:
+      return "unknown step (upgrade weir to see it)";
+  }
+}
+
+function inFlightLine({ position, highWater, logEnd }: InFlight): string {
+  const location = position === undefined ? "" : ` ${formatPosition(position)}`;
+  const before =
+    position === undefined || highWater === undefined
+      ? ""
+      : `; ${formatCount(Number(position.offset - highWater))} ahead of it`;
+  const lag =
+    logEnd === undefined || highWater === undefined
+      ? ""
+      : `, ${formatCount(Number(logEnd - highWater))} unconsumed in its partition`;
+  return styleText("cyan", `in flight${location}${before}${lag}`);
+}
+
+function by(principal: string): string {
+  return principal === "" ? "" : ` by ${withoutControls(principal)}`;
+}
+
+function formatPosition({ topic, partition, offset }: LogPosition): string {
+  return `${topic}/${partition}/${offset}`;
+}

@@ -1,0 +1,113 @@
+import { execFile } from "node:child_process";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
+import { expect, test, vi } from "vitest";
+
+import { type CommandEntry } from "../../cli/command/program.ts";
+import { COMMANDS } from "../../cli/main.ts";
+import { type Run, runInProcess, startCommand } from "./command.ts";
+
+// Help, version and usage errors. None of these commands gets as far as a connection.
+
+const ROOT = join(import.meta.dirname, "../..");
+
+function run(args: readonly string[], { token = "token", commands = COMMANDS } = {}): Promise<Run> {
+  vi.stubEnv("WEIR_TOKEN", token);
+  return runInProcess(args, commands).finally(() => vi.unstubAllEnvs());
+}
+
+test.each([
+  [[], "weir [options] [command]"],
+  [["help"], "weir [options] [command]"],
+  [["-h"], "weir [options] [command]"],
+  [["help", "fly"], "weir [options] [command]"],
+  [["help", "send"], "weir send [options] <file>"],
+  [["generate", "-h"], "weir generate [options]"],
+  [["search", "--limit", "0", "--help"], "weir search [options] [filter]"],
+  [["consumers", "--help"], "weir consumers [options] [command]"],
+  [["help", "consumers", "restart"], "weir consumers restart [options] <group>"],
+  [["consumers", "pause", "a-group", "--help"], "weir consumers pause [options] <group>"],
+])("%j prints the help of %s", async (args, usage) => {
+  const { code, stdout, stderr } = await run(args);
+  expect([code, stdout.split("\n")[0], stderr]).toEqual([0, `Usage: ${usage}`, ""]);
+});
+
+test.each(COMMANDS.map(([name]) => name))("the help of %s lists its exit codes", async (name) => {
+  expect((await run(["help", name])).stdout).toMatch(/^Exit codes:\n {2}0 /m);
+});
+
+test("--version prints the version", async () => {
+  expect(await run(["--version"])).toMatchObject({
+    code: 0,
+    stdout: expect.stringMatching(/^\d+\.\d+\.\d+\n$/) as string,
+  });
+});
+
+test.each([
+  [["fly"], "unknown command 'fly'"],
+  [["serch", "--help"], "Did you mean search?"],
+  [["consumers", "paus", "a-group"], "Did you mean pause?"],
+  [["search", "--limt", "1"], "Did you mean --limit?"],
+  [["search", "--version"], "unknown option '--version'"],
+  [["search", "type", "=", "a"], "Put quotes around"],
+  [["send"], "missing required argument 'file'"],
+  [["send", "none.ndjson"], "Cannot read none.ndjson"],
+  [["send", "-", "--format", "xml"], "Allowed choices are ndjson, csv"],
+  [["send", "-", "--url", "weir"], "--url: baseUrl must be an absolute"],
+  [["send", "-", "--speed"], "unknown option '--speed'"],
+  [["send", "-", "--refused", "--format=csv"], "'--refused <file>' needs a value"],
+  [["generate", "--rate", "0"], "Use a number above 0"],
+  [["generate", "--duration", "1d"], "Use a duration such as 30s"],
+])("%j exits with 2 and says: %s", async (args, message) => {
+  const { code, stdout, stderr } = await run(args);
+  expect(stderr).toContain(message);
+  expect(stderr).toMatch(/\nRun "weir[a-z ]* --help" for usage\.\n$/);
+  expect([code, stdout]).toEqual([2, ""]);
+});
+
+test("does not echo the value of a misspelled option", async () => {
+  expect((await run(["search", "--tokn=secret"])).stderr).toMatch(/^error: unknown option '--tokn'\n/);
+});
+
+test.each([
+  ["", "set WEIR_TOKEN"],
+  ["a\nb", "WEIR_TOKEN is not a valid token"],
+  ["tökén", "WEIR_TOKEN is not a valid token"],
+  ["a b", "WEIR_TOKEN is not a valid token"],
+])("rejects the token %j", async (token, message) => {
+  for (const args of [["send", "-"], ["generate"]])
+    expect(await run(args, { token })).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(message) as string,
+    });
+});
+
+test("loads only the command that is used, and returns its exit code", async () => {
+  const loaded: string[] = [];
+  const commands = ["one", "two"].map((name): CommandEntry => [
+    name,
+    "",
+    async () => {
+      loaded.push(name);
+      return { define: (command) => void command.command("nested").handler(() => Promise.resolve(1)) };
+    },
+  ]);
+  await run(["--help"], { commands });
+  expect(loaded).toEqual([]);
+  expect(await run(["two", "nested"], { commands })).toMatchObject({ code: 1 });
+  expect(loaded).toEqual(["two"]);
+});
+
+test("exits with 3 if the help cannot be written", async () => {
+  const full = { cwd: tmpdir(), env: {}, shell: 'exec "$@" > /dev/full' };
+  expect(await startCommand(["--help"], full).ended).toMatchObject({ code: 3 });
+});
+
+test("runs with npx in a clone", async () => {
+  const { stdout } = await promisify(execFile)("npx", ["--no-install", "weir", "send", "--help"], {
+    cwd: ROOT,
+  });
+  expect(stdout).toMatch(/^Usage: weir send /);
+});
