@@ -188,15 +188,15 @@ test("attributesOf returns the attributes that the event was built from", () => 
 });
 
 test("a decoder's violations are reported with the others, along with a draft of what could be read", () => {
-  const violationsOf = createViolationCollector();
-  violationsOf.add("id", "INVALID_ATTRIBUTES", "It could not be read.");
+  const collector = createViolationCollector();
+  collector.add("id", "INVALID_ATTRIBUTES", "It could not be read.");
   const attributes = Object.entries({
     ...REQUIRED,
     id: undefined,
     source: "a b",
     time: "2026-11-01T10:00:00Z",
   });
-  expect(decodedFrom({ attributes, data: undefined }, violationsOf)).toMatchObject({
+  expect(decodedFrom({ attributes, data: undefined }, collector)).toMatchObject({
     ok: false,
     violations: [{ field: "id", description: "It could not be read." }, { field: "source" }],
     draft: { id: "", source: "a b", type: "t", time: { text: "2026-11-01T10:00:00Z" } },

@@ -183,7 +183,7 @@ function eventFrom(
 }
 
 function checkCore(
-  { name, isRequired, check: fault }: Rule,
+  { name, isRequired, check }: Rule,
   value: string | null | undefined,
   isPrintable: boolean,
   violations: ViolationCollector,
@@ -192,7 +192,7 @@ function checkCore(
   let problem: string | undefined;
   if (value === null) problem = isRequired ? "is required" : undefined;
   else if (value === "") problem = `may not be empty${isRequired ? "" : "; leave it out instead"}`;
-  else problem = (isPrintable ? undefined : textProblem(value)) ?? fault?.(value);
+  else problem = (isPrintable ? undefined : textProblem(value)) ?? check?.(value);
   if (problem !== undefined) violations.add(name, "INVALID_ATTRIBUTES", `${name} ${problem}.`);
 }
 
@@ -204,12 +204,12 @@ function timeFrom(text: string, violations: ViolationCollector): Timestamp | und
 }
 
 function checkExtension(name: string, value: string | undefined, violations: ViolationCollector): void {
-  let fault = nameProblem(name);
-  if (fault === undefined && value !== undefined) {
+  let description = nameProblem(name);
+  if (description === undefined && value !== undefined) {
     const problem = textProblem(value);
-    if (problem !== undefined) fault = `${labelOf(name)} ${problem}`;
+    if (problem !== undefined) description = `${labelOf(name)} ${problem}`;
   }
-  if (fault !== undefined) violations.add(name, "INVALID_ATTRIBUTES", `${fault}.`);
+  if (description !== undefined) violations.add(name, "INVALID_ATTRIBUTES", `${description}.`);
 }
 
 function extensionsFrom(

@@ -162,7 +162,7 @@ export function createConsumer(
     run,
     get unhealthyReason() {
       if (membershipProblem !== undefined) return membershipProblem;
-      const failed = owned.find(({ unhealthyReason: fault }) => fault !== undefined);
+      const failed = owned.find(({ unhealthyReason }) => unhealthyReason !== undefined);
       return failed && `${topic.name} partition ${failed.partition.partition}: ${failed.unhealthyReason}`;
     },
     get isJoined() {

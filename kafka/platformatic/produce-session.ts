@@ -163,7 +163,7 @@ export function openProduceSession({
       if (failed !== undefined) throw (failed as PromiseRejectedResult).reason;
 
       const rejected = responses.filter(({ errorCode }) => errorCode !== 0);
-      const result = { partitions: [...appended.values(), ...rejected], isRepeat: false };
+      const result = { partitions: [...appended.values(), ...rejected], wasRetried: false };
       for (const partition of appended.keys()) {
         const next = (sequences.get(partition) ?? 0) + batch.get(partition)!.length;
         sequences.set(partition, next % SEQUENCES);

@@ -59,7 +59,7 @@ test("a failed record is unknown if it may be in the log, and refused otherwise"
   expect(fresh.result).toEqual({
     outcome: "refused",
     cause: "BROKER_AWAY",
-    isOfRecord: false,
+    isRecordSpecific: false,
     detail: "why",
   });
   expect(sent.result).toEqual({ outcome: "unknown", detail: "why" });

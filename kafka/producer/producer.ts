@@ -209,8 +209,8 @@ export function createProducer(
     },
     ready: Promise.all(Array.from(queues.values(), ({ ready }) => ready)).then(() => {}),
     get unhealthyReason() {
-      for (const { failure, rejectionReason: rejection } of queues.values()) {
-        const detail = failure?.detail ?? rejection;
+      for (const { failure, rejectionReason } of queues.values()) {
+        const detail = failure?.detail ?? rejectionReason;
         if (detail !== undefined) return detail;
       }
       return undefined;

@@ -82,30 +82,30 @@ type request struct {
 }
 
 func main() {
-	var asked request
-	if err := json.NewDecoder(os.Stdin).Decode(&asked); err != nil {
+	var incoming request
+	if err := json.NewDecoder(os.Stdin).Decode(&incoming); err != nil {
 		fail(err)
 	}
-	answer := struct {
+	reply := struct {
 		Sent []sent `json:"sent"`
 		Read []read `json:"read"`
 	}{[]sent{}, []read{}}
-	for _, one := range asked.Send {
-		result, err := send(one, asked)
+	for _, one := range incoming.Send {
+		result, err := send(one, incoming)
 		if err != nil {
 			result = sent{Error: err.Error()}
 		}
-		answer.Sent = append(answer.Sent, result)
+		reply.Sent = append(reply.Sent, result)
 	}
-	for _, one := range asked.Read {
+	for _, one := range incoming.Read {
 		events, err := readMessage(one)
 		if err != nil {
-			answer.Read = append(answer.Read, read{Error: err.Error()})
+			reply.Read = append(reply.Read, read{Error: err.Error()})
 		} else {
-			answer.Read = append(answer.Read, read{Events: events})
+			reply.Read = append(reply.Read, read{Events: events})
 		}
 	}
-	if err := json.NewEncoder(os.Stdout).Encode(answer); err != nil {
+	if err := json.NewEncoder(os.Stdout).Encode(reply); err != nil {
 		fail(err)
 	}
 }
@@ -115,7 +115,7 @@ func fail(err error) {
 	os.Exit(1)
 }
 
-func send(one sending, asked request) (sent, error) {
+func send(one sending, incoming request) (sent, error) {
 	events := make([]event.Event, len(one.Events))
 	for index, given := range one.Events {
 		made, err := toEvent(given)
@@ -125,7 +125,7 @@ func send(one sending, asked request) (sent, error) {
 		events[index] = made
 	}
 	ctx := context.Background()
-	url := asked.BaseURL + "/v1/events"
+	url := incoming.BaseURL + "/v1/events"
 	var call *nethttp.Request
 	var err error
 	switch one.Mode {
@@ -149,7 +149,7 @@ func send(one sending, asked request) (sent, error) {
 	if err != nil {
 		return sent{}, err
 	}
-	return post(call, asked.Token)
+	return post(call, incoming.Token)
 }
 
 func inProtobuf(ctx context.Context) context.Context {

@@ -98,8 +98,8 @@ def tried(work, *args):
 
 
 request = json.load(sys.stdin)
-answer = {
+reply = {
     "sent": [tried(send, sending, request) for sending in request["send"]],
     "read": [tried(read, message) for message in request["read"]],
 }
-json.dump(answer, sys.stdout)
+json.dump(reply, sys.stdout)
