@@ -17,7 +17,7 @@ export const file_weir_v1_event: GenFile = /*@__PURE__*/
   fileDesc("ChN3ZWlyL3YxL2V2ZW50LnByb3RvEgd3ZWlyLnYxIj8KC0xvZ1Bvc2l0aW9uEg0KBXRvcGljGAEgASgJEhEKCXBhcnRpdGlvbhgCIAEoBRIOCgZvZmZzZXQYAyABKAMivwIKBUV2ZW50EgwKBG5hbWUYASABKAkSMgoLY2xvdWRfZXZlbnQYAiABKAsyHS5pby5jbG91ZGV2ZW50cy52MS5DbG91ZEV2ZW50EjAKDHJlY2VpdmVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASIwoIc2V2ZXJpdHkYBCABKA4yES53ZWlyLnYxLlNldmVyaXR5EgwKBHRhZ3MYBSADKAkSEQoJZGF0YV9zaXplGAYgASgDEiYKCHBvc2l0aW9uGAcgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhIXCg9zZXZlcml0eV9udW1iZXIYCCABKAUSEQoJdGltZV90ZXh0GAkgASgJEhEKCXByaW5jaXBhbBgKIAEoCRIVCg1kYXRhX3R5cGVfdXJsGAsgASgJIrsBCgdSZWNlaXB0EgwKBG5hbWUYASABKAkSFQoNcGFydGl0aW9uX2tleRgCIAEoCRImCghwb3NpdGlvbhgDIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SHQoFc3RhZ2UYBCABKA4yDi53ZWlyLnYxLlN0YWdlEi8KC2FjY2VwdF90aW1lGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBITCgtkZWFkX2xldHRlchgGIAEoCSqaAQoIU2V2ZXJpdHkSGAoUU0VWRVJJVFlfVU5TUEVDSUZJRUQQABISCg5TRVZFUklUWV9UUkFDRRABEhIKDlNFVkVSSVRZX0RFQlVHEAISEQoNU0VWRVJJVFlfSU5GTxADEhEKDVNFVkVSSVRZX1dBUk4QBBISCg5TRVZFUklUWV9FUlJPUhAFEhIKDlNFVkVSSVRZX0ZBVEFMEAYqcwoFU3RhZ2USFQoRU1RBR0VfVU5TUEVDSUZJRUQQABISCg5TVEFHRV9BQ0NFUFRFRBABEhAKDFNUQUdFX1NUT1JFRBACEhcKE1NUQUdFX0RFQURfTEVUVEVSRUQQAxIUChBTVEFHRV9GQU5ORURfT1VUEARiBnByb3RvMw", [file_google_protobuf_timestamp, file_io_cloudevents_v1_cloudevents]);
 
 /**
- * A place on the log.
+ * The position of a record in Kafka.
  *
  * @generated from message weir.v1.LogPosition
  */
@@ -52,29 +52,29 @@ export const LogPositionSchema: GenMessage<LogPosition> = /*@__PURE__*/
   messageDesc(file_weir_v1_event, 0);
 
 /**
- * An event as Weir keeps it.
+ * A stored event.
  *
  * @generated from message weir.v1.Event
  */
 export type Event = Message<"weir.v1.Event"> & {
   /**
-   * The resource name, "events/{source}:{id}", each part percent-encoded: the unreserved characters of RFC 3986 stand
-   * as they are, every other byte of the UTF-8 text is %XX in capitals.
+   * The resource name, "events/{source}:{id}". Both parts are percent-encoded: every byte of the UTF-8 text other than
+   * an unreserved character of RFC 3986 becomes %XX, in upper case.
    *
    * @generated from field: string name = 1;
    */
   name: string;
 
   /**
-   * The event itself. Lists leave its data out. Every attribute is a ce_string but time (ce_timestamp, UTC) and
-   * dataschema (ce_uri). Data that are valid UTF-8 are text_data, others binary_data; proto_data stay proto_data.
+   * The event itself. Lists omit its data. All attributes are ce_string except time (ce_timestamp, UTC) and dataschema
+   * (ce_uri). Data is text_data if it is valid UTF-8 and binary_data otherwise; proto_data stays proto_data.
    *
    * @generated from field: io.cloudevents.v1.CloudEvent cloud_event = 2;
    */
   cloudEvent?: CloudEvent | undefined;
 
   /**
-   * When Weir accepted the event, by the server's clock, in milliseconds.
+   * When Weir accepted the event, by the server's clock, with millisecond precision.
    *
    * @generated from field: google.protobuf.Timestamp receive_time = 3;
    */
@@ -88,21 +88,22 @@ export type Event = Message<"weir.v1.Event"> & {
   severity: Severity;
 
   /**
-   * The values of the extension "tags", which are separated by commas; trimmed, without empty ones, in their order.
+   * The comma-separated values of the "tags" extension, in order, trimmed, and without empty ones.
    *
    * @generated from field: repeated string tags = 5;
    */
   tags: string[];
 
   /**
-   * The size of the data in bytes; 0 for empty data and for none (cloud_event tells the two apart where it has data).
+   * The size of the data in bytes. It is 0 both for empty data and for none; cloud_event tells them apart when it
+   * includes data.
    *
    * @generated from field: int64 data_size = 6;
    */
   dataSize: bigint;
 
   /**
-   * Where the event stands on the log.
+   * The event's position in Kafka.
    *
    * @generated from field: weir.v1.LogPosition position = 7;
    */
@@ -130,8 +131,8 @@ export type Event = Message<"weir.v1.Event"> & {
   principal: string;
 
   /**
-   * Where the data are a protobuf message (proto_data): its type URL. JSON cannot carry a message of a type that the
-   * server does not know, so a caller that speaks JSON finds its bytes as binary_data, and its type here.
+   * The type URL, if the data is a protobuf message (proto_data). JSON cannot represent a message type that the server
+   * does not know, so JSON callers get the bytes as binary_data and the type here.
    *
    * @generated from field: string data_type_url = 11;
    */
@@ -146,7 +147,7 @@ export const EventSchema: GenMessage<Event> = /*@__PURE__*/
   messageDesc(file_weir_v1_event, 1);
 
 /**
- * What the sender of an event gets.
+ * Confirms that an event was accepted.
  *
  * @generated from message weir.v1.Receipt
  */
@@ -159,35 +160,35 @@ export type Receipt = Message<"weir.v1.Receipt"> & {
   name: string;
 
   /**
-   * What placed the event on its partition: events with the same key stay in order.
+   * The key that chose the event's partition. Events with the same key stay in order.
    *
    * @generated from field: string partition_key = 2;
    */
   partitionKey: string;
 
   /**
-   * Where the event stands on the log.
+   * The event's position in Kafka.
    *
    * @generated from field: weir.v1.LogPosition position = 3;
    */
   position?: LogPosition | undefined;
 
   /**
-   * How far the event had come when this was written.
+   * The stage that the event had reached when the receipt was written.
    *
    * @generated from field: weir.v1.Stage stage = 4;
    */
   stage: Stage;
 
   /**
-   * When Weir accepted the event, by the server's clock, in milliseconds.
+   * When Weir accepted the event, by the server's clock, with millisecond precision.
    *
    * @generated from field: google.protobuf.Timestamp accept_time = 5;
    */
   acceptTime?: Timestamp | undefined;
 
   /**
-   * Where stage is STAGE_DEAD_LETTERED: the name of the dead letter.
+   * The name of the dead letter, if stage is STAGE_DEAD_LETTERED.
    *
    * @generated from field: string dead_letter = 6;
    */
@@ -202,14 +203,14 @@ export const ReceiptSchema: GenMessage<Receipt> = /*@__PURE__*/
   messageDesc(file_weir_v1_event, 2);
 
 /**
- * How grave an event is, by the CloudEvents severity extension (severitynumber 1 to 24, else severitytext), in the
- * ranges of OpenTelemetry.
+ * The severity of an event, in OpenTelemetry's ranges. It comes from the CloudEvents severity extension: severitynumber
+ * (1 to 24), or else severitytext.
  *
  * @generated from enum weir.v1.Severity
  */
 export const Severity = {
   /**
-   * The event names none, or one that is not recognised.
+   * The event has no severity, or an unrecognised one.
    *
    * @generated from enum value: SEVERITY_UNSPECIFIED = 0;
    */
@@ -259,8 +260,8 @@ export const Severity = {
 } as const;
 
 /**
- * How grave an event is, by the CloudEvents severity extension (severitynumber 1 to 24, else severitytext), in the
- * ranges of OpenTelemetry.
+ * The severity of an event, in OpenTelemetry's ranges. It comes from the CloudEvents severity extension: severitynumber
+ * (1 to 24), or else severitytext.
  *
  * @generated from enum weir.v1.Severity
  */
@@ -273,27 +274,27 @@ export const SeveritySchema: GenEnum<Severity> = /*@__PURE__*/
   enumDesc(file_weir_v1_event, 0);
 
 /**
- * How far an event has come.
+ * How far an event has been processed.
  *
  * @generated from enum weir.v1.Stage
  */
 export const Stage = {
   /**
-   * Not said. In a request: the default, STAGE_ACCEPTED.
+   * Not set. In a request it means STAGE_ACCEPTED.
    *
    * @generated from enum value: STAGE_UNSPECIFIED = 0;
    */
   UNSPECIFIED: 0,
 
   /**
-   * On the log, replicated as the topic is configured. From here on the event is never lost.
+   * Written to Kafka and replicated as the topic is configured. From here on the event is never lost.
    *
    * @generated from enum value: STAGE_ACCEPTED = 1;
    */
   ACCEPTED: 1,
 
   /**
-   * Its row is committed: SearchEvents and GetEvent find it.
+   * Committed to PostgreSQL: SearchEvents and GetEvent find it.
    *
    * @generated from enum value: STAGE_STORED = 2;
    */
@@ -315,7 +316,7 @@ export const Stage = {
 } as const;
 
 /**
- * How far an event has come.
+ * How far an event has been processed.
  *
  * @generated from enum weir.v1.Stage
  */

@@ -33,14 +33,21 @@ export type CreateEventRequest = Message<"weir.v1.CreateEventRequest"> & {
   event?: CloudEvent | undefined;
 
   /**
-   * How far the event must have come before the answer: STAGE_ACCEPTED, the default, or STAGE_STORED. The receipt says how
-   * far it came: with STAGE_STORED it is STAGE_STORED; STAGE_DEAD_LETTERED, with the letter's name; or still STAGE_ACCEPTED
-   * where the deadline of the call came first (the answer goes out up to 250 ms before it), PostgreSQL is away, the server
-   * stops, or as many events are waited for as may be (WEIR_PROGRESS_WAITS). That is never an error: the event is on the
-   * log and will be stored. Only one that differs from a stored event of the same source, id and time never is: it is told at
-   * once to be STAGE_ACCEPTED, stays on the log for as long as that keeps it, and GetEventJourney, by the receipt's name and
-   * position, shows it as a duplicate that differs. Another stage is UNIMPLEMENTED (STAGE_UNSUPPORTED). An event with faults
-   * of its own is refused for them, with their code, and the violations name the stage beside them.
+   * The stage to wait for before responding: STAGE_ACCEPTED (the default) or STAGE_STORED.
+   *
+   * With STAGE_STORED, the receipt's stage is one of:
+   * - STAGE_STORED.
+   * - STAGE_DEAD_LETTERED, with the name of the dead letter.
+   * - STAGE_ACCEPTED, if the call's deadline came first (the response is sent up to 250 ms before it), PostgreSQL is
+   *   unavailable, the server is shutting down, or too many events are being waited for (WEIR_PROGRESS_WAITS). This is
+   *   not an error: the event is in Kafka and will be stored.
+   *
+   * The exception is an event that differs from a stored one with the same source, id and time. It is never stored and
+   * gets STAGE_ACCEPTED at once. It stays in Kafka for the topic's retention, and GetEventJourney, given the receipt's
+   * name and position, shows it as a duplicate that differs.
+   *
+   * Any other stage fails with UNIMPLEMENTED (STAGE_UNSUPPORTED). If the event is invalid too, its violations decide
+   * the code, and the stage is listed among them.
    *
    * @generated from field: weir.v1.Stage wait_for = 2;
    */
@@ -55,13 +62,13 @@ export const CreateEventRequestSchema: GenMessage<CreateEventRequest> = /*@__PUR
   messageDesc(file_weir_v1_ingest, 0);
 
 /**
- * The answer of CreateEvent.
+ * The response of CreateEvent.
  *
  * @generated from message weir.v1.CreateEventResponse
  */
 export type CreateEventResponse = Message<"weir.v1.CreateEventResponse"> & {
   /**
-   * What was done.
+   * The receipt for the event.
    *
    * @generated from field: weir.v1.Receipt receipt = 1;
    */
@@ -89,8 +96,8 @@ export type BatchCreateEventsRequest = Message<"weir.v1.BatchCreateEventsRequest
   events: CloudEvent[];
 
   /**
-   * How far each event must have come before the answer; see CreateEventRequest. The answer waits for all of them together. A
-   * stage that is not served refuses the batch whole, before any event is looked at, together with what is wrong with its size.
+   * The stage to wait for before responding; see CreateEventRequest. The response waits for all events. An unsupported
+   * stage rejects the whole batch before any event is checked, and is reported together with any size violation.
    *
    * @generated from field: weir.v1.Stage wait_for = 2;
    */
@@ -105,13 +112,13 @@ export const BatchCreateEventsRequestSchema: GenMessage<BatchCreateEventsRequest
   messageDesc(file_weir_v1_ingest, 2);
 
 /**
- * The answer of BatchCreateEvents.
+ * The response of BatchCreateEvents.
  *
  * @generated from message weir.v1.BatchCreateEventsResponse
  */
 export type BatchCreateEventsResponse = Message<"weir.v1.BatchCreateEventsResponse"> & {
   /**
-   * What became of each event: results[i] is of events[i].
+   * The outcome of each event: results[i] belongs to events[i].
    *
    * @generated from field: repeated weir.v1.EventResult results = 1;
    */
@@ -126,7 +133,7 @@ export const BatchCreateEventsResponseSchema: GenMessage<BatchCreateEventsRespon
   messageDesc(file_weir_v1_ingest, 3);
 
 /**
- * What became of one event.
+ * The outcome of one event.
  *
  * @generated from message weir.v1.EventResult
  */
@@ -138,7 +145,7 @@ export type EventResult = Message<"weir.v1.EventResult"> & {
    */
   outcome: {
     /**
-     * The event is on the log.
+     * The event was accepted.
      *
      * @generated from field: weir.v1.Receipt receipt = 1;
      */
@@ -146,8 +153,8 @@ export type EventResult = Message<"weir.v1.EventResult"> & {
     case: "receipt";
   } | {
     /**
-     * The event was refused, or its fate is unknown (PUBLISH_OUTCOME_UNKNOWN): code, message and details as CreateEvent
-     * would have failed with. Fields are named as there ("event.attributes.time"); the index says which event it is.
+     * The event was rejected, or its outcome is unknown (PUBLISH_OUTCOME_UNKNOWN). The code, message, details and field
+     * paths ("event.attributes.time") are those that CreateEvent would have returned.
      *
      * @generated from field: google.rpc.Status error = 2;
      */
@@ -164,14 +171,14 @@ export const EventResultSchema: GenMessage<EventResult> = /*@__PURE__*/
   messageDesc(file_weir_v1_ingest, 4);
 
 /**
- * What a client of StreamEvents sends: one event.
+ * A request of StreamEvents: one event.
  *
  * @generated from message weir.v1.StreamEventsRequest
  */
 export type StreamEventsRequest = Message<"weir.v1.StreamEventsRequest"> & {
   /**
-   * The client's number for the event, by which the answer names it. Above 0, and each above the one before; there may be
-   * gaps.
+   * The client's number for the event, which the response repeats. It must be positive and increasing; gaps are
+   * allowed.
    *
    * @generated from field: int64 sequence = 1;
    */
@@ -193,26 +200,26 @@ export const StreamEventsRequestSchema: GenMessage<StreamEventsRequest> = /*@__P
   messageDesc(file_weir_v1_ingest, 5);
 
 /**
- * What the server of StreamEvents sends: the answer to one event, or credit alone.
+ * A response of StreamEvents: the outcome of one event, or only credit.
  *
  * @generated from message weir.v1.StreamEventsResponse
  */
 export type StreamEventsResponse = Message<"weir.v1.StreamEventsResponse"> & {
   /**
-   * The number of the event that is answered; 0 where the message has credit alone, as the first one has.
+   * The sequence of the event. It is 0 if the message has only credit, as the first one does.
    *
    * @generated from field: int64 sequence = 1;
    */
   sequence: bigint;
 
   /**
-   * Exactly one of them is set where sequence is not 0.
+   * Exactly one of them is set, unless sequence is 0.
    *
    * @generated from oneof weir.v1.StreamEventsResponse.outcome
    */
   outcome: {
     /**
-     * The event is on the log.
+     * The event was accepted.
      *
      * @generated from field: weir.v1.Receipt receipt = 2;
      */
@@ -220,7 +227,7 @@ export type StreamEventsResponse = Message<"weir.v1.StreamEventsResponse"> & {
     case: "receipt";
   } | {
     /**
-     * The event was refused, or its fate is unknown: as CreateEvent would have failed. The stream goes on.
+     * The event was rejected, or its outcome is unknown, as CreateEvent would have reported. The stream continues.
      *
      * @generated from field: google.rpc.Status error = 3;
      */
@@ -229,7 +236,7 @@ export type StreamEventsResponse = Message<"weir.v1.StreamEventsResponse"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * How many more events the client may send, beside those that it might send before this message.
+   * How many more events the client may send, in addition to its remaining credit.
    *
    * @generated from field: int32 credit = 4;
    */
@@ -265,20 +272,20 @@ export const ValidateEventRequestSchema: GenMessage<ValidateEventRequest> = /*@_
   messageDesc(file_weir_v1_ingest, 7);
 
 /**
- * The answer of ValidateEvent.
+ * The response of ValidateEvent.
  *
  * @generated from message weir.v1.ValidateEventResponse
  */
 export type ValidateEventResponse = Message<"weir.v1.ValidateEventResponse"> & {
   /**
-   * Whether CreateEvent would take the event now.
+   * Whether CreateEvent would accept the event now.
    *
    * @generated from field: bool valid = 1;
    */
   valid: boolean;
 
   /**
-   * Every fault that was found; empty where valid is true.
+   * All violations found. Empty if valid is true.
    *
    * @generated from field: repeated weir.v1.Violation violations = 2;
    */
@@ -293,7 +300,7 @@ export const ValidateEventResponseSchema: GenMessage<ValidateEventResponse> = /*
   messageDesc(file_weir_v1_ingest, 8);
 
 /**
- * One fault of one field.
+ * One problem with one field.
  *
  * @generated from message weir.v1.Violation
  */
@@ -328,22 +335,24 @@ export const ViolationSchema: GenMessage<Violation> = /*@__PURE__*/
   messageDesc(file_weir_v1_ingest, 9);
 
 /**
- * Takes events in. It needs Kafka alone: while PostgreSQL is away it goes on.
+ * Accepts events. It needs only Kafka, and keeps working while PostgreSQL is unavailable.
  *
- * A repeat is harmless: an event with the same source, id and time as an earlier one is acknowledged again and stored
- * once. So whoever got no answer, or PUBLISH_OUTCOME_UNKNOWN, sends again. Times are told apart to the microsecond: an
- * event whose time differs by less from that of another with its source and id is taken for a repeat of that one.
+ * Retries are safe: an event with the same source, id and time as an earlier one is acknowledged again and stored once.
+ * Send an event again if you got no response, or PUBLISH_OUTCOME_UNKNOWN. Times are compared to the microsecond: events
+ * with the same source and id whose times differ by less count as duplicates.
  *
  * @generated from service weir.v1.IngestService
  */
 export const IngestService: GenService<{
   /**
-   * Takes one event and answers once it is replicated on the log (acks=all).
+   * Accepts one event and responds once Kafka has replicated it (acks=all).
    *
-   * Errors: INVALID_ARGUMENT with every fault by field (reasons INVALID_ATTRIBUTES, INVALID_DATA, TOO_LARGE);
-   * OUT_OF_RANGE (TIME_OUT_OF_WINDOW) for a time more than 24 h ahead or 90 d behind; UNIMPLEMENTED (STAGE_UNSUPPORTED) for a
-   * wait_for that is not served; UNAVAILABLE, with RetryInfo where a repeat can help: PRODUCER_UNAVAILABLE means that nothing was
-   * published, PUBLISH_OUTCOME_UNKNOWN that it may have been.
+   * Errors:
+   * - INVALID_ARGUMENT (INVALID_ATTRIBUTES, INVALID_DATA, TOO_LARGE), with every violation by field.
+   * - OUT_OF_RANGE (TIME_OUT_OF_WINDOW) if the time is more than 24 hours ahead or 90 days behind.
+   * - UNIMPLEMENTED (STAGE_UNSUPPORTED) for an unsupported wait_for.
+   * - UNAVAILABLE, with RetryInfo if a retry can help. PRODUCER_UNAVAILABLE means that nothing was published;
+   *   PUBLISH_OUTCOME_UNKNOWN means that the event may have been.
    *
    * @generated from rpc weir.v1.IngestService.CreateEvent
    */
@@ -353,14 +362,17 @@ export const IngestService: GenService<{
     output: typeof CreateEventResponseSchema;
   },
   /**
-   * Takes up to 256 events and answers once each has its outcome. It is not atomic: there is one result per index, a
-   * receipt or an error, and a refused event keeps no other from being taken. Events of one key keep their order; where
-   * one of them is refused because the producer cannot take it, so are those of its key after it, so that they can be
-   * sent again in order.
+   * Accepts up to 256 events and responds once each has an outcome. It is not atomic: each index gets a receipt or an
+   * error, and a rejected event does not prevent others from being accepted. Events with the same key keep their order.
+   * If the producer cannot take one, later events with its key are rejected too, so that they can be sent again in
+   * order.
    *
-   * Errors of the whole call, for which nothing was published: INVALID_ARGUMENT for a batch that is empty
-   * (INVALID_REQUEST), or has more than 256 events or 8 MiB (TOO_LARGE, with limit, actual and unit); UNIMPLEMENTED
-   * (STAGE_UNSUPPORTED) for a wait_for that is not served. What CreateEvent's other errors say stands in the results instead.
+   * These errors fail the whole call, and nothing is published:
+   * - INVALID_ARGUMENT if the batch is empty (INVALID_REQUEST), or has more than 256 events or 8 MiB (TOO_LARGE, with
+   *   limit, actual and unit).
+   * - UNIMPLEMENTED (STAGE_UNSUPPORTED) for an unsupported wait_for.
+   *
+   * CreateEvent's other errors appear in the results.
    *
    * @generated from rpc weir.v1.IngestService.BatchCreateEvents
    */
@@ -370,25 +382,25 @@ export const IngestService: GenService<{
     output: typeof BatchCreateEventsResponseSchema;
   },
   /**
-   * Takes events one after another and answers each when it has its outcome, in the order of completion, which need not
-   * be that of sending. It streams both ways, so it needs HTTP/2 and is not for browsers.
+   * Accepts a stream of events and responds to each when it has an outcome. Responses come in completion order, which
+   * may differ from the sending order. It is bidirectional, so it needs HTTP/2 and does not work in browsers.
    *
-   * The first message of the server has only a credit: how many events the client may send before it hears more. Every
-   * answer gives further credit. A client that sends beyond it ends the stream: RESOURCE_EXHAUSTED (CREDIT_EXCEEDED).
-   * So does a sequence that does not grow, or is not above 0: INVALID_ARGUMENT (INVALID_SEQUENCE).
+   * The server's first message has only credit: the number of events that the client may send. Every response adds
+   * credit. Sending without credit ends the stream with RESOURCE_EXHAUSTED (CREDIT_EXCEEDED). A sequence that is not
+   * positive and increasing ends it with INVALID_ARGUMENT (INVALID_SEQUENCE).
    *
-   * When the client has sent its last event it ends its side; the server answers every event and ends the stream with
-   * OK. However a stream ends, an event whose receipt the client has read is never lost. Of an event without an answer
-   * nothing is known: send it again, a repeat is stored once. A server that stops takes no further event, answers those
-   * it has, and ends the stream with UNAVAILABLE (SHUTTING_DOWN). After an hour by default (WEIR_MAX_STREAM_DURATION), and when
-   * the token expires, the stream ends with DEADLINE_EXCEEDED.
+   * After its last event the client closes its side. The server then responds to every event and ends the stream with
+   * OK. However a stream ends, an event whose receipt the client has read is never lost. An event without a response
+   * has an unknown outcome: send it again, since a duplicate is stored once. A server that shuts down stops accepting
+   * events, responds to those it has, and ends the stream with UNAVAILABLE (SHUTTING_DOWN). The stream ends with
+   * DEADLINE_EXCEEDED when the token expires, or after WEIR_MAX_STREAM_DURATION (one hour by default).
    *
-   * Events of one key go onto the log in the order of sending. While the producer's queue is full the server waits and
-   * gives no credit. Where an event is refused all the same (PRODUCER_UNAVAILABLE), later ones of its key that were
-   * sent before its answer may be taken.
+   * Events with the same key are published in sending order. While the producer's queue is full, the server waits and
+   * grants no credit. If an event is still rejected (PRODUCER_UNAVAILABLE), later events with its key that were sent
+   * before that response may be accepted.
    *
-   * Errors, beside those above: UNAVAILABLE with RetryInfo where as many streams are open as may be (STREAM_CAPACITY). What
-   * CreateEvent's errors say stands in the answers instead.
+   * The call fails with UNAVAILABLE (STREAM_CAPACITY) and RetryInfo if too many streams are open. CreateEvent's errors
+   * appear in the responses.
    *
    * @generated from rpc weir.v1.IngestService.StreamEvents
    */
@@ -398,8 +410,8 @@ export const IngestService: GenService<{
     output: typeof StreamEventsResponseSchema;
   },
   /**
-   * Runs every check of CreateEvent and publishes nothing. An event that would be refused is not an error here: the
-   * answer lists what is wrong.
+   * Runs all checks of CreateEvent and publishes nothing. An invalid event is not an error here: the response lists its
+   * violations.
    *
    * @generated from rpc weir.v1.IngestService.ValidateEvent
    */

@@ -14,8 +14,8 @@ export const file_weir_v1_options: GenFile = /*@__PURE__*/
   fileDesc("ChV3ZWlyL3YxL29wdGlvbnMucHJvdG8SB3dlaXIudjE6NgoFc2NvcGUSHi5nb29nbGUucHJvdG9idWYuTWV0aG9kT3B0aW9ucxjxjAMgASgJUgVzY29wZWIGcHJvdG8z", [file_google_protobuf_descriptor]);
 
 /**
- * The scope that a token must carry to call the method, such as "events.write". A method without one is never
- * served: the server refuses to start.
+ * The scope that a token must carry to call the method, such as "events.write". The server does not start if a method
+ * has none.
  *
  * @generated from extension: string scope = 50801;
  */
