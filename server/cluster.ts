@@ -4,48 +4,47 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 
-/** Several server processes behind one port. */
+/** Options of {@link createCluster}. */
 export interface ClusterOptions {
-  /** How many processes serve. */
+  /** The number of server processes. */
   readonly processes: number;
-  /** The metrics port of the first one; each further one has the next. */
+  /** The metrics port of the first process. The others use consecutive ports. */
   readonly metricsPort: number;
   readonly log: Logger;
 }
 
-/** So many deaths within WINDOW_MS are a crash loop, which a restart does not cure. */
+/** This many exits within WINDOW_MS count as a crash loop, which restarting will not fix. */
 const MAX_EXITS = 5;
 const WINDOW_MS = 60_000;
 const INITIAL_BACKOFF_MS = 100;
 const MAX_BACKOFF_MS = 5_000;
 
 /**
- * Runs the server as several processes: each takes connections of the one port, and this one serves nothing. A process
- * that dies is replaced, after a pause that grows with each death.
- *
- * `run` rejects, so that all end, where a process ends before it serves for the first time, and where MOST_DEATHS have
- * died within a minute. On its signal every process stops in order, as a single one does; where one does not end well,
- * it rejects too. Should this process be killed, the others end at once.
+ * Runs several server processes on one port. The primary serves nothing, and replaces a process that exits after an
+ * exponential backoff.
+ * `run` stops all processes and rejects if one exits before it has served, or if MAX_EXITS happen within a minute. When
+ * its signal is aborted, all processes shut down gracefully, and it rejects if one fails to. If the primary is killed,
+ * the others exit at once.
  */
 export function createCluster({ processes, metricsPort, log }: ClusterOptions): Service {
-  // By default this process would take the connections and hand them round, and what was on its way to a process that died then
-  // stayed open here, without an answer.
+  // By default the primary accepts connections and hands them out. A connection on its way to a process that dies would
+  // then stay open without a response.
   cluster.schedulingPolicy = cluster.SCHED_NONE;
   const ready = Promise.withResolvers<void>();
   ready.promise.catch(() => undefined);
   const running = new Set<Worker>();
   const exits: number[] = [];
 
-  /** One place of the fleet: a process after the other, until the signal. Answers whether the last one ended well. */
+  /** Keeps one process running until the signal is aborted. Returns whether the last one exited cleanly. */
   async function supervise(index: number, signal: AbortSignal, onServing: () => void): Promise<boolean> {
     for (let hasServed = false; ;) {
       const slot = { metricsPort: metricsPort + index };
       const worker = cluster.fork({ WEIR_METRICS_PORT: String(slot.metricsPort) });
       const { pid } = worker.process;
       running.add(worker);
-      log.info("A server process was started", { pid, ...slot });
+      log.info("Server process started", { pid, ...slot });
       if (signal.aborted) worker.process.kill("SIGTERM");
-      // The port comes last, after the metrics port.
+      // The main port is the second to open, after the metrics port.
       let ports = 0;
       worker.on("listening", () => {
         ports += 1;
@@ -56,17 +55,15 @@ export function createCluster({ processes, metricsPort, log }: ClusterOptions): 
       const [code, killedBy] = (await once(worker, "exit")) as [number | null, string | null];
       running.delete(worker);
       if (signal.aborted) return code === 0;
-      if (!hasServed) throw new Error(`A server process (${String(pid)}) ended before it served.`);
+      if (!hasServed) throw new Error(`Server process ${String(pid)} exited during startup.`);
       const now = performance.now();
       exits.push(now);
       const recent = exits.filter((at) => now - at < WINDOW_MS).length;
       if (recent >= MAX_EXITS) {
-        throw new Error(
-          `${String(recent)} server processes have died within ${String(WINDOW_MS / 1_000)} s.`,
-        );
+        throw new Error(`${String(recent)} server processes exited within ${String(WINDOW_MS / 1_000)} s.`);
       }
       const pauseMs = Math.min(INITIAL_BACKOFF_MS * 2 ** recent, MAX_BACKOFF_MS);
-      log.error("A server process ended and is replaced", { pid, ...slot, code, signal: killedBy, pauseMs });
+      log.error("Server process exited; restarting it", { pid, ...slot, code, signal: killedBy, pauseMs });
       await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
       if (signal.aborted) return true;
     }
@@ -89,7 +86,7 @@ export function createCluster({ processes, metricsPort, log }: ClusterOptions): 
       const slots = Array.from({ length: processes }, (_, index) => supervise(index, signal, onServing));
       try {
         const ends = await Promise.all(slots);
-        if (!ends.every(Boolean)) throw new Error("A server process did not stop in order.");
+        if (!ends.every(Boolean)) throw new Error("A server process did not shut down cleanly.");
       } catch (error) {
         end.abort();
         await Promise.allSettled(slots);

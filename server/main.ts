@@ -28,7 +28,7 @@ await runProcess({
   async start(process) {
     const { processes, metricsPort } = process.config.http;
     if (processes > 1 && metricsPort !== undefined && cluster.isPrimary) {
-      return [createCluster({ processes, metricsPort, log: process.log.scope("fleet") })];
+      return [createCluster({ processes, metricsPort, log: process.log.scope("cluster") })];
     }
     return await createServer(process, FEATURES);
   },

@@ -5,7 +5,7 @@ import { type Logger } from "#runtime/log.ts";
 
 import { createTopicSetup } from "./topic-setup.ts";
 
-// Nothing takes its time.
+// Makes every sleep return at once, and counts them.
 const clock = vi.hoisted(() => ({ waits: 0 }));
 vi.mock("node:timers/promises", () => ({
   setTimeout: () => {
@@ -26,10 +26,10 @@ const topics = {
   deadLettersRetentionMs: 1,
 };
 
-/** What is there when it is looked: the copies of both topics, among so many brokers. */
+/** What one check finds: the replicas of both topics and the number of brokers. */
 type ClusterState = readonly [copies: number, brokers: number, minInSync?: "1"];
 
-/** An admin that finds the topics so, one look after another, and notes which it is to change. */
+/** An admin that reports these states in turn and records which topics are changed. */
 function adminOf(states: readonly ClusterState[], changed: string[] = []): Admin {
   clock.waits = 0;
   const now = (): ClusterState => states[Math.min(clock.waits, states.length - 1)]!;
@@ -46,7 +46,7 @@ function adminOf(states: readonly ClusterState[], changed: string[] = []): Admin
   return admin as Admin;
 }
 
-/** The note after some looks, and the topics that were changed meanwhile. */
+/** The note after one check per state, and the topics that were changed. */
 async function after(
   ...states: readonly ClusterState[]
 ): Promise<{ note: unknown; changed: readonly string[] }> {
@@ -60,37 +60,37 @@ async function after(
   return { note: setup.note, changed };
 }
 
-test("brokers that came after the topics were made are counted, and the note says what to do", async () => {
+test("brokers that join after the topics were created are counted, and the note says what to do", async () => {
   const { note } = await after([2, 2], [2, 2], [2, 3]);
   expect(note).toMatch(
     /^too few replicas: events has 2 of 3, .*kafka-reassign-partitions.*WEIR_TOPIC_REPLICATION/,
   );
-  const warnings = warn.mock.calls.filter(([message]) => message === "Topics lack copies");
-  expect(warnings).toEqual([["Topics lack copies", { reason: note }]]);
+  const warnings = warn.mock.calls.filter(([message]) => message === "Topics have too few replicas");
+  expect(warnings).toEqual([["Topics have too few replicas", { reason: note }]]);
 });
 
-test("the note stays while brokers are away, and goes once an operator has added the copies", async () => {
+test("the note stays while brokers are down, and goes once an operator adds the replicas", async () => {
   expect((await after([2, 3], [2, 2])).note).toMatch("events has 2 of 3");
   expect((await after([2, 3], [2, 3], [2, 3], [3, 3])).note).toBeUndefined();
 });
 
-test("copies that were added and are not waited for yet are told", async () => {
+test("added replicas that min.insync.replicas does not require yet are reported", async () => {
   expect((await after([2, 3], [3, 3, "1"])).note).toMatch("events requires only 1 of its 3");
 });
 
-test("one copy on a single broker is told as that", async () => {
-  expect((await after([1, 1], [1, 1])).note).toMatch(/^one copy: events, dlq /);
+test("a single replica on a single broker is reported", async () => {
+  expect((await after([1, 1], [1, 1])).note).toMatch(/^one replica: events, dlq /);
 });
 
-test("as many copies as there can be are no note", async () => {
+test("fully replicated topics get no note", async () => {
   expect((await after([3, 3], [3, 3])).note).toBeUndefined();
 });
 
-test("settings are put right at the start alone: what an operator changes then stays", async () => {
+test("settings are corrected only at startup, so an operator's later changes stay", async () => {
   expect((await after([3, 3], [3, 3], [3, 3])).changed).toEqual(["events", "dlq"]);
 });
 
-test("it is ready as soon as it has looked", async () => {
+test("it is ready after the first check", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout"] });
   const setup = createTopicSetup({ admin: adminOf([[1, 1]]), topics, log });
   const stop = new AbortController();

@@ -10,24 +10,24 @@ import {
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 
-/** Sees to it that the topics are there, however late the brokers come. */
+/** Makes sure that the topics exist, however late the brokers become available. */
 export interface TopicSetup extends Service {
-  /** Whether the brokers have answered or failed yet; until then the fault says nothing of why. */
+  /** Whether the first check has succeeded or failed. Until then `unhealthyReason` names no cause. */
   readonly checked: boolean;
-  /** Why the topics are not known to be there; undefined once they are. */
+  /** Why the topics are not known to exist. undefined once they are. */
   readonly unhealthyReason: string | undefined;
-  /** What an operator should know: that the log has one copy, or fewer than it could have. */
+  /** A warning for operators if a topic has one replica, or fewer than it could have. */
   readonly note: string | undefined;
 }
 
 const RETRY_MS = 1_000;
-const NOT_CHECKED = "the topics were not looked at yet";
-/** How long the start of the process waits for brokers that do not answer. */
+const NOT_CHECKED = "the topics have not been checked yet";
+/** How long startup waits for unresponsive brokers. */
 const FIRST_CHECK_MS = 3_000;
-/** How often the copies are counted: brokers may still have been starting, and an operator adds what is missing. */
+/** How often replicas are counted. Brokers may still be starting, or an operator may add replicas. */
 const CHECK_INTERVAL_MS = 60_000;
 
-/** What seeing to the topics needs. */
+/** Options of {@link createTopicSetup}. */
 export interface TopicSetupOptions {
   readonly admin: Admin;
   readonly topics: TopicSettings;
@@ -35,9 +35,10 @@ export interface TopicSetupOptions {
 }
 
 /**
- * Makes the topics, again every second until the brokers answer. It is ready once it has looked, whatever it found, or
- * soon: a server whose brokers are away starts, and says that it is not ready. A mismatch ends the process. Once they are there it only looks:
- * what an operator changes stays until the next start.
+ * Creates the topics, retrying every second until the brokers respond. A topic that does not match the settings ends
+ * the process. Once the topics exist they are only inspected, so an operator's changes last until the next start.
+ * `ready` resolves after the first attempt, whatever its result, or after FIRST_CHECK_MS: a server without brokers
+ * starts and reports that it is not ready.
  */
 export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOptions): TopicSetup {
   let unhealthyReason: string | undefined = NOT_CHECKED;
@@ -48,9 +49,8 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
   const setUp = async (): Promise<void> => {
     const topics = await ensureTopics(admin, settings);
     for (const { name, partitions, replication, created, drifted } of topics) {
-      if (created) log.info("Topic made", { topic: name, partitions, replication });
-      if (drifted.length > 0)
-        log.warn("Settings of a topic were put right", { topic: name, settings: drifted });
+      if (created) log.info("Topic created", { topic: name, partitions, replication });
+      if (drifted.length > 0) log.warn("Topic settings corrected", { topic: name, settings: drifted });
     }
     unhealthyReason = undefined;
     checked.resolve();
@@ -58,18 +58,19 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
 
   const checkReplicas = async (): Promise<void> => {
     const topics = await findTopics(admin, settings);
-    // Brokers that are away for a while are no reason to want fewer.
+    // Never lowered, because a broker may be down only temporarily.
     wanted = Math.max(wanted, ...topics.map(({ wantedReplication }) => wantedReplication));
     const missing = describeUnderReplication(
       topics.map((topic) => ({ ...topic, wantedReplication: wanted })),
     );
-    if (missing !== undefined && missing !== note) log.warn("Topics lack copies", { reason: missing });
+    if (missing !== undefined && missing !== note)
+      log.warn("Topics have too few replicas", { reason: missing });
     const single = topics.filter(({ replication }) => replication === 1).map(({ name }) => name);
     note =
       missing ??
       (single.length === 0
         ? undefined
-        : `one copy: ${single.join(", ")} are on one broker each, and a lost disk is a lost log`);
+        : `one replica: ${single.join(", ")} are stored on one broker each, so losing its disk loses their records`);
   };
 
   return {
@@ -86,8 +87,8 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
           const message = error instanceof Error ? error.message : String(error);
           if (message !== unhealthyReason) {
             const isExpected = error instanceof KafkaError;
-            log.warn("The topics cannot be looked at yet", isExpected ? { reason: message } : { error });
-            if (isExpected) log.debug("Why the topics cannot be looked at", { error });
+            log.warn("Cannot check the topics yet", isExpected ? { reason: message } : { error });
+            if (isExpected) log.debug("Topic check failed", { error });
           }
           unhealthyReason = message;
           checked.resolve();
@@ -95,7 +96,7 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
         }
       }
       while (!signal.aborted) {
-        // What fails here is told by the probe of the brokers.
+        // The readiness probe reports broker failures.
         await checkReplicas().catch(() => undefined);
         await sleep(CHECK_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
       }

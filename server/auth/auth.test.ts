@@ -37,7 +37,7 @@ function authorizeWith({
 
 type Claims = Record<string, unknown>;
 
-/** Times in seconds from now. */
+/** `exp` is in epoch seconds. */
 const GOOD: Claims = { sub: "alice", scope: "events.write events.read", exp: NOW / 1000 + 60 };
 
 function sign(
@@ -49,7 +49,7 @@ function sign(
   return new SignJWT(claims).setProtectedHeader({ alg, ...header }).sign(key);
 }
 
-/** A token whose parts are given as they are, signed with HMAC-SHA-256. */
+/** A token with exactly these parts, signed with HMAC-SHA-256. */
 function forge(header: Claims, claims: Claims | string, secret: string): string {
   const parts = [header, claims].map((part) =>
     Buffer.from(typeof part === "string" ? part : JSON.stringify(part)).toString("base64url"),
@@ -68,7 +68,7 @@ function rejectionOf(authorization: Authorization): { code: string; reason: stri
   return { code: Code[code], reason, message };
 }
 
-describe("a good token", () => {
+describe("a valid token", () => {
   it.each(["HS256", "HS384", "HS512"])("is accepted in %s", async (algorithm) => {
     const token = await sign(GOOD, algorithm);
     const authorization = await authorizeWith({ algorithm })(`Bearer ${token}`, "events.write");
@@ -77,7 +77,7 @@ describe("a good token", () => {
       caller: {
         principal: "alice",
         scopes: new Set(["events.write", "events.read"]),
-        until: NOW + 60_000 + 30_000,
+        expiresAt: NOW + 60_000 + 30_000,
       },
     });
   });
@@ -101,15 +101,15 @@ describe("a good token", () => {
     ["has an exp within the leeway", { ...GOOD, exp: NOW / 1000 - 29 }],
     ["has an nbf within the leeway", { ...GOOD, nbf: NOW / 1000 + 29 }],
     ["names the audience among others", { ...GOOD, aud: ["other", "weir"] }],
-    ["names an issuer that is not asked for", { ...GOOD, iss: "someone" }],
-  ])("is accepted where it %s", async (_, claims) => {
+    ["names an issuer although none is required", { ...GOOD, iss: "someone" }],
+  ])("is accepted if it %s", async (_, claims) => {
     const audience = "aud" in claims ? "weir" : undefined;
     const authorize = authorizeWith({ audience });
     expect(await authorize(`Bearer ${await sign(claims)}`, "events.write")).toMatchObject({ ok: true });
   });
 });
 
-describe("a bad token", () => {
+describe("an invalid token", () => {
   const header = { alg: "HS256" };
   const rsaPem = pemOf(RSA.publicKey);
   const rsaKey = { algorithm: "RS256", key: { kind: "publicKey", pem: rsaPem } } as const;
@@ -117,10 +117,10 @@ describe("a bad token", () => {
   const jwk = attacker.publicKey.export({ format: "jwk" });
 
   it.each<[name: string, token: () => string | Promise<string>, reason: string, options?: Options]>([
-    ["is no token", () => "secret", "TOKEN_INVALID"],
+    ["is not a JWT", () => "secret", "TOKEN_INVALID"],
     ["has two parts", () => "e30.e30", "TOKEN_INVALID"],
-    ["has five parts, as JWE has", () => "e30.e30.e30.e30.e30", "TOKEN_INVALID"],
-    ["is no JSON", () => "bm8.bm8.bm8", "TOKEN_INVALID"],
+    ["has five parts, like a JWE", () => "e30.e30.e30.e30.e30", "TOKEN_INVALID"],
+    ["is not JSON", () => "bm8.bm8.bm8", "TOKEN_INVALID"],
     ["has alg none and no signature", () => new UnsecuredJWT(GOOD).encode(), "TOKEN_INVALID"],
     ["has alg none and a signature", () => forge({ alg: "none" }, GOOD, SECRET), "TOKEN_INVALID"],
     ["has alg nOnE", () => forge({ alg: "nOnE" }, GOOD, SECRET), "TOKEN_INVALID"],
@@ -145,7 +145,7 @@ describe("a bad token", () => {
     ["is signed with another secret", () => sign(GOOD, "HS256", Buffer.from(`${SECRET}.`)), "TOKEN_INVALID"],
     ["has an unknown crit", () => forge({ ...header, crit: ["x"], x: 1 }, GOOD, SECRET), "TOKEN_INVALID"],
     [
-      "has a crit that names what is not there",
+      "has a crit that names a missing header",
       () => forge({ ...header, crit: ["exp"] }, GOOD, SECRET),
       "TOKEN_INVALID",
     ],
@@ -156,10 +156,10 @@ describe("a bad token", () => {
     ],
     ["is longer than 8 KiB", () => sign({ ...GOOD, more: "x".repeat(8_192) }), "TOKEN_INVALID"],
     ["has no exp", () => sign(without(GOOD, "exp")), "TOKEN_INVALID"],
-    ["has a text as exp", () => forge(header, { ...GOOD, exp: "2099-01-01" }, SECRET), "TOKEN_INVALID"],
+    ["has a string as exp", () => forge(header, { ...GOOD, exp: "2099-01-01" }, SECRET), "TOKEN_INVALID"],
     ["never expires", () => forge(header, '{"sub":"alice","exp":1e400}', SECRET), "TOKEN_INVALID"],
     ["has expired beyond the leeway", () => sign({ ...GOOD, exp: NOW / 1000 - 31 }), "TOKEN_EXPIRED"],
-    ["is not yet good", () => sign({ ...GOOD, nbf: NOW / 1000 + 31 }), "TOKEN_INVALID"],
+    ["is not yet valid", () => sign({ ...GOOD, nbf: NOW / 1000 + 31 }), "TOKEN_INVALID"],
     ["has no sub", () => sign(without(GOOD, "sub")), "TOKEN_INVALID"],
     ["has an empty sub", () => sign({ ...GOOD, sub: "" }), "TOKEN_INVALID"],
     ["has a number as sub", () => forge(header, { ...GOOD, sub: 7 }, SECRET), "TOKEN_INVALID"],
@@ -170,12 +170,12 @@ describe("a bad token", () => {
     ["has no issuer", () => sign(GOOD), "TOKEN_INVALID", { issuer: "weir" }],
     ["has another audience", () => sign({ ...GOOD, aud: "other" }), "TOKEN_INVALID", { audience: "weir" }],
     ["has no audience", () => sign(GOOD), "TOKEN_INVALID", { audience: "weir" }],
-  ])("that %s is refused", async (_, token, reason, options) => {
+  ])("that %s is rejected", async (_, token, reason, options) => {
     const authorization = await authorizeWith(options)(`Bearer ${await token()}`, "events.write");
     expect(rejectionOf(authorization)).toMatchObject({ code: "Unauthenticated", reason });
   });
 
-  it("that was altered is refused", async () => {
+  it("that was altered is rejected", async () => {
     const [head, , signature] = (await sign(GOOD)).split(".");
     const claims = Buffer.from(JSON.stringify({ ...GOOD, sub: "root" })).toString("base64url");
     const authorization = await authorizeWith()(
@@ -185,13 +185,13 @@ describe("a bad token", () => {
     expect(rejectionOf(authorization)).toMatchObject({ reason: "TOKEN_INVALID" });
   });
 
-  it.each([null, undefined, ""])("that is missing (%j) is asked for", async (header) => {
+  it.each([null, undefined, ""])("that is missing (%j) is TOKEN_MISSING", async (header) => {
     const rejection = rejectionOf(await authorizeWith()(header, "events.write"));
     expect(rejection).toMatchObject({ code: "Unauthenticated", reason: "TOKEN_MISSING" });
   });
 
   it.each(["Basic YWxpY2U6c2VjcmV0", "Bearer", "Bearer a b"])(
-    "in the header %j is refused",
+    "in the header %j is rejected",
     async (header) => {
       expect(rejectionOf(await authorizeWith()(header, "events.write"))).toMatchObject({
         reason: "TOKEN_INVALID",
@@ -199,7 +199,7 @@ describe("a bad token", () => {
     },
   );
 
-  it("is never repeated in the refusal", async () => {
+  it("is never echoed in the error", async () => {
     const token = await sign({ ...GOOD, sub: "" });
     const { message } = rejectionOf(await authorizeWith()(`Bearer ${token}`, "events.write"));
     expect(message).not.toContain(token.split(".")[1]);
@@ -235,10 +235,10 @@ describe("a scope", () => {
   });
 });
 
-describe("a remembered token", () => {
+describe("a cached token", () => {
   afterEach(() => void vi.useRealTimers());
 
-  it("is refused once it has expired", async () => {
+  it("is rejected once it has expired", async () => {
     let now = NOW;
     const authorize = authorizeWith({ now: () => now });
     const header = `Bearer ${await sign({ ...GOOD, exp: NOW / 1000 + 10 })}`;
@@ -249,7 +249,7 @@ describe("a remembered token", () => {
     expect(rejectionOf(await authorize(header, "events.write"))).toMatchObject({ reason: "TOKEN_EXPIRED" });
   });
 
-  it("is verified anew after a minute, though the clock was set back meanwhile", async () => {
+  it("is verified again after a minute, even if the wall clock was set back", async () => {
     vi.useFakeTimers({ toFake: ["performance"] });
     let [now, verified] = [NOW, 0];
     const find = (): Uint8Array => {
@@ -268,7 +268,7 @@ describe("a remembered token", () => {
     expect(verified).toBe(2);
   });
 
-  it("has no more scopes than it had", async () => {
+  it("keeps only its own scopes", async () => {
     const authorize = authorizeWith();
     const header = `Bearer ${await sign({ ...GOOD, scope: "events.read" })}`;
     expect(await authorize(header, "events.read")).toMatchObject({ ok: true });
@@ -276,15 +276,15 @@ describe("a remembered token", () => {
   });
 });
 
-describe("a key that cannot be used stops the boot", () => {
+describe("an unusable key fails startup", () => {
   const small = generateKeyPairSync("rsa", { modulusLength: 1024 });
   const secret = (text: string) => ({ kind: "secret", secret: text }) as const;
   const pem = (text: string) => ({ kind: "publicKey", pem: text }) as const;
 
   it.each<[name: string, algorithm: string, key: JwtKeySource, line: string]>([
-    ["31 bytes", "HS256", secret("x".repeat(31)), "must be at least 32 bytes and has 31"],
+    ["31 bytes", "HS256", secret("x".repeat(31)), "must be at least 32 bytes, but has 31"],
     ["a secret for RS256", "RS256", secret(SECRET), "A shared secret cannot verify RS256"],
-    ["a public key for HS256", "HS256", pem(pemOf(RSA.publicKey)), "does not go with HS256"],
+    ["a public key for HS256", "HS256", pem(pemOf(RSA.publicKey)), "does not match HS256"],
     [
       "an RSA key of 1024 bits",
       "RS256",

@@ -5,53 +5,55 @@ import { type Failure } from "../rpc/errors.ts";
 import { includesScope, type Scope } from "./scopes.ts";
 import { KeysUnavailableError, type TokenKeys } from "./token-keys.ts";
 
-/** Who calls, by a verified token. */
+/** The caller, as identified by a verified token. */
 export interface Caller {
   /** The token's subject. */
   readonly principal: string;
   /** The token's scopes (RFC 8693: its `scope` claim, separated by spaces). */
   readonly scopes: ReadonlySet<string>;
-  /** When the token counts no longer, in milliseconds since 1970. */
+  /** When the token stops being accepted (`exp` plus the leeway), in epoch milliseconds. */
   readonly expiresAt: number;
 }
 
-/** The subject of the token of an RPC call, in its context values; "" where the method is open. */
+/** The context key of the token's subject in an RPC call. The value is "" for open methods. */
 export const principalKey: ContextKey<string> = createContextKey("");
 
-/** Either who calls, or why it is refused. */
+/** The caller, or the reason for rejecting the request. */
 export type Authorization =
   | { readonly ok: true; readonly caller: Caller }
   | { readonly ok: false; readonly failure: Failure };
 
-/** Verifies the Authorization header of a request and demands a scope of it. Rejects on a fault of ours alone; never logs a token. */
+/**
+ * Verifies a request's Authorization header and checks its scope. Rejects only on internal errors. Never logs a token.
+ */
 export type Authorize = (header: string | null | undefined, scope: Scope) => Promise<Authorization>;
 
 /** How tokens are verified. */
 export interface AuthOptions {
-  /** The one algorithm that a token may be signed with. */
+  /** The only accepted signature algorithm. */
   readonly algorithm: string;
   readonly keys: TokenKeys;
-  /** What `iss` and `aud` must be; undefined: not checked. */
+  /** The required `iss` and `aud` claims. undefined skips the check. */
   readonly issuer: string | undefined;
   readonly audience: string | undefined;
-  /** How far the issuer's clock may differ, in milliseconds. */
+  /** The allowed clock skew, in milliseconds. */
   readonly leewayMs: number;
-  /** Milliseconds since 1970; a test's clock. */
+  /** The clock, in epoch milliseconds. For tests. */
   readonly now?: () => number;
 }
 
 const MAX_TOKEN_BYTES = 8 * 1024;
-/** The principal travels in a record header and stands in a column. */
+/** The principal is stored in a record header and in a database column. */
 const MAX_PRINCIPAL_BYTES = 256;
 
 /**
- * How many verified tokens are remembered, and for how long at most (a withdrawn key then counts no longer). Verifying
- * costs 80 µs (HS256) to 180 µs (EdDSA) of CPU, remembering 2 to 3.
+ * Verified tokens are cached, because checking a signature costs far more than a lookup. The TTL limits how long a
+ * revoked key keeps working.
  */
 const MAX_CACHED = 10_000;
 const CACHE_TTL_MS = 60_000;
 
-/** Verifies tokens, and remembers those that it has verified. */
+/** Creates a token verifier that caches the tokens it has verified. */
 export function createAuthorize(options: AuthOptions): Authorize {
   const now = options.now ?? Date.now;
   const verify = createVerify(options, now);
@@ -60,7 +62,7 @@ export function createAuthorize(options: AuthOptions): Authorize {
   const authenticate = async (token: string): Promise<Caller | Failure> => {
     const digest = hash("sha256", token, "base64");
     const known = cache.get(digest);
-    // The minute goes by a clock that nobody sets back.
+    // The TTL uses the monotonic clock, which cannot be set back.
     if (
       known !== undefined &&
       known.caller.expiresAt > now() &&
@@ -103,7 +105,10 @@ function bearerToken(header: string | null | undefined): string | Failure {
   const token = /^Bearer +([\w-]+\.[\w-]+\.[\w-]+) *$/i.exec(header)?.[1];
   return (
     token ??
-    unauthenticated("TOKEN_INVALID", "The Authorization header must be `Bearer` and a signed JSON Web Token.")
+    unauthenticated(
+      "TOKEN_INVALID",
+      "The Authorization header must be `Bearer` followed by a signed JSON Web Token.",
+    )
   );
 }
 
@@ -120,7 +125,7 @@ function createVerify(options: AuthOptions, now: () => number): (token: string) 
     try {
       const { payload } = await jwtVerify(token, keys.find, { ...checks, currentDate: new Date(now()) });
       const { sub, exp, scope } = payload as { sub?: unknown; exp: number; scope?: unknown };
-      // 1e400 is a JSON number, read as one without end.
+      // 1e400 is valid JSON and parses as Infinity.
       if (!Number.isFinite(exp))
         return unauthenticated("TOKEN_INVALID", "The token's exp must be a finite number.", { claim: "exp" });
       if (
@@ -130,7 +135,7 @@ function createVerify(options: AuthOptions, now: () => number): (token: string) 
       ) {
         return unauthenticated(
           "TOKEN_INVALID",
-          `The token's sub must be a text of 1 to ${MAX_PRINCIPAL_BYTES} bytes without control characters and lone surrogates.`,
+          `The token's sub must be a string of 1 to ${MAX_PRINCIPAL_BYTES} bytes without control characters or lone surrogates.`,
         );
       }
       const scopes = new Set(typeof scope === "string" ? scope.split(" ").filter((each) => each !== "") : []);
@@ -146,7 +151,7 @@ function failureOfVerification(error: unknown): Failure {
     return {
       code: Code.Unavailable,
       reason: "KEYS_UNAVAILABLE",
-      message: "The issuer's keys cannot be had at the moment, so the token cannot be verified. Try again.",
+      message: "Cannot verify the token, because the issuer's keys are unavailable. Retry later.",
       retryAfterMs: 5_000,
     };
   }
@@ -158,7 +163,7 @@ function failureOfVerification(error: unknown): Failure {
         ? "is missing"
         : error.claim === "nbf"
           ? "is in the future"
-          : "is not what it must be";
+          : "has an unexpected value";
     return unauthenticated("TOKEN_INVALID", `The token's claim ${error.claim} ${problem}.`, {
       claim: error.claim,
     });
@@ -166,20 +171,23 @@ function failureOfVerification(error: unknown): Failure {
   if (error instanceof errors.JOSEAlgNotAllowed) {
     return unauthenticated(
       "TOKEN_INVALID",
-      "The token is not signed with the algorithm that is accepted here.",
+      "The token is not signed with the algorithm that this server accepts.",
     );
   }
   if (error instanceof errors.JWSSignatureVerificationFailed || error instanceof errors.JWKSNoMatchingKey) {
-    return unauthenticated("TOKEN_INVALID", "The token's signature is not by a key of the accepted issuer.");
+    return unauthenticated(
+      "TOKEN_INVALID",
+      "The token's signature does not match any key of the configured issuer.",
+    );
   }
   if (error instanceof errors.JWKSMultipleMatchingKeys) {
     return unauthenticated(
       "TOKEN_INVALID",
-      "The issuer has several keys, so the token must name its own (kid).",
+      "The issuer has several keys, so the token must have a kid header.",
     );
   }
   if (error instanceof errors.JOSEError) {
-    return unauthenticated("TOKEN_INVALID", "The token is not a JSON Web Token that can be verified.");
+    return unauthenticated("TOKEN_INVALID", "The token is not a valid JSON Web Token.");
   }
   throw error;
 }

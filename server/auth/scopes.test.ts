@@ -18,7 +18,7 @@ import { SearchService } from "#gen/weir/v1/search_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
 import { AccessError, includesScope, methodAccess, routeAccess, type ScopedRoute } from "./scopes.ts";
 
-/** The methods of a service `test.v1.Odd`, each with the scope that is given for it. */
+/** The methods of a service `test.v1.Odd`, with the given scopes. */
 function methodsOf(scopes: Readonly<Record<string, string | undefined>>): readonly DescMethod[] {
   const method = Object.entries(scopes).map(([name, value]) => {
     const options = create(MethodOptionsSchema);
@@ -57,7 +57,7 @@ describe("methodAccess", () => {
     });
   });
 
-  it("stops the boot and names every method at fault", () => {
+  it("fails startup and names every method without a valid scope", () => {
     const methods = methodsOf({ Bare: undefined, Good: "events.read", Empty: "", Misspelt: "event.read" });
     expect(() => methodAccess(methods)).toThrow(
       new AccessError([
@@ -70,7 +70,7 @@ describe("methodAccess", () => {
 });
 
 describe("routeAccess", () => {
-  it("knows the open paths and the scopes beside the others", () => {
+  it('returns "open" for open paths and the scope for all others', () => {
     const routes: ScopedRoute[] = [
       { method: "GET", path: "/healthz" },
       { method: "POST", path: "/v1/events", scope: "events.write" },
@@ -79,7 +79,7 @@ describe("routeAccess", () => {
   });
 
   it.each<[ScopedRoute, string]>([
-    [{ method: "POST", path: "/v1/events" }, "POST /v1/events has no scope: give it a scope beside its path"],
+    [{ method: "POST", path: "/v1/events" }, "POST /v1/events has no scope: add a scope to the route"],
     [{ method: "GET", path: "/healthz/" }, "GET /healthz/ has no scope"],
     [
       { method: "GET", path: "/debug", scope: "open" },
@@ -87,16 +87,16 @@ describe("routeAccess", () => {
     ],
     [
       { method: "GET", path: "/readyz", scope: "admin.read" },
-      "GET /readyz is open by name and must not have a scope",
+      "GET /readyz is open and must not have a scope",
     ],
-  ])("stops the boot for %j", (route, line) => {
+  ])("fails startup for %j", (route, line) => {
     expect(() => routeAccess([route])).toThrow(AccessError);
     expect(() => routeAccess([route])).toThrow(line);
   });
 });
 
 describe("includesScope", () => {
-  it("lets admin.write read as well, and nothing else stand for another", () => {
+  it("lets admin.write imply admin.read, and no other scope imply another", () => {
     expect(includesScope(new Set(["admin.write"]), "admin.read")).toBe(true);
     expect(includesScope(new Set(["admin.read"]), "admin.write")).toBe(false);
     expect(includesScope(new Set(["events.write"]), "events.read")).toBe(false);

@@ -7,10 +7,10 @@ export const SCOPES = ["events.write", "events.read", "admin.read", "admin.write
 /** One of SCOPES. */
 export type Scope = (typeof SCOPES)[number];
 
-/** What a method or route demands: a token with the scope, or nothing. */
+/** What a method or route requires: a token with this scope, or no token ("open"). */
 export type Access = Scope | "open";
 
-/** Open by name, and no others (design § 2, invariant 1). */
+/** The only services that need no token (invariant 1 in docs/architecture.md). */
 const OPEN_SERVICES: ReadonlySet<string> = new Set([
   "grpc.health.v1.Health",
   "grpc.reflection.v1.ServerReflection",
@@ -18,38 +18,38 @@ const OPEN_SERVICES: ReadonlySet<string> = new Set([
 ]);
 const OPEN_PATHS: ReadonlySet<string> = new Set(["/healthz", "/readyz", "/metrics"]);
 
-/** Whether anybody may call the methods of a service, by its full name. */
+/** Whether the service with this full name can be called without a token. */
 export function isOpenService(name: string): boolean {
   return OPEN_SERVICES.has(name);
 }
 
-/** Methods or routes that nobody, or everybody, could call: the server must not start. The message names each. */
+/** Some methods or routes have no valid access rule, so the server must not start. The message lists them. */
 export class AccessError extends Error {
   override readonly name = "AccessError";
 
   constructor(problems: readonly string[]) {
     super(
-      `The server does not start, since access to it is not settled:\n${problems.map((line) => `  ${line}`).join("\n")}`,
+      `Cannot start, because some methods or routes have no valid access rule:\n${problems.map((line) => `  ${line}`).join("\n")}`,
     );
   }
 }
 
 /**
- * What each method demands, read from its proto option (weir.v1.scope).
+ * Reads the access rule of each method from its proto option (weir.v1.scope).
  *
- * @throws AccessError naming every method that has no scope and is not open by name, or whose scope does not exist.
+ * @throws AccessError listing every method whose scope is unknown, or missing although its service is not open.
  */
 export function methodAccess(methods: Iterable<DescMethod>): ReadonlyMap<DescMethod, Access> {
   const listed = [...methods].map((method) => {
     const scope = hasOption(method, scopeOption) ? getOption(method, scopeOption) : undefined;
     const describe = (problem: string): string =>
       `${method.parent.typeName}.${method.name} ${problem} (${method.parent.file.name}.proto)`;
-    return { subject: method, scope, open: isOpenService(method.parent.typeName), fault: describe };
+    return { subject: method, scope, open: isOpenService(method.parent.typeName), describe };
   });
   return resolveAccess(listed, "give it the option (weir.v1.scope)");
 }
 
-/** A plain HTTP route, as far as access goes. */
+/** The parts of an HTTP route that decide access. */
 export interface ScopedRoute {
   readonly method: string;
   readonly path: string;
@@ -58,19 +58,19 @@ export interface ScopedRoute {
 }
 
 /**
- * What each plain HTTP route demands.
+ * Returns the access rule of each HTTP route.
  *
- * @throws AccessError as methodAccess does.
+ * @throws AccessError in the same cases as methodAccess.
  */
 export function routeAccess<R extends ScopedRoute>(routes: Iterable<R>): ReadonlyMap<R, Access> {
   const listed = [...routes].map((route) => {
     const describe = (problem: string): string => `${route.method} ${route.path} ${problem}`;
-    return { subject: route, scope: route.scope, open: OPEN_PATHS.has(route.path), fault: describe };
+    return { subject: route, scope: route.scope, open: OPEN_PATHS.has(route.path), describe };
   });
-  return resolveAccess(listed, "give it a scope beside its path");
+  return resolveAccess(listed, "add a scope to the route");
 }
 
-/** Whether these scopes, of a token, include the one that is needed: admin.write includes admin.read. */
+/** Whether a token's scopes include the needed one. admin.write implies admin.read. */
 export function includesScope(held: ReadonlySet<string>, needed: Scope): boolean {
   return held.has(needed) || (needed === "admin.read" && held.has("admin.write"));
 }
@@ -79,18 +79,17 @@ interface Listed<T> {
   readonly subject: T;
   readonly scope: string | undefined;
   readonly open: boolean;
-  readonly fault: (problem: string) => string;
+  readonly describe: (problem: string) => string;
 }
 
 function resolveAccess<T>(listed: readonly Listed<T>[], remedy: string): ReadonlyMap<T, Access> {
   const access = new Map<T, Access>();
   const problems: string[] = [];
-  for (const { subject, scope, open, fault: describe } of listed) {
+  for (const { subject, scope, open, describe } of listed) {
     const known = SCOPES.find((each) => each === scope);
     if (open && scope === undefined) access.set(subject, "open");
     else if (known !== undefined && !open) access.set(subject, known);
-    else if (open)
-      problems.push(describe(`is open by name and must not have a scope, and has "${String(scope)}"`));
+    else if (open) problems.push(describe(`is open and must not have a scope, but has "${String(scope)}"`));
     else if (scope === undefined) problems.push(describe(`has no scope: ${remedy}`));
     else
       problems.push(

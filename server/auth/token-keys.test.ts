@@ -30,7 +30,7 @@ async function createSigner(kid: string): Promise<Signer> {
   let serial = 0;
   return {
     jwk,
-    // Each token differs, so that none is remembered.
+    // Each token differs, so that none comes from the cache.
     token: () =>
       new SignJWT({ sub: "alice", scope: "events.read", jti: String((serial += 1)) })
         .setProtectedHeader({ alg: "ES256", kid })
@@ -39,17 +39,22 @@ async function createSigner(kid: string): Promise<Signer> {
   };
 }
 
-/** An issuer whose answer can be changed, and which counts how often it is asked. */
+/** An issuer whose response can be changed, and which counts its requests. */
 async function createIssuer(): Promise<{
   url: string;
   keys: JWK[];
-  answer: RequestListener | undefined;
-  asked: number;
+  respond: RequestListener | undefined;
+  requests: number;
 }> {
-  const issuer = { url: "", keys: [] as JWK[], answer: undefined as RequestListener | undefined, asked: 0 };
+  const issuer = {
+    url: "",
+    keys: [] as JWK[],
+    respond: undefined as RequestListener | undefined,
+    requests: 0,
+  };
   const server = createServer((request, response) => {
-    issuer.asked += 1;
-    if (issuer.answer !== undefined) issuer.answer(request, response);
+    issuer.requests += 1;
+    if (issuer.respond !== undefined) issuer.respond(request, response);
     else response.end(JSON.stringify({ keys: issuer.keys }));
   });
   server.listen(0, "127.0.0.1");
@@ -99,7 +104,7 @@ function createClock(url: string): {
 }
 
 describe("an issuer's key set", () => {
-  it("is fetched once for many tokens at a time", async () => {
+  it("is fetched once for concurrent tokens", async () => {
     const [signer, issuer] = [await createSigner("a"), await createIssuer()];
     issuer.keys = [signer.jwk];
     const { authorize } = createClock(issuer.url);
@@ -109,10 +114,10 @@ describe("an issuer's key set", () => {
       "alice",
     ]);
     expect(await authorize(signer)).toBe("alice");
-    expect(issuer.asked).toBe(1);
+    expect(issuer.requests).toBe(1);
   });
 
-  it("is asked again for a key that it lacks, but not more often than every 30 s", async () => {
+  it("is fetched again for an unknown key, at most every 30 s", async () => {
     const [first, second, unknown] = [
       await createSigner("a"),
       await createSigner("b"),
@@ -126,63 +131,63 @@ describe("an issuer's key set", () => {
     expect(await authorize(second)).toBe("TOKEN_INVALID");
     pass(30_000);
     expect(await authorize(second)).toBe("alice");
-    expect(issuer.asked).toBe(2);
+    expect(issuer.requests).toBe(2);
     for (let i = 0; i < 5; i += 1) expect(await authorize(unknown)).toBe("TOKEN_INVALID");
-    expect(issuer.asked).toBe(2);
+    expect(issuer.requests).toBe(2);
   });
 
-  it("says nothing against a token by a new key while the issuer is away", async () => {
+  it("does not call a token with a new key invalid while the issuer is unavailable", async () => {
     const [first, second, issuer] = [await createSigner("a"), await createSigner("b"), await createIssuer()];
     issuer.keys = [first.jwk];
     const { authorize, pass } = createClock(issuer.url);
     expect(await authorize(first)).toBe("alice");
-    issuer.answer = (_, response) => response.writeHead(503).end();
+    issuer.respond = (_, response) => response.writeHead(503).end();
     pass(30_000);
     expect(await authorize(second)).toBe("KEYS_UNAVAILABLE");
-    // Before the issuer is asked again, too; and the old key serves on.
+    // Also during the cooldown. The old key keeps working.
     expect(await authorize(second)).toBe("KEYS_UNAVAILABLE");
     expect(await authorize(first)).toBe("alice");
-    expect(issuer.asked).toBe(2);
-    issuer.answer = undefined;
+    expect(issuer.requests).toBe(2);
+    issuer.respond = undefined;
     issuer.keys = [second.jwk];
     pass(30_000);
     expect(await authorize(second)).toBe("alice");
   });
 
-  it("lets a withdrawn key go when it is refreshed after ten minutes", async () => {
+  it("drops a revoked key when it is refreshed after ten minutes", async () => {
     const [first, second, issuer] = [await createSigner("a"), await createSigner("b"), await createIssuer()];
     issuer.keys = [first.jwk];
     const { authorize, pass } = createClock(issuer.url);
     expect(await authorize(first)).toBe("alice");
     issuer.keys = [second.jwk];
     pass(10 * MINUTE + 1);
-    // The refresh does not hold the call that starts it.
+    // The refresh does not delay the call that triggers it.
     expect(await authorize(first)).toBe("alice");
     await expect.poll(() => authorize(first)).toBe("TOKEN_INVALID");
     expect(await authorize(second)).toBe("alice");
   });
 
-  it("serves on for a day while the issuer is away, and no longer", async () => {
+  it("stays in use for a day while the issuer is unavailable, and no longer", async () => {
     const [signer, issuer] = [await createSigner("a"), await createIssuer()];
     issuer.keys = [signer.jwk];
     const { authorize, pass } = createClock(issuer.url);
     expect(await authorize(signer)).toBe("alice");
-    issuer.answer = (_, response) => response.writeHead(503).end();
+    issuer.respond = (_, response) => response.writeHead(503).end();
     pass(23 * HOUR);
     expect(await authorize(signer)).toBe("alice");
-    await expect.poll(() => issuer.asked).toBe(2);
+    await expect.poll(() => issuer.requests).toBe(2);
     pass(HOUR + 1);
     expect(await authorize(signer)).toBe("KEYS_UNAVAILABLE");
-    issuer.answer = undefined;
+    issuer.respond = undefined;
     pass(30_000);
     expect(await authorize(signer)).toBe("alice");
   });
 
   it.each([
     ["no key", () => []],
-    ["keys for another algorithm alone", ({ jwk }: Signer) => [{ ...jwk, alg: "ES384", crv: "P-384" }]],
-    ["keys for encryption alone", ({ jwk }: Signer) => [{ ...jwk, use: "enc" }]],
-  ])("serves on where the issuer answers with %s", async (_, keysOf) => {
+    ["only keys for another algorithm", ({ jwk }: Signer) => [{ ...jwk, alg: "ES384", crv: "P-384" }]],
+    ["only encryption keys", ({ jwk }: Signer) => [{ ...jwk, use: "enc" }]],
+  ])("stays in use if the issuer returns %s", async (_, keysOf) => {
     const [signer, issuer] = [await createSigner("a"), await createIssuer()];
     issuer.keys = [signer.jwk];
     const { authorize, pass, lines } = createClock(issuer.url);
@@ -190,13 +195,13 @@ describe("an issuer's key set", () => {
     issuer.keys = keysOf(signer);
     pass(11 * MINUTE);
     expect(await authorize(signer)).toBe("alice");
-    const effect = "the keys that are known serve for a day";
+    const effect = "cached keys stay in use for up to a day";
     const fields = { url: issuer.url, reason: "has no key for ES256", effect };
-    await expect.poll(() => lines).toEqual([["warn", "The issuer's keys cannot be had", fields]]);
+    await expect.poll(() => lines).toEqual([["warn", "The issuer's keys are unavailable", fields]]);
     expect(await authorize(signer)).toBe("alice");
   });
 
-  it.each<[name: string, answer: RequestListener]>([
+  it.each<[name: string, respond: RequestListener]>([
     ["an error", (_, response) => response.writeHead(500).end()],
     ["a redirect", (_, response) => response.writeHead(302, { location: "http://127.0.0.1:1/" }).end()],
     ["no JSON", (_, response) => response.end("<html>")],
@@ -207,38 +212,38 @@ describe("an issuer's key set", () => {
       (_, response) => response.end(JSON.stringify({ keys: [], more: "x".repeat(300_000) })),
     ],
     ["nothing", (request) => request.socket.destroy()],
-  ])(
-    "is KEYS_UNAVAILABLE while the issuer answers %s, and is had as soon as it is there",
-    async (_, answer) => {
-      const [signer, issuer] = [await createSigner("a"), await createIssuer()];
-      issuer.keys = [signer.jwk];
-      issuer.answer = answer;
-      const { authorize, pass } = createClock(issuer.url);
-      expect(await authorize(signer)).toBe("KEYS_UNAVAILABLE");
-      issuer.answer = undefined;
-      pass(1_000);
-      expect(await authorize(signer)).toBe("alice");
-    },
-  );
-
-  it("says at each turn that the issuer is away, why, and that it is back", async () => {
+  ])("is KEYS_UNAVAILABLE while the issuer returns %s, and recovers with it", async (_, respond) => {
     const [signer, issuer] = [await createSigner("a"), await createIssuer()];
     issuer.keys = [signer.jwk];
-    issuer.answer = (_, response) => response.writeHead(503).end();
+    issuer.respond = respond;
+    const { authorize, pass } = createClock(issuer.url);
+    expect(await authorize(signer)).toBe("KEYS_UNAVAILABLE");
+    issuer.respond = undefined;
+    pass(1_000);
+    expect(await authorize(signer)).toBe("alice");
+  });
+
+  it("logs each outage once, with its cause, and each recovery", async () => {
+    const [signer, issuer] = [await createSigner("a"), await createIssuer()];
+    issuer.keys = [signer.jwk];
+    issuer.respond = (_, response) => response.writeHead(503).end();
     const { authorize, pass, lines } = createClock(issuer.url);
     const { url } = issuer;
     for (const _ of [1, 2]) {
       expect(await authorize(signer)).toBe("KEYS_UNAVAILABLE");
       pass(1_000);
     }
-    issuer.answer = undefined;
+    issuer.respond = undefined;
     expect(await authorize(signer)).toBe("alice");
-    issuer.answer = (request) => request.socket.destroy();
+    issuer.respond = (request) => request.socket.destroy();
     pass(11 * MINUTE);
     expect(await authorize(signer)).toBe("alice");
-    const [unavailable, back] = ["The issuer's keys cannot be had", "The issuer's keys can be had again"];
-    const reasons = ["answered 503 instead of 200", expect.stringMatching(/^fetch failed: .+/) as string];
-    const effects = ["no token can be verified", "the keys that are known serve for a day"];
+    const [unavailable, back] = [
+      "The issuer's keys are unavailable",
+      "The issuer's keys are available again",
+    ];
+    const reasons = ["returned 503 instead of 200", expect.stringMatching(/^fetch failed: .+/) as string];
+    const effects = ["no token can be verified", "cached keys stay in use for up to a day"];
     await expect
       .poll(() => lines)
       .toEqual([
@@ -248,39 +253,39 @@ describe("an issuer's key set", () => {
       ]);
   });
 
-  it("is asked for by the readiness while there is none, and not once there is", async () => {
+  it("is fetched by the readiness probe only while there are no keys", async () => {
     const [signer, issuer] = [await createSigner("a"), await createIssuer()];
     issuer.keys = [signer.jwk];
-    issuer.answer = (_, response) => response.writeHead(503).end();
+    issuer.respond = (_, response) => response.writeHead(503).end();
     const { pass, probe } = createClock(issuer.url);
     expect(await probe()).toBe(
-      `no token can be verified, for the keys at ${issuer.url} cannot be had: answered 503 instead of 200`,
+      `no token can be verified, because the keys at ${issuer.url} cannot be fetched: returned 503 instead of 200`,
     );
-    issuer.answer = undefined;
+    issuer.respond = undefined;
     pass(1_000);
     expect(await probe()).toBeUndefined();
-    issuer.answer = (_, response) => response.writeHead(503).end();
+    issuer.respond = (_, response) => response.writeHead(503).end();
     pass(23 * HOUR);
     expect(await probe()).toBeUndefined();
-    expect(issuer.asked).toBe(2);
+    expect(issuer.requests).toBe(2);
   });
 
-  it("is had as soon as it is there, though the clock was ahead and is set back", async () => {
+  it("recovers even if the wall clock is set back", async () => {
     vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 2 * HOUR });
     stack.defer(() => void vi.useRealTimers());
     const [signer, issuer] = [await createSigner("a"), await createIssuer()];
     issuer.keys = [signer.jwk];
-    issuer.answer = (_, response) => response.writeHead(503).end();
+    issuer.respond = (_, response) => response.writeHead(503).end();
     const source = { kind: "jwks", url: issuer.url } as const;
     const log = { info: () => undefined, warn: () => undefined } as unknown as Logger;
     const { probe } = createTokenKeys({ source, algorithm: "ES256", log });
-    expect(await probe?.()).toContain("answered 503");
-    issuer.answer = undefined;
+    expect(await probe?.()).toContain("returned 503");
+    issuer.respond = undefined;
     vi.useRealTimers();
     await expect.poll(() => probe?.(), { timeout: 10_000 }).toBeUndefined();
   });
 
-  it("never lends a key to an algorithm that is not the configured one", async () => {
+  it("never uses a key with an algorithm other than the configured one", async () => {
     const issuer = await createIssuer();
     const { publicKey, privateKey } = await generateKeyPair("RS256", { extractable: true });
     issuer.keys = [{ ...(await exportJWK(publicKey)), kid: "a" }];

@@ -4,18 +4,18 @@ import { type JwtKeySource } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError, type Probe } from "#runtime/service.ts";
 
-/** The keys cannot be had at the moment: the fault is the issuer's or the network's, not the token's. */
+/** The keys cannot be fetched. The problem is the issuer or the network, not the token. */
 export class KeysUnavailableError extends Error {
   override readonly name = "KeysUnavailableError";
 }
 
-/** Keys are asked for anew when they are this old; meanwhile the old ones serve. */
+/** Keys of this age are refreshed in the background and stay in use meanwhile. */
 const REFRESH_MS = 10 * 60_000;
-/** Keys that could not be refreshed for this long are no longer trusted: one of them may have been withdrawn. */
+/** Keys that could not be refreshed for this long are no longer trusted: one may have been revoked. */
 const MAX_AGE_MS = 24 * 60 * 60_000;
-/** The issuer is asked at most this often, whatever the tokens name. */
+/** The minimum time between fetches, whatever key ids the tokens name. */
 const COOLDOWN_MS = 30_000;
-/** While there are no keys at all. */
+/** The minimum time between fetches while there are no keys at all. */
 const FIRST_COOLDOWN_MS = 1_000;
 const FETCH_TIMEOUT_MS = 5_000;
 const MAX_KEY_SET_BYTES = 256 * 1024;
@@ -30,30 +30,30 @@ const EC_CURVES: Readonly<Record<string, string>> = {
 
 /** The keys that tokens are verified with. */
 export interface TokenKeys {
-  /** Gives the key for a token, or throws a KeysUnavailableError. */
+  /** Returns the key for a token, or throws a KeysUnavailableError. */
   readonly find: JWTVerifyGetKey;
-  /** Why there is no key to verify any token with, for readiness; absent where the keys are configured themselves. */
+  /** The readiness probe: reports why no token can be verified. Absent for a static key. */
   readonly probe?: Probe;
 }
 
-/** What {@link createTokenKeys} needs. */
+/** Options of {@link createTokenKeys}. */
 export interface TokenKeysOptions {
   readonly source: JwtKeySource;
-  /** The one algorithm that a token may be signed with. */
+  /** The only accepted signature algorithm. */
   readonly algorithm: string;
-  /** Hears when an issuer's keys cannot be had, and when they can be again. */
+  /** Logs when the issuer's keys become unavailable and when they recover. */
   readonly log: Logger;
-  /** Milliseconds of a clock that nobody sets; a test's. */
+  /** A monotonic clock, in milliseconds. For tests. */
   readonly now?: () => number;
 }
 
 /**
- * The keys of a source.
+ * Loads the verification keys from their source.
  *
- * @throws Error, with a line for the operator, where the source cannot be used with the algorithm: the boot stops.
+ * @throws OperatorError if the source cannot be used with the algorithm.
  */
 export function createTokenKeys(options: TokenKeysOptions): TokenKeys {
-  // The time of day would not do: after a clock that was ahead is set right, the issuer would not be asked for as long.
+  // Not the wall clock: setting it back would delay the next fetch by the same amount.
   const { source, algorithm, log, now = () => performance.now() } = options;
   switch (source.kind) {
     case "secret": {
@@ -73,20 +73,20 @@ export function createTokenKeys(options: TokenKeysOptions): TokenKeys {
 
 function secretKey(secret: string, algorithm: string): Uint8Array {
   if (!algorithm.startsWith("HS"))
-    throw new OperatorError(`A shared secret cannot verify ${algorithm}: give a public key`);
+    throw new OperatorError(`A shared secret cannot verify ${algorithm}: configure a public key`);
   const key = new TextEncoder().encode(secret);
   if (key.byteLength < MIN_SECRET_BYTES) {
     throw new OperatorError(
-      `The token secret must be at least ${MIN_SECRET_BYTES} bytes and has ${key.byteLength}`,
+      `The token secret must be at least ${MIN_SECRET_BYTES} bytes, but has ${key.byteLength}`,
     );
   }
   return key;
 }
 
 function publicKey(pem: string, algorithm: string): KeyObject {
-  // createPublicKey would derive a public key from a private one, which has no business on this machine.
+  // createPublicKey would accept a private key and derive the public one, but the server should never hold it.
   if (pem.includes("PRIVATE KEY"))
-    throw new OperatorError("The token key is a private key: give the public key alone");
+    throw new OperatorError("The token key is a private key: configure only the public key");
   let key: KeyObject;
   try {
     key = createPublicKey(pem);
@@ -95,7 +95,7 @@ function publicKey(pem: string, algorithm: string): KeyObject {
   }
   const fits = wantedKey(algorithm);
   if (!fits.is(key))
-    throw new OperatorError(`The token key does not go with ${algorithm}, which needs ${fits.wanted}`);
+    throw new OperatorError(`The token key does not match ${algorithm}, which needs ${fits.wanted}`);
   return key;
 }
 
@@ -120,15 +120,15 @@ function wantedKey(algorithm: string): { wanted: string; is: (key: KeyObject) =>
 }
 
 /**
- * The issuer's key set: fetched when first needed, kept while the issuer is away (up to a day), asked again every ten
- * minutes and for a key that is not in it, at most every 30 s. While there are no keys at all the probe asks for them too, so
- * that an issuer that cannot be reached shows before the first call.
+ * The issuer's key set. It is fetched on first use, every ten minutes, and for an unknown key id, but at most every 30
+ * s. It is kept for up to a day while the issuer is unavailable. While there are no keys the probe fetches too, so an
+ * unreachable issuer shows up before the first call.
  */
 function createKeySet(url: string, algorithm: string, log: Logger, now: () => number): Required<TokenKeys> {
   let keys: { readonly find: JWTVerifyGetKey; readonly loadedAt: number } | undefined;
   let fetchedAt = Number.NEGATIVE_INFINITY;
   let fetching: Promise<void> | undefined;
-  /** What the last fetch failed with; undefined where it did not. */
+  /** The error of the last fetch, or undefined if it succeeded. */
   let lastError: unknown;
 
   const refresh = (): Promise<void> => {
@@ -136,16 +136,16 @@ function createKeySet(url: string, algorithm: string, log: Logger, now: () => nu
     fetching ??= fetchKeySet(url, algorithm)
       .then((find) => {
         keys = { find, loadedAt: now() };
-        if (lastError !== undefined) log.info("The issuer's keys can be had again", { url });
+        if (lastError !== undefined) log.info("The issuer's keys are available again", { url });
         lastError = undefined;
       })
       .catch((error: unknown) => {
         if (lastError === undefined)
-          log.warn("The issuer's keys cannot be had", {
+          log.warn("The issuer's keys are unavailable", {
             url,
             reason: textOf(error),
             effect:
-              keys === undefined ? "no token can be verified" : "the keys that are known serve for a day",
+              keys === undefined ? "no token can be verified" : "cached keys stay in use for up to a day",
           });
         lastError = error;
       })
@@ -156,7 +156,7 @@ function createKeySet(url: string, algorithm: string, log: Logger, now: () => nu
   };
 
   const unavailable = (): Error =>
-    new KeysUnavailableError(`The keys at ${url} cannot be had`, { cause: lastError });
+    new KeysUnavailableError(`Cannot fetch the keys at ${url}`, { cause: lastError });
 
   const age = (): number => now() - (keys?.loadedAt ?? Number.NEGATIVE_INFINITY);
   const mayFetch = (): boolean => now() - fetchedAt >= (keys === undefined ? FIRST_COOLDOWN_MS : COOLDOWN_MS);
@@ -174,7 +174,7 @@ function createKeySet(url: string, algorithm: string, log: Logger, now: () => nu
       if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
       const didFetch = mayFetch() || fetching !== undefined;
       if (didFetch) await refresh();
-      // The token may be by a new key that cannot be had: nothing can be said against it.
+      // The token may be signed with a new key that could not be fetched, so it cannot be called invalid.
       if (lastError !== undefined) throw unavailable();
       if (!didFetch) throw error;
       return keys.find(header, token);
@@ -186,25 +186,25 @@ function createKeySet(url: string, algorithm: string, log: Logger, now: () => nu
     async probe() {
       if (age() > MAX_AGE_MS && (mayFetch() || fetching !== undefined)) await refresh();
       if (age() <= MAX_AGE_MS) return undefined;
-      return `no token can be verified, for the keys at ${url} cannot be had: ${textOf(lastError)}`;
+      return `no token can be verified, because the keys at ${url} cannot be fetched: ${textOf(lastError)}`;
     },
   };
 }
 
-/** With what lies beneath: fetch says "fetch failed" alone. */
+/** The message with its causes, since fetch itself says only "fetch failed". */
 function textOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? `${error.message}: ${textOf(error.cause)}` : error.message;
 }
 
-/** Rejects where the set has no key for the algorithm, too: an issuer that is broken must not take the good ones away. */
+/** Also rejects if the set has no key for the algorithm, so that a broken issuer cannot replace good keys. */
 async function fetchKeySet(url: string, algorithm: string): Promise<JWTVerifyGetKey> {
   const response = await fetch(url, {
     redirect: "error",
     signal: AbortSignal.timeout(FETCH_TIMEOUT_MS),
     headers: { accept: "application/jwk-set+json, application/json" },
   });
-  if (response.status !== 200) throw new Error(`answered ${String(response.status)} instead of 200`);
+  if (response.status !== 200) throw new Error(`returned ${String(response.status)} instead of 200`);
   const chunks: Uint8Array[] = [];
   let size = 0;
   for await (const chunk of response.body ?? []) {

@@ -40,20 +40,20 @@ async function watch(kafka: Probe, postgresql: Probe, note?: string): Promise<Se
 const healthy: Probe = () => undefined;
 
 describe("readiness", () => {
-  it("is whole while every dependency is well", async () => {
-    const { readiness } = await watch(healthy, async () => undefined, "one copy");
+  it("is ready while every dependency is available", async () => {
+    const { readiness } = await watch(healthy, async () => undefined, "one replica");
     expect(readiness.report).toEqual({
       status: "ready",
       services: {
         [INGEST]: { ready: true, dependencies: ["kafka"], reasons: [] },
         [SEARCH]: { ready: true, dependencies: ["postgresql"], reasons: [] },
       },
-      dependencies: { kafka: { ready: true, note: "one copy" }, postgresql: { ready: true } },
+      dependencies: { kafka: { ready: true, note: "one replica" }, postgresql: { ready: true } },
     });
     expect(isServing(readiness.report)).toBe(true);
   });
 
-  it("is not there before the first look", () => {
+  it("is not ready before the first probe", () => {
     const readiness = createReadiness({
       dependencies: { kafka: healthy },
       services: { [INGEST]: ["kafka"] },
@@ -63,11 +63,11 @@ describe("readiness", () => {
     expect(readiness.of(INGEST)).toEqual({
       ready: false,
       dependencies: ["kafka"],
-      reasons: ["kafka: was not reached yet"],
+      reasons: ["kafka: not checked yet"],
     });
   });
 
-  it("keeps ingest while PostgreSQL alone is away", async () => {
+  it("keeps ingest ready while only PostgreSQL is unavailable", async () => {
     const { readiness } = await watch(healthy, () => "connection refused");
     expect(readiness.of(INGEST)?.ready).toBe(true);
     expect(readiness.of(SEARCH)).toMatchObject({ ready: false, reasons: ["postgresql: connection refused"] });
@@ -75,7 +75,7 @@ describe("readiness", () => {
     expect(isServing(readiness.report)).toBe(true);
   });
 
-  it("takes a probe that throws for a dependency that is away", async () => {
+  it("treats a probe that throws as an unavailable dependency", async () => {
     const { readiness } = await watch(
       () => Promise.reject(new Error("no broker")),
       () => {
@@ -89,26 +89,26 @@ describe("readiness", () => {
     expect(isServing(readiness.report)).toBe(false);
   });
 
-  it("does not wait for ever for a probe that hangs", async () => {
+  it("times out a probe that hangs", async () => {
     const { readiness } = await watch(healthy, () => new Promise(() => undefined));
-    expect(readiness.of(SEARCH)?.reasons).toEqual(["postgresql: did not answer within 3 s"]);
+    expect(readiness.of(SEARCH)?.reasons).toEqual(["postgresql: did not respond within 3 s"]);
   });
 
-  it("sees a dependency go and come, tells those who wait, and logs each turn once", async () => {
+  it("notices an outage and a recovery, notifies waiters, and logs each change once", async () => {
     let reason: string | undefined;
     const { readiness, lines } = await watch(() => reason, healthy);
     const idle = new AbortController();
     const gone = readiness.changed(idle.signal);
-    reason = "away";
+    reason = "down";
     await gone;
-    expect(readiness.of(INGEST)?.reasons).toEqual(["kafka: away"]);
+    expect(readiness.of(INGEST)?.reasons).toEqual(["kafka: down"]);
     const back = readiness.changed(idle.signal);
     reason = undefined;
     await back;
     expect(readiness.of(INGEST)?.ready).toBe(true);
     expect(lines.filter((fields) => fields?.["dependency"] === "kafka")).toEqual([
       { dependency: "kafka" },
-      { dependency: "kafka", fault: "away" },
+      { dependency: "kafka", reason: "down" },
       { dependency: "kafka" },
     ]);
   });
@@ -123,7 +123,7 @@ describe("readiness", () => {
     expect(isServing(readiness.report)).toBe(false);
   });
 
-  it("lets go of those whose own signal is raised", async () => {
+  it("releases a waiter whose signal is aborted", async () => {
     const { readiness } = await watch(healthy, healthy);
     await expect(readiness.changed(AbortSignal.abort())).resolves.toBeUndefined();
   });

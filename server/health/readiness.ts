@@ -2,64 +2,64 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Logger } from "#runtime/log.ts";
 import { type Probe, type Service } from "#runtime/service.ts";
 
-/** What services depend on, and how it is watched. */
+/** Options of {@link createReadiness}. */
 export interface ReadinessOptions {
-  /** By name: what tells whether a dependency is well. */
+  /** The probe of each dependency, by name. */
   readonly dependencies: Readonly<Record<string, Probe>>;
-  /** By a service's full name: the dependencies without which it cannot do its work. */
+  /** The dependencies of each service, by the service's full name. */
   readonly services: Readonly<Record<string, readonly string[]>>;
-  /** The dependencies without which no service can. */
+  /** Dependencies that all services share. */
   readonly everywhere?: readonly string[];
-  /** By a dependency's name: what an operator should know of it though it is well; undefined for nothing. */
+  /** By dependency: a warning for operators that does not affect readiness, or undefined. */
   readonly notes?: Readonly<Record<string, () => string | undefined>>;
-  /** Raised when the process begins to stop: nothing is ready from then on. */
+  /** Aborted when the process begins to stop. Nothing is ready after that. */
   readonly stopping: AbortSignal;
   readonly log: Logger;
 }
 
-/** Whether one service can do its work now, and if not, every reason why. */
+/** Whether a service is ready and, if not, all the reasons. */
 export interface ServiceReadiness {
   readonly ready: boolean;
   readonly dependencies: readonly string[];
   readonly reasons: readonly string[];
 }
 
-/** Whether one dependency is well. */
+/** Whether a dependency is available. */
 export interface DependencyState {
   readonly ready: boolean;
-  /** Why it is not. */
+  /** Why it is unavailable. */
   readonly reason?: string;
   readonly note?: string;
 }
 
-/** What /readyz says. */
+/** The body of /readyz. */
 export interface ReadinessReport {
-  /** Every service is ready; some are; none is; the process is stopping. */
+  /** "partial" means that some services are ready and others are not. */
   readonly status: "ready" | "partial" | "not_ready" | "stopping";
   readonly services: Readonly<Record<string, ServiceReadiness>>;
   readonly dependencies: Readonly<Record<string, DependencyState>>;
 }
 
-/** Whether the process as a whole should be sent requests: at least one of its services can serve them. */
+/** Whether the process should receive traffic: at least one of its services is ready. */
 export function isServing({ status }: ReadinessReport): boolean {
   return status === "ready" || status === "partial";
 }
 
-/** Watches the dependencies. Everything asked of it is answered at once, from what was last seen. */
+/** Probes the dependencies in the background. Queries return the latest result at once. */
 export interface Readiness extends Service {
-  /** One service's readiness; undefined where there is no such service. */
+  /** The readiness of one service, or undefined if there is no such service. */
   of(service: string): ServiceReadiness | undefined;
   readonly report: ReadinessReport;
-  /** Resolves when the readiness of a service changes, or when the signal is raised. */
+  /** Resolves when the readiness of a service changes or the signal is aborted. */
   changed(signal: AbortSignal): Promise<void>;
 }
 
 const INTERVAL_MS = 1_000;
 const PROBE_TIMEOUT_MS = 3_000;
-const NOT_CHECKED = "was not reached yet";
+const NOT_CHECKED = "not checked yet";
 const STOPPING = "the process is stopping";
 
-/** The readiness of a process's services. Its `ready` settles once every dependency was asked for the first time. */
+/** Creates the readiness monitor. Its `ready` resolves once every dependency has been probed. */
 export function createReadiness(options: ReadinessOptions): Readiness {
   const { services, stopping, log } = options;
   const reasonsByName = new Map<string, string | undefined>(
@@ -76,9 +76,9 @@ export function createReadiness(options: ReadinessOptions): Readiness {
     const before = reasonsByName.get(name);
     reasonsByName.set(name, reason);
     if (reason === before) return;
-    if (reason === undefined) log.info("A dependency is well", { dependency: name });
+    if (reason === undefined) log.info("Dependency is available", { dependency: name });
     else if (before === undefined || before === NOT_CHECKED)
-      log.warn("A dependency is away", { dependency: name, fault: reason });
+      log.warn("Dependency is unavailable", { dependency: name, reason });
     notify();
   };
 
@@ -155,7 +155,7 @@ async function runProbe(probe: Probe): Promise<string | undefined> {
   try {
     return await Promise.race([
       probe(),
-      sleep(PROBE_TIMEOUT_MS, `did not answer within ${String(PROBE_TIMEOUT_MS / 1000)} s`, {
+      sleep(PROBE_TIMEOUT_MS, `did not respond within ${String(PROBE_TIMEOUT_MS / 1000)} s`, {
         signal: late.signal,
         ref: false,
       }),

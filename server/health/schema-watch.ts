@@ -2,15 +2,15 @@ import { isPermissionDenied } from "#postgres/db/errors.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
 import { type Database, probe } from "#postgres/db/pool.ts";
 
-/** Whether the database has the schema of this code, as it was last seen. */
+/** Tracks whether the database has all the migrations that this code needs. */
 export interface SchemaWatch {
-  /** A `Probe`: why the database cannot be read, because it is away or because its schema is behind. */
+  /** The readiness probe: reports an unavailable database or pending migrations. */
   probe(): Promise<string | undefined>;
-  /** What the schema lacked when it was last asked for; undefined where it lacked nothing, or could not be asked for. */
+  /** Describes the migrations that were pending at the last successful probe. undefined if there were none. */
   readonly behind: string | undefined;
 }
 
-/** Watches the schema by the readiness probe alone: no read pays for it. */
+/** Creates the watch. Only the readiness probe checks the schema, so queries pay nothing for it. */
 export function createSchemaWatch(database: Database): SchemaWatch {
   let behind: string | undefined;
   return {
@@ -18,7 +18,7 @@ export function createSchemaWatch(database: Database): SchemaWatch {
       const unavailable = await probe(database);
       if (unavailable !== undefined) return unavailable;
       const pending = await pendingMigrations(database).catch((error: unknown) => {
-        // A role that may read events and not the history of the schema: whoever made it knows what it lacks.
+        // A restricted role may read events but not the migration history. Assume that its schema is current.
         if (isPermissionDenied(error)) return [];
         throw error;
       });

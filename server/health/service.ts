@@ -5,8 +5,8 @@ import { toConnectError } from "../rpc/errors.ts";
 import { isServing, type Readiness } from "./readiness.ts";
 
 /**
- * grpc.health.v1 over the readiness of the services. The empty name stands for the server: it serves while at least one
- * service is ready, as /readyz has it. Health needs no token.
+ * Implements grpc.health.v1, which needs no token. The empty name means the whole server: like /readyz, it is serving
+ * while at least one service is ready.
  */
 export function createHealthService(readiness: Readiness): ServiceImpl<typeof Health> {
   const statusOf = (service: string): Status | undefined => {
@@ -20,7 +20,7 @@ export function createHealthService(readiness: Readiness): ServiceImpl<typeof He
       if (status === undefined) throw serviceUnknown(service);
       return { status };
     },
-    /** The protocol keeps the stream of an unknown service open: it may become known. Here the services are fixed. */
+    /** The protocol requires the stream of an unknown service to stay open, although services here never change. */
     async *watch({ service }, { signal }) {
       let sent: Status | undefined;
       for (;;) {
@@ -48,6 +48,6 @@ function serviceUnknown(service: string): Error {
   return toConnectError({
     code: Code.NotFound,
     reason: "NOT_FOUND",
-    message: `There is no service "${service.slice(0, 128)}" here, or it has no health of its own.`,
+    message: `Service "${service.slice(0, 128)}" does not exist or has no health status.`,
   });
 }

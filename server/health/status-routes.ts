@@ -5,7 +5,7 @@ import { jsonResponse, textResponse } from "../http/response.ts";
 import { type HttpRoute } from "../http/http-routes.ts";
 import { isServing, type Readiness } from "./readiness.ts";
 
-/** GET /healthz: the process runs and answers. It says nothing of what the process depends on. */
+/** GET /healthz: the process is alive. It does not check dependencies. */
 export const healthzRoute: HttpRoute = {
   method: "GET",
   path: "/healthz",
@@ -13,11 +13,10 @@ export const healthzRoute: HttpRoute = {
 };
 
 /**
- * GET /readyz: every service with its dependencies and reasons, or one of them by `?service=`.
+ * GET /readyz: all services with their dependencies, or one service with `?service=`.
  *
- * One service: 200 where it is ready, else 503; 404 where there is no such service. The whole: 200 while at least one
- * service is ready, so that a load balancer goes on sending events while PostgreSQL alone is away; `status` then is
- * "partial".
+ * For one service the status is 200 if it is ready, 503 if not, and 404 if it does not exist. Without `service` it is
+ * 200 while any service is ready, so that a load balancer keeps sending events when only PostgreSQL is unavailable.
  */
 export function readyzRoute(readiness: Readiness): HttpRoute {
   return {
@@ -43,7 +42,7 @@ export function readyzRoute(readiness: Readiness): HttpRoute {
   };
 }
 
-/** GET /metrics: the metrics in Prometheus' text format. */
+/** GET /metrics, in the Prometheus text format. */
 export function metricsRoute(telemetry: Telemetry): HttpRoute {
   return {
     method: "GET",

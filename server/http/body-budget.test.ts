@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { createBodyBudget, createFrameCount } from "./body-budget.ts";
 import { reasonOf } from "../rpc/errors.ts";
 
-test("bodies hold no more together than the budget, and give back what they held, once", () => {
+test("bodies stay within the budget together, and release their bytes only once", () => {
   const budget = createBodyBudget(100);
   const [one, other] = [budget.open(), budget.open()];
   expect(one.hold(60)).toBeUndefined();
@@ -21,7 +21,7 @@ test("bodies hold no more together than the budget, and give back what they held
   expect(budget.heldBytes).toBe(0);
 });
 
-test("a body of frames holds the frame that is not whole yet", () => {
+test("a framed body holds only its incomplete last frame", () => {
   fc.assert(
     fc.property(
       fc.array(fc.nat(300), { maxLength: 6 }),

@@ -1,28 +1,28 @@
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { toConnectError } from "../rpc/errors.ts";
 
-/** What request bodies may hold in memory together while they are read, whoever sends them and however slowly. */
+/** Limits the total memory of the request bodies being read, however many and slow their senders are. */
 export interface BodyBudget {
   readonly limitBytes: number;
   readonly heldBytes: number;
-  /** Begins to count one body. */
+  /** Starts accounting for one body. */
   open(): HeldBody;
 }
 
 /**
- * Is told how many bytes a body holds now, as they came and inflated. Answers the refusal, UNAVAILABLE (BODY_CAPACITY), where
- * there is no room for them.
+ * Sets how many bytes a body holds now, compressed and decompressed together. Returns an UNAVAILABLE (BODY_CAPACITY)
+ * error if they do not fit.
  */
 export type Hold = (bytes: number) => ConnectError | undefined;
 
 /** A body that is being read. */
 export interface HeldBody {
   readonly hold: Hold;
-  /** Gives back what the body holds, for good. */
+  /** Returns the body's bytes to the budget. Later calls of `hold` are ignored. */
   release(): void;
 }
 
-/** A budget of so many bytes. */
+/** Creates a budget of `limitBytes`. */
 export function createBodyBudget(limitBytes: number): BodyBudget {
   let heldBytes = 0;
   return {
@@ -54,8 +54,8 @@ export function createBodyBudget(limitBytes: number): BodyBudget {
 const HEAD_BYTES = 5;
 
 /**
- * Counts what a body of frames holds (a byte of flags, four of length: gRPC, gRPC-Web, streams of Connect): the frame that
- * is not whole yet. Give it every chunk.
+ * Counts the bytes of the incomplete last frame of a framed body (gRPC, gRPC-Web, Connect streams). Call it with every
+ * chunk.
  */
 export function createFrameCount(): (chunk: Uint8Array) => number {
   const head = new Uint8Array(HEAD_BYTES);
@@ -80,7 +80,7 @@ export function createFrameCount(): (chunk: Uint8Array) => number {
   };
 }
 
-/** Counts what a body holds that is one message. Give it every chunk. */
+/** Counts the bytes of a body that is a single message. Call it with every chunk. */
 export function createByteCount(): (chunk: Uint8Array) => number {
   let held = 0;
   return (chunk) => (held += chunk.length);
@@ -90,7 +90,7 @@ function bodyCapacity(limitBytes: number): ConnectError {
   return toConnectError({
     code: Code.Unavailable,
     reason: "BODY_CAPACITY",
-    message: `The request bodies that are being read hold as much as they may on this server, ${String(limitBytes)} bytes. Nothing was done with this one: try again.`,
+    message: `The server has no memory left for request bodies: the limit is ${String(limitBytes)} bytes. The request was not processed. Retry later.`,
     metadata: { limit: String(limitBytes), unit: "bytes", setting: "WEIR_MAX_BODY_MEMORY" },
     retryAfterMs: 1_000,
   });

@@ -7,14 +7,14 @@ export interface Certificate {
   readonly key: string;
 }
 
-/** Gives them as they are at the time. Throws where they cannot be read. */
+/** Reads the current certificate and key. Throws if they cannot be read. */
 export type ReadCertificate = () => Certificate;
 
 const CHECK_INTERVAL_MS = 60_000;
 
 /**
- * Has a server take up a renewed certificate for the connections to come. One that cannot be used is logged, and the former
- * one kept. It is read again and again, since a mounted file may be swapped by a link above it, which no watch tells.
+ * Makes the server use a renewed certificate for new connections. An unusable one is logged and the previous one kept.
+ * It polls, because a mounted file may be replaced through a parent symlink, which file watchers miss.
  */
 export function renewCertificate(
   server: Server,
@@ -35,7 +35,10 @@ export function renewCertificate(
     } catch (error) {
       const reason = String(error);
       if (reason !== lastReason)
-        log.warn("The renewed TLS certificate cannot be used", { reason, effect: "the former one is kept" });
+        log.warn("The renewed TLS certificate cannot be used", {
+          reason,
+          effect: "the previous one stays in use",
+        });
       lastReason = reason;
     }
   };

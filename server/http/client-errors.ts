@@ -7,11 +7,11 @@ import { type HttpResponse } from "./exchange.ts";
 import { lingerAtEnd } from "./request-body.ts";
 
 /**
- * Answers what Node's HTTP/1.1 parser refuses, and CONNECT, in the error model of everything else, and closes the connection.
+ * Responds to HTTP/1.1 parse errors and CONNECT requests with Weir's usual error body, then closes the connection.
  *
- * Node itself would write a bare 400 in place of whatever answer is due: bytes that are no request, behind a request that
- * is being served, would tell the sender of an event that is taken that it was not. Here answers that are due are given
- * and then the connection closes; only the very request that is at fault is answered with its fault.
+ * Node.js would write a bare 400 in place of the next pending response. Garbage after a valid request would then tell
+ * its sender that an accepted event had failed. Here pending responses are sent first, and only the malformed request
+ * gets the error.
  *
  * @param maxHeaderBytes the server's maxHeaderSize.
  */
@@ -22,7 +22,7 @@ export function handleClientErrors(server: http.Server, maxHeaderBytes: number):
     void latest.set(request.socket, response);
   for (const event of ["request", "checkContinue", "checkExpectation"]) server.prependListener(event, note);
 
-  // Node has let go of the socket by then.
+  // Node.js has detached the socket from the server at this point.
   server.on("connect", (_, stream) => {
     const socket = stream as Socket;
     socket.on("error", () => void socket.destroy());
@@ -36,7 +36,7 @@ export function handleClientErrors(server: http.Server, maxHeaderBytes: number):
 
   server.on("clientError", (error: ParserError, stream) => {
     const socket = stream as Socket;
-    // What else comes on the connection fails too.
+    // Every later chunk on this connection fails to parse too.
     if (failed.has(socket)) return;
     failed.add(socket);
     const isParseError = error.code?.startsWith("HPE_") === true || error.code === "ERR_HTTP_REQUEST_TIMEOUT";
@@ -62,11 +62,11 @@ export function handleClientErrors(server: http.Server, maxHeaderBytes: number):
 
 interface ParserError extends Error {
   readonly code?: string;
-  /** What the parser says, a fixed text. */
+  /** The parser's description. It is a fixed string, never client input. */
   readonly reason?: string;
 }
 
-/** Ends the connection once the answer, which is the last of those that are due, is written. */
+/** Closes the connection after this response, the last pending one, is written. */
 function endAfter(response: http.ServerResponse, socket: Socket): void {
   if (response.writableFinished) socket.destroySoon();
   else if (response.headersSent) response.once("finish", () => socket.destroySoon());
@@ -81,7 +81,7 @@ function rejectionOf({ code, reason }: ParserError, maxHeaderBytes: number): Htt
         toConnectError({
           code: Code.ResourceExhausted,
           reason: "MESSAGE_TOO_LARGE",
-          message: `The headers are larger than the ${String(maxHeaderBytes)} bytes that are read.`,
+          message: `The headers exceed the limit of ${String(maxHeaderBytes)} bytes.`,
           metadata: { limit: String(maxHeaderBytes), unit: "bytes", setting: "WEIR_MAX_HEADER_SIZE" },
         }),
       );
@@ -91,7 +91,7 @@ function rejectionOf({ code, reason }: ParserError, maxHeaderBytes: number): Htt
         toConnectError({
           code: Code.ResourceExhausted,
           reason: "MESSAGE_TOO_LARGE",
-          message: "The extensions of a chunk of the body are larger than what is read: leave them out.",
+          message: "The chunk extensions in the body are too large. Omit them.",
         }),
       );
     case "ERR_HTTP_REQUEST_TIMEOUT":
@@ -100,7 +100,7 @@ function rejectionOf({ code, reason }: ParserError, maxHeaderBytes: number): Htt
         toConnectError({
           code: Code.DeadlineExceeded,
           reason: "DEADLINE_EXCEEDED",
-          message: "The request did not arrive in time: send its headers and its body without a pause.",
+          message: "The request timed out. Send its headers and body without pausing.",
         }),
       );
     default:
@@ -109,44 +109,44 @@ function rejectionOf({ code, reason }: ParserError, maxHeaderBytes: number): Htt
         toConnectError({
           code: Code.InvalidArgument,
           reason: "INVALID_REQUEST",
-          message: `The request is not HTTP/1.1 that can be read: ${reason ?? "it is cut off"}.`,
+          message: `Malformed HTTP/1.1 request: ${reason ?? "it is incomplete"}.`,
         }),
       );
   }
 }
 
-/** The answer to the method CONNECT (RFC 9110 section 9.3.6), which would make this server a tunnel. */
+/** The response to CONNECT (RFC 9110 section 9.3.6), which asks for a tunnel. */
 function connectUnsupported(): HttpResponse {
   return errorResponse(
     501,
     toConnectError({
       code: Code.Unimplemented,
       reason: "UNIMPLEMENTED",
-      message: "CONNECT is not served: this server is no proxy.",
+      message: "CONNECT is not supported: this server is not a proxy.",
     }),
   );
 }
 
-/** The answer to a request with an Expect header other than 100-continue (RFC 9110 section 10.1.1). */
+/** The response to an Expect header other than 100-continue (RFC 9110 section 10.1.1). */
 export function expectationFailed(): HttpResponse {
   return errorResponse(
     417,
     toConnectError({
       code: Code.InvalidArgument,
       reason: "INVALID_REQUEST",
-      message: "The only expectation that is met is `Expect: 100-continue`.",
+      message: "Only `Expect: 100-continue` is supported.",
     }),
   );
 }
 
-/** The answer to an HTTP/1.1 request that names no host (RFC 9112 section 3.2). */
+/** The response to an HTTP/1.1 request without a Host header (RFC 9112 section 3.2). */
 export function hostMissing(): HttpResponse {
   return errorResponse(
     400,
     toConnectError({
       code: Code.InvalidArgument,
       reason: "INVALID_REQUEST",
-      message: "The request must name its host: send the Host header.",
+      message: "The Host header is required.",
     }),
   );
 }
@@ -155,7 +155,7 @@ function errorResponse(status: number, error: ConnectError): HttpResponse {
   return { ...toHttpResponse(error), status };
 }
 
-/** An answer where no request was read that Node would write it for. */
+/** Serializes a response by hand, for when Node.js has no request to attach it to. */
 function serializeResponse({ status, headers, body }: HttpResponse): Uint8Array {
   const fields = Object.entries({
     ...headers,

@@ -11,7 +11,9 @@ const CONNECT_NAME = "connect-timeout-ms";
 const GRPC_NAME = "grpc-timeout";
 
 describe("boundDeadline", () => {
-  it.each<[type: string, name: string, asked: string | undefined, stream: boolean, granted: string | null]>([
+  it.each<
+    [type: string, name: string, requested: string | undefined, stream: boolean, granted: string | null]
+  >([
     [JSON_TYPE, CONNECT_NAME, undefined, false, "30000"],
     [JSON_TYPE, CONNECT_NAME, "200", false, "200"],
     [JSON_TYPE, CONNECT_NAME, "0", false, "0"],
@@ -38,7 +40,7 @@ describe("boundDeadline", () => {
     expect(headers.get(name)).toBe(granted);
   });
 
-  it("never asks for more than a timer can be set to, nor for more digits than gRPC has", () => {
+  it("never exceeds the longest timer delay or gRPC's eight digits", () => {
     const limits = { ...LIMITS, maxStreamMs: 30 * 24 * 3_600_000 };
     const connect = new Headers({ "content-type": JSON_TYPE });
     clampDeadline(connect, true, limits);
@@ -52,14 +54,14 @@ describe("boundDeadline", () => {
 const never = new Promise<never>(() => undefined);
 
 describe("abortable", () => {
-  it("gives what the promise gives", async () => {
+  it("settles like the promise", async () => {
     expect(await abortable(Promise.resolve(1), new AbortController().signal)).toBe(1);
     await expect(abortable(Promise.reject(new Error("x")), new AbortController().signal)).rejects.toThrow(
       "x",
     );
   });
 
-  it("ends a promise that never settles, with why its signal was raised", async () => {
+  it("rejects with the abort's error if the promise never settles", async () => {
     const controller = new AbortController();
     const waiting = abortable(never, controller.signal);
     controller.abort(deadlineExceeded());
@@ -68,7 +70,7 @@ describe("abortable", () => {
     await expect(gone).rejects.toMatchObject({ code: Code.Canceled });
   });
 
-  it("lets work that heeds its signal say how far it came", async () => {
+  it("lets work that reacts to the signal report its own error", async () => {
     const controller = new AbortController();
     const unknown = toConnectError({
       code: Code.Unavailable,
@@ -92,7 +94,7 @@ describe("abortable", () => {
 });
 
 describe("abortableItems", () => {
-  it("passes items on, and tells the source when it is left", async () => {
+  it("yields the items, and closes the source on an early exit", async () => {
     let left = false;
     async function* source(): AsyncGenerator<number> {
       try {
@@ -112,7 +114,7 @@ describe("abortableItems", () => {
     expect(left).toBe(true);
   });
 
-  it("ends with the signal, though the source hangs", async () => {
+  it("rejects on abort even if the source hangs", async () => {
     const controller = new AbortController();
     async function* source(): AsyncGenerator<number> {
       yield 1;
@@ -125,7 +127,7 @@ describe("abortableItems", () => {
     await expect(waiting).rejects.toMatchObject({ code: Code.DeadlineExceeded });
   });
 
-  it("ends with the signal, though the source always has more", async () => {
+  it("rejects on abort even if the source always has more", async () => {
     const controller = new AbortController();
     async function* source(): AsyncGenerator<number> {
       for (let i = 0; ; i += 1) yield i;
@@ -145,13 +147,13 @@ describe("abortableItems", () => {
 describe("causeOf", () => {
   const expected = toConnectError({ code: Code.Unavailable, reason: "QUERY_TIMEOUT", message: "" });
 
-  it("takes any other error of aborted work for the reason of the abort", () => {
+  it("replaces an unexpected error of aborted work with the abort's error", () => {
     const signal = AbortSignal.abort(deadlineExceeded());
     expect(reasonOf(causeOf(new Error("aborted"), signal) as typeof expected)).toBe("DEADLINE_EXCEEDED");
     expect(causeOf(expected, signal)).toBe(expected);
   });
 
-  it("leaves the errors of other work alone", () => {
+  it("keeps the error if the signal is not aborted", () => {
     const error = new Error("x");
     expect(causeOf(error, new AbortController().signal)).toBe(error);
   });

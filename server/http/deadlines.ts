@@ -3,20 +3,20 @@ import { reasonOf, toConnectError } from "../rpc/errors.ts";
 
 /** How long calls may last, in milliseconds. */
 export interface DeadlineLimits {
-  /** The deadline of a unary call that brings none. */
+  /** The deadline of a unary call that sets none. */
   readonly defaultMs: number;
-  /** The longest deadline of a unary call; a later one is brought forward to it. */
+  /** The longest deadline of a unary call. Longer ones are clamped to it. */
   readonly maxMs: number;
-  /** The longest life of a stream, and the deadline of one that brings none. */
+  /** The default and the longest deadline of a stream. */
   readonly maxStreamMs: number;
 }
 
-/** A timer of Node's cannot be set further ahead. */
+/** The longest delay that setTimeout supports. */
 export const MAX_TIMER_MS: number = 2 ** 31 - 1;
 
 /**
- * Gives every call a deadline: rewrites the timeout that the request's headers bring (`connect-timeout-ms`,
- * `grpc-timeout`) to one within the limits. A timeout that cannot be read is left alone, for the RPC library to refuse.
+ * Gives every call a deadline within the limits by rewriting its `connect-timeout-ms` or `grpc-timeout` header. An
+ * invalid value is left for connect-node to reject.
  */
 export function clampDeadline(headers: Headers, stream: boolean, limits: DeadlineLimits): void {
   const limit = Math.min(stream ? limits.maxStreamMs : limits.maxMs, MAX_TIMER_MS);
@@ -54,16 +54,16 @@ function grpcTimeoutText(ms: number): string {
   return ms < 1e8 ? `${String(ms)}m` : `${String(Math.floor(ms / 1000))}S`;
 }
 
-/** Why a call was ended by its signal: its deadline, a stop of the server, or the client's going away. */
+/** The error for an aborted signal: the deadline passed, the server is stopping, or the client disconnected. */
 export function abortErrorOf(signal: AbortSignal): ConnectError {
   const reason: unknown = signal.reason;
   if (!(reason instanceof ConnectError)) return clientGone();
   if (reason.code === Code.DeadlineExceeded) return deadlineExceeded();
-  // Anything else of the RPC library's says how the connection broke.
+  // Any other error from connect-node describes a broken connection.
   return reasonOf(reason) === undefined ? clientGone() : reason;
 }
 
-/** The error of a call whose client has gone away; nobody reads it but the metrics. */
+/** The error of a call whose client disconnected. It only shows up in metrics. */
 export function clientGone(cause?: unknown): ConnectError {
   return toConnectError(
     { code: Code.Canceled, reason: "CANCELLED", message: "The client ended the call." },
@@ -80,12 +80,12 @@ export function deadlineExceeded(): ConnectError {
   });
 }
 
-/** How long a handler that heeds its signal has to say itself how far it came, in milliseconds. */
+/** How long a handler has after its signal is aborted to report its own, more precise error. In milliseconds. */
 export const GRACE_MS = 50;
 
 /**
- * The promise, or a rejection with endOf(signal) soon after the signal is raised, whatever the promise does: it is
- * waited for a moment longer, since it may know more (an event was sent and its acknowledgement not seen).
+ * Settles like the promise, but rejects with abortErrorOf(signal) GRACE_MS after the signal is aborted. The grace
+ * period lets the work report what it knows, such as that an event was sent but not acknowledged.
  */
 export function abortable<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
@@ -103,18 +103,15 @@ export function abortable<T>(promise: Promise<T>, signal: AbortSignal): Promise<
   });
 }
 
-/**
- * What an error thrown by the work of a signal stands for: once the signal is raised, an error that gives no reason of
- * its own is but a sign of that.
- */
+/** The real cause of an error. Once the signal is aborted, an error without a reason is only a symptom of the abort. */
 export function causeOf(error: unknown, signal: AbortSignal): unknown {
   const expected = error instanceof ConnectError && reasonOf(error) !== undefined;
   return signal.aborted && !expected ? abortErrorOf(signal) : error;
 }
 
 /**
- * The items, or a rejection with endOf(signal) soon after the signal is raised, whatever the source does. The item that
- * was waited for just then still passes.
+ * Yields the items, but rejects with abortErrorOf(signal) soon after the signal is aborted, even if the source hangs.
+ * An item that arrives within the grace period is still yielded.
  */
 export async function* abortableItems<T>(
   items: AsyncIterable<T>,
@@ -131,7 +128,7 @@ export async function* abortableItems<T>(
     }
     throw abortErrorOf(signal);
   } finally {
-    // Not awaited: a source that hangs would hold the answer.
+    // Not awaited: a source that hangs would block the response.
     if (!done) void Promise.resolve(source.return?.()).catch(() => undefined);
   }
 }

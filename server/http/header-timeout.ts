@@ -1,28 +1,28 @@
 import { type ServerHttp2Session } from "node:http2";
 
-/** Watches the headers that HTTP/2 clients send. */
+/** Enforces the header timeout on HTTP/2 sessions. */
 export interface HeaderWatch {
   /** Watches a session until it closes. */
   add(session: ServerHttp2Session): void;
 }
 
 interface Watched {
-  /** Up to this stream, the headers of every request are known to be whole. */
+  /** All streams up to this id are known to have complete headers. */
   complete: number;
-  /** The stream whose headers are asked about by a PING, and since when. */
+  /** The stream that an outstanding PING is checking, and when the PING was sent. */
   pinged: { readonly stream: number; readonly since: number } | undefined;
 }
 
 const CHECK_INTERVAL_MS = 1_000;
 
 /**
- * Destroys sessions whose client takes longer than `timeoutMs` (and up to two seconds) over the headers of a request: Node
- * would keep one with half a header block for as long as it has streams, or is not idle.
+ * Destroys sessions whose client takes longer than `timeoutMs` (plus up to two seconds) to send a request's headers.
+ * Node.js keeps a session with half a header block as long as it has other activity.
  *
- * Node tells of whole headers alone, but the session's last stream counts from their first byte. Where it is ahead, the
- * headers are under way, or they were refused, which Node does not tell either. A PING tells the two apart: between the
- * frames of a header block a client may send no other (RFC 9113 section 6.2), so whoever answers it has sent them whole.
- * Half a trailer is not seen: the deadline of its call ends it.
+ * Node.js reports only complete headers, but `lastProcStreamID` advances at their first byte. If it is ahead, the
+ * headers are either still arriving or were rejected, which is not reported either. A PING tells the two apart: no
+ * other frame may interrupt a header block (RFC 9113 section 6.2), so a client that replies has finished it. Incomplete
+ * trailers are left to the call's deadline.
  */
 export function createHeaderWatch(timeoutMs: number): HeaderWatch {
   const sessions = new Map<ServerHttp2Session, Watched>();

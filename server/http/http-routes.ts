@@ -13,56 +13,56 @@ import { type RequestSpan, startHttpSpan } from "./request-span.ts";
 import { readBody } from "./request-body.ts";
 import { routeAccess, type Scope } from "../auth/scopes.ts";
 
-/** A plain HTTP request that may be served: its token is verified and its body read. */
+/** An HTTP request whose token has been verified and whose body has been read. */
 export interface HttpCall {
-  /** In their order, names in lower case, repeated ones as often as they came. */
+  /** In the order received, with lower-case names. Repeated headers stay separate. */
   readonly headers: readonly (readonly [name: string, value: string])[];
   readonly query: URLSearchParams;
-  /** Whole and inflated; empty where the route takes none. */
+  /** Complete and decompressed. Empty if the route reads no body. */
   readonly body: Uint8Array;
   /** The subject of the token; "" on an open route. */
   readonly principal: string;
-  /** Raised at the deadline, when the client goes away, and at the end of a stop. */
+  /** Aborted at the deadline, when the client disconnects, or when the shutdown drain ends. */
   readonly signal: AbortSignal;
 }
 
-/** A plain HTTP route. HEAD is answered where GET is. */
+/** A plain HTTP route. A GET route also serves HEAD. */
 export interface HttpRoute {
   readonly method: "GET" | "POST";
-  /** Compared whole. */
+  /** Matched exactly. */
   readonly path: string;
-  /** What a token must carry; only the open paths (scopes.ts) have none. */
+  /** The required scope. Only the open paths in auth/scopes.ts have none. */
   readonly scope?: Scope;
-  /** The largest body, before and after decompression; default: none is read. */
+  /** The body size limit, before and after decompression. If unset, the body is not read. */
   readonly maxBodyBytes?: number;
-  /** A throw of toConnectError's is answered as such; any other is an unexpected error. */
+  /** Errors made by toConnectError are sent as they are. Any other error becomes INTERNAL. */
   readonly handle: (call: HttpCall) => Promise<HttpResponse> | HttpResponse;
 }
 
-/** What the routes share. */
+/** Options of {@link createHttpRoutes}. */
 export interface HttpRoutesOptions {
   readonly routes: readonly HttpRoute[];
   readonly authorize: Authorize;
   readonly mapError: ErrorMapper;
-  /** What bodies may hold while they are read. */
+  /** The memory budget for bodies being read. */
   readonly bodies: BodyBudget;
   readonly telemetry: Telemetry;
-  /** Makes a span for every request of a route that is not open. */
+  /** Creates a span for every request to a route that needs a token. */
   readonly tracer?: Tracer | undefined;
   /** The deadline of a request, in milliseconds. */
   readonly timeoutMs: number;
-  /** Raised with an error of toConnectError's when what is in flight must end. */
+  /** Aborted with a SHUTTING_DOWN error when in-flight requests must end. */
   readonly shutdown: AbortSignal;
 }
 
-/** Serves the request if its path is one of the routes', and says whether it is. Never throws. */
+/** Serves the request if a route has its path, and returns whether one does. Never throws. */
 export type HttpRoutes = (request: ServerRequest, response: ServerResponse) => boolean;
 
 /**
- * The one registry of plain HTTP routes and their dispatcher: method, then token and scope, then the body, then the
+ * Dispatches plain HTTP routes. It checks the method, then the token and scope, then reads the body and calls the
  * handler, all within the deadline.
  *
- * @throws AccessError where a route has no scope and is not open by name.
+ * @throws AccessError if a route that is not open has no scope.
  */
 export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
   const access = routeAccess(options.routes);
@@ -115,7 +115,7 @@ async function principalOf(authorize: Authorize, request: ServerRequest, needed:
   return authorization.caller.principal;
 }
 
-/** Without HTTP/2's pseudo headers, and with the trace context of the request's span where there is one. */
+/** Omits HTTP/2 pseudo-headers, and substitutes the trace context of the request's span if it has one. */
 function headersOf(request: ServerRequest, trace: TraceContext | undefined): HttpCall["headers"] {
   const { rawHeaders } = request;
   const headers: (readonly [string, string])[] = [];

@@ -3,7 +3,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { type Hold } from "./body-budget.ts";
 import { messageTooLarge, toConnectError } from "../rpc/errors.ts";
 
-/** A content coding that is read, by its name in HTTP, Connect and gRPC. */
+/** A supported content coding, as named in HTTP, Connect and gRPC. */
 export type Coding = "gzip" | "br";
 
 const INFLATERS: Readonly<Record<Coding, () => zlib.Gunzip | zlib.BrotliDecompress>> = {
@@ -11,17 +11,17 @@ const INFLATERS: Readonly<Record<Coding, () => zlib.Gunzip | zlib.BrotliDecompre
   br: zlib.createBrotliDecompress,
 };
 
-/** Whether a content coding of the name is read. */
+/** Whether the content coding is supported. */
 export function isCoding(name: string | null | undefined): name is Coding {
   return name != null && Object.hasOwn(INFLATERS, name);
 }
 
 /**
- * Inflates a message. A kilobyte may become a megabyte, so that `hold` is asked at every step, for what is
- * compressed and what is inflated of it together.
+ * Decompresses a message. A kilobyte can expand to a megabyte, so `hold` is called for every chunk with the compressed
+ * and decompressed sizes together.
  *
- * @throws ConnectError: what `hold` answers; MESSAGE_TOO_LARGE where more than `maxBytes` come out; INVALID_REQUEST for
- * what does not inflate, or has more behind its end.
+ * @throws ConnectError the error from `hold`; MESSAGE_TOO_LARGE above `maxBytes`; INVALID_REQUEST if the data is
+ * corrupt or has trailing bytes.
  */
 export function inflate(
   coding: Coding,
@@ -29,7 +29,7 @@ export function inflate(
   maxBytes: number,
   hold: Hold,
 ): Promise<Uint8Array> {
-  // As the RPC library has it: a frame may say that it is compressed, and be empty.
+  // Like connect-node, accept an empty frame that is flagged as compressed.
   if (bytes.byteLength === 0) return Promise.resolve(bytes);
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = [];
@@ -43,10 +43,7 @@ export function inflate(
     });
     inflater.once("end", () => {
       if (inflater.bytesWritten === bytes.byteLength) resolve(Buffer.concat(chunks));
-      else
-        reject(
-          decompressionFailed(coding, new Error("Something stands behind the end of what is compressed.")),
-        );
+      else reject(decompressionFailed(coding, new Error("Trailing bytes after the compressed data.")));
     });
     inflater.once("error", (error) =>
       reject(error instanceof ConnectError ? error : decompressionFailed(coding, error)),
@@ -60,7 +57,7 @@ function decompressionFailed(coding: Coding, cause: unknown): ConnectError {
     {
       code: Code.InvalidArgument,
       reason: "INVALID_REQUEST",
-      message: `The message does not inflate by ${coding}.`,
+      message: `The message is not valid ${coding} data.`,
     },
     cause,
   );

@@ -13,38 +13,38 @@ import { createHeaderWatch } from "./header-timeout.ts";
 import { writeResponse } from "./response.ts";
 import { setTimeoutAfterIo, endWhenIdle, endOnClientClose } from "./session-end.ts";
 
-/** Where to listen, and what a client may take. Times are milliseconds. */
+/** Where to listen, and the limits for clients. Times are in milliseconds. */
 export interface ListenerOptions {
   readonly host: string;
   /** 0 lets the system choose. */
   readonly port: number;
-  /** Gives the certificate chain and key in PEM, which may be renewed: TLS, with ALPN for both protocols. */
+  /** Enables TLS, with ALPN for both protocols. It is polled, so the certificate can be renewed. */
   readonly tls: ReadCertificate | undefined;
-  /** How often it is looked whether they were renewed; default a minute. */
+  /** How often to check for a renewed certificate. Default: one minute. */
   readonly renewalCheckMs?: number;
   readonly maxConnections: number;
-  /** The largest headers of a request. On HTTP/2 each counts 32 bytes more (RFC 9113 section 6.5.2). */
+  /** The size limit of a request's headers. On HTTP/2 each header counts 32 extra bytes (RFC 9113 section 6.5.2). */
   readonly maxHeaderBytes: number;
-  /** For a TLS handshake, an HTTP/2 preface with its first request, and the headers of every request. */
+  /** The timeout for a TLS handshake, for an HTTP/2 preface with its first request, and for each request's headers. */
   readonly headerTimeoutMs: number;
-  /** For a whole HTTP/1.1 request with its body. On HTTP/2 the deadline of the call does this. */
+  /** The timeout for a whole HTTP/1.1 request, body included. On HTTP/2 the call's deadline covers this. */
   readonly requestTimeoutMs: number;
   /**
-   * For a connection between requests; default 75 s, above what load balancers use. For an answer that is over, while its client
-   * takes nothing of it, some times as long.
+   * The timeout between requests on a connection. The default of 75 s is above that of common load balancers. A
+   * finished response that the client does not read gets a multiple of it.
    */
   readonly idleTimeoutMs?: number;
   readonly log: Logger;
 }
 
-/** A port that is served. */
+/** An open port. */
 export interface Listener {
   readonly port: number;
-  /** Connections that are open, by protocol. */
+  /** Open connections, by protocol. */
   readonly connections: Readonly<Record<"http/1.1" | "h2", number>>;
   /**
-   * Takes no more connections, tells clients that the open ones end (GOAWAY, `Connection: close`), and lets requests in
-   * flight finish for `deadlineMs`; then destroys what is left. Resolves when every connection is gone.
+   * Stops accepting connections, tells clients to close theirs (GOAWAY, `Connection: close`), waits up to `deadlineMs`
+   * for in-flight requests, then destroys what is left. Resolves when all connections are closed.
    */
   close(deadlineMs: number): Promise<void>;
 }
@@ -53,18 +53,18 @@ const IDLE_TIMEOUT_MS = 75_000;
 const CHECK_INTERVAL_MS = 1_000;
 const REJECTION_LOG_INTERVAL_MS = 10_000;
 const MAX_CONCURRENT_STREAMS = 256;
-/** One connection carries many calls, so its window must not be that of one. */
+/** A connection carries many calls, so its window must be larger than one stream's. */
 const CONNECTION_WINDOW_BYTES = 1024 * 1024;
-/** Enough for its streams' windows (64 KiB each) beside what is being sent; Node's unit is the megabyte. */
+/** Enough for all stream windows (64 KiB each) plus outgoing data. Node.js takes this in megabytes. */
 const MAX_SESSION_MEMORY_MB = 64;
-/** How HTTP/2's preface begins (RFC 9113 section 3.4); no HTTP/1.1 method does. */
+/** The start of the HTTP/2 preface (RFC 9113 section 3.4). No HTTP/1.1 method begins like this. */
 const PREFACE_START = "PRI";
 
 /**
- * Serves Connect, gRPC, gRPC-Web and plain HTTP on one port, over HTTP/1.1 and HTTP/2, in the clear (h2c with prior
- * knowledge) or in TLS: the first three bytes of a connection say which protocol it speaks.
+ * Serves Connect, gRPC, gRPC-Web and plain HTTP on one port, over HTTP/1.1 and HTTP/2, with TLS or without (h2c with
+ * prior knowledge). The first three bytes of a connection select the protocol.
  *
- * @throws Error, with a line for the operator, where the port or the certificate cannot be used.
+ * @throws OperatorError if the port or the certificate cannot be used.
  */
 export async function listen(options: ListenerOptions, handler: RequestHandler): Promise<Listener> {
   const h1 = createHttp1(options, handler);
@@ -79,7 +79,7 @@ export async function listen(options: ListenerOptions, handler: RequestHandler):
       cancelTimeout();
       undecided.delete(socket);
     };
-    // Who ends its side before it has said anything wants nothing, and no "readable" tells of that.
+    // A client may half-close before sending anything, and that emits no "readable".
     const onLost = (): void => void socket.destroy();
     socket.on("error", onLost).on("end", onLost).once("close", settled);
     const sniff = (): void => {
@@ -107,7 +107,7 @@ export async function listen(options: ListenerOptions, handler: RequestHandler):
     socket.once("close", () => sockets.delete(socket));
   });
   await bind(front, options);
-  // A server that does not listen itself checks its timeouts only once it believes that it does.
+  // An http.Server starts checking its timeouts on "listening", and this one never listens itself.
   h1.server.emit("listening");
 
   return {
@@ -122,7 +122,9 @@ export async function listen(options: ListenerOptions, handler: RequestHandler):
       h2.drain();
       const timer = setTimeout(() => {
         if (sockets.size > 0)
-          options.log.warn("Connections were cut at the end of the drain", { connections: sockets.size });
+          options.log.warn("Closed connections that were still open after the drain timeout", {
+            connections: sockets.size,
+          });
         for (const socket of sockets) socket.destroy();
       }, deadlineMs);
       await closed;
@@ -132,15 +134,15 @@ export async function listen(options: ListenerOptions, handler: RequestHandler):
   };
 }
 
-/** Says that connections are refused, at most every ten seconds: each refusal would be a line that a stranger causes. */
+/** Logs rejected connections at most every ten seconds, so that anonymous clients cannot flood the log. */
 function logRejectedConnections({ log, maxConnections }: ListenerOptions): () => void {
   let rejected = 0;
   return () => {
     rejected += 1;
     if (rejected > 1) return;
     setTimeout(() => {
-      log.warn("Connections were refused: as many as WEIR_MAX_CONNECTIONS are open", {
-        refused: rejected,
+      log.warn("Rejected connections: WEIR_MAX_CONNECTIONS was reached", {
+        rejected,
         maxConnections,
       });
       rejected = 0;
@@ -149,13 +151,13 @@ function logRejectedConnections({ log, maxConnections }: ListenerOptions): () =>
 }
 
 /**
- * Half-open, as Node's own HTTP servers have it, since they see to a client that ends its side: on HTTP/2 what is being
- * answered finishes; on HTTP/1.1 it counts as gone, as it cannot be told from one that has closed the connection.
+ * Half-open sockets, as in Node's own HTTP servers, which handle a half-close themselves. On HTTP/2, responses in
+ * progress finish. On HTTP/1.1 the client counts as disconnected, because a half-close looks the same as a close.
  */
 const SOCKET_OPTIONS = {
   noDelay: true,
   allowHalfOpen: true,
-  // A client that vanishes without a word, while there is nothing that could be sent to it.
+  // Detects a client that vanishes while there is nothing to send to it.
   keepAlive: true,
   keepAliveInitialDelay: 30_000,
 } as const;
@@ -201,18 +203,18 @@ async function bind(front: net.Server, { host, port }: ListenerOptions): Promise
 function describeBindError(error: NodeJS.ErrnoException, host: string, port: number): string {
   const address = `${host}:${String(port)}`;
   if (error.code === "EADDRINUSE")
-    return `Cannot listen on ${address}: another process does (WEIR_PORT chooses another port)`;
+    return `Cannot listen on ${address}: the port is in use (set WEIR_PORT to another)`;
   if (error.code === "EADDRNOTAVAIL")
     return `Cannot listen on ${address}: this machine has no such address (WEIR_HOST)`;
   if (error.code === "EACCES")
-    return `Cannot listen on ${address}: this user may not (WEIR_PORT above 1023 needs no rights)`;
+    return `Cannot listen on ${address}: permission denied (a WEIR_PORT above 1023 needs no privileges)`;
   return `Cannot listen on ${address}: ${error.message}`;
 }
 
-/** One protocol's server, fed with connections by hand. */
+/** The server for one protocol. It does not listen: connections are handed to it. */
 interface ProtocolServer<S> {
   readonly server: S;
-  /** Ends idle connections now and each other one once its requests are answered. */
+  /** Closes idle connections now, and the others once their responses are sent. */
   drain(): void;
 }
 
@@ -225,14 +227,14 @@ function createHttp1(options: ListenerOptions, handler: RequestHandler): Protoco
     keepAliveTimeout: options.idleTimeoutMs ?? IDLE_TIMEOUT_MS,
     connectionsCheckingInterval: Math.min(CHECK_INTERVAL_MS, options.headerTimeoutMs),
     maxHeaderSize: options.maxHeaderBytes,
-    // Refused here, with words.
+    // Checked below, where the response can explain the problem.
     requireHostHeader: false,
   });
-  // What is above a count Node drops without a word; the size bounds them.
+  // Node.js silently drops headers beyond this count. The size limit bounds them anyway.
   server.maxHeadersCount = 0;
   handleClientErrors(server, options.maxHeaderBytes);
   const closeIdle = (): void => {
-    // For Node a connection is idle once its answer is written, though the client has yet to take it.
+    // Node.js treats a connection as idle once its response has ended, even if the client has not read it yet.
     for (const response of open) if (response.writableEnded) return;
     server.closeIdleConnections();
   };
@@ -264,7 +266,7 @@ function createHttp1(options: ListenerOptions, handler: RequestHandler): Protoco
   };
 }
 
-/** A target that names its host, as to a proxy, is taken as well, and its host in place of the Host header (RFC 9112 section 3.2.2). */
+/** Accepts an absolute-form target, as sent to proxies. Its host replaces the Host header (RFC 9112 section 3.2.2). */
 function toOriginForm(request: http.IncomingMessage): void {
   const [, host, target = ""] = /^https?:\/\/([^/?]+)(.*)$/is.exec(request.url ?? "") ?? [];
   if (host === undefined) return;
@@ -279,7 +281,7 @@ function stallTimeoutsOf({
   return { idleMs: idleTimeoutMs, endingMs: headerTimeoutMs };
 }
 
-/** Takes the requests of either protocol, with those that wait for the server before they send their body. */
+/** Subscribes to the requests of either protocol, including those with an Expect header. */
 function onRequest<Q extends ServerRequest, R extends ServerResponse>(
   server: NodeJS.EventEmitter,
   watch: (response: R) => void,
@@ -309,7 +311,7 @@ function createHttp2(
   const server = http2.createServer({
     settings: { maxConcurrentStreams: MAX_CONCURRENT_STREAMS, maxHeaderListSize: options.maxHeaderBytes },
     maxSessionMemory: MAX_SESSION_MEMORY_MB,
-    // With more headers a request is reset without an answer; their size bounds them.
+    // Beyond this count a request is reset without a response. The size limit bounds them anyway.
     maxHeaderListPairs: options.maxHeaderBytes,
   });
   const watch = createStallWatch<http2.Http2ServerResponse>({
@@ -318,7 +320,7 @@ function createHttp2(
   });
   onRequest(server, watch, handler);
   server.on("sessionError", (error) => options.log.debug("An HTTP/2 connection failed", { error }));
-  // What a session gives out as its socket cannot be destroyed.
+  // `session.socket` is a proxy that cannot be destroyed, so remember the real socket.
   let latest: net.Socket;
   server.prependListener("connection", (socket: net.Socket) => (latest = socket));
   server.on("session", (session) => {

@@ -11,8 +11,8 @@ import { type Coding, inflate, isCoding } from "./inflate.ts";
 import { type ServerRequest, type ServerResponse } from "./exchange.ts";
 
 /**
- * A body's bytes as they come, until the signal is raised: a client that stops sending holds no call beyond its
- * deadline. A connection that fails ends it as CANCELLED.
+ * Yields a body's chunks until the signal is aborted, so a stalled client cannot hold a call past its deadline. A
+ * broken connection becomes CANCELLED.
  */
 export async function* bodyChunks(
   body: AsyncIterable<Uint8Array>,
@@ -27,18 +27,18 @@ export async function* bodyChunks(
   }
 }
 
-/** How much is read. */
+/** Limits for reading a body. */
 export interface BodyLimits {
   readonly maxBytes: number;
-  /** What all bodies that are being read may hold together. */
+  /** The memory budget shared by all bodies being read. */
   readonly bodies: BodyBudget;
 }
 
 /**
- * Reads the whole body of a plain HTTP request, inflated where it is compressed (gzip, br).
+ * Reads a whole request body and decompresses it if needed (gzip, br).
  *
- * @throws ConnectError: MESSAGE_TOO_LARGE beyond `maxBytes`, compressed or not; UNSUPPORTED_MEDIA_TYPE for another
- * coding; INVALID_REQUEST for what does not inflate; BODY_CAPACITY; the signal's.
+ * @throws ConnectError MESSAGE_TOO_LARGE above `maxBytes`, before or after decompression; UNSUPPORTED_MEDIA_TYPE for
+ * another encoding; INVALID_REQUEST if it cannot be decompressed; BODY_CAPACITY; or the signal's error.
  */
 export async function readBody(
   request: ServerRequest,
@@ -57,7 +57,7 @@ export async function readBody(
   }
 }
 
-/** By events, since an async iterator costs promises and listeners at every step. */
+/** Uses stream events, because an async iterator costs promises and listeners for every chunk. */
 function collectBody(
   request: ServerRequest,
   maxBytes: number,
@@ -68,11 +68,11 @@ function collectBody(
   return new Promise((resolve, reject) => {
     const chunks: Uint8Array[] = [];
     let size = 0;
-    /** At once, and not after a promise: a request closes right after its end, and that is no loss. */
+    /** Must run synchronously: "close" follows "end" at once and would look like a lost connection. */
     const settled = (): void => {
       request.off("data", onData).off("end", onEnd).off("error", onLost).off("close", onLost);
       signal.removeEventListener("abort", onAbort);
-      // What is left is discardBody's.
+      // discardBody handles the rest.
       request.pause();
     };
     const onData = (chunk: Uint8Array): void => {
@@ -103,7 +103,7 @@ function collectBody(
 }
 
 function codingOf(coding: string | undefined): Coding | undefined {
-  // In any case (RFC 9110 section 8.4.1).
+  // Content codings are case-insensitive (RFC 9110 section 8.4.1).
   const known = coding?.toLowerCase() ?? "";
   if (known === "" || known === "identity") return undefined;
   if (isCoding(known)) return known;
@@ -119,9 +119,9 @@ const DISCARD_MS = 250;
 const LINGER_MS = 500;
 
 /**
- * Settles what is left of an HTTP/1.1 request's body before its answer is written, where the answer came before the
- * whole body. Many clients read the answer only once they have sent everything: a little is read and thrown away; for
- * more than that, or for a client that does not send, the connection ends after the answer, with time to read it.
+ * Deals with the unread body of an HTTP/1.1 request before an early response is written. Many clients read the response
+ * only after sending everything, so a small remainder is read and discarded. If it is large or slow, the connection is
+ * closed after the response, with time for the client to read it.
  */
 export async function discardBody(request: ServerRequest, response: ServerResponse): Promise<void> {
   if (!(request instanceof http.IncomingMessage) || !(response instanceof http.ServerResponse)) return;
@@ -138,8 +138,8 @@ export async function discardBody(request: ServerRequest, response: ServerRespon
 }
 
 /**
- * Gives the client time to read the last answer on the connection: closing with unread bytes would make TCP drop it.
- * `destroySoon` is what Node calls once that answer is written.
+ * Gives the client time to read the last response: closing a socket with unread data would make TCP drop it. Node.js
+ * calls `destroySoon` once that response is written.
  */
 export function lingerAtEnd(socket: Socket): void {
   socket.destroySoon = () => {
@@ -155,19 +155,19 @@ async function discard(request: http.IncomingMessage): Promise<void> {
       if (size > MAX_DISCARDED_BYTES) return;
     }
   } catch {
-    // The client has gone: there is nobody to answer.
+    // The client has disconnected.
   }
 }
 
-/** On HTTP/2: asks a client that still sends its body to stop, once the answer is written (RFC 9113 section 8.1). */
+/** On HTTP/2, asks the client to stop sending its body once the response is written (RFC 9113 section 8.1). */
 export function stopSending(request: ServerRequest): void {
   if (!(request instanceof http2.Http2ServerRequest) || request.complete) return;
   const { stream } = request;
   const stop = (): void => {
     if (!stream.destroyed && stream.state.remoteClose === 0) stream.close(http2.constants.NGHTTP2_NO_ERROR);
   };
-  // An answer to HEAD ends with its headers, which are written before the next turn, and Node tells of nothing after them.
+  // A HEAD response ends with its headers. They are written in this tick, and Node.js emits no event afterwards.
   if (request.method === "HEAD") setImmediate(stop);
-  // Any other's last frame is written in a setImmediate of Node's own, after this event; a reset before it drops it.
+  // Otherwise Node.js writes the last frame in a setImmediate after this event. An earlier reset would drop it.
   else stream.once("wantTrailers", () => setImmediate(stop));
 }

@@ -5,11 +5,11 @@ import { type TraceContext, traceContextOf } from "#runtime/trace-context.ts";
 import { type Tracer } from "#runtime/tracing.ts";
 import { type ServerRequest } from "./exchange.ts";
 
-/** The span of one request, where there is one. */
+/** The span of one request. */
 export interface RequestSpan {
-  /** What goes on to whatever the request leads to, in place of the trace context that came with it. */
+  /** The trace context to propagate, in place of the one that the request came with. */
   readonly context: TraceContext;
-  /** Ends the span, with the answer's code and reason where it is an error; `status` is that of HTTP. */
+  /** Ends the span. `code` and `reason` are set for errors; `status` is the HTTP status. */
   end(result: {
     readonly code: Code | undefined;
     readonly reason: Reason | undefined;
@@ -17,7 +17,7 @@ export interface RequestSpan {
   }): void;
 }
 
-/** The codes that are the server's fault (OpenTelemetry, semantic conventions for gRPC); others are its work. */
+/** The codes that mark a server span as failed (OpenTelemetry semantic conventions for gRPC). */
 const SERVER_ERRORS: ReadonlySet<Code> = new Set([
   Code.Unknown,
   Code.DeadlineExceeded,
@@ -27,7 +27,7 @@ const SERVER_ERRORS: ReadonlySet<Code> = new Set([
   Code.DataLoss,
 ]);
 
-/** Begins the span of an RPC call, where it is recorded. */
+/** Starts the span of an RPC call. Returns undefined if it is not sampled. */
 export function startRpcSpan(tracer: Tracer, name: string, request: ServerRequest): RequestSpan | undefined {
   const isGrpc = (request.headers["content-type"] ?? "").startsWith("application/grpc");
   const span = tracer.start("rpc", {
@@ -48,13 +48,13 @@ export function startRpcSpan(tracer: Tracer, name: string, request: ServerReques
   );
 }
 
-/** The name of a code in gRPC, which writes it in capitals and CANCELLED with two L. */
+/** The gRPC name of a code: upper case, and CANCELLED with two Ls. */
 function grpcStatus(code: Code | undefined): string {
   if (code === undefined) return "OK";
   return code === Code.Canceled ? "CANCELLED" : codeToString(code).toUpperCase();
 }
 
-/** Begins the span of a plain HTTP request, where it is recorded. */
+/** Starts the span of a plain HTTP request. Returns undefined if it is not sampled. */
 export function startHttpSpan(tracer: Tracer, path: string, request: ServerRequest): RequestSpan | undefined {
   const { method = "", headers, socket } = request;
   const scheme = headers[":scheme"] ?? ("encrypted" in socket ? "https" : "http");

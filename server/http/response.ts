@@ -1,12 +1,12 @@
 import { type HttpResponse, type ServerRequest, type ServerResponse } from "./exchange.ts";
 import { discardBody, stopSending } from "./request-body.ts";
 
-/** An answer whose body is the JSON text of `value`. */
+/** A response with `value` as its JSON body. */
 export function jsonResponse(status: number, value: unknown): HttpResponse {
   return textResponse(status, `${JSON.stringify(value)}\n`, "application/json");
 }
 
-/** An answer of text. */
+/** A response with a text body. */
 export function textResponse(
   status: number,
   text: string,
@@ -15,7 +15,7 @@ export function textResponse(
   return { status, headers: { "content-type": contentType }, body: text };
 }
 
-/** Writes the answer, also where the request's body was not read; nothing where the client has gone. */
+/** Writes the response, even if the request body is unread. Does nothing if the client has disconnected. */
 export async function writeResponse(
   reply: HttpResponse,
   request: ServerRequest,

@@ -7,32 +7,34 @@ import { toConnectError } from "../rpc/errors.ts";
 import { type RequestHandler } from "./exchange.ts";
 import { type Listener, listen, type ListenerOptions } from "./listener.ts";
 
-/** A port that is served for as long as the process runs, and how it ends. Times are milliseconds. */
+/** Options of {@link createServing}. Times are in milliseconds. */
 export interface ServingOptions {
   readonly name: string;
   readonly listener: ListenerOptions;
   readonly handler: RequestHandler;
-  /** How long connections are still taken after the stop has begun, so that load balancers see that it is not ready. */
+  /**
+   * How long to keep accepting connections after shutdown begins, so that load balancers notice the failing readiness.
+   */
   readonly stopDelayMs: number;
-  /** How long requests in flight may take to finish. */
+  /** How long in-flight requests may take to finish. */
   readonly drainTimeoutMs: number;
-  /** Aborted, with an error of toConnectError's, when the requests still in flight must end. */
+  /** Aborted with a SHUTTING_DOWN error when the remaining requests must end. */
   readonly shutdown: AbortController;
   readonly log: Logger;
 }
 
-/** A served port. */
+/** A service that listens on a port. */
 export interface Serving extends Service {
-  /** undefined until it listens. */
+  /** undefined until the port is open. */
   readonly listener: Listener | undefined;
 }
 
-/** For the answers of requests that were ended to leave the machine. */
+/** Extra time to send the error responses of aborted requests. */
 const FLUSH_MS = 500;
 
 /**
- * Serves a port. On a stop it goes on for a while, then takes no more connections and waits for the requests in flight;
- * those that do not finish in time are ended with an error that says so.
+ * Serves a port. On shutdown it waits for `stopDelayMs`, stops accepting connections, and drains in-flight requests.
+ * Those that do not finish in time fail with SHUTTING_DOWN.
  */
 export function createServing(options: ServingOptions): Serving {
   const { name, log, shutdown, drainTimeoutMs } = options;
@@ -45,7 +47,7 @@ export function createServing(options: ServingOptions): Serving {
       try {
         listener = await listen(options.listener, options.handler);
       } catch (error) {
-        // The run's own rejection is what the process hears.
+        // The process reports the rejection of `run`, so this one needs no handler.
         ready.promise.catch(() => undefined);
         ready.reject(error);
         throw error;
@@ -65,13 +67,12 @@ export function createServing(options: ServingOptions): Serving {
   };
 }
 
-/** What a call is told that was in flight when the server stopped. */
+/** The error for a call that is still in flight when the server stops. */
 export function shuttingDown(): ConnectError {
   return toConnectError({
     code: Code.Unavailable,
     reason: "SHUTTING_DOWN",
-    message:
-      "The server is stopping. Try again: another one, or this one when it is back, will take the call.",
+    message: "The server is shutting down. Retry the call.",
     retryAfterMs: 1_000,
   });
 }

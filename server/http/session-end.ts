@@ -3,10 +3,11 @@ import { type Socket } from "node:net";
 import { type StallTimeouts, STALL_FACTOR } from "./stalled-responses.ts";
 
 /**
- * A client that leaves without a GOAWAY ends its side of the connection and no more: Node would keep the session, as one
- * that may still be answered. What is being answered may finish. A request whose body is not whole never will be, and
- * would hold what it has of it until its deadline: it is cancelled (RFC 9113 section 8.1.1). One that has said GOAWAY and leaves
- * before its streams have ended wants none of them.
+ * Ends a session when the client half-closes its socket, which Node.js would otherwise keep open.
+ *
+ * Responses in progress may finish. A request with an incomplete body is cancelled (RFC 9113 section 8.1.1), since it
+ * would hold its memory until the deadline. If the client sent GOAWAY first, it wants no more responses and the session
+ * is destroyed.
  */
 export function endOnClientClose(session: http2.ServerHttp2Session): void {
   const open = new Set<http2.ServerHttp2Stream>();
@@ -26,9 +27,9 @@ export function endOnClientClose(session: http2.ServerHttp2Session): void {
 }
 
 /**
- * Node keeps a session for ever that sends half a preface, half a header block, or nothing any more.
+ * Ends an idle session. Node.js keeps one forever after half a preface, half a header block, or silence.
  *
- * @returns what ends the session in good order.
+ * @returns a function that closes the session gracefully.
  */
 export function endWhenIdle(
   session: http2.ServerHttp2Session,
@@ -41,7 +42,7 @@ export function endWhenIdle(
   const end = (): void => {
     session.close();
     clearTimeout(timer);
-    // A peer that reads no more, or does not end its side, would hold the connection; what it has yet to read would be lost to it.
+    // A peer that stops reading or never closes would hold the connection. Wait first: destroying it loses unread data.
     const timeoutMs = socket.readableEnded ? endingMs : idleMs * STALL_FACTOR;
     if (streams === 0) timer = setTimeout(() => socket.destroy(), timeoutMs);
   };
@@ -64,8 +65,8 @@ export function endWhenIdle(
 }
 
 /**
- * Acts after that time, in milliseconds, unless what it returns is called before. What has come by then is read first: else a
- * server that was busy for so long would take its clients for silent.
+ * Like setTimeout, but lets pending I/O run first, so that a busy server does not mistake its clients for silent.
+ * Returns a function that cancels it.
  */
 export function setTimeoutAfterIo(ms: number, act: () => void): () => void {
   let reading: NodeJS.Immediate | undefined;

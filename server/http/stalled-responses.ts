@@ -2,28 +2,28 @@ import { constants } from "node:http2";
 import { type Socket } from "node:net";
 import { type ServerResponse } from "./exchange.ts";
 
-/** How long a client is waited for that does nothing, in milliseconds. */
+/** How long to wait for an inactive client, in milliseconds. */
 export interface StallTimeouts {
-  /** On a connection that goes on; {@link STALL_FACTOR} times as long where it has an answer to take. */
+  /** For an open connection. Multiplied by {@link STALL_FACTOR} if the client has a response to read. */
   readonly idleMs: number;
-  /** On one that the client has not begun to use, or whose side it has ended. */
+  /** For a connection that the client has not used yet, or has half-closed. */
   readonly endingMs: number;
 }
 
-/** The system takes up to 4 MiB at once for a client: one that reads steadily, and slowly, seems to stand still in between. */
+/** The kernel buffers up to 4 MiB per socket, so a slow but steady reader appears to stall between writes. */
 export const STALL_FACTOR = 4;
 
-/** What an answer watch needs. */
+/** Options of {@link createStallWatch}. */
 export interface StallWatchOptions<R> extends StallTimeouts {
-  /** The connection, once the answer has its turn on it. */
+  /** The socket, once the response has been assigned one. */
   readonly connectionOf: (response: R) => Socket | null | undefined;
 }
 
 const CHECK_INTERVAL_MS = 1_000;
-/** Less is no progress: a client's PINGs are answered, too. */
+/** Less does not count as progress, because PING replies are written too. */
 const MIN_PROGRESS_BYTES = 1024;
 
-/** What a connection had taken, and since when it takes no more. */
+/** How many bytes a connection had written, and when it last made progress. */
 interface WriteProgress {
   written: number;
   since: number;
@@ -31,17 +31,17 @@ interface WriteProgress {
 
 const endedCalls = new WeakSet<ServerResponse>();
 
-/** Says that the call of an answer is over. Of an answer that has been ended it is known. */
+/** Records that the response's call has ended. Not needed after `response.end()`. */
 export function markCallEnded(response: ServerResponse): void {
   endedCalls.add(response);
 }
 
 /**
- * Watches answers until they close, and gives up those that their clients do not take: one that never reads would hold its
- * connection for ever.
+ * Watches responses until they close, and destroys those that the client does not read, since they would hold the
+ * connection forever.
  *
- * Before its call is over, an answer has the deadline of that: who follows a stream may pause. And it may wait while its
- * connection takes others: what is taken is seen by connection.
+ * While its call is running a response is limited only by the call's deadline, so a stream's reader may pause. Progress
+ * is measured per connection, so a response may also wait behind others.
  */
 export function createStallWatch<R extends ServerResponse>(
   options: StallWatchOptions<R>,
@@ -54,17 +54,17 @@ export function createStallWatch<R extends ServerResponse>(
     const connection = connectionOf(response);
     if (!connection) return;
     const hasEnded = response.writableEnded || endedCalls.has(response);
-    // A client that has ended its side can no more say that it has read what it was sent.
+    // A half-closed client can no longer send flow-control updates.
     const timeoutMs = connection.readableEnded ? endingMs : hasEnded ? idleMs * STALL_FACTOR : undefined;
     const waiting = "stream" in response ? response.writableLength : connection.writableLength;
     const written = bytesFlushed(connection);
     const now = performance.now();
-    // What cannot be told counts as progress.
+    // An unknown byte count (NaN) counts as progress.
     if (timeoutMs === undefined || waiting === 0 || !(written - seen.written < MIN_PROGRESS_BYTES)) {
       seen.written = written;
       seen.since = now;
     } else if (now - seen.since >= timeoutMs) {
-      // Else it would pass for whole.
+      // Without a reset the client would take the response as complete.
       if ("stream" in response) response.stream.close(constants.NGHTTP2_CANCEL);
       (connection.readableEnded ? connection : response).destroy();
     }
@@ -83,14 +83,17 @@ export function createStallWatch<R extends ServerResponse>(
   };
 }
 
-/** A socket as Node's own timeouts see it. Its public counts take a write, however large, for one step. */
+/**
+ * The socket internals that Node.js uses for its own timeouts. The public counters move only once per write, however
+ * large.
+ */
 interface SocketInternals {
-  /** What TLS is spoken on. */
+  /** The TCP socket under a TLS socket. */
   readonly _parent: Socket | null;
   readonly _handle: { readonly bytesWritten: number; readonly writeQueueSize: number } | null;
 }
 
-/** How many bytes the system has taken for a connection. */
+/** How many bytes the kernel has accepted for a connection. */
 function bytesFlushed(connection: Socket): number {
   const { _parent: parent, _handle: handle } = connection as unknown as SocketInternals;
   if (parent) return bytesFlushed(parent);

@@ -19,25 +19,25 @@ import { type Failure, failureOf } from "../rpc/errors.ts";
 import { type TraceContext } from "#runtime/trace-context.ts";
 import { type Acceptance } from "../rpc/mappers.ts";
 
-/** What the admission of events needs. */
+/** Options of {@link createAdmission}. */
 export interface AdmissionOptions {
   readonly producer: Producer;
   readonly limits: Limits;
-  /** The topic of the events, and how many partitions it has. */
+  /** The events topic and its partition count. */
   readonly topic: string;
   readonly partitions: number;
-  /** The largest record that the topic takes. */
+  /** The topic's record size limit. */
   readonly maxRecordBytes: number;
   readonly telemetry: Telemetry;
-  /** The server's clock: milliseconds since 1970. */
+  /** The clock, in epoch milliseconds. */
   readonly now?: () => number;
 }
 
-/** An event as it came in at one of the edges. */
+/** An event as received over RPC or HTTP. */
 export interface Submission {
-  /** What the edge made of it. */
+  /** The result of decoding it. */
   readonly decoded: Decoded;
-  /** Gives a fault's field the path by which this sender knows it. */
+  /** Maps a violation's field to its path in the sender's request. */
   readonly path: (field: string) => string;
   /** The subject of the sender's token. */
   readonly principal: string;
@@ -45,38 +45,38 @@ export interface Submission {
   readonly protocol: "rpc" | "http";
 }
 
-/** What became of a submission. */
+/** The outcome of a submission. */
 export type Admitted =
   | { readonly ok: true; readonly acceptance: Acceptance }
   | { readonly ok: false; readonly failure: Failure };
 
-/** The one way in for events, whichever edge they came to (design § 5). */
+/** Validates and publishes events. Every protocol goes through it. */
 export interface Admission {
-  /** Every fault for which the event would be refused now; empty where it would be published. */
+  /** All violations for which the event would be rejected now. Empty if it would be published. */
   check(decoded: Decoded): readonly Violation[];
   /**
-   * Checks the event, publishes it and waits for the broker's acknowledgement. The signal ends the wait: what was sent
-   * by then may be on the log (PUBLISH_OUTCOME_UNKNOWN), what was not never will be (PRODUCER_UNAVAILABLE).
+   * Validates the event, publishes it, and waits for the broker's acknowledgement. If the signal is aborted, a record
+   * that was sent may be in Kafka (PUBLISH_OUTCOME_UNKNOWN), and an unsent one never will be (PRODUCER_UNAVAILABLE).
    */
   admit(submission: Submission, signal: AbortSignal): Promise<Admitted>;
   /**
-   * Admits events side by side: one outcome per index. None waits for another, so they share produce requests. An event
-   * that has no place in the producer's queue holds back those of its key after it, so that a key has no gap.
+   * Admits events concurrently, so that they share produce requests, and returns one outcome per index. If an event
+   * does not fit in the producer's queue, later events with its key are rejected too, so that the key has no gap.
    */
   admitAll(submissions: readonly Submission[], signal: AbortSignal): Promise<readonly Admitted[]>;
   /**
-   * Admits an event, and resolves as soon as its place is taken or it is refused: what is then admitted in turn stands
-   * behind it. A full queue is waited for.
+   * Admits an event and resolves as soon as it is queued or rejected, so that the next one is ordered after it. Waits
+   * while the queue is full.
    */
   enqueue(submission: Submission, signal: AbortSignal): Promise<Enqueued>;
 }
 
-/** An event that has its place, or its refusal. */
+/** An event that has been queued or rejected. */
 export interface Enqueued {
   readonly admitted: Promise<Admitted>;
 }
 
-/** An event with nothing against it, and what is to go onto the log. */
+/** A valid event and its record. */
 interface Prepared {
   readonly ok: true;
   readonly event: CloudEvent;
@@ -85,10 +85,10 @@ interface Prepared {
   readonly record: OutgoingRecord;
 }
 
-/** How long a sender should wait before it tries again. */
+/** How long a sender should wait before retrying. */
 const RETRY_AFTER_MS = 1_000;
 
-/** The admission of events. */
+/** Creates the admission. */
 export function createAdmission(options: AdmissionOptions): Admission {
   const { producer, limits, topic, partitions, telemetry, now = Date.now } = options;
 
@@ -98,7 +98,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
       return violations.length > 0 ? violations : recordSizeViolations(decoded.value, options.maxRecordBytes);
     }
     if (decoded.draft === undefined) return decoded.violations;
-    // A required attribute that could not be read is missing from the draft too: that is told once.
+    // An unreadable required attribute is also missing from the draft. Report it once.
     const reported = new Set(decoded.violations.map(({ field, reason }) => `${field} ${reason}`));
     const further = checkAdmission(decoded.draft, now(), limits).filter(
       ({ field, reason }) => !reported.has(`${field} ${reason}`),
@@ -110,14 +110,14 @@ export function createAdmission(options: AdmissionOptions): Admission {
     const { decoded, path, principal, trace } = submission;
     const [violation, ...further] = check(decoded);
     if (violation !== undefined) return { ok: false, failure: failureOf([violation, ...further], path) };
-    if (!decoded.ok) throw new Error("An event that cannot be decoded has a fault.");
+    if (!decoded.ok) throw new Error("An undecodable event must have a violation.");
     const event = decoded.value;
     const acceptTime = now();
     const record = encodeRecord({ event, acceptTime, principal, ...trace }, topic, partitions);
     return { ok: true, event, key: partitionKey(event), acceptTime, record };
   };
 
-  /** Counts what became of events of one edge. */
+  /** Records the outcomes of events from one protocol. */
   const measure = (protocol: Submission["protocol"], admitted: readonly Admitted[]): void => {
     const outcomes = new Map<"accepted" | Failure["reason"], number>();
     for (const each of admitted) {
@@ -132,7 +132,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     }
   };
 
-  /** Waits for what becomes of an event that was prepared and handed in. */
+  /** Waits for the outcome of an event that was handed to the producer. */
   const conclude = async (
     { path }: Submission,
     { event, key, acceptTime }: Prepared,
@@ -144,7 +144,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     return { ok: true, acceptance: { event, partitionKey: key, position, acceptTime } };
   };
 
-  /** The outcome of a single event, counted. */
+  /** Records and returns the outcome of a single event. */
   const measured = async (
     submission: Submission,
     admitted: Promise<Admitted> | Admitted,
@@ -195,23 +195,23 @@ export function createAdmission(options: AdmissionOptions): Admission {
   };
 }
 
-/** What a record has beside the event: Weir's own headers, and what frames it. */
+/** An allowance for Weir's own headers and the record framing. */
 const RECORD_OVERHEAD = 4_096;
 
 /**
- * Whether the record of an event within the limits is larger than the topic takes. In binary mode it never is; an event
- * whose data are said to be an event travels as JSON, where they grow.
+ * Checks the record's size against the topic's limit. A binary-mode record of an event within the limits always fits.
+ * But an event whose datacontenttype is a CloudEvents type is stored as JSON, which enlarges its data.
  */
 function recordSizeViolations(event: CloudEvent, maxRecordBytes: number): Violation[] {
   if (event.datacontenttype === undefined || !isCloudEventsMediaType(event.datacontenttype)) return [];
   const actual = (encodeKafkaBinary(event).value?.byteLength ?? 0) + RECORD_OVERHEAD;
   if (actual <= maxRecordBytes) return [];
   const metadata = { limit: String(maxRecordBytes), actual: String(actual), unit: "bytes" };
-  const description = `The event takes ${String(actual)} bytes on the log, as JSON since its datacontenttype is that of an event; at most ${String(maxRecordBytes)} are taken.`;
+  const description = `The event needs ${String(actual)} bytes in Kafka, and the limit is ${String(maxRecordBytes)}. It is stored as JSON, because its datacontenttype is a CloudEvents type.`;
   return [{ field: "", reason: "TOO_LARGE", description, metadata }];
 }
 
-/** Whether the refusal is for what the record itself is, which says nothing of those after it. */
+/** Whether the rejection concerns only this record, and so says nothing about later ones. */
 function isRecordSpecific({ cause }: PublishRejection): boolean {
   return cause === "TOO_LARGE" || cause === "REJECTED";
 }
@@ -224,17 +224,17 @@ function failureOfPublish(
     return {
       code: Code.Unavailable,
       reason: "PUBLISH_OUTCOME_UNKNOWN",
-      message: `The event was sent to the log and no acknowledgement was seen, so it is unknown whether it is there: ${result.detail}. Send it again: a repeat with the same source, id and time is stored once.`,
+      message: `The event was sent to Kafka but not acknowledged, so it is unknown whether it was written: ${result.detail}. Send it again: a duplicate with the same source, id and time is stored once.`,
       retryAfterMs: RETRY_AFTER_MS,
     };
   }
   const { cause, detail } = result;
   if (cause === "TOO_LARGE") {
-    const description = `The event is larger than the log takes: ${detail}.`;
+    const description = `The event exceeds Kafka's size limit: ${detail}.`;
     return failureOf([{ field: "", reason: "TOO_LARGE", description }], path);
   }
   const rejection = { code: Code.Unavailable, reason: "PRODUCER_UNAVAILABLE", metadata: { cause } } as const;
-  // What the broker will not take by any means is for an operator to cure, not for a repeat.
+  // A permanent rejection by the broker needs an operator. Retrying will not help.
   if (cause === "REJECTED") return { ...rejection, message: `Nothing was published: ${detail}.` };
   const message = `Nothing was published: ${detail}. Send the event again.`;
   return { ...rejection, message, retryAfterMs: RETRY_AFTER_MS };

@@ -6,42 +6,42 @@ import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { type HttpCall } from "../http/http-routes.ts";
 import { requestPath } from "../rpc/mappers.ts";
 
-/** An event of a request, and how its sender calls its parts. */
+/** An event from an HTTP request. */
 export interface Arrival {
   readonly decoded: Decoded;
-  /** Gives a fault's field its path: a header, a member of the JSON object, a field of the message. */
+  /** Maps a violation's field to its path: a header, a JSON member, or a protobuf field. */
   readonly path: (field: string) => string;
 }
 
 /**
- * The event of a request, in whichever content mode it came.
+ * Decodes the event of a request, in any content mode.
  *
- * @throws ConnectError (UNSUPPORTED_MEDIA_TYPE, UNKNOWN_MODE) where the request is no event that is taken here, (MALFORMED)
- * where it has more than one content type.
+ * @throws ConnectError UNSUPPORTED_MEDIA_TYPE or UNKNOWN_MODE if the request is not a single event in a supported
+ * format; MALFORMED if it has several content types.
  */
 export function decodeEvent(call: HttpCall): Arrival {
   const isBatch = httpContentMode(call.headers).mode === "batch";
   const events = isBatch ? undefined : decodeRequest(call, 1);
   if (events === undefined || events.mode === "batch") {
     throw unsupported(
-      "A batch is not taken here, but at /v1/events:batchCreate. Send one event as application/cloudevents+json or application/cloudevents+protobuf, or in binary mode.",
+      "Send batches to /v1/events:batchCreate. This path accepts one event, as application/cloudevents+json, as application/cloudevents+protobuf, or in binary mode.",
     );
   }
   return { decoded: events.event, path: pathOf(events) };
 }
 
 /**
- * The events of a batch, each for itself, so that one that cannot be read keeps no other from being taken.
+ * Decodes each event of a batch separately, so that an invalid one does not affect the others.
  *
- * @throws ConnectError (UNSUPPORTED_MEDIA_TYPE) where the request is no batch, (MALFORMED) where its events cannot be told
- * apart, (TOO_LARGE) where it has more than `maxEvents`, of which none is decoded.
+ * @throws ConnectError UNSUPPORTED_MEDIA_TYPE if the request is not a batch; MALFORMED if it cannot be split into
+ * events; TOO_LARGE, before decoding any, if it has more than `maxEvents`.
  */
 export function decodeBatch(call: HttpCall, maxEvents: number): readonly Arrival[] {
   const isBatch = httpContentMode(call.headers).mode === "batch";
   const events = isBatch ? decodeRequest(call, maxEvents) : undefined;
   if (events?.mode !== "batch") {
     throw unsupported(
-      "The request is no batch of CloudEvents. Send the events as application/cloudevents-batch+json or application/cloudevents-batch+protobuf, or each by itself to /v1/events.",
+      "The request is not a CloudEvents batch. Send it as application/cloudevents-batch+json or application/cloudevents-batch+protobuf, or send single events to /v1/events.",
     );
   }
   const path = pathOf(events);
@@ -60,11 +60,11 @@ function unsupported(message: string): Error {
 
 function pathOf(events: HttpEvents): Arrival["path"] {
   if (events.mode === "binary") return headerPath;
-  // JSON members are known to their sender by the names of the attributes.
+  // In JSON, members have the names of the attributes.
   return events.format === "json" ? (field) => field : messagePath;
 }
 
-/** The path of a field where the body is the message itself. */
+/** The path of a field when the body is the protobuf event itself. */
 function messagePath(field: string): string {
   return field === "" ? "" : requestPath(field).replace(/^event\./, "");
 }

@@ -4,14 +4,14 @@ import { type Admitted } from "./admit.ts";
 import { toStatus } from "../rpc/errors.ts";
 import { toReceipt } from "../rpc/mappers.ts";
 
-/** What became of an event, as the oneof of an answer. */
+/** An event's outcome as the `outcome` oneof of a response. */
 export function toOutcome(admitted: Admitted): Exclude<EventResult["outcome"], { case: undefined }> {
   return admitted.ok
     ? { case: "receipt", value: toReceipt(admitted.acceptance) }
     : { case: "error", value: toStatus(admitted.failure) };
 }
 
-/** What became of the events of a batch, by index. */
+/** The response to a batch: one result per index. */
 export function toBatchResponse(admitted: readonly Admitted[]): BatchCreateEventsResponse {
   const results = admitted.map((each): EventResult => ({
     $typeName: "weir.v1.EventResult",
@@ -20,19 +20,18 @@ export function toBatchResponse(admitted: readonly Admitted[]): BatchCreateEvent
   return { $typeName: "weir.v1.BatchCreateEventsResponse", results };
 }
 
-/** What a batch may hold. */
+/** The limits of a batch. */
 export interface BatchLimits {
-  /** How many events. */
+  /** The most events. */
   readonly batchEvents: number;
-  /** How many bytes, as the edge counts them: the events in protobuf, or the body. */
+  /** The most bytes: of the events in protobuf for RPC, of the body for HTTP. */
   readonly batchBytes: number;
 }
 
 /**
- * What is wrong with the size of a batch, for which it is refused before any event of it is looked at: INVALID_REQUEST for
- * no events at all, TOO_LARGE for too many or too much.
+ * Checks a batch's size before any event is validated: INVALID_REQUEST if it is empty, TOO_LARGE if it exceeds a limit.
  *
- * @param field the path at this edge of what holds the events.
+ * @param field the path of the field that holds the events.
  */
 export function batchSizeViolations(
   size: { readonly events?: number; readonly bytes?: number },
@@ -40,7 +39,7 @@ export function batchSizeViolations(
   field: string,
 ): Violation[] {
   if (size.events === 0) {
-    const description = "A batch has at least one event, and this one has none.";
+    const description = "The batch is empty. Send at least one event.";
     return [{ field, reason: "INVALID_REQUEST", description }];
   }
   return [
@@ -54,7 +53,7 @@ function tooLarge(actual = 0, limit: number, unit: "events" | "bytes", field: st
   return {
     field,
     reason: "TOO_LARGE",
-    description: `The batch has ${String(actual)} ${unit}; at most ${String(limit)} are taken. Nothing was published.`,
+    description: `The batch has ${String(actual)} ${unit}, and the limit is ${String(limit)}. Nothing was published.`,
     metadata: { limit: String(limit), actual: String(actual), unit },
   };
 }

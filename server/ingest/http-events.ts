@@ -16,22 +16,22 @@ import { type HttpCall, type HttpRoute } from "../http/http-routes.ts";
 import { toValidation } from "./service.ts";
 import { toReceipt } from "../rpc/mappers.ts";
 
-/** What the routes need. */
+/** Options of {@link createEventRoutes}. */
 export interface EventRoutesOptions {
   readonly admission: Admission;
   readonly limits: BatchLimits;
-  /** The largest body that is read. Above the limits of an event and a batch, since JSON is longer than protobuf. */
+  /** The body size limit. It is above the event and batch limits, because JSON is larger than protobuf. */
   readonly maxBodyBytes: number;
 }
 
 /**
- * The CloudEvents HTTP binding beside IngestService: the same checks and the same answers, in the JSON that Connect
- * writes. `POST /v1/events` takes one event, in binary mode or structured as JSON or protobuf; `POST /v1/events:validate`
- * checks one; `POST /v1/events:batchCreate` takes many.
+ * The CloudEvents HTTP binding, with the same checks and responses as IngestService, in Connect's JSON. `POST
+ * /v1/events` accepts one event in binary or structured mode, `/v1/events:validate` checks one, and
+ * `/v1/events:batchCreate` accepts many.
  *
- * A batch is answered with 200 where every event was taken and 207 where some were. Where none was, it is an error: a
- * sender that looks at no more than the status must not take it for done. Its body is that of an error, with the results
- * beside; its status is 503 where a repeat can help, else that of the gravest refusal.
+ * A batch gets 200 if all its events were accepted and 207 if some were. If none were, it gets an error status, so that
+ * a sender who checks only the status does not assume success: 503 if a retry can help, otherwise that of the primary
+ * failure. The error body also contains the results.
  */
 export function createEventRoutes({
   admission,
@@ -71,7 +71,7 @@ export function createEventRoutes({
       handle(call) {
         const { decoded, path } = decodeEvent(call);
         const validation = toValidation(admission.check(decoded), path);
-        // JSON leaves out what is false, which here is the answer.
+        // Protobuf JSON omits false, but here it is the result.
         const { valid } = validation;
         return jsonResponse(200, { valid, ...toMessageJson(ValidateEventResponseSchema, validation) });
       },
@@ -84,7 +84,7 @@ function senderOf(call: HttpCall): Omit<Submission, "decoded" | "path"> {
   return { principal: call.principal, trace, protocol: "http" };
 }
 
-/** Repeated headers are joined, as HTTP allows for those that are lists. */
+/** Joins repeated headers, as HTTP allows for list-valued ones. */
 function headerOf({ headers }: HttpCall, name: string): string | undefined {
   const values = headers.filter(([each]) => each === name).map(([, value]) => value);
   return values.length === 0 ? undefined : values.join(",");
@@ -95,9 +95,9 @@ function batchResponse(admitted: readonly Admitted[]): HttpResponse {
   const primary = primaryFailure(failures);
   const body = toMessageJson(BatchCreateEventsResponseSchema, toBatchResponse(admitted));
   if (primary === undefined) return jsonResponse(200, body);
-  // Its faults are of one event, and stand in that one's result.
+  // The violations belong to one event and appear in its result.
   const { violations: _, ...failure } = primary;
-  const message = `None of the ${String(failures.length)} events was taken: results says why for each. Among them: ${failure.message}`;
+  const message = `None of the ${String(failures.length)} events was accepted. See results for each reason. One of them: ${failure.message}`;
   const error = toConnectError({ ...failure, message });
   const { status, headers } = toHttpResponse(error);
   if (failures.length === admitted.length) {
@@ -106,7 +106,7 @@ function batchResponse(admitted: readonly Admitted[]): HttpResponse {
   return { ...jsonResponse(207, body), headers };
 }
 
-/** The failure that stands for all: one that a repeat can help, else one for what an event is rather than its size. */
+/** The failure that represents the batch: a retryable one if there is any, and TOO_LARGE only if there is no other. */
 function primaryFailure(failures: readonly Failure[]): Failure | undefined {
   return (
     failures.find(({ retryAfterMs }) => retryAfterMs !== undefined) ??

@@ -6,7 +6,7 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 import { createStageWatch, type StageWatch } from "./stage-watch.ts";
 import { type Reached } from "../rpc/mappers.ts";
 
-/** What receipts that wait for the store need. */
+/** Options of {@link createStoredWatch}. */
 export interface StoredWatchOptions {
   /** Where dead letters and skips are looked up. */
   readonly database: Database;
@@ -14,14 +14,14 @@ export interface StoredWatchOptions {
   /** The consumer group that stores events, and the topic that it consumes. */
   readonly group: string;
   readonly topic: string;
-  /** How many events may be waited for at once. */
+  /** The most events that can be waited for at once. */
   readonly capacity: number;
   readonly telemetry: Telemetry;
-  /** Raised when waits are to end as they are. */
+  /** Aborted to end all waits with the results known so far. */
   readonly stopping: AbortSignal;
 }
 
-/** Waits until events are stored, or turn out to be dead letters. */
+/** Waits until events are stored or dead-lettered. */
 export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reached> {
   const { database, group, topic } = options;
   return createStageWatch<Reached>({
@@ -45,11 +45,11 @@ export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reach
   });
 }
 
-/** Of what is left until a call's deadline, this is kept for the answer to get back: at most so much, at most so large a part. */
+/** The time reserved before the deadline for the response to reach the client: the smaller of these two. */
 const RESPONSE_MARGIN_MS = 250;
 const RESPONSE_MARGIN_FRACTION = 0.25;
 
-/** How long a call may wait that has so long left; both in milliseconds. */
+/** How long a call may wait, given the time left until its deadline. Both are in milliseconds. */
 export function waitTime(leftMs: number): number {
   return Math.max(0, leftMs - Math.min(RESPONSE_MARGIN_MS, leftMs * RESPONSE_MARGIN_FRACTION));
 }

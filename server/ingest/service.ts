@@ -28,26 +28,26 @@ import {
   toReceipt,
 } from "../rpc/mappers.ts";
 
-/** What the service needs. */
+/** Options of {@link createIngest}. */
 export interface IngestOptions {
   readonly admission: Admission;
   readonly limits: BatchLimits;
   /** Waits until events are stored. */
   readonly stored: StageWatch<Reached>;
-  /** Raised, with an error of toConnectError's, when streams are to take no further event. */
+  /** Aborted with a SHUTTING_DOWN error when streams must stop accepting events. */
   readonly stopping: AbortSignal;
 }
 
 /** weir.v1.IngestService. */
 export interface Ingest {
   readonly service: ServiceImpl<typeof IngestService>;
-  /** CreateEvent and BatchCreateEvents of requests that have nothing but sound events. */
+  /** Shortcuts for CreateEvent and BatchCreateEvents requests that contain only valid events. */
   readonly fromBytes: ReadonlyMap<DescMethod, FromBytes>;
 }
 
-/** weir.v1.IngestService over the one admission of events. */
+/** Implements weir.v1.IngestService. */
 export function createIngest({ admission, limits, stored, stopping }: IngestOptions): Ingest {
-  /** Waits for the stage that a call asks for, if any, with all of its events that were taken. */
+  /** Waits until all accepted events reach the stage that the call asked for, if any. */
   async function waitForStage(
     admitted: readonly Admitted[],
     waitFor: Stage,
@@ -131,7 +131,8 @@ export function createIngest({ admission, limits, stored, stopping }: IngestOpti
       [
         IngestService.method.batchCreateEvents,
         (body, context) => {
-          // What counts is what protobuf-es would write: less than twice what came, where that has negative integers cut short.
+          // The limit applies to the size that protobuf-es would encode. That is less than twice the received size,
+          // even if negative integers arrived truncated.
           const isSmall = body.length * 2 <= limits.batchBytes;
           const events = isSmall ? readValidEvents(body, limits.batchEvents) : undefined;
           return events && createBatch(events, Stage.UNSPECIFIED, context);
@@ -150,7 +151,7 @@ function senderOf({ values, requestHeader }: HandlerContext): Omit<Submission, "
   };
 }
 
-/** The answer to a validation that found these faults. */
+/** The ValidateEvent response for these violations. */
 export function toValidation(
   violations: readonly Violation[],
   path: (field: string) => string,
@@ -168,6 +169,6 @@ export function toValidation(
 function stageViolations(stage: Stage): Violation[] {
   if (stage === Stage.UNSPECIFIED || stage === Stage.ACCEPTED || stage === Stage.STORED) return [];
   const name = StageSchema.value[stage]?.name ?? String(stage);
-  const description = `${name} is not served: leave it out, or ask for STAGE_ACCEPTED or STAGE_STORED. Nothing was published.`;
+  const description = `${name} is not supported. Omit wait_for, or use STAGE_ACCEPTED or STAGE_STORED. Nothing was published.`;
   return [{ field: "wait_for", reason: "STAGE_UNSUPPORTED", description }];
 }

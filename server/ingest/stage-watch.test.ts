@@ -4,12 +4,12 @@ import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type Follower } from "#postgres/log/progress.ts";
 import { createStageWatch, type RecordPosition } from "./stage-watch.ts";
 
-/** A watch whose progress is the test's, with everything that it asked for. */
+/** A watch whose progress the test controls, with a record of its lookups. */
 function openWatch(
   lookUp: (positions: readonly RecordPosition[]) => Promise<readonly (string | undefined)[]> = stored,
 ) {
   const followers = new Set<Follower>();
-  const asked: (readonly RecordPosition[])[] = [];
+  const lookups: (readonly RecordPosition[])[] = [];
   const stop = new AbortController();
   const watch = createStageWatch<string>({
     progress: {
@@ -19,7 +19,7 @@ function openWatch(
       },
     },
     lookUp(positions) {
-      asked.push(positions);
+      lookups.push(positions);
       return lookUp(positions);
     },
     capacity: 1_500,
@@ -29,7 +29,7 @@ function openWatch(
   return {
     watch,
     followers,
-    asked,
+    lookups,
     stop,
     pass: (passed: LogOffsets): void =>
       followers.forEach((follower) => follower({ passed, began: new Map(), since: 0 })),
@@ -43,8 +43,8 @@ const { signal } = new AbortController();
 const LONG = { timeoutMs: 60_000, signal };
 
 describe("a watched stage", () => {
-  test("judges all that it passed at once, whoever waits, and leaves the rest waiting", async () => {
-    const { watch, asked, pass } = openWatch();
+  test("looks up all processed records together, across callers, and keeps the rest waiting", async () => {
+    const { watch, lookups, pass } = openWatch();
     const waits = [0, 1, 2, 3].map((offset) => watch.wait([position(offset), position(offset, 1)], LONG));
     const single = watch.wait([position(7)], LONG);
     expect(watch.waiting).toBe(9);
@@ -55,8 +55,8 @@ describe("a watched stage", () => {
         [1, 4n],
       ]),
     );
-    await expect.poll(() => asked).toHaveLength(1);
-    expect(asked[0]).toMatchObject([position(0), position(1), position(2), position(3)]);
+    await expect.poll(() => lookups).toHaveLength(1);
+    expect(lookups[0]).toMatchObject([position(0), position(1), position(2), position(3)]);
     pass(
       new Map([
         [0, 7n],
@@ -64,7 +64,7 @@ describe("a watched stage", () => {
       ]),
     );
     expect(await Promise.all(waits)).toEqual(Array(4).fill(["stored", "stored"]));
-    expect(asked).toHaveLength(2);
+    expect(lookups).toHaveLength(2);
     expect(watch.waiting).toBe(1);
     pass(new Map([[0, 8n]]));
     expect(await single).toEqual(["stored"]);
@@ -80,7 +80,7 @@ describe("a watched stage", () => {
     expect(followers.size).toBe(0);
   });
 
-  test("says at the deadline what it has, and never waits for more than it may", async () => {
+  test("returns partial results at the deadline, and does not wait above its capacity", async () => {
     const { watch, followers, pass } = openWatch();
     const wait = watch.wait([position(0), position(5)], { timeoutMs: 50, signal });
     pass(new Map([[0, 1n]]));
@@ -90,25 +90,25 @@ describe("a watched stage", () => {
     expect(await watch.wait(many, LONG)).toEqual(many.map(() => undefined));
   });
 
-  test("judges many in portions", async () => {
-    const { watch, asked, pass } = openWatch();
+  test("splits a large lookup into chunks", async () => {
+    const { watch, lookups, pass } = openWatch();
     const wait = watch.wait(
       Array.from({ length: 1_500 }, (_, offset) => position(offset)),
       LONG,
     );
     pass(new Map([[0, 1_500n]]));
     expect(await wait).toHaveLength(1_500);
-    expect(asked.map(({ length }) => length)).toEqual([1_000, 500]);
+    expect(lookups.map(({ length }) => length)).toEqual([1_000, 500]);
   });
 
-  test("asks again where it could not be told, and then answers", async () => {
+  test("retries a failed lookup", async () => {
     let isUnavailable = true;
-    const { watch, asked, pass } = openWatch((positions) =>
-      isUnavailable ? Promise.reject(new Error("away")) : stored(positions),
+    const { watch, lookups, pass } = openWatch((positions) =>
+      isUnavailable ? Promise.reject(new Error("unavailable")) : stored(positions),
     );
     const wait = watch.wait([position(0)], LONG);
     pass(new Map([[0, 1n]]));
-    await expect.poll(() => asked).toHaveLength(1);
+    await expect.poll(() => lookups).toHaveLength(1);
     await Promise.resolve();
     isUnavailable = false;
     await expect
@@ -120,7 +120,7 @@ describe("a watched stage", () => {
     expect(await wait).toEqual(["stored"]);
   });
 
-  test.each(["client", "server"] as const)("ends with its %s", async (which) => {
+  test.each(["client", "server"] as const)("stops waiting when the %s aborts", async (which) => {
     const { watch, stop } = openWatch();
     const client = new AbortController();
     const wait = watch.wait([position(0)], { ...LONG, signal: client.signal });

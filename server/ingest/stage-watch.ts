@@ -3,41 +3,41 @@ import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-/** A place of the watched topic. */
+/** A record's position in the watched topic. */
 export type RecordPosition = Pick<LogPosition, "partition" | "offset">;
 
 /** How long to wait. */
 export interface WaitOptions {
   /** In milliseconds. */
   readonly timeoutMs: number;
-  /** Raised when nobody waits any more. */
+  /** Aborted when the caller stops waiting. */
   readonly signal: AbortSignal;
 }
 
-/** Waits for records to come to a stage. */
+/** Waits for records to reach a stage. */
 export interface StageWatch<R> {
   /**
-   * What became of each record, by its index, once that is known of all; undefined where the stage was not reached by then, or as
-   * many wait as may. Never rejects.
+   * Resolves with each record's outcome, by index, once all are known or the wait ends. An outcome is undefined if the
+   * stage was not reached in time or too many records are being waited for. Never rejects.
    */
   wait(positions: readonly RecordPosition[], options: WaitOptions): Promise<readonly (R | undefined)[]>;
-  /** How many records are waited for. */
+  /** The number of records being waited for. */
   readonly waiting: number;
 }
 
-/** A stage, and what watching it needs. */
+/** Options of {@link createStageWatch}. */
 export interface StageWatchOptions<R> {
-  /** How far the stage has come. */
+  /** The offsets that the stage has processed. */
   readonly progress: Pick<Progress, "follow">;
   /**
-   * What became of records that the stage has passed; undefined of one that it has passed by. Asked once for all that it has
-   * passed since the last time; where it rejects it is asked again.
+   * Looks up the outcomes of records that the stage has processed; undefined for one that it skipped. Called once for
+   * all newly processed records, and again later if it rejects.
    */
   readonly lookUp: (positions: readonly RecordPosition[]) => Promise<readonly (R | undefined)[]>;
-  /** How many records may be waited for at once. */
+  /** The most records that can be waited for at once. */
   readonly capacity: number;
   readonly telemetry: Pick<Telemetry, "record">;
-  /** Raised when waits are to end as they are. */
+  /** Aborted to end all waits with the results known so far. */
   readonly stopping: AbortSignal;
 }
 
@@ -45,10 +45,13 @@ interface Waiter<R> extends RecordPosition {
   readonly settle: (reached: R | undefined) => void;
 }
 
-/** Records that one statement judges at most. */
+/** The most records in one lookup. */
 const MAX_LOOKUP_SIZE = 1_000;
 
-/** A stage that passes the records of each partition in their order: it is followed as a whole, and no record costs a query. */
+/**
+ * Watches a stage that processes each partition in order. It follows the stage's offsets, so no record needs its own
+ * query.
+ */
 export function createStageWatch<R>({
   progress,
   lookUp,
@@ -78,12 +81,12 @@ export function createStageWatch<R>({
       const reached = await lookUp(ready);
       ready.forEach((waiter, index) => waiter.settle(reached[index]));
     } catch {
-      // The database was lost in between: they are ready still when progress is heard of again.
+      // The database is unavailable. The next progress update retries these records.
       return;
     } finally {
       isLookingUp = false;
     }
-    // What had to wait for its turn, and what came meanwhile.
+    // Handles records beyond MAX_LOOKUP_SIZE and those added during the lookup.
     onProgress(passed);
   }
 

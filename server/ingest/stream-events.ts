@@ -7,26 +7,26 @@ import { toConnectError } from "../rpc/errors.ts";
 import { toOutcome } from "./event-results.ts";
 import { fromCloudEventMessage } from "../rpc/mappers.ts";
 
-/** How many events of one stream may be without an answer. */
+/** The most events of one stream that can be awaiting a response. */
 export const STREAM_WINDOW = 256;
 
-/** What a stream of events needs. */
+/** Options of {@link streamResponses}. */
 export interface EventStreamOptions {
   readonly admission: Admission;
-  /** What holds for every event of the stream. */
+  /** What all events of the stream have in common. */
   readonly sender: Omit<Submission, "decoded">;
-  /** Raised when the call ends, however it does. */
+  /** Aborted when the call ends for any reason. */
   readonly signal: AbortSignal;
-  /** Raised, with an error of toConnectError's, when no further event is to be taken. */
+  /** Aborted with a SHUTTING_DOWN error when no more events may be accepted. */
   readonly stopping: AbortSignal;
 }
 
 /**
- * The answers to a stream of events, in the order of completion. Credit is given back when an answer goes out, so a client
- * that does not read gets none, and no more than STREAM_WINDOW answers are ever held for it.
+ * Yields the responses to a stream of events in completion order. Credit returns with each response, so a client that
+ * does not read gets none, and at most STREAM_WINDOW responses are buffered for it.
  *
- * Ends once the client has sent its last event and each has its answer. What ends it early (a client that breaks the
- * rules, `stopping`) takes no further event, and is thrown after the answers to those before.
+ * Ends when the client has finished sending and every event has its response. After a protocol violation or `stopping`,
+ * no more events are accepted, and the error is thrown after the pending responses.
  */
 export async function* streamResponses(
   requests: AsyncIterable<StreamEventsRequest>,
@@ -88,7 +88,7 @@ function invalidSequence(sequence: bigint, last: bigint): Error {
   return toConnectError({
     code: Code.InvalidArgument,
     reason: "INVALID_SEQUENCE",
-    message: `The sequence ${String(sequence)} is not above ${String(last)}: count up from 1. This event was not taken, nor any after it.`,
+    message: `Sequence ${String(sequence)} is not greater than ${String(last)}. Sequences must be positive and increasing. This event and all later ones were not accepted.`,
     metadata: { sequence: String(sequence), last: String(last) },
   });
 }
@@ -97,7 +97,7 @@ function creditExceeded(sequence: bigint): Error {
   return toConnectError({
     code: Code.ResourceExhausted,
     reason: "CREDIT_EXCEEDED",
-    message: `The event ${String(sequence)} was sent without credit: count what each message of the server gives. It was not taken, nor any after it.`,
+    message: `Event ${String(sequence)} was sent without credit. Track the credit in each response. This event and all later ones were not accepted.`,
     metadata: { sequence: String(sequence), window: String(STREAM_WINDOW) },
   });
 }

@@ -17,17 +17,17 @@ import { bodyChunks, discardBody } from "../http/request-body.ts";
 import { type RequestSpan } from "../http/request-span.ts";
 import { type Call, callKey, measureCall, methodName, onAbort } from "./call.ts";
 
-/** What the adapter needs of what all RPC methods share. */
+/** Options of {@link serveCall}. */
 export interface AdapterOptions {
   readonly deadlines: DeadlineLimits;
   readonly mapError: ErrorMapper;
   readonly telemetry: Telemetry;
-  /** The largest message that is read, before and after decompression. */
+  /** The message size limit, before and after decompression. */
   readonly readLimitBytes: number;
   readonly bodies: BodyBudget;
 }
 
-/** Serves one call with the RPC library's handler for its method, and ends its span with it. Never rejects. */
+/** Serves one call through connect-node's handler for its method. Never rejects. */
 export async function serveCall(
   options: AdapterOptions,
   handler: UniversalHandler,
@@ -54,22 +54,22 @@ export async function serveCall(
     if (reply.body === undefined)
       return await reject(unsupportedRequest(handler, request, reply.status), reply.status);
     await discardBody(request, response);
-    // Where the body turned out to be no HTTP, that was answered.
+    // A malformed HTTP body has already got its response, in http/client-errors.ts.
     if (response.headersSent) return;
     await universalResponseToNodeResponse(reply, response);
   } catch (error) {
-    // What comes here is of the writing. Where the client has gone, the call's own signal has said so.
+    // Only write errors get here. If the client disconnected, the call's signal has already reported that.
     if (!response.destroyed && !isReset(response)) options.mapError(error, methodName(method));
     response.destroy();
   }
 }
 
-/** Whether the client reset the response's stream, or its connection broke, on HTTP/2: a write may fail before all else. */
+/** Whether an HTTP/2 stream was reset or its connection broke. A failed write can be the first sign of it. */
 function isReset(response: ServerResponse): boolean {
   return response instanceof http2.Http2ServerResponse && response.stream.aborted;
 }
 
-/** The request as the RPC library takes it; undefined where the host that it names makes no URL. */
+/** Converts the request for connect-node. Returns undefined if its host does not form a valid URL. */
 function universalRequestOf(
   request: ServerRequest,
   response: ServerResponse,
@@ -97,7 +97,7 @@ function universalRequestOf(
     sendContinue(request);
     const held = bodies.open();
     const count = isFramed(universal.header) ? createFrameCount() : createByteCount();
-    // However the call ends: who takes no further message need not say so.
+    // Release on abort too: a consumer may stop iterating without closing the generator.
     onAbort(call.signal, () => held.release());
     for await (const chunk of bodyChunks(universal.body as AsyncIterable<Uint8Array>, call.signal)) {
       const rejection = held.hold(count(chunk));
@@ -109,7 +109,7 @@ function universalRequestOf(
   return { ...universal, signal: early?.signal ?? signal, body: body() };
 }
 
-/** By the headers, since a store that follows the call through all its promises was measured to cost far more. */
+/** Passes the trace context to the handler in the headers, which is far cheaper than AsyncLocalStorage. */
 export function setTraceHeaders({ traceParent, traceState }: TraceContext, header: Headers): void {
   if (traceParent !== undefined) header.set("traceparent", traceParent);
   if (traceState === undefined) header.delete("tracestate");
@@ -120,11 +120,11 @@ function addressInvalid(): ConnectError {
   return toConnectError({
     code: Code.InvalidArgument,
     reason: "INVALID_REQUEST",
-    message: "The request must name its host (the Host header or :authority).",
+    message: "The request needs a valid Host header or :authority.",
   });
 }
 
-/** What the RPC library says with a bare HTTP status, as an error with words. */
+/** Turns a bare HTTP status from connect-node into an error with an explanation. */
 function unsupportedRequest(handler: UniversalHandler, request: ServerRequest, status: number): ConnectError {
   const code = Code.Unimplemented;
   switch (status) {
@@ -139,7 +139,7 @@ function unsupportedRequest(handler: UniversalHandler, request: ServerRequest, s
       return toConnectError({
         code,
         reason: "UNIMPLEMENTED",
-        message: "This method streams both ways, so it needs HTTP/2.",
+        message: "This method uses bidirectional streaming, which needs HTTP/2.",
       });
     default:
       return toConnectError({

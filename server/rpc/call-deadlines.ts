@@ -2,10 +2,10 @@ import { causeOf, deadlineExceeded, abortErrorOf, GRACE_MS } from "../http/deadl
 import { type ServerResponse } from "../http/exchange.ts";
 
 /**
- * Runs the work of one request with a signal that is raised at its deadline, when its client goes away, and at the end of a
- * stop. Settles as the work does, or, whatever the work does, soon after the signal with what it was raised for.
+ * Runs the work of one request with a signal that is aborted at the deadline, when the client disconnects, or when the
+ * shutdown drain ends. Settles like the work, but rejects soon after the abort even if the work ignores the signal.
  *
- * @param timeoutMs the deadline, from now.
+ * @param timeoutMs the time until the deadline.
  */
 export type WithDeadline = <T>(
   timeoutMs: number,
@@ -14,8 +14,8 @@ export type WithDeadline = <T>(
 ) => Promise<T>;
 
 /**
- * The deadlines of a server's requests. `shutdown` is raised, with an error of toConnectError's, when what is in flight must
- * end. It has one listener for all of them, as an AbortSignal walks through all that it has whenever one comes or goes.
+ * Creates the deadline runner of a server. `shutdown` is aborted when in-flight requests must end. All requests share
+ * one listener on it, because adding or removing an AbortSignal listener takes linear time.
  */
 export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
   const open = new Set<(reason: unknown) => void>();
@@ -30,7 +30,7 @@ export function createCallDeadlines(shutdown: AbortSignal): WithDeadline {
       const end = (reason?: unknown): void => {
         if (signal.aborted) return;
         controller.abort(reason);
-        // The work is waited for a moment longer: it may know more (an event was sent and no acknowledgement seen).
+        // The grace period lets the work report what it knows, such as that an event was sent but not acknowledged.
         grace = setTimeout(() => {
           settled();
           reject(abortErrorOf(signal));

@@ -8,27 +8,29 @@ import { asInputError, type ErrorMapper } from "./error-mapper.ts";
 import { reasonOf } from "./errors.ts";
 import { type RequestSpan } from "../http/request-span.ts";
 
-/** One call of an RPC method, from before the RPC library has read anything of it. */
+/** The state of one RPC call. It is created before connect-node reads the request. */
 export interface Call {
-  /** By performance.now(). */
+  /** From performance.now(). */
   readonly startedAt: number;
-  /** undefined where the call is not traced. */
+  /** undefined if the call is not traced. */
   readonly span: RequestSpan | undefined;
-  /** Whether the client has gone away, as the failing of a write may say before any signal does. */
+  /** Whether the client has disconnected. A failed write can show this before any signal is aborted. */
   readonly isClientGone: () => boolean;
-  /** Raised when the call ends, however it does; the client's until the RPC library has its own. */
+  /**
+   * Aborted when the call ends for any reason. It is the request's signal until connect-node has created the handler's.
+   */
   signal: AbortSignal;
-  /** What a compressed message of it takes until it is read. */
+  /** The memory that a compressed message holds until it is parsed. */
   readonly held: HeldBody;
   /** Ends a stream early. Its handler's signal is aborted, and the client gets `reason` as the error. */
   readonly abort: (reason: unknown) => void;
-  /** Says that the call is over: the RPC library ends the answer only once its client has taken what came before. */
+  /** Marks the call as ended. connect-node ends the response only after the client has read what precedes the end. */
   readonly markEnded: () => void;
-  /** The request was read: what fails from now on is not of its bytes. */
+  /** Whether the request has been parsed. Later errors are not caused by its bytes. */
   read: boolean;
 }
 
-/** The call, in its context values. */
+/** The context key of the call. */
 export const callKey: ContextKey<Call | undefined> = createContextKey<Call | undefined>(undefined);
 
 /** The method's full name, as rpc.method in OpenTelemetry: "weir.v1.IngestService/CreateEvent". */
@@ -37,8 +39,8 @@ export function methodName(method: DescMethod): string {
 }
 
 /**
- * What a call ended with, by the signal that the RPC library raises at the end of each: an error, or undefined where all
- * went well.
+ * The error that a call ended with, or undefined if it succeeded. connect-node aborts the signal at the end of every
+ * call.
  */
 export function outcomeOf(call: Call, signal: AbortSignal): unknown {
   const reason: unknown = signal.reason;
@@ -47,19 +49,19 @@ export function outcomeOf(call: Call, signal: AbortSignal): unknown {
   return reason instanceof DOMException ? undefined : reason;
 }
 
-/** Runs it when the signal is raised, or now where it is. */
+/** Calls `run` when the signal is aborted, or at once if it already is. */
 export function onAbort(signal: AbortSignal, run: () => void): void {
   if (signal.aborted) run();
   else signal.addEventListener("abort", run, { once: true });
 }
 
-/** What the measuring of calls needs. */
+/** Options of {@link measureCall}. */
 export interface MeasureOptions {
   readonly telemetry: Telemetry;
   readonly mapError: ErrorMapper;
 }
 
-/** Counts and times a call that has ended, ends its span, and logs what nobody expected. */
+/** Records the metrics of a finished call, ends its span, and logs an unexpected error. */
 export function measureCall(
   { telemetry, mapError }: MeasureOptions,
   method: DescMethod,
@@ -70,7 +72,8 @@ export function measureCall(
   const error = outcome === undefined ? undefined : mapError(outcome, name);
   const reason = error && reasonOf(error);
   const code = error === undefined ? "ok" : codeToString(error.code);
-  // Who has what it wanted may end a stream, as each `buf curl` by reflection does: that refuses nothing.
+  // Cancelling is not a rejection: clients end streams once they have what they need, as `buf curl` does with
+  // reflection.
   if (reason !== undefined && reason !== "CANCELLED")
     telemetry.count("weir.request.refusals", { method: name, reason });
   telemetry.record("weir.request.duration", { method: name, code }, (performance.now() - startedAt) / 1000);

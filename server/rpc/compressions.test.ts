@@ -13,7 +13,7 @@ const AS_SOON_AS_CAN_BE: Readonly<Record<string, number>> = {
   br: brotliCompressSync(TEXT, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } }).length,
 };
 
-test.for(COMPRESSIONS)("$name takes little time, not little room, and loses nothing", async (compression) => {
+test.for(COMPRESSIONS)("$name uses its fastest level and round-trips", async (compression) => {
   const { name, compress, decompress } = compression;
   const compressed = await compress(TEXT);
   expect(compressed).toHaveLength(AS_SOON_AS_CAN_BE[name]!);

@@ -1,10 +1,10 @@
 import { jsonStringEnd, readJsonString } from "#core/encoding/json.ts";
 
-// JSON.parse keeps the last of two members of one name, and what the first one held is lost without a word.
+// JSON.parse keeps the last of two members with the same key and silently drops the first.
 
 /**
- * A name that an object of the JSON text has more than once, at any depth and however it is spelled; undefined where there
- * is none. Linear time. What is no JSON may get either answer.
+ * Finds a key that occurs twice in one object, at any depth and however it is escaped. Takes linear time. The result
+ * for invalid JSON is unspecified.
  */
 export function findDuplicateKey(json: Uint8Array): string | undefined {
   return mayHaveDuplicate(json) ? compareKeys(new TextDecoder().decode(json)) : undefined;
@@ -16,19 +16,19 @@ const BACKSLASH = 0x5c;
 const OPEN = 0x7b;
 const CLOSE = 0x7d;
 
-/** Longer names are looked at in findRepeated, as are objects with more members. */
+/** Longer keys, and objects with more members, are left to compareKeys. */
 const LONG_BYTES = 64;
 const MANY_MEMBERS = 32;
-/** Of a name that is long or has an escape. */
+/** The hash of a key that is long or contains an escape. */
 const UNKNOWN = 0;
 
-/** Whether names have to be compared: for nearly every message their hashes do, in less time than JSON.parse takes. */
+/** A quick check by hashes. It rules out duplicates in nearly every message, faster than JSON.parse runs. */
 function mayHaveDuplicate(json: Uint8Array): boolean {
-  /** Of the names in all open objects; those of the innermost begin at `first`. */
+  /** The key hashes of all open objects. Those of the innermost start at `first`. */
   const hashes: number[] = [];
   const outer: number[] = [];
   let first = 0;
-  /** Of the latest string. */
+  /** The hash of the latest string. */
   let hash = UNKNOWN;
   for (let at = 0; at < json.length; at += 1) {
     const byte = json[at];
@@ -59,7 +59,7 @@ function mayHaveDuplicate(json: Uint8Array): boolean {
   return false;
 }
 
-/** Where the string ends that `from` lies in. */
+/** The index of the quote that closes the string containing `from`. */
 function closingQuote(json: Uint8Array, from: number): number {
   let near = from + LONG_BYTES;
   for (let at = from; at < json.length; at += 1) {
@@ -69,7 +69,7 @@ function closingQuote(json: Uint8Array, from: number): number {
       at += 1;
       near = at + LONG_BYTES;
     } else if (at > near) {
-      // Where escapes are rare, a search costs a tenth of looking at each byte.
+      // If escapes are rare, indexOf is about ten times faster than checking each byte.
       const quote = json.indexOf(QUOTE, at);
       if (quote < 0) break;
       let escapes = quote;
@@ -101,7 +101,7 @@ function compareKeys(text: string): string | undefined {
         objects.pop();
         break;
       case COLON: {
-        // No string stands before it: no JSON.
+        // A colon without a key: invalid JSON.
         if (end < 0) return undefined;
         const name = readJsonString(text, start, end);
         const names = objects.at(-1);

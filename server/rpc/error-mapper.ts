@@ -4,15 +4,15 @@ import { type Logger } from "#runtime/log.ts";
 import { addDetails, type Failure, reasonOf, toConnectError } from "./errors.ts";
 
 /**
- * Turns whatever ended a request into the error to answer with, which always says its reason. An expected one passes
- * unchanged. One that the RPC library raised (a message too large, not parsed, late) gets its details in place. Anything
- * else is a fault of ours: it is logged once under a correlation id, and the answer has that id and nothing else.
+ * Maps anything thrown by a request to the error to respond with, which always has a reason. Expected errors pass
+ * unchanged. Errors from connect-node (too large, unparsable, late) get their details added in place. Anything else is
+ * a bug: it is logged once with a correlation id, and the response reveals only that id.
  */
 export type ErrorMapper = (error: unknown, method: string) => ConnectError;
 
-/** The funnel of a server. `readLimitBytes` is what the RPC library refuses messages over. */
+/** Creates the error mapper of a server. `readLimitBytes` is connect-node's message size limit. */
 export function createErrorMapper(log: Logger, readLimitBytes: number): ErrorMapper {
-  /** The library's words name options of its own, and the size of the message where that is known. */
+  /** Rewrites connect-node's message, which names its own option and sometimes the actual size. */
   const tooLarge = (error: ConnectError): ConnectError => {
     const actual = /size (\d+) is larger/.exec(error.rawMessage)?.[1];
     const limit = /readMaxBytes (\d+)/.exec(error.rawMessage)?.[1] ?? String(readLimitBytes);
@@ -20,9 +20,9 @@ export function createErrorMapper(log: Logger, readLimitBytes: number): ErrorMap
       reason: "MESSAGE_TOO_LARGE",
       metadata: { limit, unit: "bytes", ...(actual !== undefined && { actual }) },
     });
-    const has = actual === undefined ? "is larger than the" : `has ${actual} bytes, more than the`;
+    const has = actual === undefined ? "exceeds the" : `has ${actual} bytes, which exceeds the`;
     const { rawMessage, message } = new ConnectError(
-      `The message ${has} ${limit} bytes that are read.`,
+      `The message ${has} limit of ${limit} bytes.`,
       error.code,
     );
     return Object.assign(error, { rawMessage, message });
@@ -33,7 +33,7 @@ export function createErrorMapper(log: Logger, readLimitBytes: number): ErrorMap
     return toConnectError({
       code: Code.Internal,
       reason: "INTERNAL",
-      message: `Unexpected error. The server's log has more under ${correlationId}.`,
+      message: `Unexpected error. Search the server's log for ${correlationId}.`,
       metadata: { correlationId },
     });
   };
@@ -47,7 +47,7 @@ export function createErrorMapper(log: Logger, readLimitBytes: number): ErrorMap
       return error;
     }
     const { code, rawMessage, message, details: ours } = unexpected(error, method);
-    // In place: the library may be about to write this very error.
+    // In place, because connect-node may be about to write this same object.
     return Object.assign(error, { code, rawMessage, message, details: ours });
   };
 }
@@ -61,8 +61,8 @@ const LIBRARY_ERRORS: Partial<Record<Code, Pick<Failure, "reason" | "metadata">>
 };
 
 /**
- * An error of reading a request. The RPC library calls it internal that bytes are no protobuf message, or that they do
- * not inflate; but those are the client's. Changed in place, since the library may be about to write this very error.
+ * Blames the client for an error from reading a request. connect-node reports invalid protobuf and corrupt compressed
+ * data as INTERNAL. The error is changed in place, because connect-node may be about to write this same object.
  */
 export function asInputError(error: unknown): unknown {
   if (!(error instanceof ConnectError) || error.code !== Code.Internal || reasonOf(error) !== undefined)

@@ -23,7 +23,7 @@ const violation = (reason: Violation["reason"], field: string): Violation => ({
 });
 
 describe("failureOf", () => {
-  it("reports every fault with its path at the edge", () => {
+  it("reports every violation with its full path", () => {
     const failure = failureOf(
       [violation("INVALID_ATTRIBUTES", "id"), violation("TIME_OUT_OF_WINDOW", "time")],
       (field) => `event.${field}`,
@@ -46,7 +46,7 @@ describe("failureOf", () => {
     expect(failureOf([first!, ...more])).toMatchObject({ reason, code: Code[code] });
   });
 
-  it("takes the metadata of the gravest fault", () => {
+  it("uses the metadata of the primary violation", () => {
     const metadata = { limit: "10", actual: "11", unit: "bytes" };
     const failure = failureOf([
       violation("TIME_OUT_OF_WINDOW", "time"),
@@ -55,7 +55,7 @@ describe("failureOf", () => {
     expect(failure.metadata).toEqual(metadata);
   });
 
-  it("is bounded, and says how many faults there were", () => {
+  it("lists a limited number of violations and reports the total", () => {
     const violations = Array.from({ length: 100 }, (_, i) => violation("INVALID_ATTRIBUTES", `a${i}`));
     const failure = failureOf(violations as [Violation, ...Violation[]]);
     expect(failure.message).toMatch(/a2 is wrong\.; and 97 more$/);
@@ -65,7 +65,7 @@ describe("failureOf", () => {
   });
 });
 
-describe("an HTTP answer", () => {
+describe("an HTTP error response", () => {
   const failure: Failure = {
     code: Code.Unavailable,
     reason: "PRODUCER_UNAVAILABLE",
@@ -74,7 +74,7 @@ describe("an HTTP answer", () => {
     retryAfterMs: 1_250,
   };
 
-  it("is what Connect writes, with Retry-After", () => {
+  it("has Connect's error body, and Retry-After", () => {
     const response = toHttpResponse(toConnectError(failure));
     expect(response.status).toBe(503);
     expect(response.headers).toEqual({ "content-type": "application/json", "retry-after": "2" });
@@ -110,7 +110,7 @@ describe("an HTTP answer", () => {
     ["INTERNAL", "Internal", 500],
     ["PUBLISH_OUTCOME_UNKNOWN", "Unavailable", 503],
     ["DEADLINE_EXCEEDED", "DeadlineExceeded", 504],
-  ])("of %s (%s) has the status %d", (reason, code, status) => {
+  ])("for %s (%s) has the status %d", (reason, code, status) => {
     expect(toHttpResponse(toConnectError({ code: Code[code], reason, message: "" })).status).toBe(status);
   });
 
@@ -124,7 +124,7 @@ describe("an HTTP answer", () => {
       'Bearer realm="weir", error="insufficient_scope", scope="events.read"',
     ],
     ["INVALID_NAME", "InvalidArgument", undefined],
-  ])("of %s challenges as RFC 6750 has it", (reason, code, challenge) => {
+  ])("for %s has the challenge of RFC 6750", (reason, code, challenge) => {
     const error = toConnectError({
       code: Code[code],
       reason,
@@ -135,14 +135,14 @@ describe("an HTTP answer", () => {
   });
 });
 
-describe("the funnel", () => {
+describe("the error mapper", () => {
   const lines: { message: string; fields: LogFields | undefined }[] = [];
   const log = {
     error: (message: string, fields?: LogFields) => void lines.push({ message, fields }),
   } as Logger;
   const mapError = createErrorMapper(log, 1_024);
 
-  it("lets an expected error pass", () => {
+  it("passes an expected error through", () => {
     const error = toConnectError({ code: Code.NotFound, reason: "EVENT_NOT_FOUND", message: "" });
     expect(mapError(error, "m")).toBe(error);
     expect(lines).toEqual([]);
@@ -153,22 +153,26 @@ describe("the funnel", () => {
     ["Unimplemented", "UNIMPLEMENTED", {}],
     ["DeadlineExceeded", "DEADLINE_EXCEEDED", {}],
     ["Canceled", "CANCELLED", {}],
-  ])("gives the RPC library's %s its reason, in place", (code, reason, metadata) => {
-    const error = new ConnectError("of the library", Code[code]);
+  ])("adds a reason to connect-node's %s, in place", (code, reason, metadata) => {
+    const error = new ConnectError("from connect-node", Code[code]);
     expect(mapError(error, "m")).toBe(error);
     expect(error.findDetails(ErrorInfoSchema)[0]).toMatchObject({ reason, domain: "weir", metadata });
-    expect(error.rawMessage).toBe("of the library");
+    expect(error.rawMessage).toBe("from connect-node");
     expect(lines).toEqual([]);
   });
 
   it.each([
-    ["message size is larger than configured readMaxBytes 1024", undefined, "is larger than the 1024 bytes"],
+    [
+      "message size is larger than configured readMaxBytes 1024",
+      undefined,
+      "exceeds the limit of 1024 bytes",
+    ],
     [
       "message size 2000 is larger than configured readMaxBytes 1024",
       "2000",
-      "has 2000 bytes, more than the 1024",
+      "has 2000 bytes, which exceeds the limit of 1024",
     ],
-  ])("says what is too large in words of its own: %s", (said, actual, words) => {
+  ])("rewords the size error: %s", (said, actual, words) => {
     const error = new ConnectError(said, Code.ResourceExhausted);
     expect(mapError(error, "m")).toBe(error);
     const metadata = { limit: "1024", unit: "bytes", ...(actual !== undefined && { actual }) };
@@ -180,11 +184,8 @@ describe("the funnel", () => {
 
   it.each([
     ["an Error", new Error("password of the database")],
-    ["a ConnectError that says nothing", new ConnectError("password of the database", Code.Unknown)],
-    [
-      "a ConnectError of the library's own making",
-      new ConnectError("password of the database", Code.Internal),
-    ],
+    ["a ConnectError without a reason", new ConnectError("password of the database", Code.Unknown)],
+    ["an internal error from connect-node", new ConnectError("password of the database", Code.Internal)],
     ["a text", "password of the database"],
     ["undefined", undefined],
   ])("hides %s behind a correlation id, and logs it once", (_, thrown) => {

@@ -18,56 +18,55 @@ interface Detail {
   readonly value: MessageInitShape<DescMessage>;
 }
 
-/** The messages that stand in the details of errors: what writes a google.rpc.Status as JSON must know them. */
+/** The message types used in error details. Writing a google.rpc.Status as JSON needs them. */
 export const DETAIL_TYPES: Registry = createRegistry(ErrorInfoSchema, BadRequestSchema, RetryInfoSchema);
 
 /**
- * How RPC messages are read and written as JSON. A field or enum name that nobody knows is refused, unlike Connect's own
- * default: to ignore it would acknowledge an event and lose a part of it.
+ * JSON options for RPC messages. Unlike Connect's default, unknown fields and enum names are rejected: ignoring one
+ * would acknowledge an event and lose part of it.
  */
 export const JSON_OPTIONS: { readonly registry: Registry; readonly ignoreUnknownFields: false } = {
   registry: DETAIL_TYPES,
   ignoreUnknownFields: false,
 };
 
-/** ErrorInfo.domain of every error: whose list its reason is from. */
+/** The ErrorInfo.domain of every error. */
 export const ERROR_DOMAIN = "weir";
 
-/** At most this many faults are listed in one error; ErrorInfo.metadata.faults then has the whole count. */
+/** The most violations listed in one error. If there are more, ErrorInfo.metadata.faults has the total. */
 export const MAX_LISTED_VIOLATIONS = 64;
 /**
- * And at most so many bytes of them, with so many characters of message: gRPC sends an error in trailers, the details in
- * base64 and the message percent-encoded beside them, and its clients in Java and C take 8 KiB of trailers by default.
+ * Size limits for the listed violations and the message. gRPC sends errors in trailers (details in base64, the message
+ * percent-encoded), and its Java and C clients accept 8 KiB of trailers by default.
  */
 const MAX_LISTED_BYTES = 2_500;
 const MAX_MESSAGE_LENGTH = 300;
 
-/** An expected failure of a request: design § 4's error model as a value. Every edge turns it into its own form here. */
+/** An expected failure of a request, as a value. This module converts it for each protocol. */
 export interface Failure {
   readonly code: Code;
   readonly reason: Reason;
-  /** A sentence for the reader: what was wrong, where, what to do. Never holds a payload or a token. */
+  /** Says what was wrong, where, and what to do. Never contains a payload or a token. */
   readonly message: string;
-  /** What is wrong with the request, each with the whole path of its field. Becomes google.rpc.BadRequest. */
+  /** The invalid fields, each with its full path. Becomes google.rpc.BadRequest. */
   readonly violations?: readonly Violation[];
-  /** What varies, for programs: ErrorInfo.metadata. */
+  /** Machine-readable details. Becomes ErrorInfo.metadata. */
   readonly metadata?: Readonly<Record<string, string>>;
-  /** Where a repeat can help: the least wait in milliseconds. Becomes google.rpc.RetryInfo and Retry-After. */
+  /** Set if a retry can help: the minimum wait in milliseconds. Becomes google.rpc.RetryInfo and Retry-After. */
   readonly retryAfterMs?: number;
 }
 
-/** Those of faults; every other is INVALID_ARGUMENT. */
+/** The codes of violations that are not INVALID_ARGUMENT. */
 const CODES: Partial<Record<Reason, Code>> = {
   TIME_OUT_OF_WINDOW: Code.OutOfRange,
   STAGE_UNSUPPORTED: Code.Unimplemented,
 };
 
 /**
- * The failure of an input with these faults: OUT_OF_RANGE where its time alone is at fault, UNIMPLEMENTED where nothing is
- * but that it asks for a stage that is not served, else INVALID_ARGUMENT. Its reason is that of the gravest fault, in the
- * order of REASONS (an event that is malformed and too large is MALFORMED).
+ * The failure for invalid input. Its reason and code come from the violation that is first in REASONS, so an event that
+ * is both malformed and too large is MALFORMED.
  *
- * @param path gives the whole path of a fault's field at this edge, such as "event.attributes.time" for "time".
+ * @param path maps a violation's field to its full path in the request, such as "time" to "event.attributes.time".
  */
 export function failureOf(
   violations: readonly [Violation, ...Violation[]],
@@ -91,23 +90,23 @@ export function failureOf(
   };
 }
 
-/** @throws ConnectError with every fault of the request, each with its whole path, where there is one. */
+/** Throws a ConnectError that lists the violations, if there are any. Their fields must be full paths. */
 export function throwIfInvalid([violation, ...further]: readonly Violation[]): void {
   if (violation !== undefined) throw toConnectError(failureOf([violation, ...further]));
 }
 
-/** The failure as what RPC handlers and HTTP routes throw. */
+/** Converts a failure to the error that RPC handlers and HTTP routes throw. */
 export function toConnectError(failure: Failure, cause?: unknown): ConnectError {
   return new ConnectError(failure.message, failure.code, headersOf(failure), detailsOf(failure), cause);
 }
 
-/** The failure as a value within an answer, for where it does not end the call: the same code, message and details. */
+/** Converts a failure to a status inside a response, with the same code, message and details as the error. */
 export function toStatus(failure: Failure): Status {
   const details = detailsOf(failure).map(({ desc, value }) => anyPack(desc, create(desc, value)));
   return create(StatusSchema, { code: failure.code, message: failure.message, details });
 }
 
-/** An error made by toConnectError, as the answer of an HTTP route: the status, and the body as Connect writes it. */
+/** Converts an error to an HTTP response with Connect's JSON error body. */
 export function toHttpResponse(error: ConnectError): HttpResponse & { readonly body: Uint8Array } {
   const headers: Record<string, string> = { "content-type": "application/json" };
   error.metadata.forEach((value, name) => {
@@ -116,13 +115,13 @@ export function toHttpResponse(error: ConnectError): HttpResponse & { readonly b
   return { status: httpStatusOf(error), headers, body: errorToJsonBytes(error, undefined) };
 }
 
-/** The reason that an error gives; undefined where it was not made by toConnectError. */
+/** The error's reason, or undefined if it has none of Weir's. */
 export function reasonOf(error: ConnectError): Reason | undefined {
   const reason = error.findDetails(ErrorInfoSchema)[0]?.reason;
   return REASONS.find((each) => each === reason);
 }
 
-/** Gives an error that the RPC library made the details that every error of Weir has, in place. */
+/** Adds Weir's standard details to an error from connect-node, in place. */
 export function addDetails(
   error: ConnectError,
   failure: Pick<Failure, "reason" | "metadata" | "retryAfterMs">,
@@ -130,12 +129,12 @@ export function addDetails(
   error.details.push(...detailsOf(failure));
 }
 
-/** The error of a body or message over the limit of what is read, in bytes. */
+/** The error for a body or message above the size limit, in bytes. */
 export function messageTooLarge(limit: number, actual?: number): ConnectError {
   return toConnectError({
     code: Code.ResourceExhausted,
     reason: "MESSAGE_TOO_LARGE",
-    message: `The message is larger than the ${String(limit)} bytes that are read.`,
+    message: `The message exceeds the limit of ${String(limit)} bytes.`,
     metadata: {
       limit: String(limit),
       unit: "bytes",
@@ -144,20 +143,19 @@ export function messageTooLarge(limit: number, actual?: number): ConnectError {
   });
 }
 
-/** The error of a path that does not take the request's HTTP method. */
+/** The error for an HTTP method that the path does not support. */
 export function methodNotAllowed(method: string, allowed: readonly string[]): ConnectError {
   const allow = allowed.join(", ");
   const error = toConnectError({
     code: Code.Unimplemented,
     reason: "METHOD_NOT_ALLOWED",
-    message: `This path does not take ${method}: use ${allow}.`,
+    message: `This path does not support ${method}. Use ${allow}.`,
     metadata: { allow },
   });
   error.metadata.set("allow", allow);
   return error;
 }
 
-/** The details of a failure, to be sent with it. */
 function detailsOf({
   reason,
   metadata,
@@ -187,7 +185,7 @@ function detailsOf({
   return details;
 }
 
-/** The first faults, as many as an error has room for; at least one. */
+/** The first violations that fit in an error, and always at least one. */
 function listedViolations(violations: readonly Violation[]): readonly Violation[] {
   let bytes = 0;
   const end = violations.findIndex(({ field, description, reason }, index) => {
@@ -197,7 +195,7 @@ function listedViolations(violations: readonly Violation[]): readonly Violation[
   return violations.slice(0, Math.min(end < 0 ? violations.length : end, MAX_LISTED_VIOLATIONS));
 }
 
-/** Headers of the answer that say what the details say, for clients that know HTTP alone. */
+/** Response headers that repeat the details for plain HTTP clients. */
 function headersOf(failure: Failure): Record<string, string> {
   const headers: Record<string, string> = {};
   if (failure.retryAfterMs !== undefined)
@@ -207,7 +205,7 @@ function headersOf(failure: Failure): Record<string, string> {
   return headers;
 }
 
-/** RFC 6750 section 3: how a client learns that it needs a token, that its token is bad, or which scope it lacks. */
+/** The WWW-Authenticate challenge (RFC 6750 section 3) for a missing token, an invalid one, or a missing scope. */
 function challengeOf({ code, reason, metadata }: Failure): string | undefined {
   if (reason === "SCOPE_MISSING")
     return `Bearer realm="weir", error="insufficient_scope", scope="${metadata?.["scope"] ?? ""}"`;
@@ -215,7 +213,7 @@ function challengeOf({ code, reason, metadata }: Failure): string | undefined {
   return reason === "TOKEN_MISSING" ? 'Bearer realm="weir"' : 'Bearer realm="weir", error="invalid_token"';
 }
 
-/** Connect's status for the code, but for what has a status of its own in HTTP. */
+/** Connect's HTTP status for the code, unless HTTP has a more specific one for the reason. */
 function httpStatusOf(error: ConnectError): number {
   const reason = reasonOf(error);
   switch (reason) {

@@ -30,18 +30,17 @@ import { type RequestSpan } from "../http/request-span.ts";
 import { type MeasureOptions, measureCall, methodName } from "./call.ts";
 import { type Scope } from "../auth/scopes.ts";
 
-// A plain unary call of the Connect protocol is a POST that is answered with a message, or with an error in JSON, as an HTTP
-// route is. The RPC library serves it by Headers, URLs, async iterators, and abort signals that are all raised at its end.
-// Measured for a CreateEvent whose log acknowledges at once, medians of 5 rounds in turn on a busy machine: 375 µs of CPU by
-// the library and 140 here; a bare echo by the library takes 161. Whatever is not plain, and every other protocol, stays
-// the library's, which answers the same (test/server/rpc/fast-path.unit.test.ts).
+// The fast path for ingest. A simple unary Connect call is just a POST with a message or a JSON error as its response.
+// connect-node spends more CPU on such a call (Headers, URLs, async iterators, abort signals) than ingest itself does;
+// see docs/decisions/ingest-speed.md. All other calls go through connect-node, and
+// test/server/rpc/fast-path.unit.test.ts checks that both respond alike.
 
-/** Larger ones are the library's, with the bound of their parts (message-bound.ts). */
+/** Requests that declare a larger body go through connect-node. */
 const MAX_BODY_BYTES = 256 * 1024;
-/** From what size on an answer is compressed, as the library does it. */
+/** Responses of at least this size are compressed, as in connect-node. */
 const COMPRESS_BYTES = 1024;
 
-/** What calls need of what all RPC methods share. */
+/** Options of {@link serveFastPath}. */
 export interface UnaryOptions extends MeasureOptions {
   readonly authorize: Authorize;
   readonly withDeadline: WithDeadline;
@@ -57,10 +56,13 @@ export interface FastPath {
   readonly fromBytes?: ReadonlyMap<DescMethod, FromBytes>;
 }
 
-/** Answers a call from the bytes of its protobuf message, as its method would; undefined leaves the call to that. */
+/**
+ * Handles a call straight from its protobuf bytes, exactly as the method's handler would. Returns undefined to leave it
+ * to that handler.
+ */
 export type FromBytes = (body: Uint8Array, context: HandlerContext) => Promise<Message> | undefined;
 
-/** A unary method, as it is served here. */
+/** A unary method on the fast path. */
 export interface UnaryMethod {
   readonly method: DescMethodUnary;
   readonly impl: (message: Message, context: HandlerContext) => unknown;
@@ -90,7 +92,7 @@ export function unaryMethods<S extends DescService>(
   });
 }
 
-/** Whether the request is a plain unary call: Connect's protocol, and a body that is not compressed and not known to be large. */
+/** Whether the request is a unary Connect POST with an uncompressed, small body, a valid host and a valid timeout. */
 export function canUseFastPath({ method, headers }: ServerRequest): boolean {
   return (
     method === "POST" &&
@@ -102,7 +104,7 @@ export function canUseFastPath({ method, headers }: ServerRequest): boolean {
   );
 }
 
-/** Serves a plain unary call. Never rejects. */
+/** Serves a request for which {@link canUseFastPath} is true. Never rejects. */
 export async function serveFastPath(
   options: UnaryOptions,
   unary: UnaryMethod,
@@ -163,7 +165,7 @@ async function call(
   );
 }
 
-/** The message of a request. Throws a ConnectError where it is none. */
+/** Parses the request message. Throws a ConnectError if it is invalid. */
 function parse({ parse }: ReturnType<UnaryMethod["serialization"]["getI"]>, body: Uint8Array): Message {
   try {
     return parse(body);
@@ -194,7 +196,7 @@ interface ContextParts {
   readonly principal: string;
 }
 
-/** What a handler is given. Headers and the URL are made where they are asked for. */
+/** Creates the handler's context. The headers and the URL are built lazily. */
 function createContext({
   method,
   request,

@@ -3,19 +3,19 @@ import { printFilter } from "#core/filter/print.ts";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Violation, type Result } from "#core/reason.ts";
 
-/** A filter of a request. */
+/** The parsed filter of a request. */
 export interface RequestFilter {
-  /** undefined where it is empty: all match. */
+  /** undefined for an empty filter, which matches everything. */
   readonly filter: Filter | undefined;
-  /** In canonical form, which page tokens are bound to; "" where it is empty. */
+  /** The canonical text, to which page tokens are bound. "" for an empty filter. */
   readonly canonical: string;
 }
 
 /**
- * Reads the field `filter` of a request, or says all that is wrong with it: INVALID_FILTER, each fault with its position, what
- * was expected there and what may be meant.
+ * Parses the `filter` field of a request, or returns all its INVALID_FILTER violations, each with its position, what
+ * was expected, and any suggestion.
  *
- * @param only the fields that it can be about, where not all are.
+ * @param only restricts the fields that the filter may use.
  */
 export function readFilter(text: string, only?: readonly string[]): Result<RequestFilter> {
   const parsed = parseFilter(text, only);
@@ -24,7 +24,7 @@ export function readFilter(text: string, only?: readonly string[]): Result<Reque
   return { ok: false, violations: [withExpected(first), ...more.map(withExpected)] };
 }
 
-/** A field violation has no metadata, but for the first one's in ErrorInfo. */
+/** Adds what was expected to the description, because only the first violation's metadata reaches the client. */
 function withExpected(violation: Violation): Violation {
   const expected = violation.metadata?.["expected"];
   return expected === undefined || violation.description.includes(expected)

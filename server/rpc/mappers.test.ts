@@ -45,7 +45,7 @@ describe("an attribute's value becomes its CloudEvents string", () => {
   test.each<[string, Attributes[string]["attr"], string]>([
     ["a boolean", { case: "ceBoolean", value: true }, "true"],
     ["a boolean's default", { case: "ceBoolean", value: false }, "false"],
-    ["the least integer", { case: "ceInteger", value: -2147483648 }, "-2147483648"],
+    ["the smallest integer", { case: "ceInteger", value: -2147483648 }, "-2147483648"],
     ["a string", { case: "ceString", value: "Ā b" }, "Ā b"],
     ["an empty string", { case: "ceString", value: "" }, ""],
     ["bytes", { case: "ceBytes", value: new Uint8Array([251, 255, 254]) }, "+//+"],
@@ -57,12 +57,12 @@ describe("an attribute's value becomes its CloudEvents string", () => {
       "1970-01-01T00:00:00.120Z",
     ],
     [
-      "the first time",
+      "the earliest time",
       { case: "ceTimestamp", value: { seconds: -62135596800n, nanos: 0 } as never },
       "0001-01-01T00:00:00Z",
     ],
     [
-      "the last time",
+      "the latest time",
       { case: "ceTimestamp", value: { seconds: 253402300799n, nanos: 999_999_999 } as never },
       "9999-12-31T23:59:59.999999999Z",
     ],
@@ -70,7 +70,7 @@ describe("an attribute's value becomes its CloudEvents string", () => {
     expect(eventOf(extension(attr)).extensions.get("ext")).toBe(text);
   });
 
-  test("whichever kind it comes as, for core attributes too", () => {
+  test("for core attributes too, whatever their type", () => {
     const event = eventOf({
       attributes: {
         subject: { attr: { case: "ceInteger", value: 5 } },
@@ -84,11 +84,11 @@ describe("an attribute's value becomes its CloudEvents string", () => {
   });
 });
 
-describe("what is refused, with its place", () => {
+describe("rejected input, with its field path", () => {
   test.each<[string, Init, string]>([
     ["no value", extension({ case: undefined }), "event.attributes.ext"],
     ["a ce_uri without a scheme", extension({ case: "ceUri", value: "/relative" }), "event.attributes.ext"],
-    ["a ce_uri_ref that is none", extension({ case: "ceUriRef", value: "a b" }), "event.attributes.ext"],
+    ["an invalid ce_uri_ref", extension({ case: "ceUriRef", value: "a b" }), "event.attributes.ext"],
     [
       "a time before year 1",
       extension({ case: "ceTimestamp", value: { seconds: -62135596801n, nanos: 0 } as never }),
@@ -105,12 +105,12 @@ describe("what is refused, with its place", () => {
       "event.attributes.ext",
     ],
     [
-      "an id twice",
+      "an id in the map too",
       { attributes: { id: { attr: { case: "ceString", value: "1" } } } },
       "event.attributes.id",
     ],
     [
-      "an attribute that is called data",
+      "an attribute named data",
       { attributes: { data: { attr: { case: "ceString", value: "1" } } } },
       "event.attributes.data",
     ],
@@ -123,9 +123,9 @@ describe("what is refused, with its place", () => {
     ["an empty source", { source: "" }, "event.source"],
     ["an empty type", { type: "" }, "event.type"],
     ["no version", { specVersion: "" }, "event.spec_version"],
-    ["another version", { specVersion: "2.0" }, "event.spec_version"],
+    ["an unsupported version", { specVersion: "2.0" }, "event.spec_version"],
     [
-      "a name in capitals",
+      "an upper-case name",
       { attributes: { Ext: { attr: { case: "ceString", value: "" } } } },
       "event.attributes.Ext",
     ],
@@ -150,7 +150,7 @@ describe("what is refused, with its place", () => {
     expect(requestPath("")).toBe("event");
   });
 
-  test("names that mean something to JavaScript", () => {
+  test("names that are special in JavaScript", () => {
     // Field 5, an entry whose key is "__proto__" and whose value is ce_string "x".
     const bytes = new Uint8Array([
       0x2a,
@@ -206,7 +206,7 @@ const events = fc.record({
 });
 
 describe("an event and its message", () => {
-  test("an event comes back from its message as it was", () => {
+  test("an event round-trips through its message", () => {
     fc.assert(
       fc.property(events, (event) => {
         const bytes = toBinary(CloudEventSchema, toCloudEventMessage(event, event.data));
@@ -218,7 +218,7 @@ describe("an event and its message", () => {
     );
   });
 
-  test("its size is reckoned as it is encoded", () => {
+  test("the computed size equals the encoded size", () => {
     fc.assert(
       fc.property(events, (event) => {
         expect(encodedSize(event)).toBe(
@@ -228,7 +228,7 @@ describe("an event and its message", () => {
     );
   });
 
-  test("the severity number lies in the range that its name stands for", () => {
+  test("each severity number maps to the name of its range", () => {
     const stored = {
       event: eventOf({}),
       acceptTime: 0,
@@ -254,7 +254,7 @@ describe("an event and its message", () => {
     ]);
   });
 
-  test("times in microseconds come back, and are cut off towards the past", () => {
+  test("microsecond times round-trip, and finer ones are rounded down", () => {
     fc.assert(
       fc.property(fc.bigInt({ min: -62135596800000000n, max: 253402300799999999n }), (micros) => {
         expect(toMicros(fromMicros(micros))).toBe(micros);

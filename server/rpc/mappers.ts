@@ -23,32 +23,33 @@ import {
   Stage,
 } from "#gen/weir/v1/event_pb.ts";
 
-// The one place that knows both the messages of the contract and the events of core/.
+// Converts between protobuf messages and the event types of core/.
 
-/** Attributes that have fields of their own in the message, so the map may not hold them as well. */
+/** Attributes that have their own field in the message and must not also appear in its attributes map. */
 const OWN_FIELDS: ReadonlySet<string> = new Set(["id", "source", "specversion", "type"]);
 
-/** Where a fault's field names an entry of the map whose name has a field of its own. */
+/** The prefix of a violation's field when the map contains one of those attributes. */
 const IN_MAP = "attributes.";
 
 /**
- * The event of a message, or every fault of its attributes and data. The fields of the faults are names of attributes,
- * "data", or "" where there is no message; `requestPath` places them.
+ * Decodes the event in a message, or returns all violations in its attributes and data. A violation's field is an
+ * attribute name, "data", or "" if the message is missing. `requestPath` turns it into a full path.
  */
 export function fromCloudEventMessage(message: CloudEventMessage | undefined): Decoded {
-  if (message === undefined) return reject("", "INVALID_REQUEST", "The event is required and missing.");
+  if (message === undefined) return reject("", "INVALID_REQUEST", "The event is required.");
   const { id, source, specVersion, type, data } = message;
   const attributes = Object.entries(message.attributes).map(([name, { attr }]) => [name, attr] as const);
   return decodeEventMessage({ id, source, specVersion, type, attributes, data }, createViolationCollector());
 }
 
-/** The field `event` of a CreateEventRequest, and `events` of a BatchCreateEventsRequest. */
+/** The tag of CreateEventRequest.event and of BatchCreateEventsRequest.events. */
 const EVENTS = lengthTag(1);
 
 /**
- * The events of a CreateEventRequest or BatchCreateEventsRequest, without a message made for each. undefined where it has none or
- * more than `maxEvents`, any other field, or an event at fault: its message says what is wrong. Payloads share memory with the
- * bytes.
+ * Decodes the events of a CreateEventRequest or BatchCreateEventsRequest without creating protobuf messages. Payloads
+ * share memory with `bytes`.
+ * Returns undefined if the request has no events, more than `maxEvents`, any other field, or an invalid event. The
+ * regular path handles those.
  */
 export function readValidEvents(bytes: Uint8Array, maxEvents: number): readonly Decoded[] | undefined {
   const events: Decoded[] = [];
@@ -61,7 +62,7 @@ export function readValidEvents(bytes: Uint8Array, maxEvents: number): readonly 
   return isValid && events.length > 0 ? events : undefined;
 }
 
-/** The path of a fault's field within a request that holds its event in the field `event`. */
+/** The full path of a violation's field in a request whose event is in the field `event`. */
 export function requestPath(field: string): string {
   if (field === "") return "event";
   if (field === "specversion") return "event.spec_version";
@@ -69,7 +70,10 @@ export function requestPath(field: string): string {
   return own ? `event.${field}` : `event.attributes.${field}`;
 }
 
-/** An event as a message: every attribute a ce_string but time and dataschema. Without `data`, none are in it. */
+/**
+ * Converts an event to a message. All attributes but time and dataschema are ce_string. Omit `data` to leave the
+ * payload out.
+ */
 export function toCloudEventMessage(
   event: Omit<CloudEvent, "data">,
   data: EventData | undefined,
@@ -109,17 +113,17 @@ function toData(data: EventData | undefined): CloudEventMessage["data"] {
   return text === undefined ? { case: "binaryData", value: bytes } : { case: "textData", value: text };
 }
 
-/** A stored event, with what was computed when it was stored. */
+/** A stored event with the values that were derived when it was stored. */
 export interface StoredView extends Omit<StoredEvent, "event"> {
   readonly event: Omit<CloudEvent, "data"> & Partial<Pick<CloudEvent, "data">>;
-  /** Bytes of the payload. */
+  /** The payload size in bytes. */
   readonly dataSize: number;
   /** OpenTelemetry severity number, 1 to 24. */
   readonly severity: number | undefined;
   readonly tags: readonly string[];
 }
 
-/** A stored event as it is shown, with its data. */
+/** The view of a stored event, including its data. */
 export function viewOf(stored: StoredEvent): StoredView {
   const { event } = stored;
   return {
@@ -131,9 +135,9 @@ export function viewOf(stored: StoredEvent): StoredView {
 }
 
 /**
- * A stored event as a message; its data are in it where they are given.
+ * Converts a stored event to a message, with its data if the view has it.
  *
- * @param json whether the message goes out as JSON, where a protobuf payload has to be written as its bytes.
+ * @param json whether the message will be sent as JSON, in which a protobuf payload must be written as bytes.
  */
 export function toEventMessage(stored: StoredView, json = false): Event {
   const { event, severity = 0 } = stored;
@@ -162,7 +166,7 @@ export function toSeverity(number = 0): Severity {
   return SEVERITY_RANGES[Math.ceil(number / 4)] ?? Severity.UNSPECIFIED;
 }
 
-/** By the severity number divided by four, rounded up: each name stands for four numbers. */
+/** Indexed by the severity number divided by four, rounded up: each name covers four numbers. */
 const SEVERITY_RANGES: readonly Severity[] = [
   Severity.UNSPECIFIED,
   Severity.TRACE,
@@ -173,18 +177,18 @@ const SEVERITY_RANGES: readonly Severity[] = [
   Severity.FATAL,
 ];
 
-/** What the sender of an event is told. */
+/** What a receipt reports about an accepted event. */
 export interface Acceptance {
   readonly event: CloudEvent;
   readonly partitionKey: string;
   readonly position: LogPosition;
-  /** When the server took it, in milliseconds since 1970. */
+  /** When the server accepted it, in epoch milliseconds. */
   readonly acceptTime: number;
-  /** What became of it since, where that was waited for and seen. */
+  /** Its outcome, if the caller waited for it and it was seen in time. */
   readonly reached?: Reached | undefined;
 }
 
-/** What became of an event that is on the log; of a dead letter its name. */
+/** The outcome of an accepted event: stored, or dead-lettered under this name. */
 export type Reached =
   | { readonly stage: "stored" }
   | { readonly stage: "dead_lettered"; readonly deadLetter: string };
@@ -194,7 +198,7 @@ const STAGES: Readonly<Record<Reached["stage"], Stage>> = {
   dead_lettered: Stage.DEAD_LETTERED,
 };
 
-/** The receipt of an event that is on the log. */
+/** The receipt for an accepted event. */
 export function toReceipt({ event, partitionKey, position, acceptTime, reached }: Acceptance): Receipt {
   return {
     $typeName: "weir.v1.Receipt",
@@ -211,13 +215,13 @@ function toLogPositionMessage({ topic, partition, offset }: LogPosition): LogPos
   return { $typeName: "weir.v1.LogPosition", topic, partition, offset };
 }
 
-/** Whole microseconds since 1970 of a message's time, cut off towards the past; undefined where it is out of range. */
+/** Converts a timestamp to epoch microseconds, rounding down. Returns undefined if it is out of range. */
 export function toMicros({ seconds, nanos }: TimestampMessage): bigint | undefined {
   if (!isTimestampInRange(Number(seconds), nanos)) return undefined;
   return seconds * 1_000_000n + BigInt(Math.floor(nanos / 1_000));
 }
 
-/** The message of a time in microseconds since 1970. */
+/** Converts epoch microseconds to a timestamp. */
 export function fromMicros(micros: bigint): TimestampMessage {
   const whole = floorMicros(micros, 1_000_000n);
   return create(TimestampSchema, {
@@ -226,7 +230,7 @@ export function fromMicros(micros: bigint): TimestampMessage {
   });
 }
 
-/** The message of a time in milliseconds since 1970. */
+/** Converts epoch milliseconds to a timestamp. */
 export function fromMillis(millis: number): TimestampMessage {
   const seconds = Math.floor(millis / 1_000);
   return {
@@ -236,7 +240,7 @@ export function fromMillis(millis: number): TimestampMessage {
   };
 }
 
-/** The message of a length of time in milliseconds, which is told in whole ones: none is told as shorter than it was. */
+/** Converts milliseconds to a duration, rounding up to a whole millisecond. */
 export function toDuration(ms: number): { readonly seconds: bigint; readonly nanos: number } {
   const whole = Math.max(0, Math.ceil(ms));
   return { seconds: BigInt(Math.floor(whole / 1_000)), nanos: (whole % 1_000) * 1_000_000 };

@@ -10,7 +10,7 @@ import { checkMessages, jsonParts, MAX_PARTS } from "./message-limits.ts";
 const READ_LIMIT = 4 * 1024 * 1024;
 const SCHEMA = BatchCreateEventsRequestSchema;
 
-/** What comes out for a body that comes in chunks of a size. */
+/** Runs a body through the check in chunks of this size and returns the output. */
 async function pass(body: Uint8Array, headers: Record<string, string>, chunk = 65_536): Promise<Uint8Array> {
   async function* chunks(): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < body.length; at += chunk) yield body.subarray(at, at + chunk);
@@ -64,18 +64,18 @@ const WIRES: Readonly<
     headers: { "content-type": "application/grpc-web+proto" },
     encode: (m) => Buffer.concat([frame(toBinary(SCHEMA, batch(3))), frame(toBinary(SCHEMA, m))]),
   },
-  "a stream of Connect": {
+  "a Connect stream": {
     headers: { "content-type": "application/connect+proto" },
     encode: (m) => frame(toBinary(SCHEMA, m)),
   },
 };
 
 describe.each(Object.entries(WIRES))("by %s", (_, { headers, encode }) => {
-  test("a message with more parts than a batch ever has is refused before it is parsed", async () => {
+  test("a message with too many parts is rejected before it is parsed", async () => {
     expect(await rejection(encode(TOO_MANY), headers)).toBe("TOO_LARGE");
   });
 
-  test("any other passes as it is", async () => {
+  test("a message within the limit passes unchanged", async () => {
     const body = encode(ENOUGH);
     expect(Buffer.compare(await pass(body, headers), body)).toBe(0);
   });
@@ -83,11 +83,11 @@ describe.each(Object.entries(WIRES))("by %s", (_, { headers, encode }) => {
 
 test("attributes of an event and packed elements count too", async () => {
   const headers = { "content-type": "application/proto" };
-  // One event of so many attributes, each an entry of the map with nothing in it.
+  // One event with that many empty map entries as attributes.
   const attributes = Buffer.alloc((MAX_PARTS + 1) * 2, Buffer.from([0x2a, 0]));
   const reader = Buffer.concat([Buffer.from([0x0a, ...varint(attributes.length)]), attributes]);
   expect(await rejection(reader, headers)).toBe("TOO_LARGE");
-  // The payload of an event is one part, whatever it is.
+  // An event's payload is one part, whatever it contains.
   const payload = Buffer.alloc((MAX_PARTS + 1) * 2, Buffer.from([0x0a, 0]));
   const event = Buffer.concat([Buffer.from([0x32, ...varint(payload.length)]), payload]);
   expect(
@@ -99,7 +99,7 @@ function varint(value: number): number[] {
   return value < 128 ? [value] : [(value & 127) | 128, ...varint(value >>> 7)];
 }
 
-test("what stands in a JSON string is one part, its escapes included", async () => {
+test("a JSON string is one part, including its escapes", async () => {
   const text = JSON.stringify({ text: `\\",[{`.repeat(MAX_PARTS) });
   expect(await rejection(Buffer.from(text), { "content-type": "application/json" })).toBeUndefined();
 });
@@ -113,7 +113,7 @@ test.each([
   expect(jsonParts(Buffer.from(text))).toBe(parts);
 });
 
-test("bytes of any kind pass as they are where they are no JSON, in chunks of any size", async () => {
+test("arbitrary non-JSON bytes pass unchanged, in chunks of any size", async () => {
   const types = fc.constantFrom(
     "application/proto",
     "application/grpc",
@@ -138,14 +138,14 @@ test("bytes of any kind pass as they are where they are no JSON, in chunks of an
   );
 });
 
-test("what is over the read limit passes, for the RPC library to refuse", async () => {
+test("a message above the size limit passes, for connect-node to reject", async () => {
   for (const type of ["application/proto", "application/grpc"]) {
     const body = frame(Buffer.alloc(READ_LIMIT + 1, Buffer.from([0x0a, 0])));
     expect(await rejection(body, { "content-type": type })).toBeUndefined();
   }
 });
 
-test("compressed bytes with more behind their end are refused, which the library would read as a message", async () => {
+test("compressed data with trailing bytes is rejected, although connect-node would accept it", async () => {
   const hidden = Buffer.concat([brotliCompressSync('"\xff"'), Buffer.from("more")]);
   const types = { json: "application/json", frames: "application/connect+json" };
   const whole = { "content-type": types.json, "content-encoding": "br" };

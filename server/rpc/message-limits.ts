@@ -9,31 +9,30 @@ import { type Coding, inflate, isCoding } from "../http/inflate.ts";
 import { findDuplicateKey } from "./duplicate-keys.ts";
 
 /**
- * How many parts a message may have: fields and elements in protobuf, values in JSON. Far above what a whole batch has. A
- * part may take two bytes on the wire and a kilobyte once it is parsed, so that the read limit alone bounds no memory.
+ * The most parts that a message may have: fields and elements in protobuf, values in JSON. A full batch has far fewer.
+ * A part can take two bytes on the wire and a kilobyte once parsed, so the size limit alone does not limit memory.
  */
 export const MAX_PARTS = 150_000;
 
-/** What is smaller cannot have more: a part takes two bytes at the least. */
+/** A smaller message cannot exceed MAX_PARTS, because a part takes at least two bytes. */
 const SMALL = MAX_PARTS * 2;
 
 interface WireFormat {
-  /** Messages stand in frames: a byte of flags, four of length (gRPC, gRPC-Web, streams of Connect). */
+  /** Whether each message is prefixed with a flags byte and a four-byte length (gRPC, gRPC-Web, Connect streams). */
   readonly framed: boolean;
   readonly json: boolean;
   readonly coding: Coding | undefined;
 }
 
 /**
- * Passes on the bytes of a request, once each message of it is known to have no more parts than MAX_PARTS and, in JSON, to
- * be UTF-8 and to name no member twice. Bytes that are no message, or are over the read limit as they came, pass too: the
- * RPC library says what is wrong with them. What does not inflate does not: the library might make a message of it that
- * nobody has looked at.
+ * Passes a request body through after checking each message: it must have at most MAX_PARTS parts and, in JSON, be
+ * UTF-8 without duplicate keys. Unparsable and oversized messages pass, for connect-node to reject. Data that cannot be
+ * decompressed does not, because connect-node might get an unchecked message out of it.
  *
- * @param hold is told what a compressed message takes, also inflated: until the next of its body, or for good where the
- * body is one message.
- * @throws ConnectError INVALID_ARGUMENT: TOO_LARGE for a message with more, INVALID_REQUEST for JSON that is
- * otherwise; what `inflate` and `hold` say.
+ * @param hold accounts for a compressed message and its decompressed copy, until the next message or the end of the
+ * call.
+ * @throws ConnectError TOO_LARGE for too many parts; INVALID_REQUEST for invalid JSON; the errors of `inflate` and
+ * `hold`.
  */
 export function checkMessages(
   body: AsyncIterable<Uint8Array>,
@@ -45,7 +44,7 @@ export function checkMessages(
   const wireFormat = wireFormatOf(header);
   if (wireFormat === undefined) return body;
   const { framed, json, coding } = wireFormat;
-  // Nearly every request: HTTP holds it to its length.
+  // The common case. HTTP enforces the declared length.
   if (!framed && !json && coding === undefined && Number(header.get("content-length") ?? SMALL) < SMALL)
     return body;
   const check = async (bytes: Uint8Array, isCompressed: boolean): Promise<void> => {
@@ -59,9 +58,9 @@ export function checkMessages(
 }
 
 /**
- * The same for the message in the query of a GET (Connect protocol, "Unary-Get-Request").
+ * Applies the checks of {@link checkMessages} to the message in the query of a Connect GET request.
  *
- * @throws ConnectError as boundMessages does.
+ * @throws ConnectError as checkMessages does.
  */
 export async function checkQuery(
   url: string,
@@ -71,10 +70,10 @@ export async function checkQuery(
 ): Promise<void> {
   const { search, searchParams: query } = new URL(url);
   try {
-    // What URLSearchParams puts U+FFFD for, this throws on.
+    // Throws on invalid UTF-8, which URLSearchParams would replace with U+FFFD.
     decodeURIComponent(search);
   } catch {
-    throw notUtf8("The query of the URL");
+    throw notUtf8("The URL query");
   }
   const text = query.get("message") ?? "";
   const coding = query.get("compression");
@@ -88,14 +87,14 @@ export async function checkQuery(
   checkMessage(message, query.get("encoding") === "json", input);
 }
 
-/** @throws ConnectError INVALID_ARGUMENT for a whole message that is not as {@link checkMessages} has it. */
+/** Applies the checks of {@link checkMessages} to one complete message. Throws a ConnectError if one fails. */
 export function checkMessage(message: Uint8Array, isJson: boolean, input: DescMessage): void {
   if (!isJson) {
     if (hasTooManyParts(message, input)) throw tooManyParts();
     return;
   }
-  // A decoder that puts U+FFFD for what is not UTF-8 makes one of two different ids, and the second event is lost as a
-  // repeat of the first.
+  // Replacing invalid UTF-8 with U+FFFD could make two different ids equal, and the second event would be dropped as a
+  // duplicate.
   if (!isUtf8(message)) throw notUtf8("The message");
   if (message.length >= SMALL && jsonParts(message) > MAX_PARTS) throw tooManyParts();
   const name = findDuplicateKey(message);
@@ -118,7 +117,7 @@ async function* checkWholeBody(
   yield* chunks;
 }
 
-/** Whether the messages of a request stand in frames. */
+/** Whether the request's messages are length-prefixed. */
 export function isFramed(header: Headers): boolean {
   return wireFormatOf(header)?.framed === true;
 }
@@ -148,16 +147,16 @@ const HEAD_BYTES = 5;
 async function* checkFrames(
   body: AsyncIterable<Uint8Array>,
   check: (bytes: Uint8Array, isCompressed: boolean) => Promise<void>,
-  /** A smaller message is not looked at. */
+  /** Smaller messages are not checked. */
   minBytes: number,
   readLimitBytes: number,
   hold: Hold,
 ): AsyncGenerator<Uint8Array> {
   let held: Uint8Array[] = [];
   let size = 0;
-  /** So many bytes must be there before anything can be said. */
+  /** The bytes needed before the next check. */
   let needed = HEAD_BYTES;
-  /** So many bytes are of a frame that is not looked at. */
+  /** The remaining bytes of a frame that passes unchecked. */
   let passing = 0;
   for await (const chunk of body) {
     held.push(chunk);
@@ -184,7 +183,7 @@ async function* checkFrames(
       } else {
         await check(rest.subarray(HEAD_BYTES, end), isCompressed);
         yield rest.subarray(0, end);
-        // Who asks for more has inflated and read it.
+        // Once the consumer asks for more, it has decompressed and parsed this frame.
         hold(0);
         rest = rest.subarray(end);
       }
@@ -196,8 +195,8 @@ async function* checkFrames(
 }
 
 /**
- * How many elements and members the arrays and objects of a JSON text have, an empty one counted as if it had one. What is
- * no JSON is counted as if it were; nothing is kept, so that this comes before any reading.
+ * Counts the elements and members of the arrays and objects in a JSON text. An empty one counts as one. It allocates
+ * nothing and does not validate, so it can run before parsing.
  */
 export function jsonParts(bytes: Uint8Array): number {
   let parts = 0;
@@ -217,7 +216,7 @@ const COMMA = 0x2c;
 const OPEN_ARRAY = 0x5b;
 const OPEN_OBJECT = 0x7b;
 
-/** Whether a message in protobuf has more than MAX_PARTS. What is no message counts as far as it is one. */
+/** Whether a protobuf message has more than MAX_PARTS parts. An invalid one is counted up to its first error. */
 function hasTooManyParts(bytes: Uint8Array, desc: DescMessage): boolean {
   if (bytes.length < SMALL) return false;
   const reader = new BinaryReader(bytes);
@@ -248,7 +247,7 @@ function hasTooManyParts(bytes: Uint8Array, desc: DescMessage): boolean {
 
 const MAX_DEPTH = 32;
 
-/** Whether each byte of the field may be an element of a list. */
+/** Whether the field is a packed list, in which every byte can be an element. */
 function isPacked(field: DescField): boolean {
   if (field.fieldKind !== "list") return false;
   const { listKind, scalar } = field;
@@ -262,7 +261,7 @@ function notUtf8(what: string): Error {
   return toConnectError({
     code: Code.InvalidArgument,
     reason: "INVALID_REQUEST",
-    message: `${what} is not UTF-8, which JSON must be (RFC 8259 section 8.1): encode it in UTF-8. Nothing was done with it.`,
+    message: `${what} is not valid UTF-8, which JSON requires (RFC 8259 section 8.1). The request was not processed.`,
   });
 }
 
@@ -270,7 +269,7 @@ function duplicateKey(name: string): Error {
   return toConnectError({
     code: Code.InvalidArgument,
     reason: "INVALID_REQUEST",
-    message: `An object of the message has the member ${quote(name)} more than once: give it once. Nothing was done with it.`,
+    message: `The message has the duplicate key ${quote(name)}. Remove one. The request was not processed.`,
   });
 }
 
@@ -278,7 +277,7 @@ function tooManyParts(): Error {
   return toConnectError({
     code: Code.InvalidArgument,
     reason: "TOO_LARGE",
-    message: `The message has more than ${String(MAX_PARTS)} fields, elements or values. Nothing was done with it.`,
+    message: `The message has more than ${String(MAX_PARTS)} fields, elements or values. The request was not processed.`,
     metadata: { limit: String(MAX_PARTS), unit: "parts" },
   });
 }

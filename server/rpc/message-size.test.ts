@@ -34,7 +34,7 @@ const events = fc.record({
   data,
 }) as fc.Arbitrary<Init>;
 
-test("the size is that of the encoded message", () => {
+test("the size equals that of the encoded message", () => {
   fc.assert(
     fc.property(events, (init) => {
       const message = create(CloudEventSchema, init);

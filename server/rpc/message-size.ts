@@ -7,12 +7,12 @@ import {
   CloudEvent_CloudEventAttributeValueSchema,
 } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 
-/** The size in bytes of a message in protobuf, without fields that are not known here; reckoned without encoding it. */
+/** Computes a message's protobuf size in bytes without encoding it. Unknown fields are not counted. */
 export function messageSize({ id, source, specVersion, type, attributes, data }: CloudEvent): number {
   let size = textField(id) + textField(source) + textField(specVersion) + textField(type);
   for (const name in attributes) {
     const value = attributes[name];
-    // An entry of a map always has both of its fields.
+    // A map entry always has both its key and its value.
     if (value !== undefined) size += field(field(Buffer.byteLength(name)) + field(attributeSize(value)));
   }
   switch (data.case) {
@@ -51,12 +51,12 @@ function encodedLength(value: AttributeValue): number {
   return toBinary(CloudEvent_CloudEventAttributeValueSchema, value, { writeUnknownFields: false }).length;
 }
 
-/** A field that proto3 leaves out where it is empty. */
+/** proto3 omits an empty string. */
 function textField(text: string): number {
   return text === "" ? 0 : field(Buffer.byteLength(text));
 }
 
-/** A field of so many bytes with its tag, of one byte since every number is below 16, and its length. */
+/** The size of a field with its length prefix and tag. The tag is one byte, because all field numbers are below 16. */
 function field(length: number): number {
   let size = 2 + length;
   for (let rest = length; rest >= 128; rest = Math.floor(rest / 128)) size += 1;

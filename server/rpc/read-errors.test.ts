@@ -6,15 +6,12 @@ import { toReadError } from "./read-errors.ts";
 
 const withCode = (code: string): Error => Object.assign(new Error("failed"), { code });
 
-test.each(["28P01", "53300", "25006", "40001"])(
-  "a read that PostgreSQL answers with %s can be tried again",
-  (code) => {
-    const rejection = toReadError(withCode(code));
-    expect(rejection).toMatchObject({ code: Code.Unavailable });
-    expect(reasonOf(rejection!)).toBe("DATABASE_UNAVAILABLE");
-  },
-);
+test.each(["28P01", "53300", "25006", "40001"])("a read that fails with SQLSTATE %s is retryable", (code) => {
+  const rejection = toReadError(withCode(code));
+  expect(rejection).toMatchObject({ code: Code.Unavailable });
+  expect(reasonOf(rejection!)).toBe("DATABASE_UNAVAILABLE");
+});
 
-test("a read that is wrong is a fault of ours", () => {
+test("an invalid query is a bug, not a client error", () => {
   expect(toReadError(withCode("42601"))).toBeUndefined();
 });

@@ -5,21 +5,21 @@ import { toConnectError } from "./errors.ts";
 const RETRY_AFTER_MS = 1_000;
 
 /**
- * What a caller is told of a read of the database that failed; undefined for a fault of ours.
+ * The client error for a failed database read. Returns undefined if the failure is a bug.
  *
- * @param behind what the schema is known to lack (`SchemaWatch.behind`): that a table is not there is no fault of ours then.
- * @param advice what to do where it took too long, a sentence.
+ * @param behind the pending migrations (`SchemaWatch.behind`). While there are any, a missing table is not a bug.
+ * @param advice a sentence on what to do after a timeout.
  */
 export function toReadError(
   error: unknown,
   behind?: string,
-  advice = "Ask for a smaller page, or try again.",
+  advice = "Request a smaller page, or retry.",
 ): ConnectError | undefined {
   if (error instanceof ConnectError) return error;
   if (error instanceof QueryTimeoutError) {
     const what = error.isLocked
-      ? "The read waited for a table that is locked in PostgreSQL, as by VACUUM FULL of a month, for as long as a statement may."
-      : "The read took longer than a statement may.";
+      ? "The query timed out waiting for a table lock in PostgreSQL, such as VACUUM FULL takes."
+      : "The query exceeded the statement timeout.";
     return toConnectError(
       {
         code: Code.DeadlineExceeded,
@@ -34,7 +34,7 @@ export function toReadError(
       {
         code: Code.Unavailable,
         reason: "DATABASE_UNAVAILABLE",
-        message: `Nothing can be read, for ${behind}. Events are still taken in. Try again once that is done.`,
+        message: `Cannot read from the database, because ${behind}. Events are still being accepted. Retry after the migration.`,
         retryAfterMs: RETRY_AFTER_MS,
       },
       error,
@@ -45,7 +45,7 @@ export function toReadError(
     {
       code: Code.Unavailable,
       reason: "DATABASE_UNAVAILABLE",
-      message: "PostgreSQL cannot be read at the moment. Events are still taken in. Try again.",
+      message: "PostgreSQL is unavailable. Events are still being accepted. Retry later.",
       retryAfterMs: RETRY_AFTER_MS,
     },
     error,

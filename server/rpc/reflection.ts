@@ -21,12 +21,12 @@ type ReflectionResponse = NonNullable<
 >;
 type ReflectionRequest = ServerReflectionRequest["messageRequest"];
 
-/** Far above what a client asks that walks every file of the contract. */
+/** Far more than a client needs to fetch every proto file. */
 const MAX_REQUESTS = 1_000;
 
 /**
- * Adds server reflection, v1 and v1alpha, for every service that the router has by now, and for itself. The details of
- * errors can be looked up as well. At most 1,000 questions a stream.
+ * Adds server reflection (v1 and v1alpha) for the services registered so far, for itself, and for the error detail
+ * types. A stream may send at most 1,000 requests.
  */
 export function addReflection(router: ConnectRouter): void {
   const services = new Set(router.handlers.map(({ service }) => service));
@@ -47,7 +47,7 @@ export function addReflection(router: ConnectRouter): void {
     }
   };
   router.service(ServerReflection, { serverReflectionInfo });
-  // The messages of v1alpha are those of v1 but for their package.
+  // The v1alpha messages differ from v1 only in their package.
   router.service(ServerReflectionV1Alpha, {
     serverReflectionInfo: serverReflectionInfo as unknown as InfoV1Alpha,
   });
@@ -56,7 +56,7 @@ export function addReflection(router: ConnectRouter): void {
 type Info = ServiceImpl<typeof ServerReflection>["serverReflectionInfo"];
 type InfoV1Alpha = ServiceImpl<typeof ServerReflectionV1Alpha>["serverReflectionInfo"];
 
-/** Answers the protocol's five questions. `sent` are the files that the stream has already; they are not sent again. */
+/** Handles the protocol's five request types. Files in `sent` were already sent on this stream and are not repeated. */
 function createResponder(
   roots: readonly DescFile[],
   services: readonly string[],
@@ -87,7 +87,7 @@ function createResponder(
         };
       }
       default:
-        return errorResponse(Code.InvalidArgument, "The request asks nothing.");
+        return errorResponse(Code.InvalidArgument, "The request is empty.");
     }
   };
 }
@@ -108,7 +108,7 @@ function errorResponse(errorCode: Code, errorMessage: string): ReflectionRespons
   return { case: "errorResponse", value: { errorCode, errorMessage } };
 }
 
-/** The files with everything that they import, each once, the first ones first. */
+/** The files and their transitive imports, without duplicates, each file before its imports. */
 function closureOf(files: readonly DescFile[]): DescFile[] {
   const found = new Set<DescFile>();
   const add = (file: DescFile): void => {
@@ -144,7 +144,7 @@ function symbolsOfMessage(message: DescMessage): string[] {
   ];
 }
 
-/** An enum's values are named as its siblings are, not beneath it. */
+/** Enum values are scoped as siblings of their enum, not as its children. */
 function symbolsOfEnum({ typeName, values }: DescEnum): string[] {
   const scope = typeName.slice(0, typeName.lastIndexOf(".") + 1);
   return [typeName, ...values.map(({ name }) => scope + name)];
@@ -168,7 +168,7 @@ function tooManyRequests(): Error {
   return toConnectError({
     code: Code.ResourceExhausted,
     reason: "STREAM_CAPACITY",
-    message: `A reflection stream answers ${String(MAX_REQUESTS)} questions at most: open another.`,
+    message: `A reflection stream accepts at most ${String(MAX_REQUESTS)} requests. Open a new one.`,
     metadata: { limit: String(MAX_REQUESTS), unit: "questions" },
   });
 }

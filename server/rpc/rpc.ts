@@ -24,55 +24,57 @@ import { createInterceptor } from "./interceptor.ts";
 import { createStreamRegistry } from "./streams.ts";
 import { type FastPath, canUseFastPath, serveFastPath, type UnaryMethod, unaryMethods } from "./fast-path.ts";
 
-/** What all RPC methods share. */
+/** Options of {@link createRpc}. */
 export interface RpcOptions {
   /** Registers the services. */
   readonly routes: (router: ConnectRouter) => void;
   readonly authorize: Authorize;
   readonly mapError: ErrorMapper;
   readonly telemetry: Telemetry;
-  /** Makes a span for every call of a method that is not open. */
+  /** Creates a span for every call of a method that needs a token. */
   readonly tracer?: Tracer | undefined;
   /** The services whose unary methods use the fast path. All other methods go through connect-node. */
   readonly fastPaths?: readonly FastPath[];
-  /** The largest message that is read, before and after decompression. */
+  /** The message size limit, before and after decompression. */
   readonly readLimitBytes: number;
   /**
-   * What bodies may hold while they are read. Those of methods that need no token have a tenth of it for themselves, so
-   * that strangers never take the room of those who have one.
+   * The memory budget for bodies being read. Methods that need no token get a separate budget a tenth of its size, so
+   * anonymous callers cannot starve authenticated ones.
    */
   readonly bodies: BodyBudget;
   readonly deadlines: DeadlineLimits;
   /**
-   * How many streams may be open at once. Those of methods that need no token have a tenth of them, so that strangers
-   * never take the streams of those who have one.
+   * The limit on open streams. Methods that need no token get a separate limit of a tenth of it, so anonymous callers
+   * cannot starve authenticated ones.
    */
   readonly maxStreams: number;
-  /** Raised, with an error of toConnectError's, when the server begins to stop: streams would not end by themselves. */
+  /** Aborted with a SHUTTING_DOWN error when the server begins to stop, since streams do not end by themselves. */
   readonly streamsEnd: AbortSignal;
-  /** Streaming methods that end in good order by themselves when streamsEnd is raised; any other is ended then. */
+  /** Streaming methods that finish by themselves on `streamsEnd`. All other streams are aborted then. */
   readonly drains?: readonly DescMethod[];
-  /** Raised, with an error of toConnectError's, when everything in flight must end. */
+  /** Aborted with a SHUTTING_DOWN error when all in-flight calls must end. */
   readonly shutdown: AbortSignal;
 }
 
 /** The RPC methods of the server. */
 export interface Rpc {
-  /** Serves the request if its path is a method's, and says whether it is. Never throws. */
+  /** Serves the request if a method has its path, and returns whether one does. Never throws. */
   readonly serve: (request: ServerRequest, response: ServerResponse) => boolean;
-  /** Streams that are open. */
+  /** The number of open streams. */
   readonly streams: number;
 }
 
-/** What a message may have whose sender nobody knows: names of services and symbols, which forty bytes could inflate to megabytes. */
+/**
+ * The message size limit for anonymous callers. They only send names, but 40 compressed bytes can expand to megabytes.
+ */
 const OPEN_MESSAGE_BYTES = 64 * 1024;
 
 /**
- * Serves RPC methods in Connect, gRPC and gRPC-Web, with what holds for every one of them: the token is verified before
- * the body is read; every call has a deadline that holds whatever its handler does; messages and streams are bounded;
- * every error says its reason; every call is measured.
+ * Serves RPC methods over Connect, gRPC and gRPC-Web. For every method: the token is verified before the body is read,
+ * the deadline holds even if the handler ignores it, messages and streams are limited, errors carry a reason, and calls
+ * are measured.
  *
- * @throws AccessError where a method has no scope and is not open by name.
+ * @throws AccessError if a method that is not open has no scope.
  */
 export function createRpc(options: RpcOptions): Rpc {
   const streams = {
@@ -83,7 +85,7 @@ export function createRpc(options: RpcOptions): Rpc {
   const gate = async (context: HandlerContext): Promise<void> => {
     const { method, values, signal } = context;
     const call = values.get(callKey);
-    if (call === undefined) throw new Error("A call came by another way than serve()");
+    if (call === undefined) throw new Error("The call did not come through serve()");
     call.signal = signal;
     onAbort(signal, () => {
       call.markEnded();
@@ -92,7 +94,7 @@ export function createRpc(options: RpcOptions): Rpc {
     });
     try {
       const needed = access.get(method);
-      if (needed === undefined) throw new Error("A method was added after the boot");
+      if (needed === undefined) throw new Error("The method was registered after startup");
       let expiresAt = Infinity;
       if (needed !== "open") {
         const header = context.requestHeader.get("authorization");
@@ -117,7 +119,7 @@ export function createRpc(options: RpcOptions): Rpc {
     acceptCompression: COMPRESSIONS,
     readMaxBytes: options.readLimitBytes,
     jsonOptions: JSON_OPTIONS,
-    // Nobody reads them here, and each would cost an object.
+    // Nothing reads unknown fields, and each would cost an allocation.
     binaryOptions: { readUnknownFields: false },
     shutdownSignal: options.shutdown,
     requestGate: gate,
@@ -165,7 +167,7 @@ export function createRpc(options: RpcOptions): Rpc {
   };
 }
 
-/** A router that also tells of every service that it is given, and bounds the messages of the open ones. */
+/** Wraps a router to report every registered service, and to lower the message size limit of open services. */
 function observeServices(
   router: ConnectRouter,
   onService: <S extends DescService>(service: S, implementation: Partial<ServiceImpl<S>>) => void,

@@ -26,7 +26,7 @@ export const PROTOCOLS = ["Connect JSON", "Connect binary", "gRPC", "gRPC-Web"] 
 /** One of PROTOCOLS. */
 export type Protocol = (typeof PROTOCOLS)[number];
 
-/** The services of a server, as a client of one protocol sees them. */
+/** A client for each service of a server. */
 export interface Clients {
   readonly ingest: Client<typeof IngestService>;
   readonly search: Client<typeof SearchService>;
@@ -38,7 +38,7 @@ export interface Clients {
   readonly consumers: Client<typeof ConsumerAdminService>;
 }
 
-/** Clients of a server by one protocol; further headers go with every call. */
+/** Creates clients that use one protocol. `headers` are sent with every call. */
 export function createClients(
   baseUrl: string,
   token: string,
@@ -82,10 +82,10 @@ function createTransport(protocol: Protocol, baseUrl: string, interceptors: Inte
   }
 }
 
-/** What a call that must be refused is refused with. */
+/** The error of a call that must fail. */
 export async function rejectionOf(call: Promise<unknown>): Promise<WeirError> {
   const error = await call.then(
-    () => new Error("The call was answered."),
+    () => new Error("The call succeeded."),
     (reason: unknown) => reason,
   );
   const rejection = weirErrorOf(error);
@@ -93,7 +93,7 @@ export async function rejectionOf(call: Promise<unknown>): Promise<WeirError> {
   return rejection;
 }
 
-/** What a result of a batch or a stream says of an event that was not taken, read as the error of a call is. */
+/** Parses the error status in a batch or stream result like the error of a call. */
 export function statusRejectionOf({ code, message, details }: Status): WeirError {
   const error = new ConnectError(message, code);
   error.details = details.map(({ typeUrl, value }) => ({ type: typeUrl.split("/").at(-1) ?? "", value }));
@@ -102,10 +102,10 @@ export function statusRejectionOf({ code, message, details }: Status): WeirError
   return rejection;
 }
 
-/** What an HTTP answer refuses a request with, read as a Connect client reads it. */
+/** Parses an HTTP error response as a Connect client would. */
 export async function httpRejectionOf(response: Response): Promise<WeirError & { readonly status: number }> {
   const body = new Uint8Array(await response.arrayBuffer());
-  const fallback = new ConnectError(`no error but HTTP ${response.status}`, Code.Unknown);
+  const fallback = new ConnectError(`HTTP ${response.status} without an error body`, Code.Unknown);
   const rejection = weirErrorOf(errorFromJsonBytes(body, undefined, fallback));
   if (rejection === undefined) throw fallback;
   return { ...rejection, status: response.status };

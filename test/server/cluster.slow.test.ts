@@ -14,9 +14,9 @@ import { sketch, toMessage, toStructured } from "./events.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 
-/** Three processes start or stop at once, beside a broker and a database: what comes, comes late on a busy machine. */
+/** Three processes start or stop at once, next to a broker and a database, which is slow on a busy machine. */
 const soon = { timeout: 30_000 };
-// More than the waits of a test together: the one that is not over says what it waited for.
+// Longer than all waits of a test together, so that a failure names the wait that timed out.
 vi.setConfig({ testTimeout: 150_000 });
 
 let stack = new AsyncDisposableStack();
@@ -36,7 +36,7 @@ async function startCluster(options: WeirOptions = {}): Promise<Cluster> {
   const env = { WEIR_SERVER_PROCESSES: "2", WEIR_METRICS_PORT: String(port), ...options.env };
   const weir = stack.use(await startWeir({ ...options, env }));
   const ports = [port, port + 1] as const;
-  // The harness waits for the first process alone.
+  // The harness waits only for the first process.
   for (const each of ports) await expect.poll(() => readiness(each), soon).toBe("ready");
   return { weir, ports };
 }
@@ -46,11 +46,11 @@ async function readiness(port: number): Promise<unknown> {
     const response = await fetch(`http://127.0.0.1:${port}/readyz`);
     return ((await response.json()) as { status: string }).status;
   } catch {
-    return "away";
+    return "unreachable";
   }
 }
 
-/** How many events each process has taken. */
+/** How many events each process has accepted. */
 async function taken({ ports }: Cluster): Promise<number[]> {
   return await Promise.all(
     ports.map(async (port) => {
@@ -60,19 +60,19 @@ async function taken({ ports }: Cluster): Promise<number[]> {
   );
 }
 
-/** The processes that serve now, in the order of their metrics ports. */
+/** The ids of the current processes, in the order of their metrics ports. */
 function pids({ weir, ports }: Cluster): number[] {
-  const started = weir.log().filter(({ message }) => message === "A server process was started");
+  const started = weir.log().filter(({ message }) => message === "Server process started");
   return ports.map((port) => Number(started.findLast(({ metricsPort }) => metricsPort === port)?.["pid"]));
 }
 
-/** The log of a server that must have ended by itself, and badly. */
+/** The log of a server that must have exited with an error. */
 async function endedLog(weir: Weir): Promise<string> {
   expect(await weir.server.exited).toEqual({ code: 1, signal: null });
   return JSON.stringify(weir.log());
 }
 
-/** Sends events on connections of their own. */
+/** Sends each event on a new connection. */
 async function send({ weir }: Cluster, count: number, protocol: Protocol = "Connect binary"): Promise<void> {
   const token = await weir.token();
   const headers = protocol === "gRPC" ? {} : { connection: "close" };
@@ -82,12 +82,12 @@ async function send({ weir }: Cluster, count: number, protocol: Protocol = "Conn
   }
 }
 
-it("serves one port by every process, over HTTP/1.1 and HTTP/2", async () => {
+it("all processes serve the same port, over HTTP/1.1 and HTTP/2", async () => {
   const cluster = await startCluster();
   let sent = 0;
   for (const protocol of ["Connect binary", "gRPC"] as const) {
     const before = await taken(cluster);
-    // Who takes a connection is for the kernel to say.
+    // The kernel decides which process gets a connection.
     const least = async (): Promise<number> => {
       await send(cluster, 4, protocol);
       sent += 4;
@@ -100,12 +100,12 @@ it("serves one port by every process, over HTTP/1.1 and HTTP/2", async () => {
   expect(counts[0]! + counts[1]!).toBe(sent);
 });
 
-it("replaces a process that was killed, while the other goes on, and stops in order", async () => {
+it("replaces a killed process while the other keeps serving, and shuts down cleanly", async () => {
   const cluster = await startCluster();
   const [victim, other] = pids(cluster);
   process.kill(victim!, "SIGKILL");
   const { weir } = cluster;
-  const replaced = { message: "A server process ended and is replaced", pid: victim, signal: "SIGKILL" };
+  const replaced = { message: "Server process exited; restarting it", pid: victim, signal: "SIGKILL" };
   await expect.poll(() => weir.log(), soon).toContainEqual(expect.objectContaining(replaced));
   await send(cluster, 4);
   await expect.poll(() => readiness(cluster.ports[0]), soon).toBe("ready");
@@ -120,11 +120,11 @@ it("replaces a process that was killed, while the other goes on, and stops in or
 
   await weir.server.stop();
   expect(weir.server.exit()).toEqual({ code: 0, signal: null });
-  // The two that served, and the one that had them.
+  // The two server processes and the primary.
   expect(weir.log().filter(({ message, well }) => message === "Stopped" && well === true)).toHaveLength(3);
 });
 
-it("leaves nobody without an answer whose connection comes while a process hangs, and is killed", async () => {
+it("responds on connections that arrive while a process hangs and is then killed", async () => {
   const cluster = await startCluster();
   const [victim] = pids(cluster);
   process.kill(victim!, "SIGSTOP");
@@ -134,7 +134,7 @@ it("leaves nobody without an answer whose connection comes while a process hangs
   await expect(sent).resolves.toBeUndefined();
 });
 
-it("lets a request in flight finish at its stop", async () => {
+it("lets an in-flight request finish on shutdown", async () => {
   const { weir } = await startCluster();
   const socket = net.connect({ host: "127.0.0.1", port: Number(new URL(weir.baseUrl).port) });
   stack.defer(() => void socket.destroy());
@@ -160,14 +160,14 @@ it("lets a request in flight finish at its stop", async () => {
   expect(await weir.server.exited).toEqual({ code: 0, signal: null });
 });
 
-it("ends where its processes die again and again", async () => {
+it("exits if its processes keep dying", async () => {
   const cluster = await startCluster();
   const { weir } = cluster;
   const listening = (): number =>
     weir.log().filter(({ message, on }) => message === "Listening" && on === "port").length;
   const killed: number[] = [];
   for (const victims of [2, 2, 1]) {
-    // Whoever was killed has served, and so has its successor.
+    // Wait until every killed process has been replaced by one that serves.
     await expect.poll(listening, soon).toBe(2 + killed.length);
     const chosen = pids(cluster).slice(0, victims);
     for (const pid of chosen) process.kill(pid, "SIGKILL");
@@ -175,23 +175,23 @@ it("ends where its processes die again and again", async () => {
   }
   expect(new Set(killed).size).toBe(5);
   expect(await weir.server.exited).toEqual({ code: 1, signal: null });
-  expect(JSON.stringify(weir.log())).toContain("5 server processes have died within 60 s");
+  expect(JSON.stringify(weir.log())).toContain("5 server processes exited within 60 s");
 });
 
-it("ends at once where a port is taken, and says so", async () => {
+it("exits with an explanation if a port is in use", async () => {
   const port = await freePort(2);
   const taken = net.createServer().listen(port + 1, "127.0.0.1");
   await new Promise((resolve) => taken.once("listening", resolve));
   stack.defer(() => void taken.close());
   const env = { WEIR_SERVER_PROCESSES: "2", WEIR_METRICS_PORT: String(port) };
-  // The first process may have served already.
+  // The first process may already be serving.
   const weir = await startWeir({ env, until: "listening" }).catch((error: unknown) => String(error));
   const log = typeof weir === "string" ? weir : await endedLog(stack.use(weir));
-  expect(log).toContain(`Cannot listen on 127.0.0.1:${port + 1}: another process does`);
+  expect(log).toContain(`Cannot listen on 127.0.0.1:${port + 1}: the port is in use`);
 });
 
 it("speaks TLS", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "weir-fleet-"));
+  const folder = mkdtempSync(join(tmpdir(), "weir-cluster-"));
   stack.defer(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
   const { certificate, key } = createCertificate();
   const [certificateFile, keyFile] = [join(folder, "cert.pem"), join(folder, "key.pem")];

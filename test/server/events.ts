@@ -9,7 +9,7 @@ import {
 
 import { parseTimestamp } from "../../core/encoding/timestamp.ts";
 
-/** An event as a sender has it in mind: attributes as text, specversion too, and data as text. */
+/** A test event before encoding: all attributes, including specversion, and the data as text. */
 export interface Sketch {
   readonly attributes: Readonly<Record<string, string>>;
   readonly data: string | undefined;
@@ -18,7 +18,7 @@ export interface Sketch {
 const OWN_FIELDS = ["id", "source", "specversion", "type"];
 let serial = 0;
 
-/** A sound event of this moment with an id of its own; undefined leaves an attribute out. */
+/** A valid event with the current time and a unique id. Pass undefined to omit an attribute. */
 export function sketch(attributes: Readonly<Record<string, string | undefined>> = {}, data?: string): Sketch {
   serial += 1;
   const all = {
@@ -36,7 +36,7 @@ function isGiven(entry: [string, string | undefined]): entry is [string, string]
   return entry[1] !== undefined;
 }
 
-/** The event as the message of the contract. */
+/** The event as a protobuf message. */
 export function toMessage({ attributes, data }: Sketch): CloudEvent {
   const { id = "", source = "", specversion = "", type = "" } = attributes;
   const others = Object.entries(attributes).filter(([name]) => !OWN_FIELDS.includes(name));
@@ -58,18 +58,18 @@ function toAttribute(name: string, value: string): CloudEvent["attributes"][stri
   return { case: "ceTimestamp", value: timestamp };
 }
 
-/** What goes into fetch. */
+/** The headers and body to pass to fetch. */
 export interface HttpEvent {
   readonly headers: Record<string, string>;
   readonly body: string | Uint8Array<ArrayBuffer>;
 }
 
-/** What goes into fetch, as text. */
+/** An HttpEvent with a text body. */
 export interface TextEvent extends HttpEvent {
   readonly body: string;
 }
 
-/** The event in structured mode, as JSON; its data as the JSON that they are. */
+/** The event in structured mode, as JSON. Its data must be JSON and is embedded as is. */
 export function toStructured({ attributes, data }: Sketch): TextEvent {
   const members = Object.entries(attributes).map(
     ([name, value]) => `${JSON.stringify(name)}:${JSON.stringify(value)}`,
@@ -86,13 +86,13 @@ export function toStructuredProtobuf(event: Sketch): HttpEvent {
   };
 }
 
-/** The events as a batch of JSON. */
+/** The events as a JSON batch. */
 export function toJsonBatch(events: readonly Sketch[]): TextEvent {
   const body = `[${events.map((event) => toStructured(event).body).join(",")}]`;
   return { headers: { "content-type": "application/cloudevents-batch+json" }, body };
 }
 
-/** The events as a batch of protobuf. */
+/** The events as a protobuf batch. */
 export function toProtobufBatch(events: readonly Sketch[]): HttpEvent {
   const batch = create(CloudEventBatchSchema, { events: events.map(toMessage) });
   return {

@@ -21,7 +21,7 @@ afterEach(async () => {
 interface Setup {
   readonly server: RpcServer;
   readonly readiness: Readiness;
-  /** By dependency: why it is away. */
+  /** Why each dependency is unavailable. */
   readonly unavailable: { kafka?: string; postgresql?: string };
   readonly stopping: AbortController;
 }
@@ -32,7 +32,7 @@ async function start(unavailable: Setup["unavailable"] = {}): Promise<Setup> {
   const readiness = createReadiness({
     dependencies: { kafka: () => unavailable.kafka, postgresql: () => unavailable.postgresql },
     services: { [INGEST]: ["kafka"], [SEARCH]: ["postgresql"] },
-    notes: { kafka: () => "one copy: t" },
+    notes: { kafka: () => "one replica: t" },
     stopping: stopping.signal,
     log: silentLogger,
   });
@@ -54,7 +54,7 @@ describe("Health", () => {
   const clientOf = ({ server }: Setup) => createClient(Health, createGrpcTransport({ baseUrl: server.url }));
 
   it("checks the server and each service, without a token", async () => {
-    const client = clientOf(await start({ postgresql: "away" }));
+    const client = clientOf(await start({ postgresql: "down" }));
     expect((await client.check({})).status).toBe(Status.SERVING);
     expect((await client.check({ service: INGEST })).status).toBe(Status.SERVING);
     expect((await client.check({ service: SEARCH })).status).toBe(Status.NOT_SERVING);
@@ -66,7 +66,7 @@ describe("Health", () => {
     ]);
   });
 
-  it("does not find a service that is not there", async () => {
+  it("returns NOT_FOUND for an unknown service", async () => {
     const client = clientOf(await start());
     const error = await client
       .check({ service: "weir.v1.Nothing" })
@@ -74,11 +74,11 @@ describe("Health", () => {
     expect(error).toMatchObject({ code: Code.NotFound });
   });
 
-  it("watches a service: its state at once, then each change, and the stop", async () => {
+  it("watches a service: the current status, then each change, then the shutdown", async () => {
     const setup = await start();
     const statuses = clientOf(setup).watch({ service: SEARCH })[Symbol.asyncIterator]();
     expect((await statuses.next()).value).toMatchObject({ status: Status.SERVING });
-    setup.unavailable.postgresql = "away";
+    setup.unavailable.postgresql = "down";
     expect((await statuses.next()).value).toMatchObject({ status: Status.NOT_SERVING });
     delete setup.unavailable.postgresql;
     expect((await statuses.next()).value).toMatchObject({ status: Status.SERVING });
@@ -88,7 +88,7 @@ describe("Health", () => {
     expect(end).toMatchObject({ code: Code.Unavailable });
   });
 
-  it("keeps the watch of an unknown service open, and says that it is unknown", async () => {
+  it("reports an unknown service as SERVICE_UNKNOWN and keeps its watch open", async () => {
     const setup = await start();
     const leaving = new AbortController();
     const statuses = clientOf(setup)
@@ -109,14 +109,14 @@ describe("GET", () => {
     return [response.status, await response.json()];
   };
 
-  it("/healthz says that the process runs, whatever is away", async () => {
-    expect(await get(await start({ kafka: "away", postgresql: "away" }), "/healthz")).toEqual([
+  it("/healthz is 200 even if all dependencies are unavailable", async () => {
+    expect(await get(await start({ kafka: "down", postgresql: "down" }), "/healthz")).toEqual([
       200,
       { status: "ok" },
     ]);
   });
 
-  it("/readyz is 200 while one service is ready, with every reason", async () => {
+  it("/readyz is 200 while any service is ready, and lists all reasons", async () => {
     const setup = await start({ postgresql: "connection refused" });
     expect(await get(setup, "/readyz")).toEqual([
       200,
@@ -131,7 +131,7 @@ describe("GET", () => {
           },
         },
         dependencies: {
-          kafka: { ready: true, note: "one copy: t" },
+          kafka: { ready: true, note: "one replica: t" },
           postgresql: { ready: false, reason: "connection refused" },
         },
       },
@@ -142,14 +142,14 @@ describe("GET", () => {
         service: INGEST,
         ready: true,
         reasons: [],
-        dependencies: { kafka: { ready: true, note: "one copy: t" } },
+        dependencies: { kafka: { ready: true, note: "one replica: t" } },
       },
     ]);
     expect(await get(setup, `/readyz?service=${SEARCH}`)).toMatchObject([503, { ready: false }]);
   });
 
-  it("/readyz is 503 while no service is ready, and from the moment of the stop", async () => {
-    const down = await start({ kafka: "away", postgresql: "away" });
+  it("/readyz is 503 if no service is ready, and once shutdown begins", async () => {
+    const down = await start({ kafka: "down", postgresql: "down" });
     expect(await get(down, "/readyz")).toMatchObject([503, { status: "not_ready" }]);
     const stopped = await start();
     stopped.stopping.abort();
@@ -160,7 +160,7 @@ describe("GET", () => {
     ]);
   });
 
-  it("/readyz does not find a service that is not there, and names those that are", async () => {
+  it("/readyz is 404 for an unknown service, and lists the known ones", async () => {
     const [status, body] = await get(await start(), "/readyz?service=weir.v1.Nothing");
     expect(status).toBe(404);
     expect(body).toMatchObject({
@@ -169,7 +169,7 @@ describe("GET", () => {
     });
   });
 
-  it("/metrics is Prometheus' text", async () => {
+  it("/metrics uses the Prometheus text format", async () => {
     await using server = await startRpcServer({ httpRoutes: [healthzRoute] });
     await using page = await startRpcServer({ httpRoutes: [metricsRoute(server.telemetry)] });
     await fetch(`${server.url}/healthz`);

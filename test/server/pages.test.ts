@@ -10,7 +10,7 @@ import { transaction } from "#postgres/db/tx.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
-// The commands of docs/search.md that ask SearchService, and that of docs/tail.md, as they stand but for the port.
+// Runs the SearchService commands in docs/search.md and the command in docs/tail.md, changing only the port.
 
 const ROOT = join(import.meta.dirname, "../..");
 const commandsOf = (page: string, service: string): readonly string[] =>
@@ -37,7 +37,7 @@ beforeAll(async () => {
 });
 afterAll(() => weir[Symbol.asyncDispose]());
 
-test("there are some", () => {
+test("the pages contain commands", () => {
   expect(SEARCHES.length).toBeGreaterThanOrEqual(5);
   expect(TAILS).toHaveLength(1);
 });
@@ -48,7 +48,7 @@ test.each(SEARCHES)("%s", async (command) => {
 });
 
 test.each(TAILS)("%s", async (command) => {
-  // It ends by a signal alone, and buf is a child of what npm installs as buf: so the signal is for a group.
+  // A tail only ends on a signal. The real buf is a child of npm's wrapper, so the whole process group gets it.
   const running = spawn("sh", ["-c", here(command)], { ...(await surroundings()), detached: true });
   let written = "";
   for await (const text of running.stdout.setEncoding("utf8")) {
@@ -64,7 +64,7 @@ const here = (command: string): string =>
 const surroundings = async () => ({
   cwd: ROOT,
   env: {
-    // Without a HOME, buf would keep its cache here.
+    // Without HOME, buf would put its cache in the repository.
     ...process.env,
     PATH: `${join(ROOT, "node_modules/.bin")}${delimiter}${process.env["PATH"] ?? ""}`,
     TOKEN: await weir.token(),

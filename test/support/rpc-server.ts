@@ -16,7 +16,7 @@ import { listen, type ListenerOptions } from "../../server/http/listener.ts";
 import { createRpc, type Rpc } from "../../server/rpc/rpc.ts";
 import { silentLogger } from "./logger.ts";
 
-/** What a server of a test serves, and what differs from the defaults. */
+/** What the test server serves, and overrides of its defaults. */
 export interface RpcServerOptions {
   readonly routes?: (router: ConnectRouter) => void;
   readonly httpRoutes?: readonly HttpRoute[];
@@ -30,14 +30,14 @@ export interface RpcServerOptions {
   readonly tracer?: Tracer | undefined;
 }
 
-/** A server that listens, put together as the real one is, with services of the test's own. */
+/** An in-process server, assembled like the real one, with the test's own services. */
 export interface RpcServer extends AsyncDisposable {
   readonly url: string;
   readonly port: number;
   readonly rpc: Rpc;
   readonly bodies: BodyBudget;
   readonly telemetry: Telemetry;
-  /** What was logged of unexpected errors. */
+  /** The log fields of unexpected errors. */
   readonly errors: readonly (LogFields | undefined)[];
   readonly streamsEnd: AbortController;
   readonly shutdown: AbortController;
@@ -45,7 +45,7 @@ export interface RpcServer extends AsyncDisposable {
 
 const SECRET = "a secret of the tests, sixty-four bytes long, and of no other use";
 
-/** A token for the server, with these scopes, for an hour unless it has an `exp`. */
+/** A token with these scopes. It is valid for an hour unless `claims` has an `exp`. */
 export async function createToken(scope: string, claims: Record<string, unknown> = {}): Promise<string> {
   return new SignJWT({ sub: "alice", scope, ...claims })
     .setProtectedHeader({ alg: "HS256" })
@@ -53,7 +53,7 @@ export async function createToken(scope: string, claims: Record<string, unknown>
     .sign(Buffer.from(SECRET));
 }
 
-/** Listens on a port of the system's choice. */
+/** Starts the server on a free port. */
 export async function startRpcServer(options: RpcServerOptions): Promise<RpcServer> {
   const errors: (LogFields | undefined)[] = [];
   const log: Logger = { ...silentLogger, error: (_, fields) => void errors.push(fields) };

@@ -20,7 +20,7 @@ import {
 } from "../events.ts";
 import { createRandom, type Random } from "./random.ts";
 
-/** A request to be sent as it is. */
+/** A request to send exactly as given. */
 export interface Case {
   readonly endpoint: string;
   readonly http2: boolean;
@@ -28,7 +28,7 @@ export interface Case {
   readonly path: string;
   readonly headers: Readonly<Record<string, string | string[]>>;
   readonly body: Buffer;
-  /** It was left as it is sound, so it must be taken. */
+  /** The request was not mutated, so it must be accepted. */
   readonly isValid: boolean;
 }
 
@@ -70,7 +70,7 @@ function batchBytes(events: readonly Sketch[]): Uint8Array {
 
 const JSON_TYPE = { "content-type": "application/json" };
 
-/** Every way in. */
+/** Every ingest endpoint. */
 const ENDPOINTS: readonly Endpoint[] = [
   {
     name: "Connect JSON",
@@ -159,7 +159,7 @@ const TOKENS = [
   "%00%ff%C3",
 ].map((token) => Buffer.from(token));
 
-/** Changes some of a body: bytes, tokens, slices, its end, or all of it. */
+/** Mutates a body: changes bytes, inserts tokens or slices, truncates it, or replaces it. */
 function mutate(body: Buffer, random: Random): Buffer {
   const at = random.below(body.length + 1);
   const end = Math.min(body.length, at + random.below(12));
@@ -203,7 +203,7 @@ const CONTENT_TYPES = [
   "",
 ];
 
-/** Headers as no client should send them, with the body where that goes with them. */
+/** Unusual or invalid headers, some with a matching body. */
 const HEADERS: readonly ((random: Random, body: Buffer) => { headers: Case["headers"]; body?: Buffer })[] = [
   (random) => ({ headers: { "content-type": random.pick(CONTENT_TYPES) } }),
   (_, body) => ({ headers: { "content-encoding": "gzip" }, body: gzipSync(body, { level: 1 }) }),
@@ -285,7 +285,7 @@ const QUERIES = [
 
 const VARIANTS = 24;
 
-/** Sound requests of every edge to begin with; a repeat of an event is taken again. */
+/** Valid requests for every endpoint, to start from. Sending an event twice is fine: duplicates are accepted. */
 const VALID: readonly (readonly ValidRequest[])[] = ENDPOINTS.map((endpoint) =>
   Array.from({ length: VARIANTS }, (_, variant) => {
     const attributes = [
@@ -298,7 +298,7 @@ const VALID: readonly (readonly ValidRequest[])[] = ENDPOINTS.map((endpoint) =>
   }),
 );
 
-/** The case of a number, the same for the same seed. */
+/** Generates the case with this index. The same seed gives the same case. */
 export function createCase(seed: number, index: number, token: string): Case {
   const random = createRandom(seed ^ Math.imul(index + 1, 0x9e3779b1));
   const endpoint = ENDPOINTS[index % ENDPOINTS.length]!;
@@ -311,7 +311,7 @@ export function createCase(seed: number, index: number, token: string): Case {
   if (!isValid) {
     const mutations = random.chance(0.8) ? 1 + random.below(3) : 0;
     for (let times = 0; times < mutations; times += 1) body = mutate(body, random);
-    // One whose body is whole is hostile by its headers.
+    // A case with an intact body always gets unusual headers.
     if (mutations === 0 || random.chance(0.25)) {
       const change = random.pick(HEADERS)(random, body);
       headers = { ...headers, ...change.headers };

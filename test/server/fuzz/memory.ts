@@ -1,24 +1,24 @@
 import { readFileSync } from "node:fs";
 
-/** What a process of Node's has in memory, in bytes. */
+/** The memory use of a Node.js process, in bytes. */
 export interface Memory {
-  /** What is reachable: the JavaScript heap and the buffers outside it. All garbage was collected before. */
+  /** The JavaScript heap plus external buffers, after garbage collection. */
   readonly liveBytes: number;
-  /** The most that was ever resident. */
+  /** The peak resident size. */
   readonly peakBytes: number;
 }
 
-/** Node's arguments by which a process can be asked for its memory: on a port of the system's choice. */
+/** The Node.js flag that readMemory needs. It opens the inspector on a free port. */
 export const INSPECTED = "--inspect=127.0.0.1:0";
 
 /**
- * Asks a process that runs with INSPECTED, through Node's inspector: the process has no code of ours for it.
+ * Reads the memory use of a process started with INSPECTED. It uses the inspector, so the server needs no test hook.
  *
- * @param logFile where its standard error goes, in which Node writes the inspector's address.
+ * @param logFile the process's standard error, where Node.js prints the inspector's address.
  */
 export async function readMemory(logFile: string): Promise<Memory> {
   const [, url] = /^Debugger listening on (ws:\S+)$/m.exec(readFileSync(logFile, "utf8")) ?? [];
-  if (url === undefined) throw new Error(`No inspector's address in ${logFile}`);
+  if (url === undefined) throw new Error(`No inspector address in ${logFile}`);
   const socket = new WebSocket(url);
   try {
     await next(socket, "open");
@@ -45,16 +45,16 @@ async function call(socket: WebSocket, id: number, method: string, params: objec
   const replied = next(socket, "message");
   socket.send(JSON.stringify({ id, method, params }));
   const reply = JSON.parse(String(await replied)) as Reply;
-  if (reply.id !== id) throw new Error(`Another message than the answer to ${method}`);
+  if (reply.id !== id) throw new Error(`Expected the reply to ${method}`);
   return reply.result;
 }
 
-/** The data of the next such event, where it has any. */
+/** Waits for the next event of this type and returns its data, if any. */
 function next(socket: WebSocket, event: "open" | "message"): Promise<unknown> {
   return new Promise((resolve, reject) => {
     const heard = (given: Event): void => resolve("data" in given ? given.data : undefined);
     socket.addEventListener(event, heard, { once: true });
-    socket.addEventListener("error", () => reject(new Error("The inspector does not answer")), {
+    socket.addEventListener("error", () => reject(new Error("Cannot reach the inspector")), {
       once: true,
     });
   });

@@ -1,14 +1,14 @@
-/** Numbers that look random and come out of a seed, so that a case can be had again. */
+/** Seeded pseudo-random numbers, so that a case can be reproduced. */
 export interface Random {
-  /** From 0 up to `below`, which it never is. */
+  /** An integer from 0 up to, but not including, `below`. */
   below(below: number): number;
-  /** Whether something of this probability happens. */
+  /** True with this probability. */
   chance(probability: number): boolean;
   pick<T>(choices: readonly T[]): T;
   bytes(length: number): Buffer;
 }
 
-/** The numbers of a seed (mulberry32). */
+/** Creates a generator (mulberry32). */
 export function createRandom(seed: number): Random {
   let state = seed >>> 0;
   const next = (): number => {

@@ -7,25 +7,23 @@ import { type Case, createCase } from "./cases.ts";
 import { INSPECTED, readMemory } from "./memory.ts";
 import { type Reply, createSender } from "./sender.ts";
 
-// A million of them: npm run fuzz. WEIR_FUZZ_SEED has a run again that failed.
+// `npm run fuzz` sends a million. Set WEIR_FUZZ_SEED to repeat a failed run.
 const CASES = Number(process.env["WEIR_FUZZ_CASES"] ?? 20_000);
 const SEED = Number(process.env["WEIR_FUZZ_SEED"] ?? Math.floor(Math.random() * 2 ** 31));
 const IN_FLIGHT = 32;
 
 const MIB = 1024 * 1024;
 /**
- * The server's old generation. Left alone V8 lets it grow by the machine's memory, with garbage: of 188 MiB of heap after
- * the hostile requests 42 were live, and the process had 360 to 560 by chance. Live are 35; what a leak fills ends the
- * process.
+ * Caps the server's old generation. Otherwise V8 lets garbage pile up in proportion to the machine's memory, and the
+ * resident size means nothing. About 35 MiB are live, so a leak would crash the process.
  */
 const OLD_SPACE_MIB = 160;
-/** Live after all garbage is collected, above what was at the start: compiled code and metrics, 5.5 MiB as measured. */
+/** The allowed growth of live memory after garbage collection. Compiled code and metrics take about 5.5 MiB. */
 const MAX_GROWTH_BYTES = 10 * MIB;
 /**
- * Resident at the worst, in MiB: 180 when it has started (57 of Node's own code, 48 young generation, 35 live), 16 by which
- * the young generation still grows, 125 of garbage in the old one (OLD_SPACE_MIB without what is live), 96 for the three
- * bodies of 16 in flight (as they came, and in one piece), 64 of buffers that V8 lets lie before it collects. That is 481;
- * 245 were measured. Without the bound on a message's parts it took 1.9 GB.
+ * The worst-case resident size, in MiB: 180 at startup, 16 of young-generation growth, 125 of old-generation garbage
+ * (OLD_SPACE_MIB minus live data), 96 for three 16 MiB bodies in flight (as chunks and joined), and 64 of uncollected
+ * buffers. That adds up to 481.
  */
 const MAX_RESIDENT_BYTES = 500 * MIB;
 
@@ -33,7 +31,7 @@ let weir: Weir;
 let token: string;
 let liveAtStart: number;
 beforeAll(async () => {
-  // What is broken in a stream would else hold it for an hour.
+  // A malformed stream could otherwise stay open for an hour.
   const NODE_OPTIONS = `${INSPECTED} --max-old-space-size=${OLD_SPACE_MIB}`;
   weir = await startWeir({ env: { WEIR_MAX_STREAM_DURATION: "5s", NODE_OPTIONS } });
   token = await weir.token();
@@ -41,9 +39,9 @@ beforeAll(async () => {
 });
 afterAll(() => weir[Symbol.asyncDispose]());
 
-/** gRPC: unknown, internal, data loss. None may come of what a client sends. */
+/** The gRPC codes UNKNOWN, INTERNAL and DATA_LOSS. No client input may cause them. */
 const GRPC_SERVER_ERRORS = [2, 13, 15];
-/** What asks for something that is not served, or for less time than there was; and bounds. Each says its reason. */
+/** The legitimate 5xx responses and their reasons: unsupported features, limits, and deadlines that are too short. */
 const EXPECTED_5XX: Readonly<Record<number, RegExp>> = {
   501: /"(UNIMPLEMENTED|STAGE_UNSUPPORTED)"/,
   503: /"PRODUCER_UNAVAILABLE"[^]*"QUEUE_FULL"|"STREAM_CAPACITY"/,
@@ -51,17 +49,17 @@ const EXPECTED_5XX: Readonly<Record<number, RegExp>> = {
   505: /HTTP\/2/,
 };
 
-/** What is wrong with an answer; undefined where nothing is. */
+/** What is wrong with a response, or undefined if nothing is. */
 function problemOf({ isValid }: Case, { status, grpcStatus, text }: Reply): string | undefined {
   if (text.includes('"INTERNAL"')) return "INTERNAL";
   if (grpcStatus !== undefined && GRPC_SERVER_ERRORS.includes(grpcStatus)) return `grpc-status ${grpcStatus}`;
   if (status >= 500 && EXPECTED_5XX[status]?.test(text) !== true) return `status ${status}`;
   if (isValid && (status !== 200 || (grpcStatus ?? 0) !== 0))
-    return `a sound event was refused with ${status}`;
+    return `a valid event was rejected with ${status}`;
   return undefined;
 }
 
-test(`${CASES.toLocaleString("en")} hostile requests: each is answered, and none as a fault of ours`, async () => {
+test(`${CASES.toLocaleString("en")} fuzzed requests each get a response, and none is an internal error`, async () => {
   using sender = createSender(weir.baseUrl);
   const counts: Record<string, number> = {};
   const problems: string[] = [];
@@ -69,7 +67,7 @@ test(`${CASES.toLocaleString("en")} hostile requests: each is answered, and none
   const began = performance.now();
   const report = (): void => {
     const rate = Math.round((next / (performance.now() - began)) * 1000);
-    process.stderr.write(`  hostile: seed ${SEED}, ${next} at ${rate}/s, ${JSON.stringify(counts)}\n`);
+    process.stderr.write(`  fuzz: seed ${SEED}, ${next} at ${rate}/s, ${JSON.stringify(counts)}\n`);
   };
   const work = async (): Promise<void> => {
     while (next < CASES && problems.length < 20) {
@@ -77,7 +75,7 @@ test(`${CASES.toLocaleString("en")} hostile requests: each is answered, and none
       next += 1;
       if (index > 0 && index % 100_000 === 0) {
         report();
-        // One lasts an hour.
+        // A token lasts only an hour.
         token = await weir.token();
       }
       const request = createCase(SEED, index, token);
@@ -100,29 +98,29 @@ test(`${CASES.toLocaleString("en")} hostile requests: each is answered, and none
   expect(problems).toEqual([]);
   expect(weir.log().filter(({ level }) => level === "error")).toEqual([]);
   await expectLittleMemory();
-  // Most was refused, and a good part was taken, or the cases are no test.
+  // The cases test something only if many are accepted and many rejected.
   expect(counts["200"]).toBeGreaterThan(CASES / 50);
   expect(counts["400"]).toBeGreaterThan(CASES / 10);
 }, 14_400_000);
 
 const TYPES = {
-  "a batch by Connect": ["application/proto", `/${IngestService.typeName}/BatchCreateEvents`],
-  "a batch by Connect in JSON": ["application/json", `/${IngestService.typeName}/BatchCreateEvents`],
-  "a batch of protobuf": ["application/cloudevents-batch+protobuf", "/v1/events:batchCreate"],
-  "a batch of JSON": ["application/cloudevents-batch+json", "/v1/events:batchCreate"],
-  "an event of protobuf": ["application/cloudevents+protobuf", "/v1/events"],
-  "an event of JSON": ["application/cloudevents+json", "/v1/events"],
+  "a Connect batch": ["application/proto", `/${IngestService.typeName}/BatchCreateEvents`],
+  "a Connect batch in JSON": ["application/json", `/${IngestService.typeName}/BatchCreateEvents`],
+  "a protobuf batch": ["application/cloudevents-batch+protobuf", "/v1/events:batchCreate"],
+  "a JSON batch": ["application/cloudevents-batch+json", "/v1/events:batchCreate"],
+  "a protobuf event": ["application/cloudevents+protobuf", "/v1/events"],
+  "a JSON event": ["application/cloudevents+json", "/v1/events"],
 } as const;
 
 test.each<[keyof typeof TYPES, Buffer]>([
-  ["a batch by Connect", Buffer.alloc(16_000_000, Buffer.from([0x0a, 0]))],
-  ["a batch by Connect in JSON", Buffer.from(`{"events":[${"{},".repeat(5_000_000)}{}]}`)],
-  ["a batch of protobuf", Buffer.alloc(8_000_000, Buffer.from([0x0a, 0]))],
-  ["a batch of JSON", Buffer.from(`[${"1,".repeat(4_000_000)}1]`)],
-  ["an event of protobuf", Buffer.alloc(16_000_000, Buffer.from([0x2a, 0]))],
-  ["an event of JSON", Buffer.from(`{${'"a":1,'.repeat(2_600_000)}"a":1}`)],
+  ["a Connect batch", Buffer.alloc(16_000_000, Buffer.from([0x0a, 0]))],
+  ["a Connect batch in JSON", Buffer.from(`{"events":[${"{},".repeat(5_000_000)}{}]}`)],
+  ["a protobuf batch", Buffer.alloc(8_000_000, Buffer.from([0x0a, 0]))],
+  ["a JSON batch", Buffer.from(`[${"1,".repeat(4_000_000)}1]`)],
+  ["a protobuf event", Buffer.alloc(16_000_000, Buffer.from([0x2a, 0]))],
+  ["a JSON event", Buffer.from(`{${'"a":1,'.repeat(2_600_000)}"a":1}`)],
 ])(
-  "what is small on the wire and huge once it is read is refused, and does not fill the memory: %s",
+  "input that would be huge once parsed is rejected without exhausting memory: %s",
   async (name, body) => {
     const [type, path] = TYPES[name];
     const init = {
@@ -139,7 +137,7 @@ test.each<[keyof typeof TYPES, Buffer]>([
   60_000,
 );
 
-/** No body is held, by the budget's own count and by the heap's; and there never was more than a process may take. */
+/** Checks that neither the budget nor the heap holds a body, and that peak memory stayed within its limit. */
 async function expectLittleMemory(): Promise<void> {
   await expect.poll(bodyBytes, { timeout: 10_000 }).toBe(0);
   const { liveBytes, peakBytes } = await readMemory(weir.server.logFile);
@@ -147,7 +145,7 @@ async function expectLittleMemory(): Promise<void> {
   expect(peakBytes).toBeLessThan(MAX_RESIDENT_BYTES);
 }
 
-/** What the budget of bodies says that they hold. */
+/** The bytes that the body budget reports as held. */
 async function bodyBytes(): Promise<number> {
   const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
   return Number(/^weir_request_bodies_size (\S+)$/m.exec(page)?.[1]);

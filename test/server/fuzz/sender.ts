@@ -4,24 +4,24 @@ import * as http2 from "node:http2";
 
 import { type Case } from "./cases.ts";
 
-/** What came back of a case. */
+/** The response to a case. */
 export interface Reply {
-  /** 0: no answer, the connection was closed. */
+  /** 0 if the connection closed without a response. */
   readonly status: number;
-  /** Of gRPC and gRPC-Web; undefined where there was none. */
+  /** The gRPC or gRPC-Web status, if there was one. */
   readonly grpcStatus: number | undefined;
   readonly text: string;
 }
 
-/** Sends cases as they are. */
+/** Sends cases exactly as given. */
 export interface Sender extends Disposable {
-  /** Rejects where no answer comes in time. */
+  /** Rejects if no response arrives in time. */
   send(request: Case): Promise<Reply>;
 }
 
 const TIMEOUT_MS = 15_000;
 
-/** A sender with as many connections as cases are in flight, and one of HTTP/2. */
+/** A sender with one HTTP/1.1 connection per in-flight case, and one HTTP/2 connection. */
 export function createSender(baseUrl: string): Sender {
   const { hostname, port } = new URL(baseUrl);
   const agent = new http.Agent({ keepAlive: true, maxSockets: 64 });
@@ -37,7 +37,7 @@ export function createSender(baseUrl: string): Sender {
       path,
       headers: { ...headers, ...lengths },
     });
-    request.setTimeout(TIMEOUT_MS, () => request.destroy(new Error("no answer in time")));
+    request.setTimeout(TIMEOUT_MS, () => request.destroy(new Error("timed out")));
     const { promise, resolve, reject } = Promise.withResolvers<http.IncomingMessage>();
     request.once("response", resolve).once("error", reject);
     request.end(body);
@@ -52,7 +52,7 @@ export function createSender(baseUrl: string): Sender {
       session.on("error", () => undefined);
     }
     const stream = session.request({ ...headers, ":method": method, ":path": path }, { endStream: false });
-    stream.setTimeout(TIMEOUT_MS, () => stream.destroy(new Error("no answer in time")));
+    stream.setTimeout(TIMEOUT_MS, () => stream.destroy(new Error("timed out")));
     let received: http2.IncomingHttpHeaders & http2.IncomingHttpStatusHeader = {};
     let trailers: http2.IncomingHttpHeaders = {};
     stream.on("response", (each) => (received = each)).on("trailers", (each) => (trailers = each));
@@ -78,7 +78,7 @@ export function createSender(baseUrl: string): Sender {
   };
 }
 
-/** In headers or trailers, or at the end of a gRPC-Web body. */
+/** Finds the status in the headers, the trailers, or the end of a gRPC-Web body. */
 function grpcStatusOf(headers: Readonly<Record<string, unknown>>, text: string): number | undefined {
   const given = headers["grpc-status"] ?? /^grpc-status: ?(\d+)\r$/im.exec(text)?.[1];
   return given === undefined ? undefined : Number(given);

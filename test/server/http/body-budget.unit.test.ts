@@ -38,7 +38,7 @@ function routes(router: ConnectRouter): void {
 const LIMIT = 1_000_000;
 const CREATE = "/weir.v1.IngestService/CreateEvent";
 
-/** The head of a frame of so many bytes. */
+/** The five-byte prefix of a frame of this size. */
 function frameHead(size: number, flags = 0): Buffer {
   const head = Buffer.alloc(5, flags);
   head.writeUInt32BE(size, 1);
@@ -49,15 +49,15 @@ interface Transport {
   readonly path: string;
   readonly type: string;
   readonly isFramed?: boolean;
-  /** The header that names the coding; default: content-encoding. */
+  /** The header that names the compression. Default: content-encoding. */
   readonly encoding?: string;
   readonly bytes?: number;
 }
 
 const TRANSPORTS: Readonly<Record<string, Transport>> = {
   HTTP: { path: "/v1/events", type: "application/cloudevents+json" },
-  "a plain call of Connect": { path: CREATE, type: "application/proto", bytes: 240_000 },
-  "a large call of Connect": { path: CREATE, type: "application/proto" },
+  "a Connect call on the fast path": { path: CREATE, type: "application/proto", bytes: 240_000 },
+  "a large Connect call": { path: CREATE, type: "application/proto" },
   gRPC: { path: CREATE, type: "application/grpc", isFramed: true, encoding: "grpc-encoding" },
   "gRPC-Web": { path: CREATE, type: "application/grpc-web", isFramed: true, encoding: "grpc-encoding" },
   "a stream": {
@@ -71,11 +71,11 @@ const TRANSPORTS: Readonly<Record<string, Transport>> = {
 interface OpenRequest {
   readonly socket: net.Socket;
   readonly stream: http2.ClientHttp2Stream;
-  /** Headers, body and trailers of the answer. */
+  /** The headers, body and trailers of the response. */
   readonly received: Promise<string>;
 }
 
-/** Begins a request over a connection of its own. */
+/** Starts a request on its own connection. */
 function begin(
   server: RpcServer,
   token: string,
@@ -101,7 +101,7 @@ function begin(
   return { socket, stream, received: once(stream, "end").then(() => received.replaceAll("%20", " ")) };
 }
 
-/** Begins a request that lacks the last byte of its body. */
+/** Starts a request and withholds the last byte of its body. */
 function beginUnfinished(server: RpcServer, token: string, transport: Transport, bytes: number): OpenRequest {
   const { isFramed = false } = transport;
   const begun = begin(server, token, transport, isFramed ? {} : { "content-length": String(bytes + 1) });
@@ -113,64 +113,64 @@ function beginUnfinished(server: RpcServer, token: string, transport: Transport,
 const brotli = (bytes: Buffer): Buffer =>
   brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_QUALITY]: 1 } });
 
-const REJECTION = "Nothing was done with this one";
+const REJECTION = "no memory left for request bodies";
 
-it.each(Object.entries(TRANSPORTS))(
-  "bodies that do not end hold no more than their budget: %s",
-  async (_, transport) => {
-    const { type, bytes = 600_000 } = transport;
-    const server = stack.use(
-      await startRpcServer({ routes, httpRoutes: [ROUTE], bodyMemoryBytes: LIMIT, readLimitBytes: LIMIT }),
-    );
-    const token = await createToken("events.write");
-    const capacity = Math.floor(LIMIT / (bytes + 5));
-    const held = Array.from({ length: capacity }, () => beginUnfinished(server, token, transport, bytes));
-    await expect.poll(() => server.bodies.heldBytes).toBeGreaterThanOrEqual(capacity * bytes);
-    const received = await beginUnfinished(server, token, transport, bytes).received;
-    expect(received).toMatch(type.includes("grpc") ? /grpc-status"?: ?"?14/ : /"unavailable"/);
-    expect(received).toContain(REJECTION);
-    expect(server.bodies.heldBytes).toBeLessThanOrEqual(LIMIT);
-    for (const { stream } of held) stream.close(http2.constants.NGHTTP2_CANCEL);
-    await expect.poll(() => server.bodies.heldBytes).toBe(0);
-    expect(server.errors).toEqual([]);
-  },
-);
+it.each(Object.entries(TRANSPORTS))("unfinished bodies stay within the budget: %s", async (_, transport) => {
+  const { type, bytes = 600_000 } = transport;
+  const server = stack.use(
+    await startRpcServer({ routes, httpRoutes: [ROUTE], bodyMemoryBytes: LIMIT, readLimitBytes: LIMIT }),
+  );
+  const token = await createToken("events.write");
+  const capacity = Math.floor(LIMIT / (bytes + 5));
+  const held = Array.from({ length: capacity }, () => beginUnfinished(server, token, transport, bytes));
+  await expect.poll(() => server.bodies.heldBytes).toBeGreaterThanOrEqual(capacity * bytes);
+  const received = await beginUnfinished(server, token, transport, bytes).received;
+  expect(received).toMatch(type.includes("grpc") ? /grpc-status"?: ?"?14/ : /"unavailable"/);
+  expect(received).toContain(REJECTION);
+  expect(server.bodies.heldBytes).toBeLessThanOrEqual(LIMIT);
+  for (const { stream } of held) stream.close(http2.constants.NGHTTP2_CANCEL);
+  await expect.poll(() => server.bodies.heldBytes).toBe(0);
+  expect(server.errors).toEqual([]);
+});
 
 it.each(
   Object.entries(TRANSPORTS).flatMap(([name, transport]) => [
     [name, "gzip", transport, gzipSync] as const,
     [name, "br", transport, brotli] as const,
   ]),
-)("a body counts as it came and inflated, together: %s in %s", async (_, coding, transport, compress) => {
-  const server = stack.use(
-    await startRpcServer({ routes, httpRoutes: [ROUTE], bodyMemoryBytes: LIMIT, readLimitBytes: LIMIT }),
-  );
-  const token = await createToken("events.write");
-  const send = (inflated: Buffer): Promise<string> => {
-    const message = compress(inflated);
-    const header = transport.encoding ?? "content-encoding";
-    const { stream, received } = begin(server, token, transport, { [header]: coding });
-    if (transport.isFramed === true) stream.write(frameHead(message.length, 1));
-    stream.end(message);
-    return received;
-  };
-  const zeros = Buffer.alloc(450_000);
-  // 450 kB and a little as it comes, 900 kB inflated.
-  expect(await send(Buffer.concat([randomBytes(450_000), zeros]))).toContain(REJECTION);
-  await expect.poll(() => server.bodies.heldBytes).toBe(0);
-  expect(await send(Buffer.concat([zeros, zeros]))).not.toContain(REJECTION);
-  await expect.poll(() => server.bodies.heldBytes).toBe(0);
-  expect(server.errors).toEqual([]);
-});
+)(
+  "a body counts with its compressed and decompressed size together: %s in %s",
+  async (_, coding, transport, compress) => {
+    const server = stack.use(
+      await startRpcServer({ routes, httpRoutes: [ROUTE], bodyMemoryBytes: LIMIT, readLimitBytes: LIMIT }),
+    );
+    const token = await createToken("events.write");
+    const send = (inflated: Buffer): Promise<string> => {
+      const message = compress(inflated);
+      const header = transport.encoding ?? "content-encoding";
+      const { stream, received } = begin(server, token, transport, { [header]: coding });
+      if (transport.isFramed === true) stream.write(frameHead(message.length, 1));
+      stream.end(message);
+      return received;
+    };
+    const zeros = Buffer.alloc(450_000);
+    // About 450 kB compressed and 900 kB decompressed.
+    expect(await send(Buffer.concat([randomBytes(450_000), zeros]))).toContain(REJECTION);
+    await expect.poll(() => server.bodies.heldBytes).toBe(0);
+    expect(await send(Buffer.concat([zeros, zeros]))).not.toContain(REJECTION);
+    await expect.poll(() => server.bodies.heldBytes).toBe(0);
+    expect(server.errors).toEqual([]);
+  },
+);
 
 it.each(Object.entries(TRANSPORTS))(
-  "an HTTP/2 client that leaves in the middle of its body gives back its share, long before its deadline: %s",
+  "an HTTP/2 client that disconnects mid-body releases its memory before the deadline: %s",
   async (_, transport) => {
     const { bytes = 600_000 } = transport;
     const server = stack.use(await startRpcServer({ routes, httpRoutes: [ROUTE], readLimitBytes: LIMIT }));
     const { socket } = beginUnfinished(server, await createToken("events.write"), transport, bytes);
     await expect.poll(() => server.bodies.heldBytes).toBeGreaterThanOrEqual(bytes);
-    // What TCP says where a process ends: no GOAWAY, no reset.
+    // What TCP does when a process exits: no GOAWAY, no reset.
     socket.end();
     await expect.poll(() => server.bodies.heldBytes).toBe(0);
     expect(server.errors).toEqual([]);
@@ -185,7 +185,7 @@ async function post(server: RpcServer, path: string, body: string): Promise<numb
   return (await fetch(server.url + path, { method: "POST", headers, body })).status;
 }
 
-it("strangers take none of the room of those who have a token", async () => {
+it("anonymous callers cannot use up the budget of authenticated ones", async () => {
   const server = stack.use(await startRpcServer({ routes, bodyMemoryBytes: 10_000 }));
   for (let count = 0; count < 20; count += 1) {
     const socket = net.connect({ host: "127.0.0.1", port: server.port });
@@ -209,7 +209,7 @@ it.each([
     brotliCompressSync(JSON.stringify({ service: "a".repeat(900_000) })),
     { "content-encoding": "br" },
   ],
-])("strangers send small messages alone: %s", async (_, type, body, headers) => {
+])("anonymous callers may only send small messages: %s", async (_, type, body, headers) => {
   const server = stack.use(await startRpcServer({ routes }));
   const path = "/grpc.health.v1.Health/Check";
   const send = await fetch(server.url + path, {

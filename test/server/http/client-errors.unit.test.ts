@@ -25,7 +25,7 @@ async function start(options: RpcServerOptions): Promise<RpcServer> {
 
 const RPC = "/weir.v1.IngestService/CreateEvent";
 
-/** A server whose answers wait until `finish` is called, and that says what it published. */
+/** A server that records what it publishes and holds its responses until `finish` is called. */
 async function held(): Promise<{
   server: RpcServer;
   published: string[];
@@ -63,7 +63,7 @@ async function held(): Promise<{
 
 interface RawConnection {
   readonly socket: net.Socket;
-  /** All that the server says until it closes. */
+  /** Everything that the server sends until it closes the connection. */
   readonly received: Promise<string>;
 }
 
@@ -86,7 +86,7 @@ function statuses(received: string): string[] {
   return [...received.matchAll(/HTTP\/1\.1 (\d+) /g)].map(([, status = ""]) => status);
 }
 
-describe("bytes that are no HTTP, behind a request that is being served,", () => {
+describe("invalid HTTP bytes after a request in progress", () => {
   const JSON_TYPE = "Content-Type: application/json\r\n";
   const plain = (): Promise<string> => post("/v1/events", "Content-Length: 3\r\n", "abc");
   const rpc = (more = ""): Promise<string> => post(RPC, `${JSON_TYPE}${more}Content-Length: 2\r\n`, "{}");
@@ -98,18 +98,14 @@ describe("bytes that are no HTTP, behind a request that is being served,", () =>
       async () => `${await plain()}${await plain()}!!!\r\n\r\n`,
       ["abc", "abc"],
     ],
-    [
-      "headers that are too large",
-      async () => `${await plain()}GET / HTTP/1.1\r\na: ${"x".repeat(70_000)}`,
-      ["abc"],
-    ],
+    ["oversized headers", async () => `${await plain()}GET / HTTP/1.1\r\na: ${"x".repeat(70_000)}`, ["abc"]],
     ["garbage after an RPC", async () => `${await rpc()}!!!`, ["by RPC"]],
     [
-      "garbage after an RPC that the library serves",
+      "garbage after an RPC served by connect-node",
       async () => `${await rpc("Content-Encoding: identity\r\n")}!!!`,
       ["by RPC"],
     ],
-  ])("do not take its answer: %s", async (_, text, expected) => {
+  ])("do not replace its response: %s", async (_, text, expected) => {
     const { server, published, called, finish } = await held();
     const { received } = sendRaw(server, await text());
     await called;
@@ -121,7 +117,7 @@ describe("bytes that are no HTTP, behind a request that is being served,", () =>
     expect(server.errors).toEqual([]);
   });
 
-  it("get a 400 of their own once nothing else is due", async () => {
+  it("get their own 400 once no response is pending", async () => {
     const { server, finish } = await held();
     finish();
     const { socket, received } = sendRaw(server, await plain());
@@ -132,7 +128,7 @@ describe("bytes that are no HTTP, behind a request that is being served,", () =>
     expect(reply).toContain("INVALID_REQUEST");
   });
 
-  it("in a chunked body are that request's own fault, behind the answers that are due", async () => {
+  it("in a chunked body fail that request, after the pending responses", async () => {
     const { server, published, called, finish } = await held();
     const bad = await post("/v1/events", "Transfer-Encoding: chunked\r\n", "3\r\nabc\r\nnot a chunk\r\n");
     const { received } = sendRaw(server, `${await plain()}${bad}`);
@@ -145,7 +141,7 @@ describe("bytes that are no HTTP, behind a request that is being served,", () =>
     expect(server.errors).toEqual([]);
   });
 
-  it("in the body of an RPC that the library serves end that call", async () => {
+  it("in the body of an RPC served by connect-node end that call", async () => {
     const { server, published } = await held();
     const headers = "Content-Type: application/json\r\nTransfer-Encoding: chunked\r\n";
     const { received } = sendRaw(server, await post(RPC, headers, "3\r\nabc\r\nnot a chunk\r\n"));
@@ -154,7 +150,7 @@ describe("bytes that are no HTTP, behind a request that is being served,", () =>
     expect(server.errors).toEqual([]);
   });
 
-  it("in a body that was refused by its headers get no second answer", async () => {
+  it("in the body of an already rejected request get no second response", async () => {
     const { server } = await held();
     const text = `POST /v1/events HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n`;
     const { socket, received } = sendRaw(server, text);
@@ -164,34 +160,34 @@ describe("bytes that are no HTTP, behind a request that is being served,", () =>
   });
 });
 
-describe("the error model holds for what Node's parser refuses:", () => {
+describe("parser errors use the standard error body:", () => {
   it.each<[name: string, text: string, status: number, code: string, reason: string]>([
     ["no HTTP", "!!!\r\n\r\n", 400, "invalid_argument", "INVALID_REQUEST"],
     ["a header without a name", "GET / HTTP/1.1\r\n: x\r\n\r\n", 400, "invalid_argument", "INVALID_REQUEST"],
     ["no host", "GET /healthz HTTP/1.1\r\n\r\n", 400, "invalid_argument", "INVALID_REQUEST"],
     [
-      "headers that are too large",
+      "oversized headers",
       `GET / HTTP/1.1\r\nHost: x\r\na: ${"x".repeat(70_000)}\r\n\r\n`,
       431,
       "resource_exhausted",
       "MESSAGE_TOO_LARGE",
     ],
     [
-      "headers that do not come",
+      "headers that never finish",
       "GET / HTTP/1.1\r\nHost: x\r\n",
       408,
       "deadline_exceeded",
       "DEADLINE_EXCEEDED",
     ],
     [
-      "extensions of a chunk",
+      "oversized chunk extensions",
       `POST /v1/events HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n3;${"x".repeat(20_000)}`,
       413,
       "resource_exhausted",
       "MESSAGE_TOO_LARGE",
     ],
     [
-      "another expectation",
+      "an unsupported Expect header",
       "POST /v1/events HTTP/1.1\r\nHost: x\r\nExpect: a-wonder\r\nContent-Length: 0\r\n\r\n",
       417,
       "invalid_argument",
@@ -212,7 +208,7 @@ describe("the error model holds for what Node's parser refuses:", () => {
     });
   });
 
-  it("another expectation over HTTP/2", async () => {
+  it("an unsupported Expect header over HTTP/2", async () => {
     const { url } = await start({});
     const session = http2.connect(url);
     stack.defer(() => session.destroy());
@@ -236,7 +232,7 @@ describe("large headers", () => {
       jsonResponse(200, { bytes: headers.flat().join("").length, count: headers.length }),
   };
 
-  it("are taken up to the limit, over either protocol, and none of them is dropped", async () => {
+  it("are accepted up to the limit over both protocols, and none is dropped", async () => {
     const { url } = await start({ httpRoutes: [route], listener: { maxHeaderBytes: 128 * 1024 } });
     const authorization = `Bearer ${await createToken("events.write")}`;
     const large = Object.fromEntries(Array.from({ length: 30 }, (_, at) => [`ce-a${at}`, "x".repeat(4_000)]));
@@ -266,7 +262,7 @@ describe("large headers", () => {
 describe("a client that waits for `100 Continue`", () => {
   const EXPECT = "Expect: 100-continue\r\n";
 
-  it.each(["/v1/events", RPC])("is refused by its token before it sends the body: %s", async (path) => {
+  it.each(["/v1/events", RPC])("is rejected for its token before it sends the body: %s", async (path) => {
     const { server } = await held();
     const head = `POST ${path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\n${EXPECT}Content-Length: 9\r\n\r\n`;
     expect(statuses(await sendRaw(server, head).received)).toEqual(["401"]);
@@ -276,7 +272,7 @@ describe("a client that waits for `100 Continue`", () => {
     ["/v1/events", ""],
     [RPC, ""],
     [RPC, "Content-Encoding: identity\r\n"],
-  ])("is asked for its body where it may send it: %s %s", async (path, more) => {
+  ])("gets it if it is authorized: %s %s", async (path, more) => {
     const { server, published, finish } = await held();
     finish();
     const headers = `Content-Type: application/json\r\n${EXPECT}${more}Content-Length: 2\r\n`;
@@ -290,8 +286,8 @@ describe("a client that waits for `100 Continue`", () => {
   });
 });
 
-describe("a request in a form for proxies", () => {
-  it("is served where its target names the host", async () => {
+describe("a proxy-style request", () => {
+  it("is served if its target is an absolute URL", async () => {
     const { server, published, finish } = await held();
     finish();
     const url = `HTTP://weir.example:8080/v1/events?a=b`;
@@ -311,10 +307,10 @@ describe("a request in a form for proxies", () => {
       server,
       "GET http://weir.example?a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
     );
-    expect(await root.received).toContain("There is nothing at /.");
+    expect(await root.received).toContain("No route matches /.");
   });
 
-  it("is told that there is no tunnel, and its connection is closed", async () => {
+  it("is rejected if it is CONNECT, and its connection is closed", async () => {
     const { server } = await held();
     const { received } = sendRaw(
       server,
@@ -322,11 +318,11 @@ describe("a request in a form for proxies", () => {
     );
     const reply = await received;
     expect(reply).toMatch(/^HTTP\/1\.1 501 Not Implemented\r\n/);
-    expect(reply).toContain("this server is no proxy");
+    expect(reply).toContain("this server is not a proxy");
     expect(reply).toMatch(/connection: close/);
   });
 
-  it("behind one that is being served closes the connection after the answer to that one", async () => {
+  it("that is a CONNECT after a request in progress closes the connection after that response", async () => {
     const { server, called, finish, published } = await held();
     const first = await post("/v1/events", "Content-Length: 5\r\n", "first");
     const connect = "CONNECT other.example:443 HTTP/1.1\r\nHost: other.example:443\r\n\r\n";

@@ -5,7 +5,8 @@ import * as http2 from "node:http2";
 import * as https from "node:https";
 import * as net from "node:net";
 import * as tls from "node:tls";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
+import { type Logger } from "#runtime/log.ts";
 import { type RequestHandler } from "../../../server/http/exchange.ts";
 import { createCertificate } from "../../support/certificate.ts";
 import { silentLogger } from "../../support/logger.ts";
@@ -23,7 +24,7 @@ import {
 } from "./listening.ts";
 
 describe("one port", () => {
-  it("serves HTTP/1.1 and HTTP/2 in the clear", async () => {
+  it("serves HTTP/1.1 and HTTP/2 without TLS", async () => {
     const { port } = await serve();
     const h1 = await fetch(`http://127.0.0.1:${port}/one`);
     expect(await h1.text()).toBe("HTTP/1.1 /one");
@@ -31,7 +32,7 @@ describe("one port", () => {
     expect(await getH2(session, "/two")).toBe("HTTP/2.0 /two");
   });
 
-  it("tells the protocols apart where the first bytes come one by one", async () => {
+  it("detects the protocol when the first bytes arrive one by one", async () => {
     const { port } = await serve();
     const socket = connect(port).setNoDelay(true);
     const closed = untilClosed(socket);
@@ -39,19 +40,19 @@ describe("one port", () => {
       socket.write(byte);
       await new Promise(setImmediate);
     }
-    expect((await closed).text).toContain("HTTP/1.1 /slow");
+    expect(await closed).toContain("HTTP/1.1 /slow");
   });
 
-  it("lets a connection go at once that is ended before it says anything", async () => {
+  it("closes a connection that is half-closed before sending anything", async () => {
     const { port } = await serve(echo, { headerTimeoutMs: 60_000, requestTimeoutMs: 60_000 });
     const socket = connect(port);
     await once(socket, "connect");
     const closed = untilClosed(socket);
     socket.end();
-    expect((await closed).text).toBe("");
+    expect(await closed).toBe("");
   });
 
-  it("serves both in TLS, by ALPN", async () => {
+  it("serves both over TLS, using ALPN", async () => {
     const { certificate, key } = createCertificate();
     const { port } = await serve(echo, { tls: () => ({ certificate, key }) });
     const request = https.get({ host: "127.0.0.1", port, ca: certificate, path: "/one", agent: false });
@@ -64,21 +65,21 @@ describe("one port", () => {
     expect(session.alpnProtocol).toBe("h2");
   });
 
-  it("listens on the configured address alone", async () => {
+  it("listens only on the configured address", async () => {
     const { port } = await serve();
     const other = net.connect({ host: "127.0.0.2", port });
     const [error] = (await once(other, "error")) as [NodeJS.ErrnoException];
     expect(error.code).toBe("ECONNREFUSED");
   });
 
-  it("says which port is taken", async () => {
+  it("names the port if it is in use", async () => {
     const { port } = await serve();
     await expect(serve(echo, { port })).rejects.toThrow(
-      `Cannot listen on 127.0.0.1:${port}: another process does (WEIR_PORT chooses another port)`,
+      `Cannot listen on 127.0.0.1:${port}: the port is in use (set WEIR_PORT to another)`,
     );
   });
 
-  it("says that a certificate and a key cannot be used", async () => {
+  it("reports a certificate and key that do not match", async () => {
     const { certificate } = createCertificate();
     const { key } = createCertificate();
     await expect(serve(echo, { tls: () => ({ certificate, key }) })).rejects.toThrow(
@@ -86,7 +87,7 @@ describe("one port", () => {
     );
   });
 
-  it("takes up a renewed certificate, and keeps the one that it has where the new pair does not fit", async () => {
+  it("switches to a renewed certificate, and keeps the old one if the new pair does not match", async () => {
     const [first, second, third] = [createCertificate(), createCertificate(), createCertificate()];
     let pair = first;
     const messages: string[] = [];
@@ -111,7 +112,7 @@ describe("one port", () => {
     expect(messages.slice(1)).toEqual(Array(2).fill("The TLS certificate was renewed"));
   });
 
-  it("refuses connections beyond the limit, and takes one again when one has gone", async () => {
+  it("rejects connections above the limit, and accepts one again after another closes", async () => {
     const listener = await serve(echo, { maxConnections: 2 });
     const first = connectH2(`http://127.0.0.1:${listener.port}`);
     await getH2(first, "/");
@@ -128,7 +129,7 @@ describe("one port", () => {
 });
 
 describe("close", () => {
-  /** A handler that answers when it is told to, and says when it was called. */
+  /** A handler that signals when it is called and responds on `finish`. */
   function held(): { handler: RequestHandler; called: Promise<void>; finish: () => void } {
     const called = Promise.withResolvers<void>();
     const finish = Promise.withResolvers<void>();
@@ -155,7 +156,7 @@ describe("close", () => {
     await closed;
   });
 
-  it("lets a client take an HTTP/1.1 answer that is under way, and then closes its connection", async () => {
+  it("lets a client finish reading an HTTP/1.1 response and then closes its connection", async () => {
     const body = Buffer.alloc(32 * 1024 * 1024);
     const patient = { headerTimeoutMs: 10_000, requestTimeoutMs: 10_000 };
     const listener = await serve((_, response) => response.end(body), patient);
@@ -183,7 +184,9 @@ describe("close", () => {
   });
 
   it("closes idle connections of both protocols at once", async () => {
-    const listener = await serve();
+    const warn = vi.fn<Logger["warn"]>();
+    const timeouts = { headerTimeoutMs: 60_000, requestTimeoutMs: 60_000 };
+    const listener = await serve(echo, { ...timeouts, log: { ...silentLogger, warn } });
     const agent = new http.Agent({ keepAlive: true });
     stack.defer(() => agent.destroy());
     const request = http.get({ host: "127.0.0.1", port: listener.port, agent });
@@ -194,20 +197,21 @@ describe("close", () => {
     await getH2(session, "/");
     connect(listener.port);
     await expect.poll(() => listener.connections).toEqual({ "http/1.1": 1, h2: 1 });
-    const startedAt = performance.now();
     await listener.close(10_000);
-    expect(performance.now() - startedAt).toBeLessThan(1_000);
+    // Connections that last until the drain timeout are logged.
+    expect(warn).not.toHaveBeenCalled();
   });
 
-  it("cuts what does not finish in time", async () => {
+  it("destroys connections that do not finish in time", async () => {
     const { handler, called } = held();
-    const listener = await serve(handler);
+    const warn = vi.fn<Logger["warn"]>();
+    const listener = await serve(handler, { log: { ...silentLogger, warn } });
     const cut = fetch(`http://127.0.0.1:${listener.port}/`).catch((error: unknown) => String(error));
     await called;
-    const startedAt = performance.now();
     await listener.close(300);
-    expect(performance.now() - startedAt).toBeGreaterThan(250);
-    expect(performance.now() - startedAt).toBeLessThan(2_000);
+    expect(warn).toHaveBeenCalledExactlyOnceWith(expect.stringContaining("drain timeout"), {
+      connections: 1,
+    });
     expect(await cut).toContain("fetch failed");
   });
 
@@ -225,11 +229,11 @@ describe("close", () => {
   });
 });
 
-describe("an HTTP/2 client that leaves without a word", () => {
-  it("gives its connection back at once", async () => {
+describe("an HTTP/2 client that disconnects without GOAWAY", () => {
+  it("releases its connection at once", async () => {
     const listener = await serve(echo, { headerTimeoutMs: 30_000, requestTimeoutMs: 30_000 });
     const socket = connect(listener.port);
-    // GET / of the authority "a", by HPACK's static table.
+    // GET / with the authority "a", encoded with HPACK's static table.
     const get = Buffer.from([0x82, 0x84, 0x86, 0x41, 0x01, 0x61]);
     socket.write(Buffer.concat([PREFACE, SETTINGS, frame(1, 0x5, 1, get)]));
     let received = "";

@@ -6,10 +6,10 @@ import { type RequestHandler } from "../../../server/http/exchange.ts";
 import { type Listener, listen, type ListenerOptions } from "../../../server/http/listener.ts";
 import { silentLogger } from "../../support/logger.ts";
 
-// A listener for each test, and clients that say byte by byte what they send.
+// A listener per test, and clients that control every byte they send.
 
 export const HEADER_TIMEOUT_MS = 400;
-export const REQUEST_TIMEOUT_MS = 900;
+const REQUEST_TIMEOUT_MS = 900;
 
 export let stack: AsyncDisposableStack = new AsyncDisposableStack();
 afterEach(async () => {
@@ -66,13 +66,12 @@ export async function getH2(session: http2.ClientHttp2Session, path: string): Pr
   return body;
 }
 
-/** Everything that the server sends until it closes the connection, and after how many milliseconds it does. */
-export async function untilClosed(socket: net.Socket): Promise<{ text: string; ms: number }> {
-  const startedAt = performance.now();
+/** Everything that the server sends until it closes the connection. */
+export async function untilClosed(socket: net.Socket): Promise<string> {
   let text = "";
   socket.on("data", (chunk: Buffer) => (text += chunk.toString("latin1")));
   await once(socket, "close");
-  return { text, ms: performance.now() - startedAt };
+  return text;
 }
 
 export const PREFACE: Buffer = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");

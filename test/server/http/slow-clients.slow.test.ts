@@ -1,13 +1,14 @@
 import { once } from "node:events";
 import * as http from "node:http";
 import * as https from "node:https";
+import { type Socket } from "node:net";
 import { setImmediate as immediate, setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { type RequestHandler } from "../../../server/http/exchange.ts";
+import { type Listener, type ListenerOptions } from "../../../server/http/listener.ts";
 import { createCertificate } from "../../support/certificate.ts";
 import {
   HEADER_TIMEOUT_MS,
-  REQUEST_TIMEOUT_MS,
   stack,
   echo,
   serve,
@@ -20,20 +21,22 @@ import {
   frame,
 } from "./listening.ts";
 
-/** More than the system takes for a client that does not read. */
+/** More than the kernel buffers for a client that does not read. */
 const LARGE = 32 * 1024 * 1024;
 const large: RequestHandler = (_, response) => {
   response.writeHead(200);
   response.end(Buffer.alloc(LARGE));
 };
+/** A timeout that no test reaches. A control with this timeout shows that a connection closed for no other reason. */
+const NEVER_MS = 600_000;
 const IDLE_MS = 500;
-/** How long an answer may stand still. */
+/** How long a response may stall. */
 const STALL_MS = 4 * IDLE_MS;
 
-describe("a client that takes nothing of its answer", () => {
+describe("a client that never reads its response", () => {
   const GET = Buffer.from([0x82, 0x84, 0x86, 0x41, 0x01, 0x61]);
   const GETS = frame(1, 0x5, 1, GET);
-  /** Windows as wide as they may be, for streams and for the connection. */
+  /** The largest flow-control windows, for streams and for the connection. */
   const WIDE = Buffer.concat([
     frame(4, 0, 0, Buffer.from([0, 4, 0x7f, 0xff, 0xff, 0xff])),
     frame(8, 0, 0, Buffer.from([0x7f, 0xff, 0, 0])),
@@ -44,27 +47,30 @@ describe("a client that takes nothing of its answer", () => {
     ["HTTP/1.1", large, "GET / HTTP/1.1\r\nHost: x\r\n\r\n"],
     ["HTTP/2", large, Buffer.concat([PREFACE, WIDE, GETS])],
     ["HTTP/2, without a window,", echo, Buffer.concat([PREFACE, NO_WINDOW, GETS])],
-    ["HTTP/2, and has it all,", echo, Buffer.concat([PREFACE, SETTINGS, GETS])],
+    ["HTTP/2, with the whole response buffered,", echo, Buffer.concat([PREFACE, SETTINGS, GETS])],
   ];
 
-  it.each(clients)("does not hold its connection by %s", async (_, handler, request) => {
-    const responded = Promise.withResolvers<void>();
-    const listener = await serve(
-      (...call) => {
-        handler(...call);
-        responded.resolve();
-      },
-      { idleTimeoutMs: IDLE_MS },
-    );
-    // It does not even read that the server has ended its side.
-    connect(listener.port).write(request);
-    await responded.promise;
-    const startedAt = performance.now();
+  it.each(clients)("loses its connection over %s", async (_, handler, request) => {
+    const stall = async (idleTimeoutMs: number): Promise<Listener> => {
+      const responded = Promise.withResolvers<void>();
+      const listener = await serve(
+        (...call) => {
+          handler(...call);
+          responded.resolve();
+        },
+        { idleTimeoutMs },
+      );
+      // It does not even read the server's half-close.
+      connect(listener.port).write(request);
+      await responded.promise;
+      return listener;
+    };
+    const [control, listener] = [await stall(NEVER_MS), await stall(IDLE_MS)];
     await expect.poll(() => listener.connections, { timeout: 15_000 }).toEqual({ "http/1.1": 0, h2: 0 });
-    expect(performance.now() - startedAt).toBeGreaterThan(STALL_MS - 50);
+    expect(control.connections["http/1.1"] + control.connections.h2).toBe(1);
   });
 
-  it("may pause while its stream goes on", async () => {
+  it("may pause while its stream is still open", async () => {
     const finish = Promise.withResolvers<void>();
     const { port } = await serve(
       (_, response) => {
@@ -84,13 +90,13 @@ describe("a client that takes nothing of its answer", () => {
   });
 });
 
-describe("a client that takes its answer slowly", () => {
+describe("a client that reads its response slowly", () => {
   it.each([
     ["HTTP/1.1", false],
     ["HTTP/1.1 in TLS", true],
     ["HTTP/2", false],
     ["HTTP/2 in TLS", true],
-  ])("gets it whole by %s", async (protocol, secure) => {
+  ])("gets all of it over %s", async (protocol, secure) => {
     const { certificate: ca, key } = createCertificate();
     const { port } = await serve(large, {
       idleTimeoutMs: IDLE_MS,
@@ -113,20 +119,40 @@ describe("a client that takes its answer slowly", () => {
   });
 });
 
+/** Checks that the header timeout, and nothing else, closes this client's connection. Returns what the server sent. */
+async function expectHeaderTimeout(
+  handler: RequestHandler,
+  client: (socket: Socket) => Promise<void> | void,
+  options: Partial<ListenerOptions> = {},
+): Promise<string> {
+  const open = async (headerTimeoutMs: number): Promise<Socket> => {
+    const { port } = await serve(handler, { ...options, headerTimeoutMs, requestTimeoutMs: NEVER_MS });
+    const socket = connect(port);
+    await client(socket);
+    return socket;
+  };
+  const control = (await open(NEVER_MS)).resume();
+  const text = await untilClosed(await open(HEADER_TIMEOUT_MS));
+  expect(control.closed).toBe(false);
+  return text;
+}
+
+function trickle(socket: Socket, bytes: Buffer | string): void {
+  const timer = setInterval(() => socket.write(bytes), 20);
+  stack.defer(() => clearInterval(timer));
+}
+
 describe("slow clients", () => {
   it.each([
     ["sends nothing", []],
-    ["sends a part of a method", ["P"]],
-    ["sends a part of HTTP/2's preface", ["PRI * HT"]],
-    ["opens HTTP/2 and no stream", [PREFACE, SETTINGS]],
+    ["sends part of a method", ["P"]],
+    ["sends part of the HTTP/2 preface", ["PRI * HT"]],
+    ["opens an HTTP/2 session but no stream", [PREFACE, SETTINGS]],
     ["begins HTTP/2 headers and never ends them", [PREFACE, SETTINGS, frame(1, 0, 1, Buffer.from([0x82]))]],
   ])("closes a connection that %s", async (_, writes) => {
-    const { port } = await serve();
-    const socket = connect(port);
-    for (const write of writes) socket.write(write);
-    const { ms } = await untilClosed(socket);
-    expect(ms).toBeGreaterThan(HEADER_TIMEOUT_MS - 50);
-    expect(ms).toBeLessThan(HEADER_TIMEOUT_MS * 3);
+    await expectHeaderTimeout(echo, (socket) => {
+      for (const write of writes) socket.write(write);
+    });
   });
 
   const GET = Buffer.from([0x82, 0x84, 0x86, 0x41, 0x01, 0x61]);
@@ -137,52 +163,45 @@ describe("slow clients", () => {
   };
 
   it.each<[name: string, handler: RequestHandler, write: Buffer]>([
-    ["a header block without an end", echo, frame(1, 0x1, 3, GET.subarray(0, 2))],
-    ["a header block without an end beside an open stream", never, frame(1, 0x1, 3, GET.subarray(0, 2))],
-    ["a part of a HEADERS frame beside an open stream", never, frame(1, 0x5, 3, GET).subarray(0, 11)],
+    ["an unfinished header block", echo, frame(1, 0x1, 3, GET.subarray(0, 2))],
+    ["an unfinished header block while a stream is open", never, frame(1, 0x1, 3, GET.subarray(0, 2))],
+    ["part of a HEADERS frame while a stream is open", never, frame(1, 0x5, 3, GET).subarray(0, 11)],
   ])("closes an HTTP/2 connection that sends, after its first request, %s", async (_, handler, write) => {
-    const { port } = await serve(handler);
-    const socket = connect(port);
-    socket.write(FIRST);
-    await once(socket, "data");
-    socket.write(write);
-    const { ms } = await untilClosed(socket);
-    expect(ms).toBeGreaterThan(HEADER_TIMEOUT_MS - 50);
-    expect(ms).toBeLessThan(HEADER_TIMEOUT_MS * 4);
+    await expectHeaderTimeout(handler, async (socket) => {
+      socket.write(FIRST);
+      await once(socket, "data");
+      socket.write(write);
+    });
   });
 
   it.each([
     ["HTTP/1.1", "", "GET /here HTTP/1.1\r\nhost: a\r\n\r\n"],
     ["HTTP/2", "", FIRST],
     ["HTTP/2, after its preface,", PREFACE, FIRST.subarray(PREFACE.length)],
-  ])("serves a client whose request by %s came while the server was busy", async (_, first, rest) => {
+  ])("serves a request over %s that arrived while the event loop was blocked", async (_, first, rest) => {
     const { port } = await serve();
     const socket = connect(port);
     let text = "";
     socket.on("data", (chunk: Buffer) => (text += chunk.toString("latin1")));
     await once(socket, "connect");
     if (first !== "") socket.write(first);
-    // Its time runs from here on.
+    // Lets the server accept the connection and start its timeout.
     await sleep(HEADER_TIMEOUT_MS / 4);
-    // What follows an immediate is the timers, then what has come.
+    // After an immediate, the event loop runs timers before it reads I/O.
     await immediate();
     socket.write(rest);
     for (const until = performance.now() + HEADER_TIMEOUT_MS; performance.now() < until;);
     await expect.poll(() => text).toMatch(/HTTP\/[\d.]+ \//);
   });
 
-  it("closes an HTTP/2 connection whose header block drips", async () => {
-    const { port } = await serve(never);
-    const socket = connect(port);
-    socket.write(Buffer.concat([FIRST, frame(1, 0x5, 3, Buffer.alloc(1_000, GET)).subarray(0, 10)]));
-    const drip = setInterval(() => socket.write(GET.subarray(0, 1)), 20);
-    stack.defer(() => clearInterval(drip));
-    const { ms } = await untilClosed(socket);
-    expect(ms).toBeGreaterThan(HEADER_TIMEOUT_MS - 50);
-    expect(ms).toBeLessThan(HEADER_TIMEOUT_MS * 4);
+  it("closes an HTTP/2 connection whose header block trickles in", async () => {
+    await expectHeaderTimeout(never, (socket) => {
+      socket.write(Buffer.concat([FIRST, frame(1, 0x5, 3, Buffer.alloc(10_000, GET)).subarray(0, 10)]));
+      trickle(socket, GET.subarray(0, 1));
+    });
   });
 
-  it("keeps an HTTP/2 connection with a request whose headers are whole and refused", async () => {
+  it("keeps an HTTP/2 connection after complete but invalid headers", async () => {
     const { port } = await serve(never);
     const socket = connect(port);
     let isClosed = false;
@@ -197,60 +216,57 @@ describe("slow clients", () => {
         pinged.resolve();
       }
     });
-    // The second request has a method and no path.
+    // The second request has a method but no path.
     socket.write(Buffer.concat([FIRST, frame(1, 0x5, 3, GET.subarray(0, 1))]));
     await pinged.promise;
-    // Longer than it would be kept without the answer, and it is asked once.
+    // Longer than the connection would survive without the PING reply.
     await new Promise((resolve) => setTimeout(resolve, HEADER_TIMEOUT_MS * 3));
     expect(isClosed).toBe(false);
     expect(pings).toHaveLength(1);
   });
 
-  it("closes a TLS connection that does not shake hands", async () => {
-    const { port } = await serve(echo, { tls: createCertificate });
-    const { ms } = await untilClosed(connect(port));
-    expect(ms).toBeLessThan(HEADER_TIMEOUT_MS * 3);
+  it("closes a TLS connection that never starts the handshake", async () => {
+    const certificate = createCertificate();
+    expect(await expectHeaderTimeout(echo, () => undefined, { tls: () => certificate })).toBe("");
   });
 
-  it("answers 408 to HTTP/1.1 headers that drip, however alive the client is", async () => {
-    const { port } = await serve();
-    const socket = connect(port);
-    socket.write("POST / HTTP/1.1\r\nHost: x\r\n");
-    const drip = setInterval(() => socket.write("X-Drip: 1\r\n"), 20);
-    stack.defer(() => clearInterval(drip));
-    const { text, ms } = await untilClosed(socket);
+  it("responds with 408 to HTTP/1.1 headers that trickle in", async () => {
+    const text = await expectHeaderTimeout(echo, (socket) => {
+      socket.write("POST / HTTP/1.1\r\nHost: x\r\n");
+      trickle(socket, "X-Drip: 1\r\n");
+    });
     expect(text).toMatch(/^HTTP\/1\.1 408 /);
-    expect(ms).toBeLessThan(HEADER_TIMEOUT_MS * 3);
   });
 
-  it("answers 408 to an HTTP/1.1 body that drips", async () => {
+  it("responds with 408 to an HTTP/1.1 body that trickles in", async () => {
     const { port } = await serve((request, response) => {
       request.resume();
       request.once("end", () => response.end("done"));
     });
     const socket = connect(port);
     socket.write("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n");
-    const drip = setInterval(() => socket.write("x"), 20);
-    stack.defer(() => clearInterval(drip));
-    const { text, ms } = await untilClosed(socket);
-    expect(text).toMatch(/^HTTP\/1\.1 408 /);
-    expect(ms).toBeLessThan(REQUEST_TIMEOUT_MS * 3);
+    trickle(socket, "x");
+    expect(await untilClosed(socket)).toMatch(/^HTTP\/1\.1 408 /);
   });
 
-  it("closes an HTTP/2 connection that is idle, though it pings", async () => {
-    const idleTimeoutMs = 300;
-    const { port } = await serve(echo, { idleTimeoutMs });
-    const session = connectH2(`http://127.0.0.1:${port}`);
-    await getH2(session, "/");
-    const startedAt = performance.now();
-    const ping = setInterval(() => session.closed || session.destroyed || session.ping(() => undefined), 50);
-    stack.defer(() => clearInterval(ping));
-    await once(session, "close");
-    expect(performance.now() - startedAt).toBeGreaterThan(idleTimeoutMs - 50);
-    expect(performance.now() - startedAt).toBeLessThan(idleTimeoutMs * 4);
+  it("closes an idle HTTP/2 connection even if it sends PINGs", async () => {
+    const idle = async (idleTimeoutMs: number) => {
+      const { port } = await serve(echo, { idleTimeoutMs });
+      const session = connectH2(`http://127.0.0.1:${port}`);
+      await getH2(session, "/");
+      const ping = setInterval(
+        () => session.closed || session.destroyed || session.ping(() => undefined),
+        50,
+      );
+      stack.defer(() => clearInterval(ping));
+      return session;
+    };
+    const control = await idle(NEVER_MS);
+    await once(await idle(300), "close");
+    expect([control.closed, control.destroyed]).toEqual([false, false]);
   });
 
-  it("keeps an HTTP/2 connection with a stream in use", async () => {
+  it("keeps an HTTP/2 connection that has an open stream", async () => {
     const finish = Promise.withResolvers<void>();
     const { port } = await serve(
       (_request, response) => {
@@ -264,7 +280,7 @@ describe("slow clients", () => {
     const stream = session.request({ ":path": "/" });
     const [first] = (await once(stream, "data")) as [Buffer];
     expect(first.toString()).toBe("a");
-    // Longer than what would end a connection without streams.
+    // Longer than a connection without streams would survive.
     await new Promise((resolve) => setTimeout(resolve, HEADER_TIMEOUT_MS * 2));
     finish.resolve();
     const [second] = (await once(stream, "data")) as [Buffer];

@@ -4,9 +4,9 @@ import { expect, it } from "vitest";
 
 import { startRpcServer } from "../../support/rpc-server.ts";
 
-// Node's client waits for room to send the rest: unless it is asked to stop, its stream never ends.
+// Node's client waits for window space to send the rest. Unless it is asked to stop, its stream never ends.
 it.each(["HEAD", "POST", "DELETE"])(
-  "a client whose %s is refused over HTTP/2 is asked to send no more of a body that is larger than the window",
+  "a client whose %s is rejected over HTTP/2 is asked to stop sending a body larger than the window",
   async (method) => {
     await using server = await startRpcServer({});
     const session = http2.connect(server.url);

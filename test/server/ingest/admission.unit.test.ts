@@ -6,7 +6,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createAdmission } from "../../../server/ingest/admit.ts";
 
-test("a check knows that an event that travels as JSON is too large for the log", async () => {
+test("the check finds an event that exceeds the topic's limit once it is encoded as JSON", async () => {
   await using telemetry = createTelemetry(silentLogger);
   const admission = createAdmission({
     producer: undefined as unknown as Producer,

@@ -9,23 +9,23 @@ import {
 
 type Request = MessageInitShape<typeof StreamEventsRequestSchema>;
 
-/** A stream of events as its client sees it. */
+/** The client side of a StreamEvents call. */
 export interface EventStream {
-  /** How many events may be sent now, by what was read. */
+  /** The remaining credit, according to the responses read so far. */
   readonly credit: number;
-  /** Sends an event, with credit or without. */
+  /** Sends an event, even without credit. */
   send(request: Request): void;
-  /** Ends the client's side. */
+  /** Closes the client's side. */
   end(): void;
-  /** Ends the call, as a client that gives up. */
+  /** Cancels the call. */
   abort(): void;
-  /** The next message of the server; undefined where the stream has ended with OK. Rejects where it has ended otherwise. */
+  /** The next response, or undefined if the stream ended with OK. Rejects if it ended with an error. */
   next(): Promise<StreamEventsResponse | undefined>;
-  /** The next answers, credit alone left out. */
+  /** The next responses to events, skipping those that have only credit. */
   results(count: number): Promise<StreamEventsResponse[]>;
 }
 
-/** Opens a stream; nothing is read of it until it is asked for. */
+/** Opens a stream. Responses are read only on request. */
 export function openStream({ streamEvents }: Client<typeof IngestService>): EventStream {
   const requests: Request[] = [];
   let ended = false;

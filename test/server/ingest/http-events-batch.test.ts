@@ -59,10 +59,10 @@ interface BatchBody {
 describe.each([
   ["JSON", toJsonBatch],
   ["protobuf", toProtobufBatch],
-] as const)("a batch of %s", (format, toBatch) => {
+] as const)("a %s batch", (format, toBatch) => {
   const source = `/http-batch/${format}`;
 
-  test("is answered with 200 where every event was taken, with one receipt an index, in the order of its events", async () => {
+  test("gets 200 and one receipt per event, in order, if all events are accepted", async () => {
     const events = Array.from({ length: 256 }, () => sketch({ source }));
     const response = await post(toBatch(events));
     expect(response.status).toBe(200);
@@ -74,7 +74,7 @@ describe.each([
     expect(await idsOnLog(source)).toEqual(events.map(({ attributes }) => attributes["id"]));
   });
 
-  test("is answered with 207 where some events were refused, each at its index", async () => {
+  test("gets 207 if some events are rejected, with each error at its index", async () => {
     const own = `${source}/partly`;
     const events = [sketch({ source: own }), sketch({ source: own, id: "" }), sketch({ source: own })];
     const response = await post(toBatch(events));
@@ -92,7 +92,7 @@ describe.each([
     expect(await idsOnLog(own)).toEqual([events[0], events[2]].map((event) => event?.attributes["id"]));
   });
 
-  test("is an error where no event was taken, with the results beside", async () => {
+  test("gets an error status, and the results, if no event is accepted", async () => {
     const long = sketch({ id: "i".repeat(600) });
     const tooLong = await post(toBatch([long, long]));
     expect(tooLong.status).toBe(413);
@@ -112,13 +112,13 @@ describe.each([
   test.each([
     ["gzip", gzipSync],
     ["br", brotliCompressSync],
-  ] as const)("is taken in %s", async (coding, compress) => {
+  ] as const)("is accepted in %s", async (coding, compress) => {
     const { headers, body } = toBatch([sketch(), sketch()]);
     const sent = { headers: { ...headers, "content-encoding": coding }, body: compress(body) };
     expect((await post(sent)).status).toBe(200);
   });
 
-  test("is refused whole where it is empty, or is too many, or too much", async () => {
+  test("is rejected as a whole if it is empty, has too many events, or is too large", async () => {
     const before = await readTopic(weir.brokers, weir.topic);
     const empty = await httpRejectionOf(await post(toBatch([])));
     expect(empty).toMatchObject({ status: 400, code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
@@ -142,17 +142,17 @@ describe.each([
 
 test.each([
   ["no JSON", JSON_BATCH, "["],
-  ["no array", JSON_BATCH, toStructured(sketch()).body],
+  ["not an array", JSON_BATCH, toStructured(sketch()).body],
   ["nothing", JSON_BATCH, ""],
   ["no UTF-8", JSON_BATCH, new Uint8Array([0x5b, 0xff, 0x5d])],
   ["deep", JSON_BATCH, "[".repeat(100_000)],
-  ["no protobuf", PROTOBUF_BATCH, new Uint8Array([0x0a, 0xff])],
+  ["not protobuf", PROTOBUF_BATCH, new Uint8Array([0x0a, 0xff])],
 ] as const)("a batch that is %s is MALFORMED", async (_, headers, body) => {
   const rejection = await httpRejectionOf(await post({ headers, body }));
   expect(rejection).toMatchObject({ status: 400, code: Code.InvalidArgument, reason: "MALFORMED" });
 });
 
-test("what is no event within a batch is refused at its index, and the others are taken", async () => {
+test("a batch element that is not an event is rejected at its index, and the others are accepted", async () => {
   const body = `[${toStructured(sketch()).body}, 1, null, "x", [], {}]`;
   const response = await post({ headers: JSON_BATCH, body });
   expect(response.status).toBe(207);
@@ -172,7 +172,7 @@ test("what is no event within a batch is refused at its index, and the others ar
   expect(((await mixed.json()) as BatchBody).results[1]?.error?.details[0]?.reason).toBe("MALFORMED");
 });
 
-test("each path takes what is its own, and says where the other goes", async () => {
+test("each path rejects the other's format and names the right path", async () => {
   const batch = toJsonBatch([sketch()]);
   for (const path of ["/v1/events", "/v1/events:validate"]) {
     const rejection = await httpRejectionOf(await post(batch, path));
@@ -194,7 +194,7 @@ test("each path takes what is its own, and says where the other goes", async () 
   expect([get.status, get.headers.get("allow")]).toEqual([405, "POST"]);
 });
 
-test("without a token, or without its scope, a batch is refused", async () => {
+test("a batch without a token or without the scope is rejected", async () => {
   const batch = toJsonBatch([sketch()]);
   const none = await post({ ...batch, headers: { ...batch.headers, authorization: "" } });
   expect(await httpRejectionOf(none)).toMatchObject({ status: 401, reason: "TOKEN_MISSING" });
@@ -203,7 +203,7 @@ test("without a token, or without its scope, a batch is refused", async () => {
   expect(await httpRejectionOf(denied)).toMatchObject({ status: 403, reason: "SCOPE_MISSING" });
 });
 
-test("where the broker is away, a batch is answered with 503 and Retry-After, whatever else is wrong in it", async () => {
+test("without a broker a batch gets 503 and Retry-After, even if some events are invalid", async () => {
   await using alone = await startWeir({ brokers: `127.0.0.1:${await freePort()}`, until: "listening" });
   token = await alone.token();
   const response = await post(toJsonBatch([sketch({ id: "" }), sketch()]), undefined, alone);

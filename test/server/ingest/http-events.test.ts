@@ -38,7 +38,7 @@ async function recordOf(id: string): Promise<ReceivedRecord | undefined> {
   );
 }
 
-/** Posts with headers as they stand, repeated ones too, which fetch would join. */
+/** Posts with the headers exactly as given. fetch would join repeated ones. */
 async function rawPost(headers: readonly string[], body: string): Promise<Response> {
   const { hostname, port } = new URL(weir.baseUrl);
   const all = [
@@ -64,8 +64,8 @@ async function rawPost(headers: readonly string[], body: string): Promise<Respon
   return new Response(Buffer.concat(chunks as Buffer[]), { status: response.statusCode ?? 0 });
 }
 
-describe("an event is taken", () => {
-  test("in structured mode, and answered as CreateEvent answers in JSON", async () => {
+describe("an event is accepted", () => {
+  test("in structured mode, with the JSON response of CreateEvent", async () => {
     const event = sketch({ source: "/a:b", subject: "x" }, '{"z": 1.0}');
     const response = await post(toStructured(event));
     expect(response.status).toBe(200);
@@ -82,11 +82,11 @@ describe("an event is taken", () => {
     const record = await recordOf(id);
     expect(record?.value?.toString()).toBe('{"z": 1.0}');
     const position = { topic: weir.topic, partition: record?.partition, offset: String(record?.offset) };
-    // Protobuf's JSON leaves zeros out.
+    // Protobuf JSON omits zeros.
     expect({ partition: 0, offset: "0", ...(receipt["position"] as object) }).toEqual(position);
   });
 
-  test("in structured mode as protobuf, its type and bytes kept", async () => {
+  test("in structured mode as protobuf, keeping its type and bytes", async () => {
     const event = sketch({ id: "in-protobuf", source: "/a:b", partitionkey: "k" }, "\u0000ü");
     const response = await post(toStructuredProtobuf(event));
     expect(response.status).toBe(200);
@@ -97,7 +97,7 @@ describe("an event is taken", () => {
     expect([String(record?.key), record?.value?.toString()]).toEqual(["k", "\u0000ü"]);
   });
 
-  test("in binary mode, its attributes percent-decoded, its body byte for byte", async () => {
+  test("in binary mode, with its attributes percent-decoded and its body unchanged", async () => {
     const bytes = new Uint8Array([0, 255, 10, 13]);
     const { headers } = toBinaryMode(
       sketch({ id: "binary", subject: "Ā €\u{1f600}", datacontenttype: "image/png" }),
@@ -112,7 +112,7 @@ describe("an event is taken", () => {
   test.each([
     ["gzip", gzipSync],
     ["br", brotliCompressSync],
-  ] as const)("in a body that is compressed with %s", async (coding, compress) => {
+  ] as const)("in a body compressed with %s", async (coding, compress) => {
     const event = toStructured(sketch({ id: `in-${coding}` }, '"zipped"'));
     const headers = { ...event.headers, "content-encoding": coding };
     expect((await post({ headers, body: compress(event.body) })).status).toBe(200);
@@ -127,7 +127,7 @@ describe("an event is taken", () => {
     expect(await recordOf("chunked")).toBeDefined();
   });
 
-  test("from a browser, whatever its attributes are called", async () => {
+  test("from a browser, with any attribute names", async () => {
     const requested = "authorization,ce-id,ce-anything,content-type";
     const preflight = await fetch(`${weir.baseUrl}/v1/events`, {
       method: "OPTIONS",
@@ -143,7 +143,7 @@ describe("an event is taken", () => {
 });
 
 describe("the content mode", () => {
-  test("is structured where the media type says so, even where headers repeat attributes", async () => {
+  test("is structured if the media type says so, even if headers repeat attributes", async () => {
     const { headers, body } = toStructured(sketch({ id: "from-the-body" }));
     const repeated = { ...headers, "ce-specversion": "1.0", "ce-id": "from-the-headers" };
     expect((await post({ headers: repeated, body })).status).toBe(200);
@@ -154,10 +154,10 @@ describe("the content mode", () => {
   test.each([
     ["neither", { "content-type": "application/json", "ce-id": "1" }, "UNKNOWN_MODE"],
     ["a batch", { "content-type": "application/cloudevents-batch+json" }, "UNSUPPORTED_MEDIA_TYPE"],
-    ["another format", { "content-type": "application/cloudevents+xml" }, "UNSUPPORTED_MEDIA_TYPE"],
+    ["an unsupported format", { "content-type": "application/cloudevents+xml" }, "UNSUPPORTED_MEDIA_TYPE"],
     ["no format", { "content-type": "application/cloudevents" }, "UNSUPPORTED_MEDIA_TYPE"],
-    ["another media type of that name", { "content-type": "application/cloudeventsx+json" }, "UNKNOWN_MODE"],
-  ])("is refused with 415 where it is %s", async (_, headers, reason) => {
+    ["a media type with a similar name", { "content-type": "application/cloudeventsx+json" }, "UNKNOWN_MODE"],
+  ])("is rejected with 415 if it is %s", async (_, headers, reason) => {
     for (const path of ["/v1/events", "/v1/events:validate"]) {
       const rejection = await httpRejectionOf(await post({ headers, body: "{}" }, path));
       expect(rejection).toMatchObject({ status: 415, code: Code.InvalidArgument, reason });
@@ -166,8 +166,8 @@ describe("the content mode", () => {
   });
 });
 
-describe("a request is refused", () => {
-  test("with every fault at its header, repeated headers too", async () => {
+describe("a request is rejected", () => {
+  test("with every violation under its header's name, including repeated headers", async () => {
     const { attributes } = sketch();
     const headers = [
       "ce-specversion",
@@ -194,18 +194,18 @@ describe("a request is refused", () => {
 
   test.each([
     ["no JSON", "{", "MALFORMED"],
-    ["no object", "[]", "MALFORMED"],
+    ["not an object", "[]", "MALFORMED"],
     ["no UTF-8", new Uint8Array([0x7b, 0xff, 0x7d]), "MALFORMED"],
     ["nothing", "", "MALFORMED"],
     ["deep", "[".repeat(100_000), "MALFORMED"],
-  ])("where its body is %s", async (_, body, reason) => {
+  ])("if its body is %s", async (_, body, reason) => {
     const rejection = await httpRejectionOf(
       await post({ headers: { "content-type": "application/cloudevents+json" }, body }),
     );
     expect(rejection).toMatchObject({ status: 400, reason });
   });
 
-  test("where data and data_base64 are both given, each member by its name", async () => {
+  test("if it has both data and data_base64, naming both members", async () => {
     const { headers, body } = toStructured(sketch({}, "1"));
     const rejection = await httpRejectionOf(
       await post({ headers, body: body.replace(/}$/, ',"data_base64":"%"}') }),
@@ -225,7 +225,7 @@ describe("a request is refused", () => {
     expect(response.headers.get("allow")).toBe("POST");
   });
 
-  test("with 401 where it has no token, with 403 where the token has not the scope, with 404 elsewhere", async () => {
+  test("with 401 without a token, 403 without the scope, and 404 on an unknown path", async () => {
     const event = toStructured(sketch());
     const none = await post({ ...event, headers: { ...event.headers, authorization: "" } });
     expect(none.headers.get("www-authenticate")).toContain("Bearer");
@@ -240,7 +240,7 @@ describe("a request is refused", () => {
     expect((await post(event, "/v1/event")).status).toBe(404);
   });
 
-  test("with 415 where its body is in a coding that is not read", async () => {
+  test("with 415 if its content encoding is unsupported", async () => {
     const { headers, body } = toStructured(sketch());
     const response = await post({
       headers: { ...headers, "content-encoding": "deflate" },
@@ -249,7 +249,7 @@ describe("a request is refused", () => {
     expect(await httpRejectionOf(response)).toMatchObject({ status: 415, reason: "UNSUPPORTED_MEDIA_TYPE" });
   });
 
-  test("with 400 where its body is not in the coding that it names, or ends too early", async () => {
+  test("with 400 if its body does not match its encoding or is truncated", async () => {
     const { headers, body } = toStructured(sketch());
     for (const sent of [Buffer.from(body), gzipSync(body).subarray(0, -9)]) {
       const response = await post({ headers: { ...headers, "content-encoding": "gzip" }, body: sent });
@@ -258,11 +258,11 @@ describe("a request is refused", () => {
   });
 });
 
-describe("what is too large is refused with 413 before it is decoded", () => {
+describe("an oversized body is rejected with 413 before it is decoded", () => {
   const limit = 2 * 1024 * 1024;
   const headers = { "content-type": "application/cloudevents+json" };
 
-  test("by the length that it announces, before it is sent", async () => {
+  test("by its declared length, before it is sent", async () => {
     const { hostname, port } = new URL(weir.baseUrl);
     const socket = connect(Number(port), hostname);
     socket.write(
@@ -275,7 +275,7 @@ describe("what is too large is refused with 413 before it is decoded", () => {
     expect(received.toString()).toContain("MESSAGE_TOO_LARGE");
   });
 
-  test("by what has come, where it does not announce its length", async () => {
+  test("by the bytes received, if it declares no length", async () => {
     const endless = new ReadableStream({
       pull: (controller) => controller.enqueue(new Uint8Array(65_536)),
     });
@@ -291,14 +291,14 @@ describe("what is too large is refused with 413 before it is decoded", () => {
   test.each([
     ["gzip", gzipSync],
     ["br", brotliCompressSync],
-  ] as const)("by what it inflates to, with %s", async (coding, compress) => {
+  ] as const)("by its decompressed size, with %s", async (coding, compress) => {
     const bomb = compress(Buffer.alloc(20_000_000));
     expect(bomb.length).toBeLessThan(limit);
     const response = await post({ headers: { ...headers, "content-encoding": coding }, body: bomb });
     expect(await httpRejectionOf(response)).toMatchObject({ status: 413 });
   });
 
-  test("by the event's own limit, with what it is", async () => {
+  test("by the event size limit, reporting the actual size", async () => {
     const { body, headers: binary } = toBinaryMode(
       sketch({ datacontenttype: "text/plain" }, "x".repeat(1_048_576)),
     );
@@ -310,7 +310,7 @@ describe("what is too large is refused with 413 before it is decoded", () => {
 });
 
 describe("POST /v1/events:validate", () => {
-  test("says that a sound event is valid, in either mode, and publishes nothing", async () => {
+  test("confirms a valid event in both modes and publishes nothing", async () => {
     const event = sketch({ id: "only-validated" });
     for (const sent of [toStructured(event), toBinaryMode(event)]) {
       const response = await post(sent, "/v1/events:validate");
@@ -319,7 +319,7 @@ describe("POST /v1/events:validate", () => {
     expect(await recordOf("only-validated")).toBeUndefined();
   });
 
-  test("lists what is wrong", async () => {
+  test("lists the violations", async () => {
     const response = await post(
       { headers: { "content-type": "application/cloudevents+json" }, body: "no JSON" },
       "/v1/events:validate",

@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => weir[Symbol.asyncDispose]());
 
-/** The ids on the log of each key, in their order, and how often each id is there. */
+/** The ids in the topic, in order for each key, and how often each id occurs. */
 async function logOf(server: Weir): Promise<{ byKey: Map<string, string[]>; counts: Map<string, number> }> {
   const byKey = new Map<string, string[]>();
   const counts = new Map<string, number>();
@@ -38,11 +38,11 @@ function receiptOf({ outcome }: EventResult): Receipt {
 
 function rejectionAt({ results }: BatchCreateEventsResponse, index: number): WeirError {
   const outcome = results[index]?.outcome;
-  if (outcome?.case !== "error") throw new Error(`Event ${index} was taken.`);
+  if (outcome?.case !== "error") throw new Error(`Event ${index} was accepted.`);
   return statusRejectionOf(outcome.value);
 }
 
-/** Events of some keys by turns. */
+/** Events that cycle through `keys` partition keys. */
 function sketches(count: number, keys: number, source = "/batch"): Sketch[] {
   return Array.from({ length: count }, (_, index) => sketch({ source: `${source}/${index % keys}` }));
 }
@@ -53,7 +53,7 @@ async function metric(name: string): Promise<number> {
 }
 
 describe.each(PROTOCOLS)("BatchCreateEvents by %s", (protocol) => {
-  test("answers each event by its index: a receipt, or the error that CreateEvent gives", async () => {
+  test("returns a result per index: a receipt, or the error that CreateEvent gives", async () => {
     const { ingest } = createClients(weir.baseUrl, token, protocol);
     const source = `/mixed/${protocol.replace(/\W/g, "-")}`;
     const bad = [{ id: "" }, { source: "a b", "a-b": "1" }, { id: "i".repeat(513) }, { time: undefined }];
@@ -81,7 +81,7 @@ describe.each(PROTOCOLS)("BatchCreateEvents by %s", (protocol) => {
     expect(events.map(({ id }) => counts.get(id) ?? 0)).toEqual([1, 0, 0, 0, 0, 1]);
   });
 
-  test("refuses a batch that is empty, or is too many, or too much, whatever its events are", async () => {
+  test("rejects a batch that is empty, has too many events, or is too large, before checking its events", async () => {
     const { ingest } = createClients(weir.baseUrl, token, protocol);
     const before = await logOf(weir);
     const empty = await rejectionOf(ingest.batchCreateEvents({ events: [] }));
@@ -106,7 +106,7 @@ describe.each(PROTOCOLS)("BatchCreateEvents by %s", (protocol) => {
     expect(await logOf(weir)).toEqual(before);
   });
 
-  test("refuses a stage that is not served, for the whole batch", async () => {
+  test("rejects the whole batch for an unsupported stage", async () => {
     const { ingest } = createClients(weir.baseUrl, token, protocol);
     const call = ingest.batchCreateEvents({ events: [toMessage(sketch())], waitFor: Stage.FANNED_OUT });
     expect(await rejectionOf(call)).toMatchObject({ code: Code.Unimplemented, reason: "STAGE_UNSUPPORTED" });
@@ -116,7 +116,7 @@ describe.each(PROTOCOLS)("BatchCreateEvents by %s", (protocol) => {
   });
 });
 
-test("a whole batch shares produce requests, and keeps the order of each key", async () => {
+test("a batch shares one produce request and keeps the order of each key", async () => {
   const { ingest } = createClients(weir.baseUrl, token, "gRPC");
   const events = sketches(256, 7, "/ordered").map(toMessage);
   const requests = await metric("weir_publish_batch_size_count");
@@ -132,14 +132,14 @@ test("a whole batch shares produce requests, and keeps the order of each key", a
   }
 });
 
-test("as much as a batch may be is taken: 256 events, and 8 MiB", async () => {
+test("a batch at the limits is accepted: 256 events and 8 MiB", async () => {
   const { ingest } = createClients(weir.baseUrl, token);
   const events = sketches(256, 5, "/much").map((each) => toMessage({ ...each, data: "x".repeat(32_000) }));
   const { results } = await ingest.batchCreateEvents({ events });
   expect(results.map((result) => receiptOf(result).stage)).toEqual(Array(256).fill(Stage.ACCEPTED));
 });
 
-test("an event without a place in the producer's queue holds back those of its key, and no others", async () => {
+test("an event that does not fit in the producer's queue holds back later events with its key, and no others", async () => {
   await using small = await startWeir({ env: { WEIR_PRODUCER_QUEUE_SIZE: "2MiB" } });
   const { ingest } = createClients(small.baseUrl, await small.token());
   const large = "x".repeat(900_000);
@@ -164,9 +164,9 @@ test("an event without a place in the producer's queue holds back those of its k
 });
 
 test.each([
-  ["more than the queue takes: what is refused is sent again", "1024", true],
-  ["as the queue takes them", "8192", false],
-])("many batches at once, %s, and every key keeps its order", async (_, queue, isRejected) => {
+  ["overflowing the queue and retrying", "1024", true],
+  ["fitting in the queue", "8192", false],
+])("concurrent batches keep the order of each key: %s", async (_, queue, isRejected) => {
   await using busy = await startWeir({ env: { WEIR_PRODUCER_QUEUE: queue } });
   const busyToken = await busy.token();
   const [senders, batches, size] = [12, 4, 256];

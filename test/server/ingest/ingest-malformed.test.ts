@@ -31,7 +31,7 @@ function frame(bytes: Uint8Array): Uint8Array {
 const structured = toStructured(sketch({ ext: "1" }, '{"a":[1,"b"]}'));
 const binary = toBinaryMode(sketch({ datacontenttype: "text/plain" }, "x"));
 
-/** Every way in, with a request that is sound. */
+/** Every endpoint, with a valid request. */
 const ENDPOINTS: Readonly<
   Record<string, { path: string; headers: Record<string, string>; valid: Uint8Array }>
 > = {
@@ -64,7 +64,7 @@ async function send(
   return { status: response.status, text: await response.text() };
 }
 
-/** A body with some of its bytes changed, left out or put in. */
+/** A body with some bytes changed, removed or inserted. */
 function mutations(valid: Uint8Array): fc.Arbitrary<Uint8Array> {
   const edit = fc.record({ at: fc.nat(valid.length), cut: fc.nat(4), put: fc.uint8Array({ maxLength: 4 }) });
   return fc.array(edit, { minLength: 1, maxLength: 4 }).map((edits) =>
@@ -74,8 +74,8 @@ function mutations(valid: Uint8Array): fc.Arbitrary<Uint8Array> {
   );
 }
 
-describe.each(Object.entries(ENDPOINTS))("whatever comes in by %s", (_, endpoint) => {
-  test("is answered, and is never a fault of ours", async () => {
+describe.each(Object.entries(ENDPOINTS))("any input over %s", (_, endpoint) => {
+  test("gets a response, and never an internal error", async () => {
     expect((await send(endpoint, endpoint.valid)).status).toBe(200);
     const bodies = fc.oneof(
       mutations(endpoint.valid),
@@ -85,7 +85,7 @@ describe.each(Object.entries(ENDPOINTS))("whatever comes in by %s", (_, endpoint
     await fc.assert(
       fc.asyncProperty(bodies, async (body) => {
         const { status, text } = await send(endpoint, body);
-        // 501: the bytes have come to ask for a stage that is not served.
+        // 501: the mutation happened to ask for an unsupported stage.
         expect([200, 400, 413, 415, 429, 501]).toContain(status);
         expect(text).not.toContain("INTERNAL");
       }),
@@ -95,31 +95,31 @@ describe.each(Object.entries(ENDPOINTS))("whatever comes in by %s", (_, endpoint
   });
 });
 
-describe.each(PROTOCOLS)("what is made to be large, by %s,", (protocol) => {
+describe.each(PROTOCOLS)("a huge invalid event over %s", (protocol) => {
   const text = (value: string): AttributeValue => ({
     $typeName: "io.cloudevents.v1.CloudEvent.CloudEventAttributeValue",
     attr: { case: "ceString", value },
   });
 
-  test("is refused in an answer that is small enough for every client", async () => {
+  test("gets an error that is small enough for every client", async () => {
     const { ingest } = createClients(weir.baseUrl, token, protocol);
     const event = toMessage(sketch({ id: "" }));
     for (let index = 0; index < 20_000; index += 1)
       event.attributes[`ÄÖÜ${"€".repeat(60)}${index}`] = text("\u0001");
     const error = await ingest.createEvent({ event }).catch((reason: unknown) => ConnectError.from(reason));
-    if (!(error instanceof ConnectError)) throw new Error("The call was answered.");
+    if (!(error instanceof ConnectError)) throw new Error("The call succeeded.");
     const rejection = await rejectionOf(Promise.reject(error));
     expect(rejection).toMatchObject({ reason: "INVALID_ATTRIBUTES" });
     expect(rejection.violations.map(({ field }) => field)).toContain("event.id");
     expect(Number(rejection.metadata["faults"])).toBeGreaterThan(rejection.violations.length);
-    // gRPC sends errors in trailers, of which Java's and C's clients take 8 KiB.
+    // gRPC sends errors in trailers, and the Java and C clients accept 8 KiB of them.
     const details = error.details.reduce((sum, each) => sum + ("type" in each ? each.value.length : 0), 0);
     const encoded = Math.ceil((details * 4) / 3) + encodeURIComponent(error.rawMessage).length;
     expect(details).toBeGreaterThan(1_000);
     expect(encoded).toBeLessThan(7_500);
   });
 
-  test("does not stand in the answer", async () => {
+  test("is not echoed in the error", async () => {
     const { ingest } = createClients(weir.baseUrl, token, protocol);
     const event = toMessage(sketch({ subject: "\u0001".repeat(100_000) }));
     event.attributes["N".repeat(100_000)] = text("1");
@@ -128,7 +128,7 @@ describe.each(PROTOCOLS)("what is made to be large, by %s,", (protocol) => {
   });
 });
 
-test("a header block full of attributes is refused, and the connection's next request is served", async () => {
+test("a request with many invalid attribute headers is rejected, and the next one on the connection is served", async () => {
   const headers = Object.fromEntries(Array.from({ length: 150 }, (_, index) => [`ce-x${index}`, "%"]));
   const rejection = await httpRejectionOf(
     await fetch(`${weir.baseUrl}/v1/events`, {

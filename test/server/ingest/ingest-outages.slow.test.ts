@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { Code } from "@connectrpc/connect";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 
+import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 
 import { type Child, untilReady } from "../../../dev/process/child.ts";
@@ -32,7 +33,7 @@ async function readyServices(weir: Weir): Promise<Record<string, boolean>> {
   return Object.fromEntries(Object.entries(services).map(([name, { ready }]) => [name, ready]));
 }
 
-test("events are taken in while PostgreSQL is away, reads are refused, and both work when it is back", async () => {
+test("while PostgreSQL is unavailable events are accepted and reads are rejected, and reads recover afterwards", async () => {
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
   await using weir = await startWeir({ databaseUrl: proxy.url });
@@ -64,7 +65,26 @@ test("events are taken in while PostgreSQL is away, reads are refused, and both 
   expect((await search.searchEvents({})).events).toEqual([]);
 });
 
-test("a database without the schema is told of, with what to run, until it is migrated; events are taken in", async () => {
+test("a receipt reports ACCEPTED while PostgreSQL is unavailable, and STORED once it is back", async () => {
+  await using database = await createTestDatabase();
+  await using proxy = await createProxy(database.url);
+  await using weir = await startWeir({ databaseUrl: proxy.url, workers: true });
+  const { ingest } = createClients(weir.baseUrl, await weir.token());
+  const stageWithin = async (timeoutMs: number): Promise<Stage | undefined> => {
+    const request = { event: toMessage(sketch()), waitFor: Stage.STORED };
+    return (await ingest.createEvent(request, { timeoutMs })).receipt?.stage;
+  };
+  expect(await stageWithin(60_000)).toBe(Stage.STORED);
+
+  await proxy.cut();
+  expect(await stageWithin(2_000)).toBe(Stage.ACCEPTED);
+
+  const waiting = stageWithin(60_000);
+  await proxy.restore();
+  expect(await waiting).toBe(Stage.STORED);
+}, 120_000);
+
+test("an unmigrated database is reported with the command to run, while events are still accepted", async () => {
   await using database = await createEmptyDatabase();
   await using weir = await startWeir({ databaseUrl: database.url, until: "listening" });
   const token = await weir.token();
@@ -117,7 +137,7 @@ describe("without a broker", () => {
   afterAll(() => weir[Symbol.asyncDispose]());
 
   test.each(PROTOCOLS)(
-    "an event is refused with the promise that nothing was published, by %s",
+    "an event sent over %s is rejected, and the error says that nothing was published",
     async (protocol) => {
       const { ingest } = createClients(weir.baseUrl, token, protocol);
       const rejection = await rejectionOf(ingest.createEvent({ event: toMessage(sketch()) }));
@@ -128,7 +148,7 @@ describe("without a broker", () => {
     },
   );
 
-  test("an event is refused with 503 and Retry-After by HTTP", async () => {
+  test("an event sent over HTTP is rejected with 503 and Retry-After", async () => {
     const response = await post(weir, token);
     expect(response.headers.get("retry-after")).toBe("1");
     expect(await httpRejectionOf(response)).toMatchObject({
@@ -138,7 +158,7 @@ describe("without a broker", () => {
     });
   });
 
-  test("an event is still judged", async () => {
+  test("an event is still validated", async () => {
     const { ingest } = createClients(weir.baseUrl, token);
     const rejection = await rejectionOf(ingest.createEvent({ event: toMessage(sketch({ id: "" })) }));
     expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_ATTRIBUTES" });
@@ -180,7 +200,7 @@ test("a broker's rejection is reported with its specific reason", async () => {
   });
 });
 
-test("a broker that takes no record at all is seen in the readiness of ingest, until it takes one", async () => {
+test("ingest is not ready while the broker rejects every record, and recovers when it accepts one", async () => {
   await using broker = await openBroker();
   await using weir = await startWeir();
   const token = await weir.token();
@@ -204,7 +224,7 @@ test("a broker that takes no record at all is seen in the readiness of ingest, u
   expect((await post(weir, token)).status).toBe(200);
 });
 
-describe("with a broker that stops answering", () => {
+describe("with a broker that stops responding", () => {
   let broker: Child;
   let weir: Weir;
   let token: string;
@@ -220,14 +240,14 @@ describe("with a broker that stops answering", () => {
       logDir: folder,
       port,
       controllerPort,
-      // Frozen for longer, it would wake up as the leader of nothing, for a moment.
+      // If frozen for longer than its session, the broker would briefly lead no partition after waking.
       settings: { "broker.session.timeout.ms": "60000" },
     });
     stack.defer(() => broker.stop());
     weir = stack.use(
       await startWeir({
         brokers: `127.0.0.1:${port}`,
-        // Room for one record that is sent and two that wait behind it.
+        // Room for one record in flight and two queued behind it.
         env: { WEIR_REQUEST_TIMEOUT: "3s", WEIR_PRODUCER_QUEUE: "3" },
       }),
     );
@@ -235,7 +255,7 @@ describe("with a broker that stops answering", () => {
   });
   afterAll(() => stack.disposeAsync());
 
-  test("each sender learns at the deadline whether its event may be on the log, and a repeat is taken", async () => {
+  test("each sender learns at the deadline whether its event may have been written, and a retry is accepted", async () => {
     const { ingest } = createClients(weir.baseUrl, token);
     const [sent, waiting] = [toMessage(sketch()), toMessage(sketch())];
     await ingest.createEvent({ event: toMessage(sketch()) });
@@ -282,7 +302,7 @@ describe("with a broker that stops answering", () => {
     expect(ids).not.toContain(waiting.id);
   });
 
-  test("a batch says of each event what is known of it at the deadline", async () => {
+  test("a batch reports what is known about each event at the deadline", async () => {
     const { ingest } = createClients(weir.baseUrl, token);
     const events = Array.from({ length: 5 }, (_, index) => toMessage(sketch({ source: `/batch/${index}` })));
     events[1] = toMessage(sketch({ id: "" }));
@@ -310,7 +330,7 @@ describe("with a broker that stops answering", () => {
   });
 });
 
-/** Records that wait for the broker or are on the way to it. */
+/** The records that are queued or in flight. */
 async function queued(weir: Weir): Promise<number> {
   const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
   return Number(/^weir_producer_queue_records (\d+)$/m.exec(page)?.[1]);

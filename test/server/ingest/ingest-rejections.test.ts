@@ -39,12 +39,12 @@ afterAll(() => weir[Symbol.asyncDispose]());
 const DAY = 86_400_000;
 const at = (milliseconds: number): string => new Date(Date.now() + milliseconds).toISOString();
 
-/** What is wrong with an event, by attribute, and so what every edge must say. */
+/** An invalid event and the violations that every protocol must report. */
 interface Case {
   readonly name: string;
   readonly event: () => Sketch;
   readonly code: Code;
-  /** `attribute REASON` of every fault. */
+  /** Each violation as `attribute REASON`. */
   readonly expected: readonly string[];
 }
 
@@ -65,18 +65,18 @@ const CASES: readonly Case[] = [
   invalid("no id", { id: undefined }, "id"),
   invalid("an empty id", { id: "" }, "id"),
   invalid("no source", { source: undefined }, "source"),
-  invalid("a source that is no URI-reference", { source: "a b" }, "source"),
+  invalid("a source that is not a URI-reference", { source: "a b" }, "source"),
   invalid("no type", { type: undefined }, "type"),
-  invalid("another specversion", { specversion: "0.3" }, "specversion"),
+  invalid("an unsupported specversion", { specversion: "0.3" }, "specversion"),
   invalid("no time", { time: undefined }, "time"),
   invalid("a time without an offset", { time: "2026-11-01T09:30:00" }, "time"),
   invalid("a leap second", { time: "2016-12-31T23:59:60Z" }, "time"),
   invalid("an empty subject", { subject: "" }, "subject"),
-  invalid("a datacontenttype that is no media type", { datacontenttype: "json" }, "datacontenttype"),
+  invalid("a datacontenttype that is not a media type", { datacontenttype: "json" }, "datacontenttype"),
   invalid("a dataschema without a scheme", { dataschema: "/schema" }, "dataschema"),
   invalid("a name with a dash", { "a-b": "1" }, "a-b"),
   invalid("a name with an underscore", { a_b: "1" }, "a_b"),
-  invalid("an attribute that is called data", { data: "1" }, "attributes.data"),
+  invalid("an attribute named data", { data: "1" }, "attributes.data"),
   invalid("a long id", { id: "i".repeat(513) }, "id TOO_LARGE"),
   invalid("a long source", { source: `/${"s".repeat(1_024)}` }, "source TOO_LARGE"),
   invalid("a long subject", { subject: "ü".repeat(513) }, "subject TOO_LARGE"),
@@ -131,7 +131,7 @@ const CASES: readonly Case[] = [
   },
 ];
 
-/** The faults with the paths of an edge, in the order of comparison. */
+/** The violations with a protocol's field paths, sorted for comparison. */
 function withPaths(expected: readonly string[], path: (attribute: string) => string): string[] {
   return expected.map((violation) => violation.replace(/^\S*/, path)).toSorted();
 }
@@ -145,10 +145,10 @@ function headerOf(attribute: string): string {
   return attribute === "datacontenttype" ? "content-type" : `ce-${attribute}`;
 }
 
-/** An attribute that is called data is the payload in JSON, and has a test of its own in binary mode. */
+/** In JSON, "data" is the payload and not an attribute. Binary mode has its own test for it. */
 const HTTP_CASES = CASES.filter(({ expected }) => !expected.includes("attributes.data INVALID_ATTRIBUTES"));
 
-describe.each(PROTOCOLS)("CreateEvent by %s refuses", (protocol) => {
+describe.each(PROTOCOLS)("CreateEvent over %s rejects", (protocol) => {
   let clients: Clients;
   beforeAll(() => {
     clients = createClients(weir.baseUrl, token, protocol);
@@ -179,14 +179,14 @@ describe.each(PROTOCOLS)("CreateEvent by %s refuses", (protocol) => {
     expect(summarize(rejection.violations)).toEqual(["event INVALID_REQUEST"]);
   });
 
-  test("the limit, what there was and the unit of what is too large", async () => {
+  test("an oversized attribute, with the limit, actual size and unit", async () => {
     const rejection = await rejectionOf(
       clients.ingest.createEvent({ event: toMessage(sketch({ id: "i".repeat(600) })) }),
     );
     expect(rejection.metadata).toEqual({ limit: "512", actual: "600", unit: "bytes" });
   });
 
-  test("a stage that is not served", async () => {
+  test("an unsupported stage", async () => {
     const rejection = await rejectionOf(
       clients.ingest.createEvent({ event: toMessage(sketch()), waitFor: Stage.FANNED_OUT }),
     );
@@ -195,7 +195,7 @@ describe.each(PROTOCOLS)("CreateEvent by %s refuses", (protocol) => {
     expect(summarize(rejection.violations)).toEqual(["wait_for STAGE_UNSUPPORTED"]);
   });
 
-  test("a stage that is not served together with the event's faults, which decide the code", async () => {
+  test("an unsupported stage together with the event's violations, which decide the code", async () => {
     const event = toMessage(sketch({ id: "", time: "2019-01-01T00:00:00Z" }));
     const rejection = await rejectionOf(clients.ingest.createEvent({ event, waitFor: 3 }));
     expect(rejection).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_ATTRIBUTES" });
@@ -212,7 +212,7 @@ describe.each(PROTOCOLS)("CreateEvent by %s refuses", (protocol) => {
   });
 });
 
-describe("ValidateEvent finds the same", () => {
+describe("ValidateEvent finds the same violations:", () => {
   test.each(CASES)("$name", async ({ event, expected }) => {
     const { ingest } = createClients(weir.baseUrl, token);
     const { valid, violations } = await ingest.validateEvent({ event: toMessage(event()) });
@@ -220,7 +220,7 @@ describe("ValidateEvent finds the same", () => {
     expect(summarize(violations)).toEqual(withPaths(expected, requestPath));
   });
 
-  test("and nothing in a sound event", async () => {
+  test("none in a valid event", async () => {
     const { ingest } = createClients(weir.baseUrl, token);
     expect(await ingest.validateEvent({ event: toMessage(sketch()) })).toMatchObject({
       valid: true,
@@ -229,7 +229,7 @@ describe("ValidateEvent finds the same", () => {
   });
 });
 
-/** What CASES, sent at once, were refused with. */
+/** Checks the errors of a batch made of these cases. */
 function expectRejected(
   cases: readonly Case[],
   errors: readonly (Status | undefined)[],
@@ -238,7 +238,7 @@ function expectRejected(
   expect(errors).toHaveLength(cases.length);
   for (const [index, { name, code, expected }] of cases.entries()) {
     const error = errors[index];
-    if (error === undefined) throw new Error(`${name} was taken.`);
+    if (error === undefined) throw new Error(`${name} was accepted.`);
     const rejection = statusRejectionOf(error);
     expect([name, ...summarize(rejection.violations)]).toEqual([name, ...withPaths(expected, path)]);
     expect([rejection.code, rejection.reason]).toEqual([code, primaryReason(expected)]);
@@ -253,7 +253,7 @@ function messagePath(attribute: string): string {
 describe.each([
   ["JSON", toJsonBatch, (attribute: string) => attribute, true],
   ["protobuf", toProtobufBatch, messagePath, false],
-] as const)("POST /v1/events:batchCreate in %s refuses", (_, toHttp, path, isJson) => {
+] as const)("POST /v1/events:batchCreate in %s rejects", (_, toHttp, path, isJson) => {
   test("each of them at its index", async () => {
     const cases = isJson ? HTTP_CASES : CASES;
     const { headers, body } = toHttp(cases.map(({ event }) => event()));
@@ -276,7 +276,7 @@ describe.each([
   ["structured mode as JSON", toStructured, (attribute: string) => attribute],
   ["structured mode as protobuf", toStructuredProtobuf, messagePath],
   ["binary mode", toBinaryMode, headerOf],
-] as const)("POST /v1/events in %s refuses", (_, toHttp, path) => {
+] as const)("POST /v1/events in %s rejects", (_, toHttp, path) => {
   const post = (route: string, event: Sketch): Promise<Response> => {
     const { headers, body } = toHttp(event);
     const authorized = { ...headers, authorization: `Bearer ${token}` };
@@ -305,7 +305,7 @@ describe.each([
   });
 });
 
-test("nothing that was refused is on the log", async () => {
+test("no rejected event is in the topic", async () => {
   const { ingest } = createClients(weir.baseUrl, token);
   const { receipt } = await ingest.createEvent({ event: toMessage(sketch({ id: "the-only-one" })) });
   const records = await readTopic(weir.brokers, weir.topic);
@@ -314,7 +314,7 @@ test("nothing that was refused is on the log", async () => {
   ]);
 });
 
-/** The reason that stands for all: attributes that are wrong weigh more than sizes, sizes more than the time. */
+/** The reason of the whole error: invalid attributes come first, then sizes, then the time. */
 function primaryReason(expected: readonly string[]): string {
   const order = ["INVALID_ATTRIBUTES", "TOO_LARGE", "TIME_OUT_OF_WINDOW"];
   return order.find((reason) => expected.some((violation) => violation.endsWith(reason))) ?? "";

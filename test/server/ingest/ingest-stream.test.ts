@@ -57,7 +57,7 @@ async function start(options?: WeirOptions): Promise<Weir> {
   return stack.use(await startWeir(options));
 }
 
-/** The ids on the log of the events whose partition key begins so, in the order of each partition. */
+/** The ids in the topic of events whose key has this prefix, in partition order. */
 async function idsOnLog(weir: Weir, key = ""): Promise<string[]> {
   const records = await readTopic(weir.brokers, weir.topic);
   return records
@@ -69,7 +69,7 @@ function sequences(results: readonly StreamEventsResponse[]): number[] {
   return results.map(({ sequence }) => Number(sequence)).toSorted((a, b) => a - b);
 }
 
-/** Sends events as its credit allows and reads all answers. */
+/** Sends events as credit allows and reads all responses. */
 async function sendAll(
   stream: EventStream,
   ids: readonly string[],
@@ -98,7 +98,7 @@ describe("a stream", () => {
   afterAll(() => weir[Symbol.asyncDispose]());
 
   test.each(Object.keys(PROTOCOLS) as (keyof typeof PROTOCOLS)[])(
-    "opens with credit, answers every event with its number, and ends with OK after the last, by %s",
+    "over %s opens with credit, responds to every event by sequence, and ends with OK",
     async (protocol) => {
       const stream = await open(weir, protocol);
       const ids = Array.from({ length: 1_000 }, (_, index) => `${protocol}-${index}`);
@@ -111,17 +111,17 @@ describe("a stream", () => {
         expect(outcome.value.name).toContain(`:${ids[Number(sequence) - 1]}`);
         expect(outcome.value.partitionKey).toBe(`/stream/${protocol}`);
       }
-      // One key: the order of the log is the order of sending.
+      // All have one key, so the topic has them in sending order.
       expect(await idsOnLog(weir, `/stream/${protocol}`)).toEqual(ids);
     },
   );
 
-  test("gives the credit of its window at once, before anything is sent", async () => {
+  test("grants a full window of credit before anything is sent", async () => {
     const stream = await open(weir);
     expect(await stream.next()).toMatchObject({ sequence: 0n, outcome: { case: undefined }, credit: WINDOW });
   });
 
-  test("answers an event that is refused as CreateEvent does, and goes on", async () => {
+  test("rejects an invalid event as CreateEvent does, and continues", async () => {
     const stream = await open(weir);
     const { ingest } = createClients(weir.baseUrl, await weir.token());
     const bad = toMessage(sketch({ id: "", source: "a b" }));
@@ -134,7 +134,7 @@ describe("a stream", () => {
     const at = (sequence: bigint): StreamEventsResponse["outcome"] | undefined =>
       results.find((result) => result.sequence === sequence)?.outcome;
     const [rejected, missing] = [at(5n), at(10n)];
-    if (rejected?.case !== "error" || missing?.case !== "error") throw new Error("They were taken.");
+    if (rejected?.case !== "error" || missing?.case !== "error") throw new Error("They were accepted.");
     expect(statusRejectionOf(rejected.value)).toEqual(await rejectionOf(ingest.createEvent({ event: bad })));
     expect(statusRejectionOf(missing.value)).toEqual(await rejectionOf(ingest.createEvent({})));
     expect(at(9n)?.case).toBe("receipt");
@@ -142,7 +142,7 @@ describe("a stream", () => {
   });
 
   test.each([[["0"]], [["-1"]], [["1", "1"]], [["7", "3"]]])(
-    "is ended by sequences that do not grow: %j, after the answers to those before",
+    "ends on the invalid sequences %j, after responding to earlier events",
     async (given) => {
       const stream = await open(weir);
       const source = `/sequences/${given.join("-")}`;
@@ -157,7 +157,7 @@ describe("a stream", () => {
     },
   );
 
-  test("is ended by an event without credit, after the answers to those before", async () => {
+  test("ends on an event without credit, after responding to earlier events", async () => {
     const stream = await open(weir);
     for (let index = 1; index <= 2_000; index += 1) {
       const event = toMessage(sketch({ id: `${index}`, source: "/beyond" }));
@@ -207,12 +207,12 @@ describe("a stream", () => {
     const results = await stream.results(20);
     stream.abort();
     const acknowledged = results.map(({ sequence }) => ids[Number(sequence) - 1]);
-    // The log is read once nothing more comes onto it.
+    // Wait until nothing more is being published.
     await expect.poll(async () => (await measure(weir)).queued).toBe(0);
     const onLog = new Set(await idsOnLog(weir, "/broken"));
     expect(acknowledged.filter((id) => !onLog.has(id!))).toEqual([]);
 
-    // What has no answer is sent again, over another stream.
+    // Events without a response are sent again on a new stream.
     const again = await open(weir);
     const rest = ids.filter((id) => !acknowledged.includes(id));
     await sendAll(again, rest, "/broken/again");
@@ -220,7 +220,7 @@ describe("a stream", () => {
   });
 });
 
-test("a client that vanishes while it is answered is no fault of the server", async () => {
+test("a client that disconnects during the responses causes no server error", async () => {
   const weir = await start();
   const proxy = stack.use(await startFaultProxy(weir.baseUrl));
   for (let round = 0; round < 10; round += 1) {
@@ -240,7 +240,7 @@ test("a client that vanishes while it is answered is no fault of the server", as
   expect(weir.log().filter(({ level }) => level === "error")).toEqual([]);
 }, 60_000);
 
-test("a full queue is waited for: no event of a stream is refused for it, and the order stays", async () => {
+test("a stream waits for a full queue: no event is rejected, and the order is kept", async () => {
   const weir = await start({ env: { WEIR_PRODUCER_QUEUE: "5" } });
   const [one, other] = [await open(weir), await open(weir)];
   const idsOf = (name: string): string[] => Array.from({ length: 600 }, (_, index) => `${name}-${index}`);
@@ -255,8 +255,8 @@ test("a full queue is waited for: no event of a stream is refused for it, and th
   }
 });
 
-test("a server that stops answers what it has and ends the stream, which says so", async () => {
-  // The end of the drain would end the stream as well, but later than this test may take.
+test("a stopping server responds to accepted events and ends the stream with SHUTTING_DOWN", async () => {
+  // The drain timeout would also end the stream, but only after this test has timed out.
   const weir = await start({ env: { WEIR_DRAIN_TIMEOUT: "60s", WEIR_STOP_TIMEOUT: "70s" } });
   const stream = await open(weir);
   await stream.next();
@@ -269,13 +269,13 @@ test("a server that stops answers what it has and ends the stream, which says so
   };
   const rejection = await rejectionOf(rest());
   expect(rejection).toMatchObject({ code: Code.Unavailable, reason: "SHUTTING_DOWN", retryAfterMs: 1_000 });
-  // Whatever came onto the log has its answer.
+  // Every event in the topic got its response.
   expect((await idsOnLog(weir)).toSorted()).toEqual(
     results.map(({ sequence }) => ids[Number(sequence) - 1]!).toSorted(),
   );
 });
 
-test("a client that sends and never reads costs no more than its window", async () => {
+test("a client that sends but never reads costs no more than its window", async () => {
   const weir = await start();
   const token = await weir.token();
   const session = http2.connect(weir.baseUrl, { settings: { initialWindowSize: 0 } });
@@ -311,14 +311,14 @@ test("a client that sends and never reads costs no more than its window", async 
     quiet = now.accepted > 0 && now.accepted === seen.accepted ? quiet + 1 : 0;
     seen = now;
   }
-  // Beside the window: the answers, of some 150 bytes, that fit the buffers of the connection.
+  // Beyond the window, only as many responses (about 150 bytes each) as fit in the connection's buffers.
   expect(seen.accepted).toBeGreaterThanOrEqual(WINDOW);
   expect(seen.accepted).toBeLessThan(WINDOW + 2_000);
   expect(seen.memory - before.memory).toBeLessThan(100 * 1024 * 1024);
   expect(call.readableLength).toBe(0);
 }, 60_000);
 
-/** Events that were taken by RPC so far, records that wait for the broker, and the bytes that the server uses. */
+/** The events accepted over RPC so far, the queued records, and the server's memory in bytes. */
 async function measure(weir: Weir): Promise<{ accepted: number; queued: number; memory: number }> {
   const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
   const read = (line: string): number => Number(new RegExp(`^${line} (\\S+)$`, "m").exec(page)?.[1] ?? 0);

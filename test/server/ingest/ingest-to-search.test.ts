@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 afterAll(() => weir[Symbol.asyncDispose]());
 
-/** The event of a name, as soon as it is stored. */
+/** Waits until the named event is stored and returns it. */
 async function stored(name: string): Promise<Event> {
   let found: Event | undefined;
   const look = async (): Promise<boolean> => {
@@ -38,7 +38,7 @@ async function stored(name: string): Promise<Event> {
   return found!;
 }
 
-test.each(PROTOCOLS)("an event that was sent by %s is found as it was sent", async (protocol) => {
+test.each(PROTOCOLS)("an event sent over %s is found unchanged", async (protocol) => {
   const { ingest } = createClients(weir.baseUrl, token, protocol);
   const attributes = {
     source: `/%C3%BC/${protocol.replace(/\W/g, "")}`,
@@ -63,7 +63,7 @@ test.each(PROTOCOLS)("an event that was sent by %s is found as it was sent", asy
 test.each([
   ["structured", toStructured, '{"b":1, "a":123456789012345678901.0}'],
   ["binary", toBinaryMode, '{"b":1, "a":123456789012345678901.0}\n'],
-] as const)("an event that was posted in %s mode is found byte for byte", async (_, toHttp, data) => {
+] as const)("an event posted in %s mode is found byte for byte", async (_, toHttp, data) => {
   const event = sketch(
     { datacontenttype: "application/json", time: new Date().toISOString().replace("Z", "999+00:00") },
     data,
@@ -78,26 +78,26 @@ test.each([
 });
 
 test.each<[string, CloudEvent["data"]]>([
-  ["that are no text", { case: "binaryData", value: new Uint8Array([0, 255, 1]) }],
-  ["that are empty", { case: "textData", value: "" }],
+  ["that is not text", { case: "binaryData", value: new Uint8Array([0, 255, 1]) }],
+  ["that is empty", { case: "textData", value: "" }],
   [
-    "that are a protobuf message",
+    "that is a protobuf message",
     { case: "protoData", value: create(AnySchema, { typeUrl: "a.test/B", value: new Uint8Array([8, 1]) }) },
   ],
-  ["that are none", { case: undefined }],
-])("data %s are found as they were sent", async (_, data) => {
+  ["that is absent", { case: undefined }],
+])("data %s is found unchanged", async (_, data) => {
   const { receipt } = await clients.ingest.createEvent({ event: { ...toMessage(sketch()), data } });
   expect((await stored(receipt!.name)).cloudEvent?.data).toEqual(data);
 });
 
-test("a repeat is stored once, and is the one that was accepted first", async () => {
+test("a duplicate is stored once, as the event that was accepted first", async () => {
   const event = toMessage(sketch());
   const [first, second] = [
     await clients.ingest.createEvent({ event }),
     await clients.ingest.createEvent({ event }),
   ];
   expect((await stored(first.receipt!.name)).position).toEqual(first.receipt?.position);
-  // What stands behind it on its partition is stored after it.
+  // A later event on the same partition is stored after it.
   const marker = await clients.ingest.createEvent({ event: toMessage(sketch()) });
   await stored(marker.receipt!.name);
   const { events } = await clients.search.searchEvents({ pageSize: 500 });

@@ -23,7 +23,7 @@ afterAll(() => weir[Symbol.asyncDispose]());
 
 const TRACE_PARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
-/** The records of one event on the log, in their order. */
+/** The records of one event in the topic, in order. */
 async function recordsOf(id: string): Promise<ReceivedRecord[]> {
   const records = await readTopic(weir.brokers, weir.topic);
   return records.filter(({ headers }) =>
@@ -36,7 +36,7 @@ function headersOf({ headers }: ReceivedRecord): Record<string, string | undefin
 }
 
 describe.each(PROTOCOLS)("CreateEvent by %s", (protocol) => {
-  test("answers where the event stands on the log, and there it is", async () => {
+  test("returns the position at which the event was written", async () => {
     const { ingest } = createClients(weir.baseUrl, token, protocol, {
       traceparent: TRACE_PARENT,
       tracestate: "rojo=00f067aa0ba902b7",
@@ -84,14 +84,14 @@ describe.each(PROTOCOLS)("CreateEvent by %s", (protocol) => {
   });
 });
 
-test("every edge puts the same record on the log", async () => {
+test("every protocol writes the same record", async () => {
   const { ingest } = createClients(weir.baseUrl, token);
   const source = "/same";
   const event = sketch(
     { source, datacontenttype: "application/json", tags: "a,b", ext: "ü%" },
     '{"b":1, "a":[2]}\n',
   );
-  // What stands around a JSON value in structured mode is no part of it.
+  // In structured mode, whitespace around a JSON value is not part of it.
   const bare = { ...event, data: '{"b":1, "a":[2]}' };
   await ingest.createEvent({ event: toMessage(bare) });
   for (const { headers, body } of [toStructured(bare), toBinaryMode(bare)]) {
@@ -116,7 +116,7 @@ test("every edge puts the same record on the log", async () => {
   for (const other of others) expect(other).toEqual(first);
 });
 
-test("an attribute of every kind, and data that are no text, arrive as their canonical form", async () => {
+test("attributes of every type, and binary data, are written in canonical form", async () => {
   const { ingest } = createClients(weir.baseUrl, token, "gRPC");
   const message = toMessage(sketch());
   const put = (name: string, attr: AttributeValue["attr"]): void => {
@@ -151,7 +151,7 @@ test("a protobuf payload keeps its type", async () => {
   expect(decoded.ok && decoded.value.event.data).toEqual({ bytes: Buffer.from([8, 1]), protoType: typeUrl });
 });
 
-test("no data, and empty data, stay apart", async () => {
+test("absent data and empty data stay distinct", async () => {
   const { ingest } = createClients(weir.baseUrl, token);
   const [without, empty] = [toMessage(sketch()), toMessage(sketch({}, ""))];
   await Promise.all([without, empty].map((event) => ingest.createEvent({ event })));
@@ -159,7 +159,7 @@ test("no data, and empty data, stay apart", async () => {
   expect((await recordsOf(empty.id))[0]?.value).toEqual(Buffer.alloc(0));
 });
 
-test("a time keeps its text where the format carries text", async () => {
+test("a time keeps its original text if the format carries text", async () => {
   const text = new Date().toISOString().replace("Z", "5+00:00");
   const { headers, body } = toStructured(sketch({ id: "time-as-text", time: text }));
   await fetch(`${weir.baseUrl}/v1/events`, {
@@ -172,7 +172,7 @@ test("a time keeps its text where the format carries text", async () => {
   expect(parseTimestamp(text)?.nanos).toBeGreaterThan(0);
 });
 
-test("a repeat is acknowledged again", async () => {
+test("a duplicate is acknowledged again", async () => {
   const { ingest } = createClients(weir.baseUrl, token);
   const event = toMessage(sketch());
   const [first, second] = [await ingest.createEvent({ event }), await ingest.createEvent({ event })];
@@ -180,7 +180,7 @@ test("a repeat is acknowledged again", async () => {
   expect(second.receipt?.position?.offset).toBeGreaterThan(first.receipt!.position!.offset);
 });
 
-test("events of one key keep the order in which they were sent, each waiting for the one before", async () => {
+test("events with one key, sent one after another, keep their order", async () => {
   const { ingest } = createClients(weir.baseUrl, token);
   const offsets: bigint[] = [];
   for (let index = 0; index < 20; index += 1) {
@@ -190,7 +190,7 @@ test("events of one key keep the order in which they were sent, each waiting for
   expect(offsets).toEqual(offsets.toSorted((a, b) => Number(a - b)));
 });
 
-test("a trace context that does not conform costs no event", async () => {
+test("an invalid trace context is dropped and the event is still accepted", async () => {
   const { ingest } = createClients(weir.baseUrl, token, "Connect JSON", {
     traceparent: "00-0-0-0",
     tracestate: "a=b",
@@ -200,7 +200,7 @@ test("a trace context that does not conform costs no event", async () => {
   expect(headersOf((await recordsOf(event.id))[0]!)).not.toHaveProperty("traceparent");
 });
 
-test("what came in is measured", async () => {
+test("accepted events are counted in the metrics", async () => {
   const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
   const accepted = (protocol: string): number =>
     Number(

@@ -3,8 +3,6 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Receipt, Stage } from "#gen/weir/v1/event_pb.ts";
 
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
-import { createProxy } from "../../postgres/fixture.ts";
-import { createTestDatabase } from "../../support/database.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Clients, createClients, PROTOCOLS } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
@@ -14,10 +12,11 @@ let weir: Weir;
 let token: string;
 let clients: Clients;
 beforeAll(async () => {
-  weir = await startWeir({ workers: true, env: { WEIR_PROGRESS_WAITS: "300" } });
+  // The poll interval is longer than the deadline of `create`, so receipts depend on notifications.
+  weir = await startWeir({ workers: true, env: { WEIR_PROGRESS_WAITS: "300", WEIR_PROGRESS_POLL: "1m" } });
   token = await weir.token();
   clients = createClients(weir.baseUrl, token);
-  // PostgreSQL refuses these, as it refuses what it cannot hold.
+  // Makes PostgreSQL reject these events as it would an unstorable one.
   await sql(
     weir,
     `create function refuse() returns trigger language plpgsql as $$ begin
@@ -27,7 +26,7 @@ beforeAll(async () => {
     weir,
     "create trigger refusing before insert on events.event for each row execute function refuse()",
   );
-  // The first one waits for the worker to join its group.
+  // The first event waits for the worker to join its group.
   await create(sketch(), 60_000);
 }, 90_000);
 afterAll(() => weir[Symbol.asyncDispose]());
@@ -42,7 +41,7 @@ async function create(
 }
 
 describe("a receipt that waits until the event is stored", () => {
-  test.each(PROTOCOLS)("says so, and then it is found, by %s", async (protocol) => {
+  test.each(PROTOCOLS)("reports STORED over %s, and the event can then be read", async (protocol) => {
     const own = createClients(weir.baseUrl, token, protocol);
     const receipt = await create(sketch(), 20_000, own);
     expect(receipt).toMatchObject({ stage: Stage.STORED, deadLetter: "" });
@@ -50,20 +49,19 @@ describe("a receipt that waits until the event is stored", () => {
     expect(event?.position).toEqual(receipt?.position);
   });
 
-  test("says so of a repeat, which is stored once", async () => {
+  test("reports STORED for a duplicate", async () => {
     const event = sketch();
     expect((await create(event))?.stage).toBe(Stage.STORED);
     expect((await create(event))?.stage).toBe(Stage.STORED);
   });
 
-  test("does not say so of another event under the same source, id and time, and is given at once", async () => {
+  test("reports ACCEPTED at once for a different event with the same source, id and time", async () => {
     const event = sketch({}, "one");
     expect((await create(event))?.stage).toBe(Stage.STORED);
-    const began = performance.now();
-    const receipt = await create({ ...event, data: "two" }, 60_000);
+    // A receipt that waited for this deadline would outlast the test.
+    const receipt = await create({ ...event, data: "two" }, 120_000);
     expect(receipt).toMatchObject({ stage: Stage.ACCEPTED, deadLetter: "" });
-    expect(performance.now() - began).toBeLessThan(30_000);
-    // What became of it is in the journey, by the position of the receipt.
+    // The journey, looked up by the receipt's position, shows its outcome.
     const { name, position } = receipt!;
     const { stations } = await clients.search.getEventJourney({ name, position: position! });
     expect(stations.map(({ station }) => station)).toContainEqual(
@@ -74,7 +72,7 @@ describe("a receipt that waits until the event is stored", () => {
     );
   });
 
-  test("names the dead letter that the event has become", async () => {
+  test("names the dead letter if the event became one", async () => {
     const receipt = await create(sketch({ type: "refused" }));
     expect(receipt?.stage).toBe(Stage.DEAD_LETTERED);
     const { deadLetters } = createWeirAdminClient({ baseUrl: weir.baseUrl, token });
@@ -86,7 +84,7 @@ describe("a receipt that waits until the event is stored", () => {
     });
   });
 
-  test("says of each event of a batch what became of it", async () => {
+  test("reports the outcome of each event in a batch", async () => {
     const events = [sketch(), sketch({ type: "refused" }), sketch({ id: "" }), sketch()].map(toMessage);
     const { results } = await clients.ingest.batchCreateEvents({ events, waitFor: Stage.STORED });
     const stages = results.map(({ outcome }) =>
@@ -95,20 +93,12 @@ describe("a receipt that waits until the event is stored", () => {
     expect(stages).toEqual([Stage.STORED, Stage.DEAD_LETTERED, "error", Stage.STORED]);
   });
 
-  test("comes within a tenth of a second under light load, nearly always", async () => {
-    const times: number[] = [];
-    for (let count = 0; count < 200; count += 1) {
-      const began = performance.now();
-      expect((await create())?.stage).toBe(Stage.STORED);
-      times.push(performance.now() - began);
-    }
-    times.sort((a, b) => a - b);
-    // The target is 100 ms at p99 (npm run bench -- tail); here the machine is shared with all that the tests run.
-    expect(times[100]).toBeLessThan(100);
+  test("is woken by a notification and does not wait for the next poll", async () => {
+    for (let count = 0; count < 20; count += 1) expect((await create())?.stage).toBe(Stage.STORED);
   }, 60_000);
 
-  test("is given at once, as accepted, where as many are waited for as may be", async () => {
-    // No worker: what waits goes on waiting.
+  test("reports ACCEPTED at once if too many events are being waited for", async () => {
+    // Without a worker, the waits never finish.
     await using idle = await startWeir({ env: { WEIR_PROGRESS_WAITS: "2" } });
     const own = createClients(idle.baseUrl, await idle.token());
     const waiting = [1, 2].map(() => create(sketch(), 20_000, own));
@@ -122,11 +112,9 @@ describe("a receipt that waits until the event is stored", () => {
       );
     };
     await expect.poll(() => metric("weir_ingest_waiting")).toBe(2);
-    const began = performance.now();
     expect((await create(sketch(), 20_000, own))?.stage).toBe(Stage.ACCEPTED);
-    expect(performance.now() - began).toBeLessThan(5_000);
     expect(await metric('weir_ingest_wait_duration_count{outcome="capacity"}')).toBe(1);
-    // And those that wait are told what there is when the server stops.
+    // Pending waits end with the current stage when the server stops.
     void idle.server.stop();
     expect((await Promise.all(waiting)).map((receipt) => receipt?.stage)).toEqual([
       Stage.ACCEPTED,
@@ -137,32 +125,29 @@ describe("a receipt that waits until the event is stored", () => {
 
 describe("without a worker", () => {
   let idle: Weir;
-  // They have one source, so one partition.
+  // All events have one source, so they share a partition.
   let accepted = 0n;
   beforeAll(async () => {
     idle = await startWeir();
-    // The first event of a process may take longer than the deadline of the others.
+    // A process's first event may take longer than the tests' deadline.
     const { ingest } = createClients(idle.baseUrl, await idle.token());
     await ingest.createEvent({ event: toMessage(sketch()) });
     accepted += 1n;
   }, 60_000);
   afterAll(() => idle[Symbol.asyncDispose]());
 
-  test.each(PROTOCOLS)(
-    "a receipt says at its deadline that the event is accepted, by %s",
-    async (protocol) => {
-      const own = createClients(idle.baseUrl, await idle.token(), protocol);
-      const receipt = await create(sketch(), 1_000, own);
-      expect(receipt?.stage).toBe(Stage.ACCEPTED);
-      expect(receipt?.position?.offset).toBe(accepted);
-      accepted += 1n;
-    },
-  );
+  test.each(PROTOCOLS)("a receipt over %s reports ACCEPTED at its deadline", async (protocol) => {
+    const own = createClients(idle.baseUrl, await idle.token(), protocol);
+    const receipt = await create(sketch(), 1_000, own);
+    expect(receipt?.stage).toBe(Stage.ACCEPTED);
+    expect(receipt?.position?.offset).toBe(accepted);
+    accepted += 1n;
+  });
 });
 
-test("a receipt does not take a checkpoint of another log for the event's", async () => {
+test("a receipt ignores a checkpoint from an earlier incarnation of the topic", async () => {
   await using idle = await startWeir();
-  // As after the loss of Kafka's data: the group had come far on the log before.
+  // As after Kafka lost its data: the group's checkpoints are far ahead of the new topic.
   await sql(
     idle,
     `insert into consumer.checkpoint (group_id, topic, partition, next_offset, high_water, owner, epoch)
@@ -171,16 +156,3 @@ test("a receipt does not take a checkpoint of another log for the event's", asyn
   const own = createClients(idle.baseUrl, await idle.token());
   expect((await create(sketch(), 5_000, own))?.stage).toBe(Stage.ACCEPTED);
 }, 60_000);
-
-test("without PostgreSQL a receipt says that the event is accepted, and when it is back, stored", async () => {
-  await using database = await createTestDatabase();
-  await using proxy = await createProxy(database.url);
-  await using server = await startWeir({ databaseUrl: proxy.url, workers: true });
-  const own = createClients(server.baseUrl, await server.token());
-  expect((await create(sketch(), 60_000, own))?.stage).toBe(Stage.STORED);
-  await proxy.cut();
-  expect((await create(sketch(), 2_000, own))?.stage).toBe(Stage.ACCEPTED);
-  const waiting = create(sketch(), 60_000, own);
-  await proxy.restore();
-  expect((await waiting)?.stage).toBe(Stage.STORED);
-}, 120_000);

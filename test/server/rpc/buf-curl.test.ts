@@ -22,12 +22,12 @@ const NAME = "events/%2Fbuf-curl:1";
 
 let weir: Weir;
 let token: string;
-/** Two redrives. */
+/** The ids of two redrives. */
 const [OPEN, ENDED] = [1, 2].map((last) => `00000000-0000-4000-8000-00000000000${last}`);
 /** A dead letter's name. */
 let deadLetter: string;
 beforeAll(async () => {
-  // Without the role that would take the redrives up.
+  // No redrive role, so that the redrives stay as the tests leave them.
   weir = await startWeir({ workers: true, env: { WEIR_WORKER_ROLES: "persist,index,maintain" } });
   token = await weir.token();
   await curl(["--reflect"], "weir.v1.IngestService/CreateEvent", { event: EVENT });
@@ -51,7 +51,7 @@ beforeAll(async () => {
 });
 afterAll(() => weir[Symbol.asyncDispose]());
 
-/** What buf prints, run as a user would in the repository. */
+/** Runs buf curl from the repository root, as a user would, and returns its output. */
 async function buf(...args: readonly string[]): Promise<string> {
   const { stdout } = await promisify(execFile)(BUF, ["curl", ...args], { cwd: ROOT });
   return stdout;
@@ -73,8 +73,8 @@ function consumer(): string {
   return `consumers/${weir.topic.replace("events", "persist")}`;
 }
 
-/** Every method that answers once, what it is asked and what comes back. */
-const METHODS: Readonly<Record<string, readonly [message: object | (() => object), answer: object]>> = {
+/** Every unary method, with a request and the expected response. */
+const METHODS: Readonly<Record<string, readonly [message: object | (() => object), response: object]>> = {
   "grpc.health.v1.Health/Check": [{ service: "weir.v1.IngestService" }, { status: "SERVING" }],
   "grpc.health.v1.Health/List": [{}, { statuses: { "": { status: "SERVING" } } }],
   "weir.admin.v1.AuditService/ListAuditEntries": [{}, {}],
@@ -174,7 +174,7 @@ const METHODS: Readonly<Record<string, readonly [message: object | (() => object
   ],
   "weir.v1.SearchService/GetEventJourney": [
     { name: NAME },
-    // The rows before may have sent it again.
+    // Earlier cases may have sent the event again.
     {
       event: { name: NAME },
       stations: expect.arrayContaining([
@@ -194,7 +194,7 @@ const METHODS: Readonly<Record<string, readonly [message: object | (() => object
   ],
 };
 
-/** And the methods that stream, which have tests of their own here. */
+/** The streaming methods, which have their own tests below. */
 const STREAMS = [
   "grpc.health.v1.Health/Watch",
   "grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
@@ -206,7 +206,7 @@ const STREAMS = [
 ];
 
 const SOURCES = [
-  ["reflection alone", ["--reflect"]],
+  ["reflection only", ["--reflect"]],
   ["reflection v1alpha", ["--reflect", "--reflect-protocol", "grpc-v1alpha"]],
   ["--schema proto, over HTTP/1.1", ["--schema", "proto"]],
   ["--schema ., the whole workspace", ["--schema", "."]],
@@ -214,7 +214,7 @@ const SOURCES = [
 ] as const;
 
 describe("buf curl", () => {
-  it("lists every method there is, and each has a test", async () => {
+  it("lists every method, and each has a test", async () => {
     const listed = (await buf("--list-methods", weir.baseUrl)).trim().split("\n");
     expect(listed.toSorted()).toEqual([...Object.keys(METHODS), ...STREAMS].toSorted());
   });
@@ -231,7 +231,7 @@ describe("buf curl", () => {
     });
   }
 
-  it.each(["grpc", "grpcweb"])("calls by --protocol %s", async (protocol) => {
+  it.each(["grpc", "grpcweb"])("calls with --protocol %s", async (protocol) => {
     const [message, expected] = METHODS["weir.v1.SearchService/GetEvent"]!;
     const flags = ["--reflect", "--protocol", protocol];
     expect(await curl(flags, "weir.v1.SearchService/GetEvent", message)).toMatchObject(expected);
@@ -240,7 +240,7 @@ describe("buf curl", () => {
   it.each([
     ["reflection", []],
     ["--schema proto", ["--schema", "proto"]],
-  ])("streams events by %s and is answered for each", async (_, flags) => {
+  ])("streams events using %s and gets a response for each", async (_, flags) => {
     const sent = [1, 2, 3].map((sequence) => JSON.stringify({ sequence, event: EVENT })).join("\n");
     const url = `${weir.baseUrl}/weir.v1.IngestService/StreamEvents`;
     const bearer = `authorization: Bearer ${await weir.token()}`;
@@ -254,7 +254,7 @@ describe("buf curl", () => {
     expect(responses.match(/"receipt"/g)).toHaveLength(3);
   });
 
-  it("audits the log, a message for each partition", async () => {
+  it("audits the log, with one message per partition", async () => {
     const url = `${weir.baseUrl}/weir.admin.v1.AccountingService/AuditLog`;
     const output = await buf("-H", `authorization: Bearer ${token}`, "--data", "{}", url);
     const messages = JSON.parse(`[${output.trim().replaceAll("}\n{", "},{")}]`) as Record<string, unknown>[];
@@ -304,7 +304,7 @@ describe("buf curl", () => {
     await exited;
   });
 
-  it("has the commands of the runbook answered as they stand there, and its SQL", async () => {
+  it("runs the runbook's commands and SQL as written", async () => {
     const page = readFileSync(join(ROOT, "docs/operations.md"), "utf8");
     const blocks = (language: string): string[] =>
       [...page.matchAll(new RegExp(`\`\`\`${language}\\n([^]*?)\`\`\``, "g"))].map(([, text]) => text!);
@@ -322,20 +322,20 @@ describe("buf curl", () => {
         .replace("consumers/weir.persist.v1", consumer());
       await promisify(exec)(own, { cwd: ROOT, env });
     }
-    // But for what names a month that was detached.
+    // Except those that name a detached partition.
     const statements = blocks("sql").filter((text) => !/event_\d/.test(text));
     expect(statements.length).toBeGreaterThan(3);
     for (const statement of statements) await sql(weir, statement);
   }, 60_000);
 
-  it("is told why it is refused: by the exit code, and by details in words", async () => {
+  it("reports a rejection in the exit code and in readable details", async () => {
     const read = await weir.token({ scope: "events.read" });
     const rejected = curl(["--reflect"], "weir.v1.IngestService/CreateEvent", { event: EVENT }, read);
     const { code, stderr } = await rejected.then(
       () => expect.fail("accepted"),
       (error: unknown) => error as { code: number; stderr: string },
     );
-    // The gRPC code, PERMISSION_DENIED, eight times.
+    // buf exits with eight times the gRPC code, here PERMISSION_DENIED.
     expect(code).toBe(7 * 8);
     expect(JSON.parse(stderr)).toMatchObject({
       code: "permission_denied",

@@ -13,8 +13,7 @@ import {
 import { failureOf, toConnectError } from "../../../server/rpc/errors.ts";
 import { createToken, type RpcServer, startRpcServer } from "../../support/rpc-server.ts";
 
-// What server/rpc/fast-path.ts answers itself, against what the RPC library answers to the same request: a content-encoding, even
-// `identity`, makes a call the library's.
+// Sends each request twice and compares the responses. Any content-encoding, even `identity`, bypasses the fast path.
 
 let server: RpcServer;
 let token: string;
@@ -26,18 +25,18 @@ beforeAll(async () => {
 });
 afterAll(() => server[Symbol.asyncDispose]());
 
-/** Handlers that say what they were called with, and fail as the event's id asks. */
+/** Handlers that echo their context, or fail in the way that the event's id selects. */
 function routes(router: ConnectRouter): void {
   router.service(IngestService, {
     async createEvent({ event }, { requestHeader, requestMethod, url, protocolName, signal }) {
       switch (event?.id ?? "") {
-        case "refused":
+        case "rejected":
           throw toConnectError({
             ...failureOf([{ field: "time", reason: "TIME_OUT_OF_WINDOW", description: "is too old" }]),
             retryAfterMs: 2_000,
           });
         case "broken":
-          throw new Error("a fault of ours");
+          throw new Error("an unexpected error");
         case "slow":
           await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
           throw toConnectError({ code: Code.Unavailable, reason: "PUBLISH_OUTCOME_UNKNOWN", message: "?" });
@@ -45,7 +44,7 @@ function routes(router: ConnectRouter): void {
           return await new Promise(() => {});
         default:
       }
-      const reply = [requestMethod, new URL(url).pathname, protocolName, requestHeader.get("x-told")];
+      const reply = [requestMethod, new URL(url).pathname, protocolName, requestHeader.get("x-echo")];
       return { receipt: { name: reply.join(" "), partitionKey: "x".repeat(Number(event?.type || "0")) } };
     },
     validateEvent: () => create(ValidateEventResponseSchema, { valid: true }),
@@ -78,21 +77,21 @@ interface Reply {
 
 async function post(
   { body = request("good"), headers, path = PATH }: Call,
-  byLibrary: boolean,
+  viaConnectNode: boolean,
 ): Promise<Reply> {
   const response = await fetch(server.url + path, {
     method: "POST",
     headers: {
       "content-type": "application/proto",
       authorization: `Bearer ${token}`,
-      "x-told": "this",
-      ...(byLibrary && { "content-encoding": "identity" }),
+      "x-echo": "this",
+      ...(viaConnectNode && { "content-encoding": "identity" }),
       ...headers,
     },
     body,
   });
   const { date: _, ...others } = Object.fromEntries(response.headers);
-  // An error of ours has an id of its own each time, in the message and in the encoded detail.
+  // An unexpected error has a new correlation id each time, in the message and in the encoded detail.
   const text = Buffer.from(await response.arrayBuffer())
     .toString("latin1")
     .replaceAll(/[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/g, "<id>")
@@ -102,7 +101,7 @@ async function post(
 
 const JSON_TYPE = { "content-type": "application/json" };
 
-describe("a plain unary call is answered as the RPC library answers it:", () => {
+describe("the fast path responds exactly like connect-node to", () => {
   it.each<[string, Call, status: number]>([
     ["a message", {}, 200],
     ["a message in JSON", { body: jsonRequest("good"), headers: JSON_TYPE }, 200],
@@ -118,47 +117,53 @@ describe("a plain unary call is answered as the RPC library answers it:", () => 
       400,
     ],
     ["an empty message", { body: "" }, 200],
-    ["an answer that is a message", { path: "/weir.v1.IngestService/ValidateEvent" }, 200],
+    ["a handler that returns a complete message", { path: "/weir.v1.IngestService/ValidateEvent" }, 200],
     ["a query", { path: `${PATH}?a=b` }, 200],
-    ["a refusal", { body: request("refused") }, 400],
-    ["a refusal in JSON", { body: jsonRequest("refused"), headers: JSON_TYPE }, 400],
-    ["a fault of ours", { body: request("broken") }, 500],
+    ["a rejection", { body: request("rejected") }, 400],
+    ["a rejection in JSON", { body: jsonRequest("rejected"), headers: JSON_TYPE }, 400],
+    ["an unexpected error", { body: request("broken") }, 500],
     ["no token", { headers: { authorization: "" } }, 401],
-    ["a token without the scope", { headers: { authorization: "poor" } }, 403],
-    ["bytes that are no message", { body: "\xff\xff\xff" }, 400],
-    ["text that is no JSON", { body: "{", headers: JSON_TYPE }, 400],
-    ["JSON of another shape", { body: '{"event":7}', headers: JSON_TYPE }, 400],
-    ["a method that nobody serves", { path: "/weir.v1.IngestService/BatchCreateEvents" }, 501],
+    ["a token without the scope", { headers: { authorization: "wrong-scope" } }, 403],
+    ["invalid protobuf", { body: "\xff\xff\xff" }, 400],
+    ["invalid JSON", { body: "{", headers: JSON_TYPE }, 400],
+    ["JSON of the wrong shape", { body: '{"event":7}', headers: JSON_TYPE }, 400],
+    ["an unimplemented method", { path: "/weir.v1.IngestService/BatchCreateEvents" }, 501],
     [
-      "a deadline that the handler heeds",
+      "a deadline that the handler reacts to",
       { body: request("slow"), headers: { "connect-timeout-ms": "80" } },
       503,
     ],
-    ["a deadline that it does not", { body: request("stuck"), headers: { "connect-timeout-ms": "80" } }, 504],
+    [
+      "a deadline that the handler ignores",
+      { body: request("stuck"), headers: { "connect-timeout-ms": "80" } },
+      504,
+    ],
     ["a deadline of 0", { headers: { "connect-timeout-ms": "0" } }, 504],
-    ["a deadline beyond the longest", { headers: { "connect-timeout-ms": "9999999999" } }, 200],
-    ["a deadline that is none", { headers: { "connect-timeout-ms": "soon" } }, 400],
-    ["another media type", { headers: { "content-type": "text/plain" } }, 415],
+    ["a deadline above the limit", { headers: { "connect-timeout-ms": "9999999999" } }, 200],
+    ["an invalid deadline", { headers: { "connect-timeout-ms": "soon" } }, 400],
+    ["an unsupported media type", { headers: { "content-type": "text/plain" } }, 415],
   ])("%s", async (_, call, status) => {
     const authorization =
-      call.headers?.["authorization"] === "poor" ? { authorization: `Bearer ${wrongScopeToken}` } : undefined;
+      call.headers?.["authorization"] === "wrong-scope"
+        ? { authorization: `Bearer ${wrongScopeToken}` }
+        : undefined;
     const mine = { ...call, headers: { ...call.headers, ...authorization } };
     const [own, theirs] = [await post(mine, false), await post(mine, true)];
     expect(own).toEqual(theirs);
     expect(own.status).toBe(status);
   });
 
-  it("compressed from 1 KiB on, where the client takes that", async () => {
+  it("a client that accepts compression, which starts at 1 KiB", async () => {
     for (const [type, encoding] of [
       ["10", null],
       ["2000", "gzip"],
     ] as const) {
-      for (const byLibrary of [false, true]) {
+      for (const viaConnectNode of [false, true]) {
         const reply = await post(
           { body: request("good", type), headers: { "accept-encoding": "gzip" } },
-          byLibrary,
+          viaConnectNode,
         );
-        // fetch inflates, and leaves the header.
+        // fetch decompresses the body but keeps the header.
         expect(reply.headers["content-encoding"] ?? null).toBe(encoding);
         const { receipt } = fromBinary(CreateEventResponseSchema, Buffer.from(reply.body, "latin1"));
         expect(receipt?.partitionKey).toHaveLength(Number(type));
@@ -166,7 +171,7 @@ describe("a plain unary call is answered as the RPC library answers it:", () => 
     }
   });
 
-  it("with what the handler may ask of the request", async () => {
+  it("a handler that reads its context", async () => {
     const { body } = await post({}, false);
     const { receipt } = fromBinary(CreateEventResponseSchema, Buffer.from(body, "latin1"));
     expect(receipt?.name).toBe(`POST ${PATH} connect this`);

@@ -9,7 +9,7 @@ import { SearchService } from "#gen/weir/v1/search_pb.ts";
 
 import { createToken, type RpcServer, startRpcServer } from "../../support/rpc-server.ts";
 
-// JSON that cannot be read whole is refused, by every way in: what is guessed or left out is acknowledged and lost.
+// Every protocol rejects JSON that cannot be read exactly. Anything guessed or skipped would be acknowledged and lost.
 
 let server: RpcServer;
 let headers: Readonly<Record<string, string>>;
@@ -45,7 +45,7 @@ const CREATE = "/weir.v1.IngestService/CreateEvent";
 const STREAM = "/weir.v1.IngestService/StreamEvents";
 const GET = "/weir.v1.SearchService/GetEvent";
 
-/** Everything that the server says: headers, body and trailers, on HTTP/2. */
+/** The headers, body and trailers of the response, over HTTP/2. */
 async function send(head: http2.OutgoingHttpHeaders, body?: Uint8Array): Promise<string> {
   const session = http2.connect(server.url);
   try {
@@ -78,23 +78,23 @@ type Transports = Readonly<
 >;
 
 const TRANSPORTS: Transports = {
-  "a plain call of Connect": { type: "application/json", wrap: (m) => m },
-  "a call of Connect that the library serves": {
+  "a Connect call on the fast path": { type: "application/json", wrap: (m) => m },
+  "a Connect call served by connect-node": {
     type: "application/json",
     more: { "content-encoding": "identity" },
     wrap: (m) => m,
   },
-  "a large call of Connect": {
+  "a large Connect call": {
     type: "application/json",
     wrap: (m) => Buffer.concat([m, Buffer.alloc(400_000, " ")]),
   },
-  "a call of Connect in gzip": {
+  "a Connect call in gzip": {
     type: "application/json",
     more: { "content-encoding": "gzip" },
     wrap: (m) => gzipSync(m),
   },
-  "a stream of Connect": { type: "application/connect+json", path: STREAM, wrap: (m) => frame(m) },
-  "a stream of Connect in gzip": {
+  "a Connect stream": { type: "application/connect+json", path: STREAM, wrap: (m) => frame(m) },
+  "a Connect stream in gzip": {
     type: "application/connect+json",
     path: STREAM,
     more: { "connect-content-encoding": "gzip" },
@@ -117,38 +117,38 @@ describe.each(Object.entries(TRANSPORTS))("by %s", (_, { type, path = CREATE, mo
   };
   const rejected = /invalid_argument|grpc-status: ?3/;
 
-  it("UTF-8 is taken", async () => {
+  it("UTF-8 is accepted", async () => {
     expect(await call('{"event":{"id":"order-\xc3\xa9"}}')).not.toMatch(rejected);
     expect(seen).toEqual(["order-é"]);
   });
 
-  it("what is not UTF-8 is refused, and never becomes another text", async () => {
+  it("invalid UTF-8 is rejected, not replaced", async () => {
     const received = await call('{"event":{"id":"order-\xe9"}}');
     expect(received).toMatch(rejected);
-    expect(received).toContain("is not UTF-8, which JSON must be");
+    expect(received).toContain("is not valid UTF-8");
     expect(seen).toEqual([]);
   });
 
-  it("a field that nobody knows is refused by its name", async () => {
+  it("an unknown field is rejected by name", async () => {
     const received = await call('{"event":{"id":"a","texData":"lost"}}');
     expect(received).toMatch(rejected);
     expect(received).toContain("texData");
     expect(seen).toEqual([]);
   });
 
-  it("a member that comes twice is refused by its name, at any depth and however it is spelled", async () => {
+  it("a duplicate key is rejected by name, at any depth and however it is escaped", async () => {
     for (const text of [
       '{"event":{"id":"a"},"event":{"id":"b"}}',
       '{"event":{"id":"a","attributes":{"tenant":{"ceString":"a"},"t\\u0065nant":{"ceString":"b"}}}}',
     ]) {
       const received = await call(text);
       expect(received).toMatch(rejected);
-      expect(received).toMatch(/has the member \W*(event|tenant)\W* more than once/);
+      expect(received).toMatch(/has the duplicate key \W*(event|tenant)/);
     }
     expect(seen).toEqual([]);
   });
 
-  it("an enum's name that nobody knows is refused", async () => {
+  it("an unknown enum name is rejected", async () => {
     const field =
       path === STREAM ? '"event":{"attributes":{"a":{"ceBool":true}}}' : '"waitFor":"STAGE_STOERD"';
     expect(await call(`{${field}}`)).toMatch(rejected);
@@ -156,11 +156,11 @@ describe.each(Object.entries(TRANSPORTS))("by %s", (_, { type, path = CREATE, mo
   });
 });
 
-describe("by a GET of Connect", () => {
+describe("by a Connect GET", () => {
   const get = async (query: string): Promise<string> => await send({ ":path": `${GET}?connect=v1&${query}` });
   const base64 = (bytes: Uint8Array): string => encodeURIComponent(Buffer.from(bytes).toString("base64"));
 
-  it("UTF-8 is taken", async () => {
+  it("UTF-8 is accepted", async () => {
     await get("encoding=json&message=%7B%22name%22%3A%22%C3%A9%22%7D");
     await get(`encoding=json&base64=1&message=${base64(Buffer.from('{"name":"é"}'))}`);
     expect(seen).toEqual(["é", "é"]);
@@ -173,18 +173,18 @@ describe("by a GET of Connect", () => {
       "in gzip",
       `encoding=json&base64=1&compression=gzip&message=${base64(gzipSync(Buffer.from('"\xe9"', "latin1")))}`,
     ],
-  ])("what is not UTF-8 is refused: %s", async (_, query) => {
-    expect(await get(query)).toContain("is not UTF-8, which JSON must be");
+  ])("invalid UTF-8 is rejected: %s", async (_, query) => {
+    expect(await get(query)).toContain("is not valid UTF-8");
     expect(seen).toEqual([]);
   });
 
-  it("a member that comes twice is refused", async () => {
+  it("a duplicate key is rejected", async () => {
     const twice = encodeURIComponent('{"name":"a","name":"b"}');
-    expect(await get(`encoding=json&message=${twice}`)).toContain("more than once");
+    expect(await get(`encoding=json&message=${twice}`)).toContain("duplicate key");
     expect(seen).toEqual([]);
   });
 
-  it("a message of too many parts is refused, however small it travels", async () => {
+  it("a message with too many parts is rejected, however well it compresses", async () => {
     const many = gzipSync(Buffer.from(`{"name":[${"1,".repeat(200_000)}1]}`));
     expect(await get(`encoding=json&base64=1&compression=gzip&message=${base64(many)}`)).toContain(
       "TOO_LARGE",

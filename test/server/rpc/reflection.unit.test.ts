@@ -31,7 +31,7 @@ const VERSIONS = [
 type Version = (typeof VERSIONS)[number][1];
 type Request = NonNullable<Parameters<ReturnType<typeof createQuery>>[number]>;
 
-/** Asks the questions on one stream and gives the answers. */
+/** Sends the requests on one stream and returns the responses. */
 function createQuery(version: Version = ServerReflection) {
   const client = createClient(
     version as typeof ServerReflection,
@@ -56,7 +56,7 @@ function createQuery(version: Version = ServerReflection) {
   };
 }
 
-/** The names of the files of an answer, in its order. */
+/** The file names in a response, in order. */
 function filesOf(response: ServerReflectionResponse["messageResponse"] | undefined): string[] {
   if (response?.case !== "fileDescriptorResponse")
     throw new Error(`No files but ${JSON.stringify(response)}`);
@@ -66,7 +66,7 @@ function filesOf(response: ServerReflectionResponse["messageResponse"] | undefin
 const bySymbol = (value: string): Request => ({ case: "fileContainingSymbol", value });
 
 describe.each(VERSIONS)("reflection %s", (_, version) => {
-  it("lists the services that are served, itself among them", async () => {
+  it("lists all services, including itself", async () => {
     const [response] = await createQuery(version)({ case: "listServices", value: "" });
     expect(response).toMatchObject({
       case: "listServicesResponse",
@@ -82,7 +82,7 @@ describe.each(VERSIONS)("reflection %s", (_, version) => {
     });
   });
 
-  it("gives a file with everything that it imports", async () => {
+  it("returns a file with its transitive imports", async () => {
     const [response] = await createQuery(version)({ case: "fileByFilename", value: "weir/v1/ingest.proto" });
     const files = filesOf(response);
     expect(files[0]).toBe("weir/v1/ingest.proto");
@@ -115,7 +115,7 @@ describe.each(VERSIONS)("reflection %s", (_, version) => {
     expect(filesOf((await createQuery(version)(bySymbol(symbol)))[0])[0]).toBe(file);
   });
 
-  it("knows extensions by type and number", async () => {
+  it("finds extensions by type and number", async () => {
     const type = "google.protobuf.MethodOptions";
     const [file, numbers, none] = await createQuery(version)(
       { case: "fileContainingExtension", value: { containingType: type, extensionNumber: 50_801 } },
@@ -127,7 +127,7 @@ describe.each(VERSIONS)("reflection %s", (_, version) => {
     expect(none).toMatchObject({ value: { baseTypeName: "weir.v1.Receipt", extensionNumber: [] } });
   });
 
-  it("says for each question that it does not know, and goes on", async () => {
+  it("returns NOT_FOUND for each unknown name and keeps the stream open", async () => {
     const responses = await createQuery(version)(
       bySymbol("weir.v1.Nothing"),
       bySymbol("weir.v1"),
@@ -158,7 +158,7 @@ describe("a reflection stream", () => {
     expect(third).toEqual(["weir/v1/search.proto"]);
   });
 
-  it("answers a thousand questions and no more", async () => {
+  it("accepts at most 1,000 requests", async () => {
     const queries = Array.from({ length: 1_001 }, () => bySymbol("weir.v1.Nothing"));
     expect(await createQuery()(...queries.slice(1))).toHaveLength(1_000);
     const error = await createQuery()(...queries).catch((reason: unknown) => ConnectError.from(reason));

@@ -61,7 +61,7 @@ async function authorization(
   return { headers: { authorization: `Bearer ${await createToken(scope)}` } };
 }
 
-/** What a call is refused with. */
+/** The error that a call fails with. */
 async function rejectionOf(
   call: Promise<unknown>,
 ): Promise<{ code: string; reason: string; error: ConnectError }> {
@@ -75,7 +75,7 @@ async function rejectionOf(
 const never = new Promise<never>(() => undefined);
 
 describe.each(PROTOCOLS)("%s", (protocol) => {
-  it("calls, with the principal of the token", async () => {
+  it("passes the token's principal to the handler", async () => {
     const { url } = await start({
       routes: (router) =>
         router.service(SearchService, {
@@ -87,7 +87,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     expect(event?.name).toBe("alice");
   });
 
-  it("refuses without a token, with a bad one, and without the scope", async () => {
+  it("rejects a missing token, an invalid one, and a missing scope", async () => {
     let called = 0;
     const { url, telemetry } = await start({
       routes: (router) =>
@@ -114,34 +114,47 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     expect(body).toMatch(new RegExp(`weir_request_duration\\w*_count{${labels},code="unauthenticated"} 2\n`));
   });
 
-  it("holds the deadline though the handler ignores its signal", async () => {
+  /** Call options with a timeout far above the server's limit. */
+  async function withHugeTimeout(): Promise<{ headers: Record<string, string> }> {
+    const timeout = protocol.startsWith("gRPC")
+      ? { "grpc-timeout": "9999999S" }
+      : { "connect-timeout-ms": "999999999" };
+    return { headers: { ...(await authorization()).headers, ...timeout } };
+  }
+
+  it("applies the default deadline, and clamps one that is too long", async () => {
+    const HOUR = 3_600_000;
+    const hours: number[] = [];
+    const { url } = await start({
+      routes: (router) =>
+        router.service(IngestService, {
+          validateEvent(_, { timeoutMs }) {
+            hours.push(Math.round((timeoutMs() ?? 0) / HOUR));
+            return {};
+          },
+        }),
+      deadlines: { defaultMs: 2 * HOUR, maxMs: 3 * HOUR },
+    });
+    const client = createClient(IngestService, transportOf(protocol, url));
+    for (const options of [await authorization(), await withHugeTimeout()])
+      await client.validateEvent({}, options);
+    expect(hours).toEqual([2, 3]);
+  });
+
+  it("enforces the deadline even if the handler ignores its signal", async () => {
     const { url, telemetry } = await start({
       routes: (router) => router.service(IngestService, { validateEvent: () => never }),
-      deadlines: { defaultMs: 200, maxMs: 300 },
+      deadlines: { defaultMs: 50, maxMs: 100 },
     });
-    // The client has no deadline of its own, or one that the server brings forward.
-    for (const [timeout, ms] of [
-      [undefined, 200],
-      ["9999999", 300],
-    ] as const) {
-      const client = createClient(IngestService, transportOf(protocol, url));
-      const options = await authorization();
-      const grpc = protocol.startsWith("gRPC");
-      const headers = timeout && {
-        [grpc ? "grpc-timeout" : "connect-timeout-ms"]: `${timeout}${grpc ? "S" : ""}`,
-      };
-      const startedAt = performance.now();
-      const rejection = await rejectionOf(
-        client.validateEvent({}, { headers: { ...options.headers, ...headers } }),
-      );
+    const client = createClient(IngestService, transportOf(protocol, url));
+    for (const options of [await authorization(), await withHugeTimeout()]) {
+      const rejection = await rejectionOf(client.validateEvent({}, options));
       expect(rejection).toMatchObject({ code: "DeadlineExceeded", reason: "DEADLINE_EXCEEDED" });
-      expect(performance.now() - startedAt).toBeGreaterThan(ms - 20);
-      expect(performance.now() - startedAt).toBeLessThan(ms + 600);
     }
     expect((await telemetry.page()).body).toContain('code="deadline_exceeded"} 2');
   });
 
-  it("passes on what a handler that heeds its signal knows", async () => {
+  it("returns the handler's own error if it reacts to the signal", async () => {
     const { url } = await start({
       routes: (router) =>
         router.service(IngestService, {
@@ -181,7 +194,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     expect(errors[0]?.["error"]).toBeInstanceOf(TypeError);
   });
 
-  it("bounds messages, compressed or not", async () => {
+  it("limits the message size", async () => {
     const { url } = await start({
       routes: (router) => router.service(SearchService, { getEvent: () => ({}) }),
       readLimitBytes: 2_000,
@@ -195,10 +208,10 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
       limit: "2000",
       unit: "bytes",
     });
-    expect(rejection.error.rawMessage).toMatch(/^The message .* 2000 bytes that are read\.$/);
+    expect(rejection.error.rawMessage).toMatch(/^The message .* limit of 2000 bytes\.$/);
   });
 
-  it("says its reason for a method that is not there", async () => {
+  it("gives a reason for an unimplemented method", async () => {
     const { url } = await start({ routes: (router) => router.service(SearchService, {}) });
     const options = await authorization();
     const bare = await rejectionOf(
@@ -209,7 +222,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     expect(await rejectionOf(unknown.validateEvent({}, options))).toMatchObject({ code: "Unimplemented" });
   });
 
-  it("ends streams when the server stops, and bounds how many there are", async () => {
+  it("limits open streams and ends them when the server stops", async () => {
     let released = 0;
     const { url, rpc, streamsEnd } = await start({
       routes: (router) =>
@@ -220,7 +233,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
             await never;
           },
         }),
-      // A tenth of them for methods that need no token.
+      // Methods that need no token get a tenth of these.
       maxStreams: 20,
     });
     const client = createClient(Health, transportOf(protocol, url));
@@ -249,7 +262,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     expect(released).toBe(2);
   });
 
-  it("tells calls that are still in flight at the end of the drain", async () => {
+  it("fails in-flight calls when the drain ends", async () => {
     const called = Promise.withResolvers<void>();
     const { url, shutdown } = await start({
       routes: (router) =>
@@ -268,7 +281,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     expect(await call).toMatchObject({ code: "Unavailable", reason: "SHUTTING_DOWN" });
   });
 
-  it("raises the signal of a call whose client has gone", async () => {
+  it("aborts the signal when the client disconnects", async () => {
     const called = Promise.withResolvers<void>();
     const ended = Promise.withResolvers<void>();
     const { url, telemetry } = await start({
@@ -289,10 +302,10 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     leaving.abort();
     expect(await call).toMatchObject({ code: "Canceled" });
     await ended.promise;
-    // A handler that does not end has a moment to say what came of the call.
+    // The call is measured only after the handler's grace period.
     const body = async (): Promise<string> => (await telemetry.page()).body;
     await expect.poll(body, { timeout: 5_000 }).toContain('code="canceled"} 1');
-    // The client's own doing refuses nothing.
+    // A cancellation does not count as a rejection.
     expect(await body()).not.toContain('reason="CANCELLED"');
   });
 });

@@ -21,18 +21,18 @@ afterAll(() => server[Symbol.asyncDispose]());
 
 let finished = 0;
 
-/** A stream that does what its filter says. */
+/** A stream whose behaviour is chosen by the request's filter. */
 function routes(router: ConnectRouter): void {
   router.service(TailService, {
     async *tailEvents({ filter }, { requestHeader, responseHeader, signal, protocolName }) {
       try {
-        if (filter === "refused")
+        if (filter === "rejected")
           throw toConnectError({ code: Code.OutOfRange, reason: "CURSOR_EXPIRED", message: "too old" });
         responseHeader.set("cache-control", "no-store");
         yield {
-          message: { case: "opened", value: { cursor: `${protocolName} ${requestHeader.get("x-told")}` } },
+          message: { case: "opened", value: { cursor: `${protocolName} ${requestHeader.get("x-echo")}` } },
         };
-        if (filter === "broken") throw new Error("a fault of ours");
+        if (filter === "broken") throw new Error("a bug");
         if (filter === "large") yield { message: { case: "opened", value: { cursor: "x".repeat(100_000) } } };
         if (filter === "silent") await new Promise((resolve) => signal.addEventListener("abort", resolve));
         if (filter === "stuck") await new Promise(() => {});
@@ -67,7 +67,7 @@ const open = ({ body = request("good"), headers, signal }: Call): Promise<Respon
     headers: {
       "content-type": "application/connect+proto",
       authorization: `Bearer ${token}`,
-      "x-told": "this",
+      "x-echo": "this",
       ...headers,
     },
     body,
@@ -108,7 +108,7 @@ describe("a server stream handles", () => {
   test.each<[string, Call, messages: number, code: string, reason: string]>([
     [
       "a rejection before the first message",
-      { body: request("refused") },
+      { body: request("rejected") },
       0,
       "out_of_range",
       "CURSOR_EXPIRED",
@@ -117,7 +117,7 @@ describe("a server stream handles", () => {
     ["a missing token", { headers: { authorization: "" } }, 0, "unauthenticated", "TOKEN_MISSING"],
     [
       "a token without the scope",
-      { headers: { authorization: "poor" } },
+      { headers: { authorization: "wrong-scope" } },
       0,
       "permission_denied",
       "SCOPE_MISSING",
@@ -140,7 +140,7 @@ describe("a server stream handles", () => {
     ],
     ["an invalid deadline", { headers: timeout("soon") }, 0, "invalid_argument", "INVALID_REQUEST"],
   ])("%s", async (_, call, messages, code, reason) => {
-    const wrongScope = call.headers?.["authorization"] === "poor" && {
+    const wrongScope = call.headers?.["authorization"] === "wrong-scope" && {
       authorization: `Bearer ${wrongScopeToken}`,
     };
     expect(await read({ ...call, headers: { ...call.headers, ...wrongScope } })).toEqual({
@@ -164,12 +164,12 @@ describe("a server stream", () => {
     ["nothing", Buffer.alloc(0)],
     ["half a message", envelope("abcdef").subarray(0, 8)],
     ["two messages", Buffer.concat([request("good"), request("good")])],
-    ["a message that is said to be compressed", envelope("", 1)],
-  ])("is refused where its request is %s", async (_, body) => {
+    ["a message wrongly flagged as compressed", envelope("", 1)],
+  ])("is rejected if its request is %s", async (_, body) => {
     expect(await (await open({ body })).text()).toContain("INVALID_REQUEST");
   });
 
-  test("has a place, which it gives back however it ends", async () => {
+  test("holds a slot and releases it when the client disconnects", async () => {
     const gone = [new AbortController(), new AbortController()];
     const before = finished;
     const streams = await Promise.all(
@@ -236,7 +236,7 @@ describe("a server stream", () => {
     },
   );
 
-  test("ends with the reason where the server stops", async () => {
+  test("ends with the reason when the server stops", async () => {
     const stream = await open({ body: request("stuck") });
     const reason = toConnectError({ code: Code.Unavailable, reason: "SHUTTING_DOWN", message: "it stops" });
     server.streamsEnd.abort(reason);

@@ -186,7 +186,7 @@ describe("SearchEvents", () => {
       })),
     });
     for (const { message } of page.missing) {
-      expect(message).toMatch(/longer than a statement may.*time >= now-1d.*indexed condition/);
+      expect(message).toMatch(/exceeded the statement timeout.*time >= now-1d.*indexed condition/);
     }
   });
 
