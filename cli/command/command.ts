@@ -43,17 +43,22 @@ export class WeirCommand extends Command {
   }
 
   override parseOptions(args: string[]): ParseOptionsResult {
-    this.#rejectMissingValues(args);
+    this.#rejectAmbiguousDashes(args);
     const parsed = super.parseOptions(args);
     if (parsed.operands.length === 0 && this.#defaultSubcommand !== undefined)
       parsed.operands.push(this.#defaultSubcommand);
     return parsed;
   }
 
-  /** Commander would take the next option as the value, so `--refused --format` would create a file named "--format". */
-  #rejectMissingValues(args: readonly string[]): void {
+  /**
+   * Commander takes the next option as a missing value, so `--refused --format` would create a file named "--format". It also
+   * takes a negative number as a positional argument. Both are usage errors here.
+   */
+  #rejectAmbiguousDashes(args: readonly string[]): void {
     for (const [index, arg] of args.entries()) {
       if (arg === "--") return;
+      if (this.commands.length === 0 && /^-\.?\d/.test(arg))
+        this.error(`error: unknown option '${arg}'. To pass it as an argument, put -- before it.`);
       const option = this.options.find(({ long, required }) => required && long === arg);
       if (option !== undefined && /^-./.test(args[index + 1] ?? ""))
         this.error(

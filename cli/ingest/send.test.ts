@@ -23,8 +23,8 @@ test.for([
   const files = { state: undefined, refused: join(folder, "refused"), isRefusedExplicit: true, url: "" };
   using ledger = openLedger(files);
   using stop = stopOnSignals();
-  const answer = Promise.withResolvers<Receipt>();
-  const publisher = { ready: () => Promise.resolve(), publish: () => answer.promise };
+  const receipt = Promise.withResolvers<Receipt>();
+  const publisher = { ready: () => Promise.resolve(), publish: () => receipt.promise };
   const to = { ledger, publisher, stop, outage: createOutageNotice(process.stderr, "") };
   const raw = Buffer.alloc(size, "x");
   const send = (what: ParsedEvent): Promise<void> =>
@@ -36,6 +36,6 @@ test.for([
   const next = send(parsed).then(() => (isTaken = true));
   await turn();
   expect(isTaken).toBe(false);
-  answer.resolve({} as Receipt);
+  receipt.resolve({} as Receipt);
   await next;
 });

@@ -146,7 +146,7 @@ test("a destructive action runs after typing the group's name, but not after ano
   await run("stop", group, "--wait", "0");
   const restart = ["restart", group, "--to", "earliest"];
   const clear = ["clear-checkpoints", group];
-  async function answer(args: readonly string[], keys: string): Promise<Run> {
+  async function typeAtPrompt(args: readonly string[], keys: string): Promise<Run> {
     const running = onTerminal(...args);
     await expect.poll(() => running.written, STARTUP).toContain(`Type ${group} to confirm: `);
     running.type(keys);
@@ -154,12 +154,16 @@ test("a destructive action runs after typing the group's name, but not after ano
   }
   const snapshot = async (): Promise<string> => (await run("show", group)).stdout.replace(/oldest .*/, "");
   const before = await snapshot();
-  const refused = [answer(restart, "yes\r"), answer(restart, "\u0003"), answer(clear, "\u0004")];
+  const refused = [
+    typeAtPrompt(restart, "yes\r"),
+    typeAtPrompt(restart, "\u0003"),
+    typeAtPrompt(clear, "\u0004"),
+  ];
   for (const { code, stdout } of await Promise.all(refused)) {
     expect(code).toBe(1);
     expect(stdout).toMatch(/to confirm: \S*\s+Nothing was changed\.\s+$/);
   }
   expect(await snapshot()).toBe(before);
-  const done = await answer(clear, `${group}\r`);
+  const done = await typeAtPrompt(clear, `${group}\r`);
   expect(done).toMatchObject({ code: 0, stdout: expect.stringContaining("Checkpoints cleared.") as string });
 }, 120_000);

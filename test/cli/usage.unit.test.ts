@@ -52,6 +52,7 @@ test.each([
   [["search", "--limt", "1"], "Did you mean --limit?"],
   [["search", "--version"], "unknown option '--version'"],
   [["search", "type", "=", "a"], "Put quotes around"],
+  [["where", "/shop", "-5"], "put -- before it"],
   [["send"], "missing required argument 'file'"],
   [["send", "none.ndjson"], "Cannot read none.ndjson"],
   [["send", "-", "--format", "xml"], "Allowed choices are ndjson, csv"],

@@ -85,8 +85,8 @@ async function call<Name extends keyof typeof page>(
   await tab.waitForFunction("window.page !== undefined");
   const token = await weir.token({ scope: "events.write events.read" });
   const args = JSON.stringify([weir.baseUrl, token, ...more]);
-  const answer = tab.evaluate<Awaited<ReturnType<(typeof page)[Name]>>>(`window.page.${name}(...${args})`);
-  const [value] = await Promise.all([answer, meanwhile?.(tab)]);
+  const result = tab.evaluate<Awaited<ReturnType<(typeof page)[Name]>>>(`window.page.${name}(...${args})`);
+  const [value] = await Promise.all([result, meanwhile?.(tab)]);
   return value;
 }
 

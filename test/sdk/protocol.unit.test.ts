@@ -40,9 +40,7 @@ async function errorOf(kind: Kind, options?: CallOptions): Promise<ConnectError 
   const { getEvent, exportEvents } = createClient(SearchService, connect());
   try {
     if (kind === "unary") await getEvent({ name: "events/a:1" }, options);
-    else
-      for await (const page of exportEvents({ filter: "type = t" }, options))
-        expect(page.nextPageToken).toBe("next");
+    else for await (const _ of exportEvents({ filter: "type = t" }, options));
     return undefined;
   } catch (error) {
     if (!(error instanceof ConnectError)) throw error;

@@ -103,7 +103,7 @@ test("delivers every event that fits through a proxy with a smaller size limit t
     const onward = httpRequest(
       new URL(request.url!, weir.baseUrl),
       { method: request.method, headers: request.headers },
-      (answer) => answer.pipe(response.writeHead(answer.statusCode!, answer.headers)),
+      (upstream) => upstream.pipe(response.writeHead(upstream.statusCode!, upstream.headers)),
     );
     request.pipe(onward);
   }).listen(0, "127.0.0.1");
