@@ -118,7 +118,7 @@ describe("an invalid filter is reported with the error's position", () => {
     ["tags = x", '0: The tags field is a list, so it only supports the ":" operator. Did you mean tags:x?'],
     [
       'tags != "x y"',
-      '0: The tags field is a list, so it only supports the \":\" operator. Did you mean NOT tags:"x y"?',
+      '0: The tags field is a list, so it only supports the ":" operator. Did you mean NOT tags:"x y"?',
     ],
     ["tags > x", '0: The tags field is a list, so it only supports the ":" operator.'],
     ['data["a b"] = 1', '4: Invalid array index. Did you mean ."a b"?'],

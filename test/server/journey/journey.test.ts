@@ -1,5 +1,4 @@
 import { Code } from "@connectrpc/connect";
-import pg from "pg";
 import { beforeAll, describe, expect, test } from "vitest";
 
 import { type LogPosition } from "#gen/weir/v1/event_pb.ts";
@@ -7,7 +6,7 @@ import { type LogPosition } from "#gen/weir/v1/event_pb.ts";
 import { brokerConnection, openBroker } from "../../kafka/broker.ts";
 import { createClients, rejectionOf } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
-import { headersOf, journeyOf, positionOf } from "./journey.ts";
+import { headersOf, journeyOf, positionOf, whileBlocked } from "./journey.ts";
 import { publish, sql, usePoisoned } from "../dead-letters/poison.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
@@ -39,18 +38,6 @@ beforeAll(async () => {
      create trigger broken before insert on events.event for each row execute function break()`,
   );
 });
-
-/** Runs `work` while the checkpoints are locked, so that the workers cannot store anything. */
-async function whileBlocked<T>(work: () => Promise<T>): Promise<T> {
-  const holder = new pg.Client({ connectionString: suite.weir.databaseUrl });
-  await holder.connect();
-  try {
-    await holder.query("begin; lock table consumer.checkpoint in exclusive mode");
-    return await work();
-  } finally {
-    await holder.end();
-  }
-}
 
 describe("a journey", () => {
   test("of a stored event has accepted and stored stations, each with a time and position", async () => {
@@ -339,7 +326,7 @@ describe("an event in flight", () => {
   test("is found by position with the lag; without a position, the error gives the number of unconsumed records", async () => {
     const before = await send({ source: "/d", id: "before", partitionkey: "d" });
     await untilLines("events/%2Fd:before", 2);
-    await whileBlocked(async () => {
+    await whileBlocked(suite.weir.databaseUrl, async () => {
       const [first, second] = [
         await send({ source: "/d", id: "first", partitionkey: "d" }, "x"),
         await send({ source: "/d", id: "second", partitionkey: "d" }, "y"),
@@ -373,7 +360,7 @@ describe("an event in flight", () => {
     const name = "events/%2Fd:back";
     const position = await send({ source: "/d", id: "back", type: "com.example.unlucky" });
     await untilLines(name, 2);
-    await whileBlocked(async () => {
+    await whileBlocked(suite.weir.databaseUrl, async () => {
       const deadLetter = suite.nameOf(position.offset, position.partition);
       await suite.clients.deadLetters.replayDeadLetters({ names: [deadLetter], dryRun: false });
       const { lines, inFlight, stations } = await journeyOf(suite.clients, { name });
@@ -389,7 +376,7 @@ describe("an event in flight", () => {
     const name = "events/%2Fd:late";
     const position = await send({ source: "/d", id: "late", type: "com.example.unlucky" });
     await untilLines(name, 2);
-    await whileBlocked(async () => {
+    await whileBlocked(suite.weir.databaseUrl, async () => {
       const names = [suite.nameOf(position.offset, position.partition)];
       await suite.clients.deadLetters.replayDeadLetters({ names, dryRun: false });
       const { topic, partition, offset } = (await journeyOf(suite.clients, { name })).inFlight[0]!.position!;

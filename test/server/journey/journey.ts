@@ -1,4 +1,5 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
+import pg from "pg";
 
 import { type LogPosition } from "#gen/weir/v1/event_pb.ts";
 import {
@@ -53,3 +54,15 @@ export const headersOf = (attributes: Record<string, string>): RecordHeader[] =>
     `ce_${name}`,
     Buffer.from(value),
   ]);
+
+/** Runs `work` while the checkpoints are locked, so that the workers cannot store anything. */
+async function whileBlocked<T>(databaseUrl: string, work: () => Promise<T>): Promise<T> {
+  const holder = new pg.Client({ connectionString: databaseUrl });
+  await holder.connect();
+  try {
+    await holder.query("begin; lock table consumer.checkpoint in exclusive mode");
+    return await work();
+  } finally {
+    await holder.end();
+  }
+}
