@@ -9,7 +9,7 @@ type GroupName = keyof typeof SETTINGS;
 
 const ALL = Object.keys(SETTINGS) as readonly GroupName[];
 const SECRET = "0123456789abcdef0123456789abcdef";
-const LEAST: Environment = {
+const MINIMAL: Environment = {
   WEIR_DATABASE_URL: "postgres://weir:swordfish@db/weir",
   WEIR_KAFKA_BROKERS: "kafka-1:9092",
   WEIR_JWT_ALGORITHM: "HS256",
@@ -17,7 +17,7 @@ const LEAST: Environment = {
 };
 const PEM = "-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA\n-----END PUBLIC KEY-----";
 
-function faultsOf(groups: readonly GroupName[], env: Environment): readonly ConfigProblem[] {
+function problemsOf(groups: readonly GroupName[], env: Environment): readonly ConfigProblem[] {
   try {
     loadConfig(groups, env);
   } catch (error) {
@@ -28,20 +28,20 @@ function faultsOf(groups: readonly GroupName[], env: Environment): readonly Conf
 }
 
 const namesOf = (groups: readonly GroupName[], env: Environment): readonly string[] =>
-  faultsOf(groups, env).map((fault) => fault.name);
+  problemsOf(groups, env).map(({ name }) => name);
 
 const folder = mkdtempSync(join(tmpdir(), "weir-config-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 describe("loadConfig", () => {
-  it("tells a fault once, however often its group is asked for", () => {
-    const env = { ...LEAST, WEIR_LOG_LEVEL: "loud" };
+  it("reports a problem once, even if its group is requested twice", () => {
+    const env = { ...MINIMAL, WEIR_LOG_LEVEL: "loud" };
     expect(namesOf(["process", "http", "process"], env)).toEqual(["WEIR_LOG_LEVEL"]);
   });
 
-  it("needs four variables, and has a default for the rest", () => {
+  it("requires four variables and has defaults for the rest", () => {
     expect(namesOf(ALL, {})).toEqual(["WEIR_JWT_ALGORITHM", "WEIR_KAFKA_BROKERS", "WEIR_DATABASE_URL"]);
-    const config = loadConfig(ALL, LEAST);
+    const config = loadConfig(ALL, MINIMAL);
     expect(config.http).toMatchObject({
       port: 8080,
       metricsPort: undefined,
@@ -59,17 +59,17 @@ describe("loadConfig", () => {
     });
   });
 
-  it("has no default that its own form refuses", () => {
-    // LEAST sets nothing that has a default, so every default went through its form.
+  it("has only defaults that pass their own schema", () => {
+    // MINIMAL sets no variable that has a default, so every default is parsed.
     const withDefault = ALL.flatMap((group) => Object.values(SETTINGS[group].settings)).filter(
       (setting) => "default" in setting,
     );
     expect(withDefault.length).toBeGreaterThan(30);
-    expect(withDefault.filter((setting) => setting.name in LEAST)).toEqual([]);
-    expect(faultsOf(ALL, LEAST)).toEqual([]);
+    expect(withDefault.filter((setting) => setting.name in MINIMAL)).toEqual([]);
+    expect(problemsOf(ALL, MINIMAL)).toEqual([]);
   });
 
-  it("reads only the groups that are asked for", () => {
+  it("reads only the requested groups", () => {
     expect(loadConfig(["producer"], {})).toEqual({
       producer: {
         compression: "none",
@@ -82,7 +82,7 @@ describe("loadConfig", () => {
 
   it("names every bad variable at once", () => {
     const names = namesOf(ALL, {
-      ...LEAST,
+      ...MINIMAL,
       WEIR_LOG_LEVEL: "loud",
       WEIR_PORT: "99999",
       WEIR_CORS_ORIGINS: "https://a.example, https://b.example/",
@@ -106,10 +106,10 @@ describe("loadConfig", () => {
     ]);
   });
 
-  it("judges what it can where a setting beside it cannot be read", () => {
+  it("checks cross-setting rules even if another setting is invalid", () => {
     expect(
       namesOf(ALL, {
-        ...LEAST,
+        ...MINIMAL,
         WEIR_DRAIN_TIMEOUT: "20s",
         WEIR_STOP_TIMEOUT: "10s",
         WEIR_LOG_LEVEL: "loud",
@@ -135,19 +135,19 @@ describe("loadConfig", () => {
       "WEIR_JWT_ALGORITHM",
       "WEIR_JWKS_URL",
     ]);
-    // Of a bad value nothing more is said.
+    // Rules that depend on an invalid value are skipped.
     expect(namesOf(["process"], { WEIR_DRAIN_TIMEOUT: "long", WEIR_STOP_TIMEOUT: "1s" })).toEqual([
       "WEIR_DRAIN_TIMEOUT",
     ]);
   });
 
   it("says which item of a list is bad", () => {
-    expect(faultsOf(["workers"], { WEIR_WORKER_ROLES: "persist, relax" })).toEqual([
+    expect(problemsOf(["workers"], { WEIR_WORKER_ROLES: "persist, relax" })).toEqual([
       { name: "WEIR_WORKER_ROLES", problem: "(item 2) must be one of persist, index, redrive, maintain" },
     ]);
   });
 
-  it("reads a period by the calendar, and refuses one that is shorter than what the store must have", () => {
+  it("reads a calendar period, and rejects one shorter than the minimum retention", () => {
     const read = (retention: string) =>
       loadConfig(["maintenance"], { WEIR_RETENTION: retention }).maintenance;
     expect(read("13mo")).toMatchObject({ retention: { months: 13, days: 0 }, retentionDrop: false });
@@ -155,12 +155,12 @@ describe("loadConfig", () => {
     expect(read("").retention).toBeUndefined();
     for (const bad of ["3mo", "123d", "0mo", "13", "1y", "13m", "1201mo", "-5mo", "1.5mo", "99999d"]) {
       const problem: unknown = expect.stringContaining("at least 4mo or 124d");
-      const faults = faultsOf(["maintenance"], { WEIR_RETENTION: bad });
-      expect({ bad, faults }).toEqual({ bad, faults: [{ name: "WEIR_RETENTION", problem }] });
+      const problems = problemsOf(["maintenance"], { WEIR_RETENTION: bad });
+      expect({ bad, problems }).toEqual({ bad, problems: [{ name: "WEIR_RETENTION", problem }] });
     }
   });
 
-  it("takes a variable that is set to nothing as unset", () => {
+  it("treats an empty variable as unset", () => {
     expect(loadConfig(["http"], { WEIR_PORT: "", WEIR_METRICS_PORT: " " }).http).toMatchObject({
       port: 8080,
       metricsPort: undefined,
@@ -190,12 +190,12 @@ describe("loadConfig", () => {
     },
   );
 
-  it("joins what belongs together", () => {
+  it("combines related settings", () => {
     const [certificate, key] = [join(folder, "cert.pem"), join(folder, "key.pem")];
     writeFileSync(certificate, "CERT");
     writeFileSync(key, "KEY");
     const env: Environment = {
-      ...LEAST,
+      ...MINIMAL,
       WEIR_TLS_CERT_FILE: certificate,
       WEIR_TLS_KEY_FILE: key,
       WEIR_KAFKA_TLS: "true",
@@ -236,7 +236,7 @@ describe("loadConfig", () => {
       ["WEIR_METRICS_PORT"],
     ],
     [
-      "several processes on a metrics port of the system's choice",
+      "several processes with metrics port 0",
       ["http"],
       { WEIR_SERVER_PROCESSES: "2", WEIR_METRICS_PORT: "0" },
       ["WEIR_METRICS_PORT"],
@@ -247,15 +247,25 @@ describe("loadConfig", () => {
       { WEIR_SERVER_PROCESSES: "3", WEIR_METRICS_PORT: "65534" },
       ["WEIR_METRICS_PORT"],
     ],
-    ["a file that is not there", ["http"], { WEIR_TLS_KEY_FILE: "/nowhere/key" }, ["WEIR_TLS_KEY_FILE"]],
-    ["a stop shorter than its drain", ["process"], { WEIR_STOP_TIMEOUT: "10s" }, ["WEIR_STOP_TIMEOUT"]],
+    ["a missing file", ["http"], { WEIR_TLS_KEY_FILE: "/nowhere/key" }, ["WEIR_TLS_KEY_FILE"]],
     [
-      "less for all bodies than one takes with what is inflated of it",
+      "a stop timeout shorter than the drain timeout",
+      ["process"],
+      { WEIR_STOP_TIMEOUT: "10s" },
+      ["WEIR_STOP_TIMEOUT"],
+    ],
+    [
+      "a body memory limit below twice the read limit",
       ["http"],
       { WEIR_MAX_BODY_MEMORY: "31MiB" },
       ["WEIR_MAX_BODY_MEMORY"],
     ],
-    ["a deadline above the longest", ["http"], { WEIR_REQUEST_TIMEOUT: "10m" }, ["WEIR_REQUEST_TIMEOUT"]],
+    [
+      "a default deadline above the maximum",
+      ["http"],
+      { WEIR_REQUEST_TIMEOUT: "10m" },
+      ["WEIR_REQUEST_TIMEOUT"],
+    ],
     [
       "more reads than connections",
       ["search"],
@@ -265,23 +275,23 @@ describe("loadConfig", () => {
     [
       "a CA without TLS",
       ["kafka"],
-      { ...LEAST, WEIR_KAFKA_CA_FILE: import.meta.filename },
+      { ...MINIMAL, WEIR_KAFKA_CA_FILE: import.meta.filename },
       ["WEIR_KAFKA_CA_FILE"],
     ],
     [
       "a login without a mechanism",
       ["kafka"],
-      { ...LEAST, WEIR_KAFKA_USERNAME: "weir", WEIR_KAFKA_PASSWORD: "p" },
+      { ...MINIMAL, WEIR_KAFKA_USERNAME: "weir", WEIR_KAFKA_PASSWORD: "p" },
       ["WEIR_KAFKA_USERNAME", "WEIR_KAFKA_PASSWORD"],
     ],
     [
       "a mechanism without a login",
       ["kafka"],
-      { ...LEAST, WEIR_KAFKA_SASL_MECHANISM: "plain" },
+      { ...MINIMAL, WEIR_KAFKA_SASL_MECHANISM: "plain" },
       ["WEIR_KAFKA_USERNAME", "WEIR_KAFKA_PASSWORD"],
     ],
     ["no brokers", ["kafka"], { WEIR_KAFKA_BROKERS: " , " }, ["WEIR_KAFKA_BROKERS"]],
-  ])("refuses %s", (_, groups, env, names) => {
+  ])("rejects %s", (_, groups, env, names) => {
     expect(namesOf(groups, env)).toEqual(names);
   });
 });
@@ -330,13 +340,13 @@ describe("the key that verifies tokens", () => {
       { WEIR_JWT_ALGORITHM: "EdDSA", WEIR_JWT_PUBLIC_KEY: PEM, WEIR_JWKS_URL: "https://issuer/jwks" },
       "WEIR_JWKS_URL",
     ],
-    ["what is no PEM", { WEIR_JWT_ALGORITHM: "EdDSA", WEIR_JWT_PUBLIC_KEY: "MCowBQ" }, "WEIR_JWT_PUBLIC_KEY"],
-    ["what is no URL", { WEIR_JWT_ALGORITHM: "EdDSA", WEIR_JWKS_URL: "issuer/jwks" }, "WEIR_JWKS_URL"],
+    ["invalid PEM", { WEIR_JWT_ALGORITHM: "EdDSA", WEIR_JWT_PUBLIC_KEY: "MCowBQ" }, "WEIR_JWT_PUBLIC_KEY"],
+    ["an invalid URL", { WEIR_JWT_ALGORITHM: "EdDSA", WEIR_JWKS_URL: "issuer/jwks" }, "WEIR_JWKS_URL"],
   ])("%s", (_, env, name) => {
     expect(namesOf(["jwt"], env)).toEqual(name === undefined ? [] : [name]);
   });
 
-  it("may be PEM with its line breaks written out, or in a file", () => {
+  it("may be PEM with escaped line breaks, or a file", () => {
     const path = join(folder, "key.pub");
     writeFileSync(path, `${PEM}\n`);
     const key = { kind: "publicKey", pem: PEM };
@@ -349,7 +359,7 @@ describe("the key that verifies tokens", () => {
 });
 
 describe("secrets", () => {
-  it("are in no message, whatever is wrong with them", () => {
+  it("never appear in error messages", () => {
     const secret = "hunter2-hunter2";
     const secrets = ALL.flatMap((group) => Object.values(SETTINGS[group].settings)).filter(
       (setting) => "secret" in setting && setting.secret,
@@ -357,15 +367,15 @@ describe("secrets", () => {
     expect(new Set<string>(secrets.map((setting) => setting.name))).toEqual(
       new Set(["WEIR_DATABASE_URL", "WEIR_JWT_SECRET", "WEIR_KAFKA_PASSWORD", "WEIR_READ_DATABASE_URL"]),
     );
-    const env = { ...LEAST, ...Object.fromEntries(secrets.map((setting) => [setting.name, secret])) };
-    const faults = faultsOf(ALL, env);
-    expect(faults.length).toBeGreaterThanOrEqual(3);
-    expect(new ConfigError(faults).message).not.toContain(secret);
+    const env = { ...MINIMAL, ...Object.fromEntries(secrets.map((setting) => [setting.name, secret])) };
+    const problems = problemsOf(ALL, env);
+    expect(problems.length).toBeGreaterThanOrEqual(3);
+    expect(new ConfigError(problems).message).not.toContain(secret);
   });
 });
 
 describe("unknownVariables", () => {
-  it("names what no setting reads, with the one that may have been meant", () => {
+  it("names unknown variables and suggests a similar setting", () => {
     expect(
       unknownVariables({ WEIR_PROT: "1", WEIR_PORT: "1", PATH: "/bin", WEIR_QQQQQQQQQQQQQ: "" }),
     ).toEqual([
@@ -381,12 +391,12 @@ describe("unknownVariables", () => {
     ["WEIR_PORTS", "WEIR_PORT"],
     ["WEIR_MAX_STREAM", "WEIR_MAX_STREAMS"],
     ["WEIR_READ_LIMIT_MB", "WEIR_READ_LIMIT"],
-  ])("suggests only what is near: %s", (name, meant) => {
+  ])("suggests only close matches: %s", (name, meant) => {
     const hint = meant === undefined ? "" : `; did you mean ${meant}?`;
     expect(unknownVariables({ [name]: "1" })).toEqual([`${name} is not a setting and is ignored${hint}`]);
   });
 
-  it("leaves the variables of the launcher, the tests and the command alone", () => {
+  it("ignores the variables of the launcher, the tests and the CLI", () => {
     const foreign = {
       WEIR_TEST_KAFKA_BROKERS: "x",
       WEIR_DEV_HOME: "y",

@@ -1,38 +1,39 @@
+import { type ExportConfig, resolveExportConfig } from "./export-config.ts";
 import { SETTINGS } from "./settings.ts";
 import { type AnyGroup, type Report, type Setting } from "./settings/setting.ts";
 
-/** Variables by name, as `process.env` has them. */
+/** Environment variables by name, as in `process.env`. */
 export type Environment = Readonly<Record<string, string | undefined>>;
 
 export type { JwtKeySource } from "./settings/jwt.ts";
 
-/** All settings, checked and typed, by group. Durations are milliseconds, sizes are bytes. */
+/** All settings, validated and typed, by group. Durations are in milliseconds and sizes in bytes. */
 export type Config = {
-  readonly [G in keyof typeof SETTINGS]: NonNullable<ReturnType<(typeof SETTINGS)[G]["join"]>>;
+  readonly [G in keyof typeof SETTINGS]: NonNullable<ReturnType<(typeof SETTINGS)[G]["build"]>>;
 };
 
-/** What is wrong with one variable. Never holds the value of a secret. */
+/** What is wrong with one variable. Never contains the value of a secret. */
 export interface ConfigProblem {
   readonly name: string;
   readonly problem: string;
 }
 
-/** The environment cannot be used; the message has a line for every variable at fault. */
+/** The configuration is invalid. The message has one line for each invalid variable. */
 export class ConfigError extends Error {
   override readonly name = "ConfigError";
   readonly problems: readonly ConfigProblem[];
 
   constructor(problems: readonly ConfigProblem[]) {
     const lines = problems.map((entry) => `  ${entry.name} ${entry.problem}`);
-    super(`The configuration cannot be used (\`npm run config\` lists all settings):\n${lines.join("\n")}`);
+    super(`Invalid configuration (\`npm run config\` lists all settings):\n${lines.join("\n")}`);
     this.problems = problems;
   }
 }
 
 /**
- * Reads the groups of settings that a process needs, out of its environment. A variable that is set to nothing counts as unset.
+ * Reads the given groups of settings from the environment. An empty variable counts as unset.
  *
- * @throws ConfigError that names every variable at fault, not the first alone.
+ * @throws ConfigError that names every invalid variable, not just the first.
  */
 export function loadConfig<G extends keyof Config>(
   groups: readonly G[],
@@ -40,7 +41,7 @@ export function loadConfig<G extends keyof Config>(
 ): Pick<Config, G> {
   const problems: ConfigProblem[] = [];
   const report: Report = (name, problem) => problems.push({ name, problem });
-  // Once each, that no fault is told twice.
+  // Read each group once, so that no problem is reported twice.
   const entries = [...new Set(groups)].map(
     (group) => [group, readGroup(env, SETTINGS[group], report)] as const,
   );
@@ -48,7 +49,23 @@ export function loadConfig<G extends keyof Config>(
   return Object.fromEntries(entries) as Pick<Config, G>;
 }
 
-/** A setting's text in the environment, or undefined where it is unset or empty. */
+/** Returns what this process exports over OTLP, according to its tracing settings and the OTEL_ variables. */
+export function loadExportConfig(tracing: Config["tracing"]): ExportConfig {
+  return resolveExportConfig(tracing, process.env);
+}
+
+/** Runs synchronous work with an environment variable unset, for libraries that read the environment themselves. */
+export function withoutVariable<T>(name: string, work: () => T): T {
+  const value = process.env[name];
+  Reflect.deleteProperty(process.env, name);
+  try {
+    return work();
+  } finally {
+    if (value !== undefined) process.env[name] = value;
+  }
+}
+
+/** Returns a setting's raw text, or undefined if it is unset or empty. */
 export function settingText(setting: Setting, env: Environment = process.env): string | undefined {
   const value = env[setting.name];
   return value === undefined || value.trim() === "" ? undefined : value;
@@ -62,11 +79,11 @@ function readGroup(env: Environment, group: AnyGroup, report: Report): unknown {
     if (text === undefined) {
       values[key] = undefined;
       if (setting.required !== true) continue;
-      report(setting.name, `is not set. ${setting.meaning}`);
+      report(setting.name, `is not set. ${setting.description}`);
       unreadable.add(key);
       continue;
     }
-    const read = setting.form.safeParse(text);
+    const read = setting.schema.safeParse(text);
     if (read.success) values[key] = read.data;
     else {
       unreadable.add(key);
@@ -76,14 +93,14 @@ function readGroup(env: Environment, group: AnyGroup, report: Report): unknown {
       }
     }
   }
-  // Every fault that can be found is told now, so that putting one right does not bring the next to light.
+  // Report every problem now, so that the operator can fix them all in one attempt.
   for (const rule of group.rules ?? []) {
-    if (!rule.of.some((key) => unreadable.has(key))) rule.judge(values as never, report);
+    if (!rule.keys.some((key) => unreadable.has(key))) rule.check(values as never, report);
   }
-  return unreadable.size === 0 ? group.join(values as never, report) : undefined;
+  return unreadable.size === 0 ? group.build(values as never, report) : undefined;
 }
 
-/** One line for each WEIR_ variable that no setting reads, with the name that may have been meant. */
+/** Returns a warning for each WEIR_ variable that is not a setting, with a suggestion if one is close. */
 export function unknownVariables(env: Environment = process.env): readonly string[] {
   const known = Object.values<AnyGroup>(SETTINGS).flatMap((group) =>
     Object.values(group.settings).map((setting) => setting.name as string),
@@ -96,7 +113,7 @@ export function unknownVariables(env: Environment = process.env): readonly strin
       const nearest = known
         .map((other) => [distance(own, other.slice(PREFIX.length)), other] as const)
         .sort(([a], [b]) => a - b)[0];
-      // Of a short name, what is left after three changes is another name.
+      // Three edits can turn a short name into an unrelated one.
       const isNear = nearest !== undefined && nearest[0] <= Math.min(3, own.length / 2);
       const hint = isNear ? `; did you mean ${nearest[1]}?` : "";
       return `${name} is not a setting and is ignored${hint}`;
@@ -105,10 +122,13 @@ export function unknownVariables(env: Environment = process.env): readonly strin
 
 const PREFIX = "WEIR_";
 
-/** The launcher's and the tests' own variables, which child processes inherit, and those of the command, the SDK's examples and docs/operations.md. */
+/**
+ * Variables that child processes inherit but that are not settings: those of the launcher, the tests, the CLI, the SDK
+ * examples and docs/operations.md.
+ */
 const FOREIGN = /^WEIR_(DEV_|TEST_|URL$|WORKERS_URL$|TOKEN$)/;
 
-/** How many letters must be put in, left out or changed to make one word of the other (Levenshtein). */
+/** The Levenshtein distance. */
 function distance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, index) => index);
   for (let i = 0; i < a.length; i++) {

@@ -1,9 +1,9 @@
 import { type Reason } from "#core/reason.ts";
 
-// The tables are closed, so that a misspelt name or label does not compile and nothing out of a request becomes a
-// label. A label of type string stands for a name out of a registry of ours: a method, a topic, a consumer group.
+// Names and labels are closed types, so a typo does not compile and request data cannot become a label. A label of type
+// string holds a name that Weir controls: a method, a topic or a consumer group.
 
-/** What only grows, with its labels. */
+/** The counters and their labels. */
 export interface Counters {
   "weir.request.refusals": { readonly method: string; readonly reason: Reason };
   "weir.ingest.events": { readonly protocol: "rpc" | "http"; readonly outcome: "accepted" | Reason };
@@ -37,7 +37,7 @@ export interface Counters {
   "weir.trace.spans": { readonly outcome: "exported" | "failed" | "dropped" };
 }
 
-/** What is measured again and again, with its labels. */
+/** The histograms and their labels. */
 export interface Histograms {
   "weir.request.duration": { readonly method: string; readonly code: string };
   "weir.ingest.event.size": { readonly protocol: "rpc" | "http" };
@@ -54,7 +54,7 @@ export interface Histograms {
   };
 }
 
-/** What is so at the moment when the page is read, with its labels. */
+/** The gauges and their labels. They are read at collection time. */
 export interface Gauges {
   "weir.connections.active": { readonly protocol: "http/1.1" | "h2" };
   "weir.streams.active": Unlabelled;
@@ -85,18 +85,18 @@ export interface Gauges {
 
 type Unlabelled = Readonly<Record<never, never>>;
 
-/** What an instrument says of itself. */
+/** The documentation of an instrument. */
 export interface Instrument<Labels> {
-  /** UCUM, as OpenTelemetry's conventions have it: s, By, {event}. */
+  /** A UCUM unit, following OpenTelemetry's conventions: s, By, {event}. */
   readonly unit: string;
-  /** What it counts or measures, a sentence for an operator. */
+  /** A description for operators. */
   readonly help: string;
-  /** The values of each label, or what they are taken from. */
+  /** The values of each label, or a description of them. */
   readonly labels: { readonly [L in keyof Labels]: readonly Labels[L][] | string };
 }
 
-const METHOD = "an RPC method's full name or the path of a route";
-const REASON = "a reason of core/reason.ts";
+const METHOD = "the full RPC method name or the route's path";
+const REASON = "a reason code from core/reason.ts";
 const TOPIC = "a topic's name";
 const EDGE = ["rpc", "http"] as const;
 const STORED = ["stored", "fenced", "failed"] as const;
@@ -106,12 +106,12 @@ const NONE = {} as const;
 export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]> } = {
   "weir.request.refusals": {
     unit: "{request}",
-    help: "Requests that ended in an error, by reason. Not those that the client ended itself: the durations count them by the code canceled.",
+    help: "Requests that ended in an error, by reason. Requests that the client cancelled are excluded; weir.request.duration counts them with the code canceled.",
     labels: { method: METHOD, reason: REASON },
   },
   "weir.ingest.events": {
     unit: "{event}",
-    help: "Events that were sent to Weir, by what became of them.",
+    help: "Events sent to Weir, by outcome.",
     labels: { protocol: EDGE, outcome: `accepted or ${REASON}` },
   },
   "weir.publish.records": {
@@ -122,8 +122,8 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   "weir.persist.records": {
     unit: "{record}",
     help:
-      "Records that left the log, by what became of them. Duplicate: the event was stored from another record; conflict: " +
-      "so it was, and differs; redelivered: the record was read again.",
+      "Records consumed from Kafka, by outcome. duplicate: another record already stored the event; conflict: a duplicate " +
+      "with different content; redelivered: the same record was read again.",
     labels: { outcome: ["written", "duplicate", "conflict", "redelivered", "dead_lettered"] },
   },
   "weir.persist.batches": {
@@ -133,12 +133,12 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   },
   "weir.persist.skipped": {
     unit: "{offset}",
-    help: "Offsets that were passed without a record, by why. NO_RECORD: control records, aborted transactions, compaction.",
+    help: "Offsets skipped without storing a record, by cause. NO_RECORD: control records, aborted transactions or compaction.",
     labels: { kind: ["NO_RECORD", "LOST", "ELSEWHERE"] },
   },
   "weir.persist.gaps": {
     unit: "{record}",
-    help: "Records that left the log before they were stored, or that only another database may have stored.",
+    help: "Records that Kafka deleted before they were stored, or that can only have been stored in another database.",
     labels: { topic: TOPIC },
   },
   "weir.dead_letters": {
@@ -148,51 +148,51 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   },
   "weir.redrive.letters": {
     unit: "{letter}",
-    help: "Dead letters that redrives have come past, by what became of them.",
+    help: "Dead letters processed by redrives, by outcome.",
     labels: {
       outcome: ["replayed", "undecodable", "foreign_topic", "budget_exhausted", "too_large", "refused"],
     },
   },
   "weir.redrive.chunks": {
     unit: "{chunk}",
-    help: "Chunks of redrives, by outcome. Failed: it is tried again; fenced: another worker has taken the redrive over.",
+    help: "Redrive chunks, by outcome. failed: the chunk will be retried; fenced: another worker took over the redrive.",
     labels: { outcome: ["done", "failed", "fenced"] },
   },
   "weir.dead_letters.reconciled": {
     unit: "{record}",
     help:
-      "Records of the dead-letter topic that put its index right. Restored: a letter had no row; moved: its row named " +
-      "another place; foreign: it is no dead letter of Weir's.",
+      "Records of the dead-letter topic that reconciliation acted on. restored: the dead letter had no row; moved: its row " +
+      "pointed to another offset; foreign: the record is not a Weir dead letter.",
     labels: { outcome: ["restored", "moved", "foreign"] },
   },
   "weir.store.retention.partitions": {
     unit: "{partition}",
-    help: "Monthly partitions that retention took out of the table.",
+    help: "Monthly table partitions removed by retention.",
     labels: { outcome: ["detached", "dropped"] },
   },
   "weir.store.retention.duplicates": {
     unit: "{row}",
-    help: "Rows of repeats that retention removed.",
+    help: "Duplicate-event rows removed by retention.",
     labels: NONE,
   },
   "weir.tail.events": {
     unit: "{event}",
-    help: "Events that were sent to tails, by where they came from: the ring that all share, or the store, for those behind it.",
+    help: "Events sent to tails, by source: the shared ring buffer, or the database for tails that have fallen behind it.",
     labels: { source: ["ring", "store"] },
   },
   "weir.tail.reads": {
     unit: "{statement}",
-    help: "Statements that brought events for tails: of the one reader, or of a tail that is behind.",
+    help: "Statements that read events for tails: by the shared reader, or by a tail that is catching up.",
     labels: { by: ["reader", "catch_up"] },
   },
   "weir.tail.gaps": {
     unit: "{gap}",
-    help: "Times that a tail was moved on, as it had asked for. LAG: it was too far behind; EXPIRED: retention was there.",
+    help: "Times a tail skipped ahead, as its request allowed. LAG: it was too far behind; EXPIRED: retention had removed the events.",
     labels: { reason: ["LAG", "EXPIRED"] },
   },
   "weir.trace.spans": {
     unit: "{span}",
-    help: "Spans that were recorded, by outcome. Failed: the endpoint did not take them; dropped: the queue was full.",
+    help: "Recorded spans, by outcome. failed: the endpoint did not accept them; dropped: the queue was full.",
     labels: { outcome: ["exported", "failed", "dropped"] },
   },
 };
@@ -208,8 +208,8 @@ export const HISTOGRAMS: {
 } = {
   "weir.request.duration": {
     unit: "s",
-    help: "The time of a call or HTTP request, by method and Connect code.",
-    labels: { method: METHOD, code: "ok or a code of Connect's" },
+    help: "Duration of RPC calls and HTTP requests, by method and Connect code.",
+    labels: { method: METHOD, code: "ok or a Connect error code" },
     buckets: SECONDS,
   },
   "weir.ingest.event.size": {
@@ -220,51 +220,51 @@ export const HISTOGRAMS: {
   },
   "weir.ingest.batch.size": {
     unit: "{event}",
-    help: "Events of a request that brings several.",
+    help: "Events per batch request.",
     labels: { protocol: EDGE },
     buckets: RECORDS,
   },
   "weir.ingest.wait.duration": {
     unit: "s",
     help:
-      "How long an event was waited for whose sender asked for a later stage. Not reached: the deadline came first, or the " +
-      "server's stop; capacity: WEIR_PROGRESS_WAITS were waited for already.",
+      "Time spent waiting for an event to reach the requested stage. not_reached: the deadline passed or the server stopped " +
+      "first; capacity: the WEIR_PROGRESS_WAITS limit was reached.",
     labels: { outcome: ["reached", "not_reached", "capacity"] },
     buckets: SECONDS,
   },
   "weir.publish.duration": {
     unit: "s",
-    help: "The time of a record from the producer's queue to its acknowledgement.",
+    help: "Time from queueing a record to its acknowledgement.",
     labels: { topic: TOPIC },
     buckets: SECONDS,
   },
   "weir.publish.batch.size": {
     unit: "{record}",
-    help: "Records in one produce request.",
+    help: "Records per produce request.",
     labels: { topic: TOPIC },
     buckets: RECORDS,
   },
   "weir.persist.batch.size": {
     unit: "{record}",
-    help: "Records of one partition that are stored at once.",
+    help: "Records per stored batch of one partition.",
     labels: NONE,
     buckets: RECORDS,
   },
   "weir.persist.batch.duration": {
     unit: "s",
-    help: "The time that a batch takes to be stored, with the wait for its turn.",
+    help: "Time to store a batch, including the time that it is queued.",
     labels: { outcome: STORED },
     buckets: SECONDS,
   },
   "weir.persist.age": {
     unit: "s",
-    help: "How long ago the oldest event of a transaction was accepted when it was stored.",
+    help: "Time from accepting the oldest event of a transaction to storing it.",
     labels: NONE,
     buckets: AGES,
   },
   "weir.search.duration": {
     unit: "s",
-    help: "The time of a read with its wait: of a page, an event, its journey, one of the summaries, or an overview; failed ones are timed too.",
+    help: "Duration of a read (a page, an event, a journey, a summary or an overview), including queueing. Failed reads are included.",
     labels: {
       method: ["search", "get", "journey", "facets", "histogram", "total", "overview"],
       outcome: `ok or ${REASON}`,
@@ -283,68 +283,68 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   "weir.streams.active": { unit: "{stream}", help: "Open server streams.", labels: NONE },
   "weir.request.bodies.size": {
     unit: "By",
-    help: "What request bodies hold that are being read. At WEIR_MAX_BODY_MEMORY further ones are refused.",
+    help: "Memory held by request bodies that are being read. At WEIR_MAX_BODY_MEMORY, new requests are rejected.",
     labels: NONE,
   },
   "weir.ingest.waiting": {
     unit: "{event}",
-    help: "Events whose senders wait for a later stage.",
+    help: "Events whose senders are waiting for a later stage.",
     labels: NONE,
   },
-  "weir.producer.queue.records": { unit: "{record}", help: "Records waiting or in flight.", labels: NONE },
-  "weir.producer.queue.size": { unit: "By", help: "Bytes waiting or in flight.", labels: NONE },
+  "weir.producer.queue.records": { unit: "{record}", help: "Records queued or in flight.", labels: NONE },
+  "weir.producer.queue.size": { unit: "By", help: "Bytes queued or in flight.", labels: NONE },
   "weir.consumer.lag": {
     unit: "{record}",
-    help: "Records on the log that are not accounted for yet, also while the group is paused or stopped. One worker tells of a partition, so the sum over all is right.",
+    help: "Records in Kafka that are not accounted for yet, even while the group is paused or stopped. Only one worker reports each partition, so the values can be summed.",
     labels: { group: "a consumer group's name", topic: TOPIC, partition: "a partition's number" },
   },
   "weir.consumer.divergence": {
     unit: "{record}",
-    help: "The checkpoint less Kafka's committed offset: above 0 for a moment after each batch, below 0 where somebody moved Kafka's offsets.",
+    help: "The checkpoint minus Kafka's committed offset. Briefly positive after each batch; negative if someone moved Kafka's offsets.",
     labels: { group: "a consumer group's name", topic: TOPIC, partition: "a partition's number" },
   },
   "weir.consumer.oldest.age": {
     unit: "s",
-    help: "How long ago the oldest record was accepted that is not accounted for yet; 0 where there is none.",
+    help: "Time since the oldest record that is not accounted for yet was accepted, or 0 if there is none.",
     labels: { group: "a consumer group's name", topic: TOPIC, partition: "a partition's number" },
   },
   "weir.consumer.partitions": {
     unit: "{partition}",
-    help: "Partitions of this member: assigned and read, stopped (tried again by itself), or failed.",
+    help: "This member's partitions, by state: assigned (being read), stopped (retried automatically) or failed.",
     labels: { group: "a consumer group's name", state: ["assigned", "stopped", "failed"] },
   },
   "weir.store.default_partition.rows": {
     unit: "{row}",
-    help: "Rows in the default partition. Above zero: a month's partition was missing when they came.",
+    help: "Rows in the default table partition. Above zero means that a monthly partition was missing when they arrived.",
     labels: NONE,
   },
   "weir.store.terms.pending": {
     unit: "By",
-    help: "What the last round of the index role found that was not merged yet. Searches read all of it: some megabytes under load.",
+    help: "Size of the unmerged search terms that the index role found in its last round. Searches scan all of them. A few megabytes is normal under load.",
     labels: NONE,
   },
   "weir.store.rollups.lag": {
     unit: "{offset}",
-    help: "Offsets that were stored and are not in the sums by hour yet, after the last step. Above zero for long: a backlog, or their rows come faster than they are summed up.",
+    help: "Stored offsets not yet included in the hourly rollups, as of the last step. If it stays above zero, there is a backlog or events arrive faster than they are rolled up.",
     labels: NONE,
   },
   "weir.store.partitions.ahead": {
     unit: "{partition}",
-    help: "Monthly partitions after the current one. Under three: none can be made, and /readyz of the workers says why. Gone: nobody has the maintain role.",
+    help: "Monthly table partitions after the current one. Below three, they cannot be created and the workers' /readyz says why. If the metric is absent, no worker has the maintain role.",
     labels: NONE,
   },
   "weir.store.partitions.detached": {
     unit: "{partition}",
-    help: "Monthly tables that retention has detached and that nobody has dropped yet.",
+    help: "Monthly tables that retention has detached and that are not dropped yet.",
     labels: NONE,
   },
   "weir.tail.streams": { unit: "{stream}", help: "Open tails.", labels: NONE },
   "weir.tail.ring.size": {
     unit: "By",
-    help: "What the newest events take that are held for all tails, about.",
+    help: "Approximate memory used by the ring buffer of recent events that all tails share.",
     labels: NONE,
   },
-  "weir.search.waiting": { unit: "{search}", help: "Reads that wait for their turn.", labels: NONE },
+  "weir.search.waiting": { unit: "{search}", help: "Reads waiting in the queue.", labels: NONE },
   "weir.database.connections": {
     unit: "{connection}",
     help: "Connections of a pool, by state.",
@@ -358,7 +358,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   },
   "nodejs.eventloop.delay": {
     unit: "s",
-    help: "How late the event loop ran since the page was last read.",
+    help: "Event loop delay since the previous scrape or export.",
     labels: { statistic: ["p50", "p99", "max"] },
   },
 };

@@ -3,8 +3,8 @@ import { unknownVariables } from "./config.ts";
 import { settingsProblems, settingsList, settingsPage } from "./settings-page.ts";
 import { telemetryPage } from "./telemetry-page.ts";
 
-// `npm run config` lists every setting with its value in this environment, and on standard error what is wrong with it;
-// it ends with 1 where a process would not start. With --markdown it writes docs/settings.md, and docs/telemetry.md too.
+// `npm run config` lists every setting with its current value, and prints problems to standard error. It exits with 1
+// if a process would not start. With --markdown it writes docs/settings.md and docs/telemetry.md instead.
 
 if (process.argv.includes("--markdown")) {
   writeFileSync(new URL("../docs/settings.md", import.meta.url), settingsPage());

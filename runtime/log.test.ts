@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { createLogger, type Logger, type LogOptions } from "./log.ts";
 
-/** A logger and the text that it has written. */
+/** Returns the text that `write` logs. */
 async function logged(options: Partial<LogOptions>, write: (log: Logger) => void): Promise<string> {
   let text = "";
   const to = { write: (line: string) => void (text += line) };
@@ -22,7 +22,7 @@ async function loggedLines(write: (log: Logger) => void): Promise<readonly Recor
 }
 
 describe("createLogger", () => {
-  it("writes one JSON object a line, with level, time, scope, message and fields", async () => {
+  it("writes one JSON object per line, with level, time, scope, message and fields", async () => {
     const [line] = await loggedLines((log) => log.warn("Slow reader", { port: 8080, offset: 12n }));
     expect(line).toEqual({
       level: "warn",
@@ -34,7 +34,7 @@ describe("createLogger", () => {
     });
   });
 
-  it("leaves out what is below its level", async () => {
+  it("omits messages below its level", async () => {
     const lines = await loggedLines((log) => {
       log.debug("no");
       log.info("yes");
@@ -49,7 +49,7 @@ describe("createLogger", () => {
     expect(line).toMatchObject({ scope: "server.persist.batch", group: "g", partition: 3, records: 2 });
   });
 
-  it("writes an error with its code and causes, and nothing else that hangs on it", async () => {
+  it("writes an error's code and causes, but none of its other properties", async () => {
     const inner = Object.assign(new Error("refused"), {
       code: "ECONNREFUSED",
       config: { url: "http://inner" },
@@ -69,14 +69,14 @@ describe("createLogger", () => {
     });
   });
 
-  it("ends an error whose causes go round in a circle", async () => {
+  it("truncates a circular chain of causes", async () => {
     const error = new Error("round");
     error.cause = error;
     const [line] = await loggedLines((log) => log.error("Failed", { error }));
     expect(line?.["error"]).toMatchObject({ cause: { cause: { message: "round" } } });
   });
 
-  it("has a form for people", async () => {
+  it("has a human-readable format", async () => {
     const text = await logged({ format: "pretty" }, (log) =>
       log.scope("http").info("Listening", { port: 8080 }),
     );
@@ -85,7 +85,7 @@ describe("createLogger", () => {
 });
 
 describe("secrets", () => {
-  // Put together here, so that no scanner takes it for a real one.
+  // Assembled at run time, so that secret scanners do not flag it.
   const jwt = ["eyJhbGciOiJIUzI1NiJ9", "eyJzdWIiOiJhbGljZSJ9", "c2lnbmF0dXJl"].join(".");
 
   it.each<[string, Readonly<Record<string, unknown>>]>([
@@ -109,7 +109,7 @@ describe("secrets", () => {
     }
   });
 
-  it("leave the rest of a text as it is", async () => {
+  it("are hidden without changing the rest of the text", async () => {
     const url = "https://weir.example:8080/v1/events?time=10:30@noon";
     const [line] = await loggedLines((log) =>
       log.info("Request", { url, database: "postgres://db:5432/weir" }),
@@ -119,9 +119,9 @@ describe("secrets", () => {
 });
 
 it.each([
-  ["and is written once it can be", 1],
-  ["and is given up where there is too much of it", 2_000],
-])("ends nothing where it cannot be written, %s", (_, lines) => {
+  ["and writes the buffered lines later", 1],
+  ["and drops lines when the buffer is full", 2_000],
+])("keeps running if the log cannot be written, %s", (_, lines) => {
   const folder = mkdtempSync(join(tmpdir(), "weir-log-"));
   const file = join(folder, "log");
   const script = `
@@ -129,7 +129,7 @@ it.each([
     import { createLogger } from ${JSON.stringify(import.meta.resolve("./log.ts"))};
     const log = await createLogger({ name: "test", level: "info", format: "json" });
     for (let line = 0; line < ${lines}; line += 1) log.info("x".repeat(1_000));
-    // The lowest number that is free is given to the next file.
+    // The next file gets the lowest free descriptor.
     closeSync(1);
     openSync(${JSON.stringify(file)}, "a");
     log.info("last");`;

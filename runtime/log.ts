@@ -3,29 +3,30 @@ import { OperatorError } from "./service.ts";
 import { type LogLevel } from "./settings/process.ts";
 
 /**
- * What a line of the log carries beside its message. An `error` is written with its stack and its causes, an
- * OperatorError without. Values under
- * names such as `authorization`, `token` and `password` are never written.
+ * The fields of a log line. An `error` is written with its causes and, unless it is an OperatorError, its stack. Values
+ * of fields such as `authorization`, `token` and `password` are never written.
  */
 export type LogFields = Readonly<Record<string, unknown>>;
 
-/** The structured log of a process. Messages are fixed sentences; what varies goes into fields. */
+/** The structured log of a process. Messages are fixed text; variable data goes into fields. */
 export interface Logger {
   debug(message: string, fields?: LogFields): void;
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
-  /** A logger for a part of the process: its name joins `scope` ("server.ingest"), its fields join every line. */
+  /**
+   * Returns a child logger. Its name is appended to `scope` ("server.ingest") and its fields are added to every line.
+   */
   scope(name: string, fields?: LogFields): Logger;
 }
 
 /** How a process logs. */
 export interface LogOptions {
-  /** The process, the first part of every scope. */
+  /** The process name, which is the first part of every scope. */
   readonly name: string;
-  /** Lines below it are left out. */
+  /** Lines below this level are omitted. */
   readonly level: LogLevel;
-  /** json: one object a line; pretty: for people; auto: pretty where standard output is a terminal. */
+  /** json: one object per line; pretty: human-readable; auto: pretty if standard output is a terminal. */
   readonly format: "auto" | "json" | "pretty";
   /** Where lines go; standard output by default. */
   readonly to?: DestinationStream;
@@ -37,11 +38,11 @@ const MAX_UNWRITTEN = 1_048_576;
 const SECRET_NAMES = ["authorization", "cookie", "password", "secret", "token"];
 const SECRET_PATHS = ["", "*.", "*.*."].flatMap((prefix) => SECRET_NAMES.map((name) => prefix + name));
 
-/** Credentials within text, such as a library's error message: bearer tokens, JWTs, and passwords in URLs. */
+/** Matches credentials inside text, such as a library's error message: bearer tokens, JWTs and passwords in URLs. */
 const CREDENTIALS =
   /\bBearer\s+[\w.~+/=-]+|\beyJ[\w-]{8,}\.[\w-]+\.[\w-]*|(?<=:\/\/[^\s:@/"\\]*:)[^\s@/"\\]+(?=@)/gi;
 
-/** The logger of a process. A line is written out when the call returns, so the last ones before an end are there. */
+/** Creates the logger of a process. Writes are synchronous, so the last lines before an exit are not lost. */
 export async function createLogger(options: LogOptions): Promise<Logger> {
   const terminal = options.to === undefined && process.stdout.isTTY;
   const out = options.to ?? standardOutput();
@@ -62,12 +63,15 @@ export async function createLogger(options: LogOptions): Promise<Logger> {
   return toLogger(logger, options.name, {});
 }
 
-/** A line that cannot be written, as on a full disk, ends nothing: it is kept for later, until there are too many, which are given up. */
+/**
+ * A failed write, for example on a full disk, does not stop the process. Lines are buffered up to a limit, then
+ * dropped.
+ */
 function standardOutput(): DestinationStream {
   const open = (): DestinationStream => {
     const stream = destination({ dest: 1, sync: true, maxLength: MAX_UNWRITTEN });
     stream.on("error", () => undefined);
-    // Full once, it would never try again.
+    // Once its buffer is full, the stream never retries, so replace it.
     stream.on("drop", () => void (out = open()));
     return stream;
   };
@@ -76,7 +80,7 @@ function standardOutput(): DestinationStream {
 }
 
 async function prettied(out: DestinationStream, colorize: boolean): Promise<DestinationStream> {
-  // Only a person pays for its import.
+  // Imported lazily, because only the pretty format needs it.
   const { prettyFactory } = await import("pino-pretty");
   const format = prettyFactory({
     colorize,
@@ -101,7 +105,10 @@ function toLogger(root: PinoLogger, scope: string, fields: LogFields): Logger {
   };
 }
 
-/** An error as the log shows it. Closed: libraries hang requests, headers and connections on their errors. */
+/**
+ * The logged form of an error. It has a fixed set of fields, because libraries attach requests, headers and connections
+ * to their errors.
+ */
 interface DescribedError {
   readonly name: string;
   readonly message: string;

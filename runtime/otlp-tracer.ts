@@ -1,6 +1,4 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { randomUUID } from "node:crypto";
-import { setTimeout as delay } from "node:timers/promises";
 
 import {
   type Attributes,
@@ -13,54 +11,76 @@ import {
   SpanKind,
   SpanStatusCode,
   trace,
+  type Tracer as OtelTracer,
 } from "@opentelemetry/api";
-import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-proto";
-import { resourceFromAttributes } from "@opentelemetry/resources";
+import { OTLPTraceExporter as GrpcExporter } from "@opentelemetry/exporter-trace-otlp-grpc";
+import { OTLPTraceExporter as JsonExporter } from "@opentelemetry/exporter-trace-otlp-http";
+import { OTLPTraceExporter as ProtobufExporter } from "@opentelemetry/exporter-trace-otlp-proto";
+import { NodeSDK } from "@opentelemetry/sdk-node";
 import {
   AlwaysOnSampler,
   BatchSpanProcessor,
+  RandomIdGenerator,
+  SamplingDecision,
   type SpanExporter,
   type SpanProcessor,
-  TracerProvider,
+  TraceIdRatioBasedSampler,
 } from "@opentelemetry/sdk-trace";
 
-import { type Logger } from "./log.ts";
+import { withoutVariable } from "./config.ts";
+import { type TraceExport } from "./export-config.ts";
+import { createOutageLog, createResource, flushedInTime } from "./otlp.ts";
 import { SPANS } from "./spans.ts";
 import { isSampled, type TraceContext } from "./trace-context.ts";
 import { type Span, type Tracer, type TracerOptions } from "./tracing.ts";
 
+const EXPORTERS = { "http/protobuf": ProtobufExporter, "http/json": JsonExporter, grpc: GrpcExporter };
 const QUEUE_SPANS = 2_048;
 const EXPORT_SPANS = 512;
 const EXPORT_DELAY_MS = 1_000;
-const EXPORT_TIMEOUT_MS = 5_000;
-const CLOSE_TIMEOUT_MS = 3_000;
-/** As many as a batch may have records (WEIR_PERSIST_BATCH). */
-const LINKS = 10_000;
+/** One link for each record of the largest batch (WEIR_PERSIST_BATCH). */
+const MAX_LINKS = 10_000;
 
-/** A tracer that exports to an OTLP endpoint. Nothing of it is global, so a process may have several. */
-export function createOtlpTracer(options: TracerOptions & { readonly otlpEndpoint: string }): Tracer {
-  const { serviceName, sampling, log } = options;
-  const provider = new TracerProvider({
-    resource: resourceFromAttributes({
-      "service.name": serviceName,
-      "service.namespace": "weir",
-      "service.instance.id": randomUUID(),
-    }),
-    // What is not sampled does not come as far as the SDK.
+/** Creates a tracer that exports to an OTLP endpoint. It is not registered globally, so a process may have several. */
+export function createOtlpTracer(target: TraceExport, options: TracerOptions): Tracer {
+  const { ratio, parentBased } = target.sampling;
+  const ids = new RandomIdGenerator();
+  // The sampling decision needs a new trace's id before the SDK starts its first span.
+  let newTraceId = "";
+  const { sdk, tracer } = startSdk({
+    resource: createResource(options.serviceName),
+    autoDetectResources: false,
+    // Unsampled work never reaches the SDK.
     sampler: new AlwaysOnSampler(),
-    spanLimits: { linkCountLimit: LINKS },
-    spanProcessors: [createQueue(options)],
+    idGenerator: { generateTraceId: () => newTraceId, generateSpanId: ids.generateSpanId },
+    spanLimits: { linkCountLimit: MAX_LINKS },
+    spanProcessors: [createQueue(target, options)],
+    // Without these, NodeSDK would export logs and metrics to localhost. Metrics have their own provider (telemetry.ts).
+    logRecordProcessors: [],
+    metricReaders: [],
+    // Weir reads and writes the W3C headers itself (trace-context.ts).
+    textMapPropagator: null,
   });
-  const tracer = provider.getTracer("weir");
   const active = new AsyncLocalStorage<Context>();
+  const sampler = new TraceIdRatioBasedSampler(ratio);
+  const isInRatio = (traceId: string): boolean =>
+    sampler.shouldSample(ROOT_CONTEXT, traceId).decision === SamplingDecision.RECORD_AND_SAMPLED;
+  const continuesTrace = parentBased
+    ? isSampled
+    : ({ traceParent = "" }: TraceContext): boolean => isInRatio(traceParent.split("-")[1] ?? "");
 
   return {
     start(kind, { name, attributes, parent, links = [] }) {
-      const hasParent = parent?.traceParent !== undefined;
-      const above = hasParent ? undefined : active.getStore();
-      const isRecorded = hasParent ? isSampled(parent) : above !== undefined || links.some(isSampled);
-      const mayBegin = !hasParent && SPANS[kind].kind === "SERVER";
-      if (!isRecorded && !(mayBegin && Math.random() < sampling)) return undefined;
+      let context = active.getStore();
+      if (parent?.traceParent !== undefined) {
+        if (!continuesTrace(parent)) return undefined;
+        context = remoteContext(parent);
+      } else if (context === undefined) {
+        const isLinked = links.some(continuesTrace);
+        if (!isLinked && (SPANS[kind].kind !== "SERVER" || ratio === 0)) return undefined;
+        newTraceId = ids.generateTraceId();
+        if (!isLinked && !isInRatio(newTraceId)) return undefined;
+      }
       const span = tracer.startSpan(
         name,
         {
@@ -68,25 +88,39 @@ export function createOtlpTracer(options: TracerOptions & { readonly otlpEndpoin
           attributes: attributes as Attributes,
           links: links.flatMap(toLink),
         },
-        above ?? (parent && remoteContext(parent)) ?? ROOT_CONTEXT,
+        context ?? ROOT_CONTEXT,
       );
       return toSpan(span);
     },
     within: (span, work) => active.run((span as OtlpSpan).inside, work),
     async [Symbol.asyncDispose]() {
-      const sent = provider.shutdown().then(
-        () => "sent",
-        () => "failed",
-      );
-      const late = delay(CLOSE_TIMEOUT_MS, "late", { ref: false });
-      if ((await Promise.race([sent, late])) !== "sent") log.warn("The last spans could not be sent");
+      if (!(await flushedInTime(sdk.shutdown()))) options.log.warn("The last spans could not be sent");
     },
   };
 }
 
-/** Every span of this tracer is one. */
+/**
+ * NodeSDK exposes its tracer only through the global provider, which can be registered once. The global is restored
+ * afterwards, so that a second tracer, or instrumentation that the operator preloaded, keeps its own provider.
+ */
+function startSdk(configuration: ConstructorParameters<typeof NodeSDK>[0]): {
+  readonly sdk: NodeSDK;
+  readonly tracer: OtelTracer;
+} {
+  // OTEL_SDK_DISABLED was already applied in export-config.ts, where WEIR_OTLP_ENDPOINT overrides it.
+  const sdk = withoutVariable("OTEL_SDK_DISABLED", () => new NodeSDK(configuration));
+  const previous = trace.getTracerProvider();
+  trace.disable();
+  sdk.start();
+  const tracer = trace.getTracer("weir");
+  trace.disable();
+  trace.setGlobalTracerProvider(previous);
+  return { sdk, tracer };
+}
+
+/** The span type that this tracer returns. */
 interface OtlpSpan extends Span {
-  /** What runs within the span is run in. */
+  /** The context for work that runs inside the span. */
   readonly inside: Context;
 }
 
@@ -118,7 +152,7 @@ function toTraceContext({ traceId, spanId, traceFlags, traceState }: SpanContext
   };
 }
 
-/** The context that a traceparent names, which is of version 00 and well-formed (traceContextOf). */
+/** Parses a traceparent. `traceContextOf` has already validated it and converted it to version 00. */
 function toSpanContext({ traceParent, traceState }: TraceContext): SpanContext | undefined {
   const [, traceId, spanId, flags] = traceParent?.split("-") ?? [];
   if (traceId === undefined || spanId === undefined || flags === undefined) return undefined;
@@ -136,24 +170,22 @@ function toLink(linked: TraceContext): Link[] {
   return context === undefined ? [] : [{ context }];
 }
 
-/** The bounded queue and the exporter behind it, with what becomes of every span counted. */
-function createQueue({
-  otlpEndpoint,
-  telemetry,
-  log,
-}: TracerOptions & { readonly otlpEndpoint: string }): SpanProcessor {
-  const url = `${otlpEndpoint.replace(/\/+$/, "")}/v1/traces`;
-  const exporter = new OTLPTraceExporter({ url, timeoutMillis: EXPORT_TIMEOUT_MS });
+/** A bounded queue in front of the exporter. Counts the outcome of every span. */
+function createQueue(
+  { protocol, url, timeoutMs }: TraceExport,
+  { telemetry, log }: TracerOptions,
+): SpanProcessor {
+  const exporter = new EXPORTERS[protocol]({ url, timeoutMillis: timeoutMs });
   let waiting = 0;
-  const hear = createOutageLog(url, log);
+  const logOutage = createOutageLog("Span", url, log);
   const counting: SpanExporter = {
     export(spans, done) {
       waiting -= spans.length;
       exporter.export(spans, (result) => {
         const outcome = result.code === 0 ? "exported" : "failed";
         telemetry.count("weir.trace.spans", { outcome }, spans.length);
-        hear(result.code === 0 ? undefined : (result.error ?? new Error("The export failed")));
-        // The failure is told here; the processor would tell it once more, of nowhere and every time.
+        logOutage(result);
+        // The failure is already logged. The processor would report it again for every batch.
         done({ code: 0 });
       });
     },
@@ -164,7 +196,7 @@ function createQueue({
     maxQueueSize: QUEUE_SPANS,
     maxExportBatchSize: EXPORT_SPANS,
     scheduledDelayMillis: EXPORT_DELAY_MS,
-    exportTimeoutMillis: EXPORT_TIMEOUT_MS + 1_000,
+    exportTimeoutMillis: timeoutMs + 1_000,
   });
   return {
     onStart() {},
@@ -175,15 +207,5 @@ function createQueue({
     },
     forceFlush: () => batches.forceFlush(),
     shutdown: () => batches.shutdown(),
-  };
-}
-
-/** Tells an outage once, and its end. */
-function createOutageLog(url: string, log: Logger): (error: Error | undefined) => void {
-  let isAway = false;
-  return (error) => {
-    if (error !== undefined && !isAway) log.warn("Spans cannot be sent and are lost", { url, error });
-    if (error === undefined && isAway) log.info("Spans are sent again", { url });
-    isAway = error !== undefined;
   };
 }

@@ -1,7 +1,7 @@
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { type Telemetry } from "./telemetry.ts";
 
-/** Gives the telemetry what the operating system and the event loop say of this process, until it is disposed of. */
+/** Reports this process's memory, CPU time and event loop delay until the result is disposed of. */
 export function observeProcess(telemetry: Telemetry): Disposable {
   const delay = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
   delay.enable();
@@ -19,7 +19,7 @@ export function observeProcess(telemetry: Telemetry): Disposable {
   );
   stack.use(
     telemetry.observe("nodejs.eventloop.delay", () => {
-      // The histogram has the whole interval between two samples; what is above the resolution is delay.
+      // The histogram records the whole interval between two samples. Only the part above the resolution is delay.
       const seconds = (nanoseconds: number): number => Math.max(0, nanoseconds / 1e9 - RESOLUTION_MS / 1e3);
       const [p50, p99, max] = [delay.percentile(50), delay.percentile(99), delay.max];
       delay.reset();

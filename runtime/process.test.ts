@@ -3,8 +3,8 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, it, onTestFinished } from "vitest";
 
-// Real processes, since signals and exit codes are what is promised. What the composition root does is said on standard
-// error, a word a line; the log is on standard output.
+// Real processes, because the contract is about signals and exit codes. Each program reports its steps on standard
+// error, one per line. The log goes to standard output.
 
 const PRELUDE = `
   import { runProcess } from ${JSON.stringify(import.meta.resolve("./process.ts"))};
@@ -21,16 +21,16 @@ const PRELUDE = `
     },
   });
   const resource = (name) => ({ async [Symbol.asyncDispose]() { say(name + " closed"); } });
-  // What holds a real process: a socket.
+  // Keeps the process alive, as a listening socket would.
   const hold = setInterval(() => {}, 1000);
   const root = (start, needs = []) => runProcess({ name: "test", needs, start });
 `;
 
 interface Run {
-  /** Resolves when the word has been said. */
+  /** Resolves when the program has reported this step. */
   said(word: string): Promise<void>;
   kill(signal: NodeJS.Signals): void;
-  /** What was said and logged by the end, and how it ended. */
+  /** The exit status, the reported steps and the log. */
   readonly end: Promise<{
     readonly status: number | null;
     readonly said: readonly string[];
@@ -88,28 +88,31 @@ const TWO_SERVICES = `
   });
 `;
 
-describe("a stop that was asked for", () => {
-  it.each(["SIGTERM", "SIGINT"] as const)("by %s goes in order and ends with 0", async (signal) => {
-    const process = run(TWO_SERVICES);
-    await process.said("second runs");
-    process.kill(signal);
-    const { status, said, log } = await process.end;
-    expect(said).toEqual([
-      "first runs",
-      "second runs",
-      "not ready",
-      "second drains",
-      "second stopped",
-      "first drains",
-      "first stopped",
-      "producer closed",
-      "pool closed",
-    ]);
-    expect(log.map((line) => line["message"])).toEqual(["Started", "Stopping", "Stopped"]);
-    expect(status).toBe(0);
-  });
+describe("a requested shutdown", () => {
+  it.each(["SIGTERM", "SIGINT"] as const)(
+    "on %s stops everything in order and exits with 0",
+    async (signal) => {
+      const process = run(TWO_SERVICES);
+      await process.said("second runs");
+      process.kill(signal);
+      const { status, said, log } = await process.end;
+      expect(said).toEqual([
+        "first runs",
+        "second runs",
+        "not ready",
+        "second drains",
+        "second stopped",
+        "first drains",
+        "first stopped",
+        "producer closed",
+        "pool closed",
+      ]);
+      expect(log.map((line) => line["message"])).toEqual(["Started", "Stopping", "Stopped"]);
+      expect(status).toBe(0);
+    },
+  );
 
-  it("is one stop where a parent passes the terminal's signal on", async () => {
+  it("treats a signal that the parent forwards as the same request", async () => {
     const process = run(TWO_SERVICES);
     await process.said("second runs");
     process.kill("SIGINT");
@@ -120,7 +123,7 @@ describe("a stop that was asked for", () => {
     expect(status).toBe(0);
   });
 
-  it("is one for the services of a list, none of which waits for another", async () => {
+  it("stops the services of a nested list concurrently", async () => {
     const process = run(`
       const slow = service("slow", async (signal) => { await until(signal); say("slow is told"); await later(30); });
       const quick = service("quick");
@@ -140,7 +143,7 @@ describe("a stop that was asked for", () => {
     expect(status).toBe(0);
   });
 
-  it("while starting gives the start up, and still closes what was opened", async () => {
+  it("during startup aborts the startup and still closes what was opened", async () => {
     const process = run(`
       await root(async ({ resources, stopping }) => {
         resources.use(resource("pool"));
@@ -157,14 +160,14 @@ describe("a stop that was asked for", () => {
   });
 });
 
-describe("a hard stop", () => {
+describe("a forced exit", () => {
   const HANGING = `await root(async () => [service("hanging", () => new Promise(() => {}))]);`;
 
-  it("is what a second signal asks for", async () => {
+  it("follows a second signal", async () => {
     const process = run(HANGING);
     await process.said("hanging runs");
     process.kill("SIGTERM");
-    // Two signals closer together than half a second are one.
+    // Signals less than half a second apart count as one.
     await sleep(600);
     process.kill("SIGTERM");
     const { status, log } = await process.end;
@@ -172,7 +175,7 @@ describe("a hard stop", () => {
     expect(status).toBe(1);
   });
 
-  it("comes when the stop takes longer than WEIR_STOP_TIMEOUT", async () => {
+  it("happens when shutdown takes longer than WEIR_STOP_TIMEOUT", async () => {
     const process = run(HANGING, { WEIR_STOP_TIMEOUT: "1s", WEIR_DRAIN_TIMEOUT: "0s" });
     await process.said("hanging runs");
     process.kill("SIGTERM");
@@ -184,11 +187,11 @@ describe("a hard stop", () => {
   it.each([
     ["unhandled rejection", `void Promise.reject(new Error("boom"))`],
     ["uncaught exception", `setImmediate(() => { throw new Error("boom"); })`],
-  ])("follows an %s, which is logged", async (title, fault) => {
+  ])("follows an %s, which is logged", async (title, code) => {
     const process = run(`
       await root(async ({ resources }) => {
         resources.use(resource("pool"));
-        return [service("one", async (signal) => { ${fault}; await until(signal); })];
+        return [service("one", async (signal) => { ${code}; await until(signal); })];
       });
     `);
     const { status, said, log } = await process.end;
@@ -199,8 +202,8 @@ describe("a hard stop", () => {
   });
 });
 
-describe("a fault", () => {
-  it("of a service stops the others in order and ends with 1", async () => {
+describe("a failure", () => {
+  it("of a service stops the others in order and exits with 1", async () => {
     const process = run(`
       await root(async ({ resources }) => {
         resources.use(resource("pool"));
@@ -219,14 +222,14 @@ describe("a fault", () => {
     expect(status).toBe(1);
   });
 
-  it("is a service that ends unasked", async () => {
+  it("includes a service that ends unexpectedly", async () => {
     const process = run(`await root(async () => [service("brief", async () => {})]);`);
     const { status, log } = await process.end;
     expect(log).toContainEqual(expect.objectContaining({ level: "error", service: "brief" }));
     expect(status).toBe(1);
   });
 
-  it("of a service that will never be ready keeps the next from starting", async () => {
+  it("of a service to become ready keeps the next from starting", async () => {
     const process = run(`
       await root(async () => [
         service("first", until, Promise.reject(new Error("port in use"))),
@@ -244,7 +247,7 @@ describe("a fault", () => {
     expect(status).toBe(1);
   });
 
-  it("of a service that says so twice is told once, without a stack where an operator must cure it", async () => {
+  it("that a service reports twice is logged once, without a stack if it is an OperatorError", async () => {
     const process = run(`
       const { OperatorError } = await import(${JSON.stringify(new URL("service.ts", import.meta.url).href)});
       const error = new OperatorError("port in use");
@@ -257,7 +260,7 @@ describe("a fault", () => {
     expect(errors).toEqual([{ name: "OperatorError", message: "port in use" }]);
   });
 
-  it("of the start closes what was opened and ends with 1", async () => {
+  it("during startup closes what was opened and exits with 1", async () => {
     const process = run(`
       await root(async ({ resources }) => {
         resources.use(resource("pool"));
@@ -270,7 +273,7 @@ describe("a fault", () => {
     expect(status).toBe(1);
   });
 
-  it("of closing one thing leaves none of the others open", async () => {
+  it("to close one resource does not leave the others open", async () => {
     const process = run(`
       await root(async ({ resources }) => {
         resources.use(resource("pool"));
@@ -287,7 +290,7 @@ describe("a fault", () => {
 });
 
 describe("the environment", () => {
-  it("with bad values keeps the process from starting and names them all", async () => {
+  it("with invalid values prevents startup, and all of them are named", async () => {
     const process = run(`await root(async () => { say("started"); return []; }, ["http", "jwt"]);`, {
       WEIR_PORT: "eighty",
       WEIR_LOG_LEVEL: "loud",
@@ -305,7 +308,7 @@ describe("the environment", () => {
     expect(status).toBe(1);
   });
 
-  it("with a misspelt variable is warned about", async () => {
+  it("with a misspelt variable causes a warning", async () => {
     const process = run(`await root(async () => [service("one")]);`, { WEIR_LOG_LEVLE: "debug" });
     await process.said("one runs");
     process.kill("SIGTERM");

@@ -1,23 +1,23 @@
-import { type Config, ConfigError, loadConfig, unknownVariables } from "./config.ts";
+import { type Config, ConfigError, loadConfig, loadExportConfig, unknownVariables } from "./config.ts";
 import { createLogger, type Logger } from "./log.ts";
 import { observeProcess } from "./process-metrics.ts";
 import { type Service } from "./service.ts";
 import { createTelemetry, type Telemetry } from "./telemetry.ts";
 import { createTracer, type Tracer } from "./tracing.ts";
 
-/** What a process gives to its composition root. */
+/** What a process provides to its composition root. */
 export interface ProcessContext<G extends keyof Config> {
   readonly config: Pick<Config, G>;
   readonly log: Logger;
   readonly telemetry: Telemetry;
-  /** undefined where tracing is off. */
+  /** Undefined if tracing is off. */
   readonly tracer: Tracer | undefined;
   /**
-   * What must be given back at the end: producers, pools. It is disposed of last in, first out, once every service has
-   * stopped; the spans that are left and then the telemetry come last.
+   * Resources to close at shutdown, such as producers and pools. They are closed in reverse order after every service
+   * has stopped. The tracer and then the metrics are closed last.
    */
   readonly resources: AsyncDisposableStack;
-  /** Raised when the stop begins, before any service is told: from then on the process is not ready. */
+  /** Aborted when shutdown begins, before any service is stopped. From then on the process is not ready. */
   readonly stopping: AbortSignal;
 }
 
@@ -26,24 +26,24 @@ export interface ProcessOptions<G extends keyof Config> {
   readonly name: string;
   readonly needs: readonly G[];
   /**
-   * Makes everything and answers the services in the order of their start; they stop in reverse order, those of a list within
-   * at once. Called once. Where `stopping` is raised meanwhile it should give up soon.
+   * Builds the process and returns its services in start order. They stop in reverse order, and the services of a
+   * nested list stop concurrently. Called once. It should give up promptly if `stopping` is aborted.
    */
   readonly start: (context: ProcessContext<G>) => Promise<readonly (Service | readonly Service[])[]>;
 }
 
-/** What every process reads for itself. */
+/** The groups of settings that every process reads. */
 const OWN = ["process", "tracing"] as const;
 type Own = (typeof OWN)[number];
 
 /**
- * Runs a process until it is asked to stop (SIGTERM, SIGINT) or one of its services ends, then ends it with status 0
- * where it was asked for and went well, else 1.
+ * Runs a process until it receives SIGTERM or SIGINT, or one of its services ends. Exits with 0 after a requested and
+ * clean shutdown, otherwise with 1.
  *
- * The stop: `stopping` is raised (readiness fails), the services stop in reverse order, each finishing what it has in
- * flight; then resources, telemetry and log. A second signal, or WEIR_STOP_TIMEOUT, ends the
- * process at once; so do an uncaught exception and an unhandled rejection, since nothing can be said of the state that
- * they leave. No event is lost by it: what is not accounted for is read again.
+ * Shutdown aborts `stopping` (so readiness fails), stops the services in reverse order while each finishes its work in
+ * flight, then closes resources and telemetry. A second signal or WEIR_STOP_TIMEOUT exits immediately. So does an
+ * uncaught exception or unhandled rejection, because it leaves the state unknown. No event is lost that way: records
+ * that are not accounted for are read again.
  */
 export async function runProcess<G extends keyof Config>(options: ProcessOptions<G>): Promise<void> {
   const config = readConfig(options.needs);
@@ -56,19 +56,19 @@ export async function runProcess<G extends keyof Config>(options: ProcessOptions
     if (stop.signal.aborted) return;
     stop.abort();
     setTimeout(() => {
-      endNow(log, "The stop took longer than WEIR_STOP_TIMEOUT: the process ends at once", { stopTimeoutMs });
+      endNow(log, "Shutdown took longer than WEIR_STOP_TIMEOUT. Exiting immediately.", { stopTimeoutMs });
     }, stopTimeoutMs).unref();
   };
   process.on("uncaughtException", (error) =>
-    endNow(log, "Uncaught exception: the process ends at once", { error }),
+    endNow(log, "Uncaught exception. Exiting immediately.", { error }),
   );
   process.on("unhandledRejection", (error) =>
-    endNow(log, "Unhandled rejection: the process ends at once", { error }),
+    endNow(log, "Unhandled rejection. Exiting immediately.", { error }),
   );
   onStopSignal(log, beginStop);
 
   const well = await runServices(options, config, log, stop.signal, beginStop);
-  // Explicitly, since a timer or socket that a library forgot would keep the process.
+  // Exit explicitly, because a timer or socket that a library leaked would keep the process alive.
   process.exit(well ? 0 : 1);
 }
 
@@ -77,7 +77,7 @@ function readConfig<G extends keyof Config>(needs: readonly G[]): Pick<Config, G
     return loadConfig([...OWN, ...needs]);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    // There is no log yet, its own settings may be the bad ones.
+    // There is no logger yet, and its own settings may be the invalid ones.
     process.stderr.write(`${error.message}\n`);
     process.exit(1);
   }
@@ -89,8 +89,8 @@ function endNow(log: Logger, message: string, fields: Readonly<Record<string, un
 }
 
 /**
- * One Ctrl-C may arrive twice: from the terminal, which signals the whole process group, and again from a parent, such
- * as npm, that passes it on.
+ * One Ctrl-C may arrive twice: from the terminal, which signals the whole process group, and from a parent such as npm,
+ * which forwards it.
  */
 const SAME_SIGNAL_MS = 500;
 
@@ -103,13 +103,13 @@ function onStopSignal(log: Logger, beginStop: () => void): void {
         log.info("Stopping", { signal });
         beginStop();
       } else if (performance.now() - first > SAME_SIGNAL_MS) {
-        endNow(log, "Second signal: the process ends at once", { signal });
+        endNow(log, "Received a second signal. Exiting immediately.", { signal });
       }
     });
   }
 }
 
-/** Starts, waits, stops. Answers whether all went well. */
+/** Starts the services, waits for shutdown and stops them. Returns whether nothing failed. */
 async function runServices<G extends keyof Config>(
   options: ProcessOptions<G>,
   config: Pick<Config, G | Own>,
@@ -121,7 +121,7 @@ async function runServices<G extends keyof Config>(
   const told = new Set<unknown>();
   const fail = (message: string, fields: Readonly<Record<string, unknown>>): void => {
     well = false;
-    // A service that cannot start says so by its `ready` and by its end.
+    // A service that cannot start reports the same error through both `ready` and `run`.
     const { error } = fields;
     if (error === undefined || !told.has(error)) log.error(message, fields);
     told.add(error);
@@ -131,15 +131,12 @@ async function runServices<G extends keyof Config>(
   const resources = new AsyncDisposableStack();
   const running: Running[][] = [];
   try {
-    const telemetry = resources.use(createTelemetry(log.scope("telemetry")));
-    resources.use(observeProcess(telemetry));
-    const tracer = await createTracer({
-      ...config.tracing,
-      serviceName: `weir-${options.name}`,
-      telemetry,
-      log: log.scope("tracing"),
-    });
-    resources.use(tracer);
+    const { telemetry, tracer } = await startTelemetry(
+      `weir-${options.name}`,
+      config.tracing,
+      log,
+      resources,
+    );
     for (const each of await options.start({ config, log, telemetry, tracer, resources, stopping })) {
       const together: Running[] = [];
       running.push(together);
@@ -153,8 +150,8 @@ async function runServices<G extends keyof Config>(
     if (!stopping.aborted) log.info("Started", { services: running.flat().map(({ name }) => name) });
     await stopped;
   } catch (error) {
-    // Whoever was told to stop while starting has not failed.
-    if (stopping.aborted && well) log.info("Start given up", { error });
+    // Being stopped during startup is not a failure.
+    if (stopping.aborted && well) log.info("Startup aborted", { error });
     else fail("The process could not start", { error });
   }
   for (const together of running.reverse()) {
@@ -167,16 +164,36 @@ async function runServices<G extends keyof Config>(
   try {
     await resources.disposeAsync();
   } catch (error) {
-    fail("Not everything could be closed", { error });
+    fail("Some resources could not be closed", { error });
   }
   log.info("Stopped", { well });
   return well;
 }
 
+/** Starts metrics and tracing. An exporter's code is loaded only if that exporter is on. */
+async function startTelemetry(
+  serviceName: string,
+  settings: Config["tracing"],
+  log: Logger,
+  resources: AsyncDisposableStack,
+): Promise<{ readonly telemetry: Telemetry; readonly tracer: Tracer | undefined }> {
+  const { traces, metrics, warnings } = loadExportConfig(settings);
+  for (const warning of warnings) log.warn(warning);
+  const metricsLog = log.scope("telemetry");
+  const push =
+    metrics && (await import("./otlp-metrics.ts")).createMetricPush(metrics, serviceName, metricsLog);
+  const telemetry = resources.use(createTelemetry(metricsLog, push));
+  resources.use(observeProcess(telemetry));
+  const tracer = resources.use(
+    await createTracer(traces, { serviceName, telemetry, log: log.scope("tracing") }),
+  );
+  return { telemetry, tracer };
+}
+
 interface Running {
   readonly name: string;
   readonly stop: AbortController;
-  /** Resolves when the service has ended, however it did. */
+  /** Resolves when the service has ended, with or without an error. */
   readonly done: Promise<void>;
 }
 
@@ -187,7 +204,7 @@ function run(
   const stop = new AbortController();
   const done = service.run(stop.signal).then(
     () => {
-      if (!stop.signal.aborted) fail("A service ended unasked", { service: service.name });
+      if (!stop.signal.aborted) fail("A service ended unexpectedly", { service: service.name });
     },
     (error: unknown) => fail("A service failed", { service: service.name, error }),
   );

@@ -1,19 +1,22 @@
 /**
- * Something that runs for as long as its process: the one lifecycle of the whole code base. What only has to be given
- * back at the end (a pool, a producer) is an `AsyncDisposable` on the process's `AsyncDisposableStack` instead.
+ * A component that runs as long as its process. Something that only needs closing, such as a pool or a producer, is an
+ * `AsyncDisposable` on the process's `AsyncDisposableStack` instead.
  */
 export interface Service {
   readonly name: string;
-  /** Settles once the service does its work; rejects if it never will. */
+  /** Resolves once the service is working. Rejects if it never will. */
   readonly ready: Promise<void>;
-  /** Runs until the signal is raised, then stops in order and resolves. A rejection ends the process. */
+  /** Runs until the signal is aborted, then stops gracefully and resolves. A rejection shuts the process down. */
   run(signal: AbortSignal): Promise<void>;
 }
 
-/** What an operator must cure. The message says what it is and how, so the log shows that without a stack. */
+/** An error that the operator must fix. The message says how, so it is logged without a stack. */
 export class OperatorError extends Error {
   override readonly name = "OperatorError";
 }
 
-/** What a dependency says of itself for /readyz and the health service: undefined when well, else the reason. */
+/**
+ * A health check for /readyz and the health service. Returns undefined if the dependency is healthy, otherwise the
+ * reason.
+ */
 export type Probe = () => Promise<string | undefined> | string | undefined;

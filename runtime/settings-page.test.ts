@@ -19,7 +19,7 @@ function list(env: Readonly<Record<string, string>>): {
   return spawnSync(process.execPath, [program], { env, encoding: "utf8" });
 }
 
-describe("the page of settings", () => {
+describe("the settings page", () => {
   it("has a row for every setting, and no name twice", () => {
     expect(new Set(names).size).toBe(names.length);
     const rows = [...settingsPage().matchAll(/^\| `(WEIR_\w+)`/gm)].map((match) => match[1]);
@@ -28,7 +28,7 @@ describe("the page of settings", () => {
 });
 
 describe("npm run config", () => {
-  it("shows no user or password of a URL that may have none", () => {
+  it("hides the user and password of a URL that must not have them", () => {
     const { stdout, stderr } = list({
       WEIR_JWKS_URL: "https://alice:hunter2@issuer/keys",
       WEIR_JWT_ALGORITHM: "ES256",
@@ -37,17 +37,17 @@ describe("npm run config", () => {
     expect(stderr).toContain("  WEIR_JWKS_URL must not hold a user name or password");
   });
 
-  it("lists every setting with its value, unit, default and meaning", () => {
+  it("lists every setting with its value, unit, default and description", () => {
     const { stdout: text } = list({ WEIR_PORT: "9090" });
     expect(
       [...text.matchAll(/^ {2}(WEIR_\w+) = /gm)].map((match) => match[1]).slice(0, names.length),
     ).toEqual(names);
-    expect(text).toContain("  WEIR_PORT = 9090\n      The one port for Connect");
+    expect(text).toContain("  WEIR_PORT = 9090\n      The single port for Connect");
     expect(text).toContain("      port; default 8080\n");
     expect(text).toContain("  WEIR_METRICS_PORT = (not set)\n");
   });
 
-  it("ends well where nothing is wrong, and says what it ignores", () => {
+  it("exits with 0 if the settings are valid, and warns about unknown variables", () => {
     const { status, stderr } = list({
       WEIR_DATABASE_URL: "postgres://weir@db/weir",
       WEIR_KAFKA_BROKERS: "kafka:9092",
@@ -59,7 +59,7 @@ describe("npm run config", () => {
     expect(status).toBe(0);
   });
 
-  it("lists all the same where something is wrong, says what, and ends with 1", () => {
+  it("still lists the settings if some are invalid, reports them, and exits with 1", () => {
     const { status, stdout, stderr } = list({ WEIR_PORT: "99999" });
     expect(stdout).toContain("  WEIR_PORT = 99999\n");
     expect(stderr).toContain("  WEIR_PORT must be from 0 to 65535\n");
@@ -67,7 +67,7 @@ describe("npm run config", () => {
     expect(status).toBe(1);
   });
 
-  it("shows no secret, and says what is wrong", () => {
+  it("reports problems without showing secrets", () => {
     const { stdout, stderr } = list({
       WEIR_DATABASE_URL: "postgres://weir:hunter2@db/weir",
       WEIR_READ_DATABASE_URL: "hunter2",

@@ -10,7 +10,7 @@ export function settingsList(): string {
     group.title,
     ...Object.values(group.settings).flatMap((setting) => [
       `  ${setting.name} = ${currentValue(setting)}`,
-      `      ${setting.meaning}`,
+      `      ${setting.description}`,
       `      ${setting.unit}; ${defaultOf(setting)}`,
     ]),
     "",
@@ -36,7 +36,7 @@ function shown(value: string): string {
   return value === "" ? "(empty)" : value;
 }
 
-/** What is wrong with the settings of this environment, a fault a line, and a headline before them; none: nothing. */
+/** Returns a heading and one line for each problem with the current settings, or nothing if they are valid. */
 export function settingsProblems(): readonly string[] {
   try {
     loadConfig(Object.keys(SETTINGS) as (keyof typeof SETTINGS)[]);
@@ -44,7 +44,7 @@ export function settingsProblems(): readonly string[] {
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     const problems = error.problems.map((entry) => `  ${entry.name} ${entry.problem}`);
-    return ["In this environment a process that reads them would not start:", ...problems];
+    return ["A process that reads these settings would not start:", ...problems];
   }
 }
 
@@ -58,7 +58,7 @@ export function settingsPage(): string {
     "| --- | --- | --- | --- |",
     ...Object.values(group.settings).map((setting) => {
       const secret = setting.secret === true ? " Secret: never printed." : "";
-      return `| \`${setting.name}\` | ${defaultCell(setting)} | ${setting.unit} | ${setting.meaning}${secret} |`;
+      return `| \`${setting.name}\` | ${defaultCell(setting)} | ${setting.unit} | ${setting.description}${secret} |`;
     }),
   ]);
   return `${[HEAD, ...tables].join("\n")}\n`;
@@ -72,10 +72,11 @@ function defaultCell(setting: Setting): string {
 
 const HEAD = `# Settings
 
-Every setting is an environment variable. This page is written by \`npm run config -- --markdown\`
-out of [runtime/settings](../runtime/settings); \`npm run config\` shows the values in the present environment.
+Every setting is an environment variable. \`npm run config\` shows the current values. This page is generated from
+[runtime/settings](../runtime/settings) by \`npm run config -- --markdown\`.
 
-A variable that is set to nothing counts as unset. A duration carries its unit: \`250ms\`, \`30s\`, \`10m\`, \`24h\`,
-\`7d\`. A size does too: \`1024B\`, \`512KiB\`, \`64MiB\`, \`1GiB\`. A list has commas between its items. A process
-reads the groups that it needs, refuses to start on a bad value and names every one; it warns of a \`WEIR_\` variable
-that is none of these.`;
+An empty variable counts as unset. Durations need a unit: \`250ms\`, \`30s\`, \`10m\`, \`24h\`, \`7d\`. So do sizes:
+\`1024B\`, \`512KiB\`, \`64MiB\`, \`1GiB\`. Lists are comma-separated. A process reads only the groups that it needs. If
+any value is invalid, it lists all invalid values and does not start. It warns about unknown \`WEIR_\` variables.
+
+The standard \`OTEL_\` variables are described in [telemetry.md](telemetry.md#opentelemetry-variables).`;

@@ -16,8 +16,8 @@ import { TRACING } from "./settings/tracing.ts";
 import { WORKERS } from "./settings/workers.ts";
 
 /**
- * Every setting there is, in the order in which they are listed. A setting stands in the file of its group, with its
- * type, default and meaning; nothing else is needed to add one but `npm run config -- --markdown`.
+ * Every group of settings, in display order. To add a setting, define it in its group's file with its type, default and
+ * description, then run `npm run config -- --markdown`.
  */
 export const SETTINGS: {
   readonly process: typeof PROCESS;

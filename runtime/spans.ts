@@ -1,9 +1,9 @@
 import { type Reason } from "#core/reason.ts";
 
-// As with the instruments the table is closed: a misspelt attribute does not compile. Names follow OpenTelemetry's
+// As with the instruments, the types are closed, so a misspelt attribute does not compile. Names follow OpenTelemetry's
 // semantic conventions 1.45.
 
-/** What each kind of span says, beside its name, its times and its status. */
+/** The attributes of each kind of span. */
 export interface SpanAttributes {
   readonly rpc: {
     readonly "rpc.system.name": "connectrpc" | "grpc";
@@ -46,41 +46,43 @@ export interface SpanAttributes {
   };
 }
 
-/** What a kind of span says of itself. */
+/** The documentation of a kind of span. */
 export interface SpanKindOf<K extends keyof SpanAttributes> {
   readonly kind: "SERVER" | "PRODUCER" | "CONSUMER" | "CLIENT";
-  /** How its name is made. */
+  /** What the span is named after. */
   readonly name: string;
-  /** What it is the time of, and what its parent is; a sentence or two for an operator. */
+  /** What the span measures and what its parent is, for operators. */
   readonly help: string;
-  /** What each attribute holds. */
+  /** A description of each attribute. */
   readonly attributes: Readonly<Record<keyof SpanAttributes[K], string>>;
 }
 
-const REASON = "Why it was refused: the reason that the answer has.";
+const REASON = "The reason code, if the request was rejected.";
 
-/** Every kind of span, along an event's way. A span that failed has the status ERROR and the attribute error.type. */
+/**
+ * Every kind of span, in the order in which an event passes them. A failed span has the status ERROR and an error.type
+ * attribute.
+ */
 export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
   rpc: {
     kind: "SERVER",
     name: "the method",
-    help: "A call of an RPC method, to its end. A child of the span that the request's traceparent names; without one it begins a trace. Health and reflection have none.",
+    help: "One RPC call. It is a child of the request's traceparent, or starts a trace if there is none. Health and reflection calls have no span.",
     attributes: {
       "rpc.system.name": "connectrpc, or grpc for gRPC and gRPC-Web.",
       "rpc.method": "The full name, such as weir.v1.IngestService/CreateEvent.",
-      "rpc.status_code":
-        "ok or Connect's code (not_found); in gRPC's spelling (NOT_FOUND) where the call is gRPC.",
+      "rpc.status_code": "ok or a Connect code (not_found). gRPC calls use gRPC's spelling (NOT_FOUND).",
       "weir.reason": REASON,
     },
   },
   http: {
     kind: "SERVER",
     name: "method and route",
-    help: "A request of the HTTP binding. A child as above. Routes that are open to all (/healthz, /readyz, /metrics) have none.",
+    help: "One request to the HTTP binding. Its parent is chosen as for rpc. Unauthenticated routes (/healthz, /readyz, /metrics) have no span.",
     attributes: {
       "http.request.method": "Such as POST.",
       "http.route": "Such as /v1/events.",
-      "url.path": "The same, since no route has a variable.",
+      "url.path": "The same as http.route, because no route has a variable.",
       "url.scheme": "http or https.",
       "http.response.status_code": "The status.",
       "weir.reason": REASON,
@@ -89,21 +91,21 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
   publish: {
     kind: "PRODUCER",
     name: "send and the topic",
-    help: "One record, from its way into the queue to the brokers' acknowledgement. A child of the request's span, or of the batch's where it is a dead letter. It is the span that the record's traceparent names, and the row's trace_parent.",
+    help: "One record, from being queued to being acknowledged by the brokers. It is a child of the request's span, or of the batch's span for a dead letter. The record's traceparent and the row's trace_parent refer to this span.",
     attributes: {
       "messaging.system.name": "kafka.",
       "messaging.operation.name": "send.",
       "messaging.operation.type": "send.",
       "messaging.destination.name": "The topic.",
       "messaging.destination.partition.id": "The partition.",
-      "messaging.message.body.size": "Bytes of the record's value.",
+      "messaging.message.body.size": "The size of the record's value in bytes.",
       "kafka.offset": "The offset, once it is acknowledged.",
     },
   },
   consume: {
     kind: "CONSUMER",
     name: "process and the topic",
-    help: "One batch of a partition until it is durable, with a link to the span of every record in it that is recorded; none where there is no such record. Where all the records are of one trace it is a part of that trace, a child of the first record's span; else it begins a trace of its own.",
+    help: "One batch of a partition, until it is durable. It links to the span of every sampled record in the batch, and is not recorded if there is none. If all records belong to one trace, it is a child of the first record's span. Otherwise it starts a new trace.",
     attributes: {
       "messaging.system.name": "kafka.",
       "messaging.operation.name": "process.",
@@ -118,12 +120,12 @@ export const SPANS: { readonly [K in keyof SpanAttributes]: SpanKindOf<K> } = {
   transaction: {
     kind: "CLIENT",
     name: "TRANSACTION and the database",
-    help: "One transaction, with the wait for a connection, to the answer to COMMIT. A child of the batch's span.",
+    help: "One transaction, from waiting for a connection to the response to COMMIT. It is a child of the batch's span.",
     attributes: {
       "db.system.name": "postgresql.",
       "db.namespace": "The database.",
       "db.operation.name": "TRANSACTION.",
-      "db.response.status_code": "The SQLSTATE, where PostgreSQL refused.",
+      "db.response.status_code": "The SQLSTATE, if PostgreSQL returned an error.",
     },
   },
 };

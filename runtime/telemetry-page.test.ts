@@ -19,7 +19,7 @@ it("has a row for every instrument and a section for every span", () => {
   ]);
 });
 
-it("names metrics as Prometheus' page does, by the rule that it gives", async () => {
+it("uses the documented Prometheus names", async () => {
   const log: Logger = { debug() {}, info() {}, warn() {}, error() {}, scope: () => log };
   await using telemetry = createTelemetry(log);
   telemetry.count("weir.ingest.events", { protocol: "rpc", outcome: "accepted" });

@@ -3,7 +3,7 @@ import { type Logger } from "./log.ts";
 import { observeProcess } from "./process-metrics.ts";
 import { createTelemetry } from "./telemetry.ts";
 
-/** A logger that keeps the errors' messages. */
+/** A logger that collects error messages. */
 function keepErrors(errors: string[]): Logger {
   const ignore = (): void => {};
   const log: Logger = {
@@ -48,13 +48,13 @@ describe("createTelemetry", () => {
     );
   });
 
-  it("has no value for what no reader knows", async () => {
+  it("omits a gauge that has no observations", async () => {
     await using telemetry = createTelemetry(keepErrors([]));
     telemetry.observe("weir.consumer.lag", () => []);
     expect(samples((await telemetry.page()).body)).toEqual([]);
   });
 
-  it("asks every reader of a gauge, until it is disposed of", async () => {
+  it("calls every reader of a gauge until it is disposed of", async () => {
     await using telemetry = createTelemetry(keepErrors([]));
     const reader = telemetry.observe("weir.database.connections", () => [
       [{ pool: "read", state: "idle" }, 1],
@@ -70,7 +70,7 @@ describe("createTelemetry", () => {
     ]);
   });
 
-  it("serves the page without a gauge whose reader throws, and logs it", async () => {
+  it("logs a gauge reader that throws and serves the rest of the page", async () => {
     const errors: string[] = [];
     await using telemetry = createTelemetry(keepErrors(errors));
     telemetry.observe("weir.search.waiting", () => {

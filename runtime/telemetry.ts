@@ -1,5 +1,6 @@
 import { type Attributes, type Counter, type Histogram } from "@opentelemetry/api";
 import { PrometheusSerializer } from "@opentelemetry/exporter-prometheus";
+import { type Resource } from "@opentelemetry/resources";
 import {
   AggregationTemporality,
   InstrumentType,
@@ -12,25 +13,35 @@ import { type Logger } from "./log.ts";
 /** One value of a gauge with its labels. */
 export type Observation<N extends keyof Gauges> = readonly [labels: Gauges[N], value: number];
 
-/** The metrics of a process. Everything about an instrument but its values stands in instruments.ts. */
+/** The metrics of a process. The instruments are defined in instruments.ts. */
 export interface Telemetry extends AsyncDisposable {
-  /** Adds to a counter, 1 unless said otherwise. */
+  /** Adds to a counter, by default 1. */
   count<N extends keyof Counters>(name: N, labels: Counters[N], by?: number): void;
   /** Adds a measurement to a histogram, in the instrument's unit: seconds, bytes. */
   record<N extends keyof Histograms>(name: N, labels: Histograms[N], value: number): void;
   /**
-   * Gives a gauge its values: `read` is called whenever the page is asked for, must be quick, and answers nothing for
-   * what it does not know. A gauge may have several readers, each for labels of its own. Disposing takes it away.
+   * Registers a reader for a gauge. `read` is called at every collection, must be fast, and omits values that it does
+   * not know. A gauge may have several readers, each with its own labels. Disposing of the result removes the reader.
    */
   observe<N extends keyof Gauges>(name: N, read: () => Iterable<Observation<N>>): Disposable;
   /** The metrics in Prometheus' text format. */
   page(): Promise<{ readonly contentType: string; readonly body: string }>;
 }
 
-/** The metrics of this process. Disposing ends the collection; what is counted afterwards is ignored. */
-export function createTelemetry(log: Logger): Telemetry {
+/** Pushes metrics to a collector. See otlp-metrics.ts. */
+export interface MetricPush {
+  readonly reader: MetricReader;
+  readonly resource: Resource;
+  /** Waits a limited time for the provider's shutdown, which sends the last metrics. Never rejects. */
+  flush(shutdown: Promise<void>): Promise<void>;
+}
+
+/** Creates the metrics of this process. Measurements recorded after disposal are ignored. */
+export function createTelemetry(log: Logger, push?: MetricPush): Telemetry {
   const reader = new PageReader();
-  const provider = new MeterProvider({ readers: [reader] });
+  const provider = new MeterProvider(
+    push ? { readers: [reader, push.reader], resource: push.resource } : { readers: [reader] },
+  );
   const serializer = new PrometheusSerializer(undefined, false, undefined, true, true);
   const meter = provider.getMeter("weir");
 
@@ -76,13 +87,13 @@ export function createTelemetry(log: Logger): Telemetry {
         body: `${serializer.serialize(resourceMetrics)}\n`,
       };
     },
-    [Symbol.asyncDispose]: () => provider.shutdown(),
+    [Symbol.asyncDispose]: () => (push ? push.flush(provider.shutdown()) : provider.shutdown()),
   };
 }
 
 /**
- * Collects for the page. The exporter's own reader takes gauges as cumulative, so the SDK repeats the last value of
- * labels that no reader gives any more: a partition that has long been another member's would keep its lag.
+ * Collects metrics for /metrics. The Prometheus exporter's own reader treats gauges as cumulative, so it would repeat
+ * the last value of labels that are no longer observed, such as the lag of a partition that moved to another member.
  */
 class PageReader extends MetricReader {
   constructor() {
@@ -94,7 +105,7 @@ class PageReader extends MetricReader {
     });
   }
 
-  // Nothing is held back or open: the page is made when it is asked for.
+  // There is nothing to flush or close, because the page is built on request.
   protected override async onForceFlush(): Promise<void> {}
   protected override async onShutdown(): Promise<void> {}
 }

@@ -1,14 +1,14 @@
 import { createTraceState } from "@opentelemetry/api";
 
-/** The trace that a request belongs to, as its headers say. */
+/** The trace context from a request's headers. */
 export interface TraceContext {
-  /** W3C traceparent, always of version 00. */
+  /** The W3C traceparent, always in version 00. */
   readonly traceParent: string | undefined;
-  /** W3C tracestate; only beside a traceparent. */
+  /** The W3C tracestate. Set only if there is a traceparent. */
   readonly traceState: string | undefined;
 }
 
-/** Whether the span is recorded, by the flags of its traceparent (W3C Trace Context § 3.2.2.5). */
+/** Whether the traceparent's sampled flag is set (W3C Trace Context § 3.2.2.5). */
 export function isSampled({ traceParent = "" }: TraceContext): boolean {
   return (Number.parseInt(traceParent.slice(-2), 16) & 1) !== 0;
 }
@@ -16,8 +16,8 @@ export function isSampled({ traceParent = "" }: TraceContext): boolean {
 const TRACE_PARENT = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/;
 
 /**
- * The trace context of a request (W3C Trace Context § 3). A header that does not conform is left out and is no error: a
- * fault in tracing must not cost an event. A later version's traceparent is taken for what version 00 has of it.
+ * Reads a request's trace context (W3C Trace Context § 3). An invalid header is dropped without an error, because a
+ * tracing problem must not cost an event. A traceparent of a later version is read as version 00.
  */
 export function traceContextOf(header: (name: string) => string | null | undefined): TraceContext {
   const traceParent = readTraceParent(header("traceparent") ?? "");

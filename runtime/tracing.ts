@@ -1,60 +1,63 @@
+import { type TraceExport } from "./export-config.ts";
 import { type Logger } from "./log.ts";
-import { type TracingConfig } from "./settings/tracing.ts";
 import { type SpanAttributes } from "./spans.ts";
 import { type Telemetry } from "./telemetry.ts";
 import { type TraceContext } from "./trace-context.ts";
 
-/** A span that has begun. After its end nothing more can be said of it. */
+/** A started span. Changes after `end` are ignored. */
 export interface Span<K extends keyof SpanAttributes = keyof SpanAttributes> {
-  /** The span as the parent of what happens elsewhere. */
+  /** The context that makes this span the parent of remote work. */
   readonly context: TraceContext;
   /** Adds attributes. */
   set(attributes: Partial<SpanAttributes[K]>): void;
-  /** Ends the span: well, or with what went wrong, a word of a closed set (error.type). */
+  /** Ends the span. `error` marks it as failed and becomes error.type, so it must come from a fixed set. */
   end(error?: string): void;
 }
 
-/** Where a span stands. */
+/** The name, attributes and relations of a new span. */
 export interface SpanStart<K extends keyof SpanAttributes> {
   readonly name: string;
   readonly attributes: Partial<SpanAttributes[K]>;
-  /** The parent, where it is known by its headers. Without a traceparent it is the span that this runs within. */
+  /** The remote parent. Without a traceparent, the parent is the span that the caller runs within. */
   readonly parent?: TraceContext;
   /** Other spans that led to this one. */
   readonly links?: readonly TraceContext[];
 }
 
 /**
- * Makes spans of what is recorded, and of nothing else: where tracing is off there is no tracer, and what is not sampled
- * has no span. Nothing is spent then, and the trace context of a request travels on as it came.
+ * Creates spans for sampled work only. Unsampled work has no span, and if tracing is off there is no tracer. In both
+ * cases a request's trace context is passed on unchanged.
  */
 export interface Tracer extends AsyncDisposable {
   /**
-   * Begins a span (see spans.ts for its kind), where it is recorded: below a parent that is, or linked to a span that is.
-   * Only a request may begin a trace without either; the ratio decides on it.
+   * Starts a span of a kind from spans.ts if its parent or one of its links is sampled. Only a request may start a
+   * trace without either, subject to the sampling ratio. Returns undefined if the span is not sampled.
    */
   start<K extends keyof SpanAttributes>(kind: K, start: SpanStart<K>): Span<K> | undefined;
-  /** Runs the work, and what it awaits, within the span. */
+  /** Runs `work`, and everything that it awaits, with the span as the active parent. */
   within<T>(span: Span, work: () => T): T;
 }
 
 /** What a tracer needs. */
-export interface TracerOptions extends TracingConfig {
-  /** What spans give as service.name. */
+export interface TracerOptions {
+  /** The default service.name. */
   readonly serviceName: string;
   readonly telemetry: Pick<Telemetry, "count">;
   readonly log: Logger;
 }
 
 /**
- * The tracer of this process; undefined where no endpoint is set, and then OpenTelemetry's SDK is not even loaded.
+ * Creates the tracer of this process. Without a target it returns undefined and does not load OpenTelemetry's SDK.
  *
- * Spans wait in a queue of 2,048 for at most a second and go out by themselves, up to 512 at once. An endpoint that is
- * away or slow costs spans, never a request: what does not fit is dropped, and both are counted (weir.trace.spans).
- * Disposing sends what is left, for at most 3 s.
+ * Up to 2,048 spans are queued for at most a second and exported in batches of up to 512. A slow or unavailable
+ * endpoint loses spans but never delays a request. Failed and dropped spans are counted in weir.trace.spans. Disposing
+ * waits up to 3 seconds to send the remaining spans.
  */
-export async function createTracer({ otlpEndpoint, ...options }: TracerOptions): Promise<Tracer | undefined> {
-  if (otlpEndpoint === undefined) return undefined;
+export async function createTracer(
+  target: TraceExport | undefined,
+  options: TracerOptions,
+): Promise<Tracer | undefined> {
+  if (target === undefined) return undefined;
   const { createOtlpTracer } = await import("./otlp-tracer.ts");
-  return createOtlpTracer({ ...options, otlpEndpoint });
+  return createOtlpTracer(target, options);
 }

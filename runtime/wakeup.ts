@@ -1,13 +1,16 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-/** Wakes a loop that looks from time to time. */
+/** Wakes a polling loop early. */
 export interface Wakeup {
   readonly notify: () => void;
-  /** Until it rings, the time (milliseconds) is over or the signal is raised. What rang since the last wait counts. Never rejects. */
+  /**
+   * Resolves when `notify` is called, `ms` have passed or the signal is aborted. A notification since the previous wait
+   * counts too. Never rejects.
+   */
   wait(ms: number, signal: AbortSignal): Promise<void>;
 }
 
-/** A bell for one loop. */
+/** Creates a wake-up signal for a single loop. */
 export function createWakeup(): Wakeup {
   let notified = Promise.withResolvers<void>();
   return {

@@ -148,7 +148,7 @@ function describeCpu(micros: readonly (number | undefined)[]): string {
 /** The limit is the best batch of the client that the server uses; kafkajs is measured beside it. */
 async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> {
   await using weir = await startServer(broker);
-  const used = KAFKA.settings.client.form.parse(
+  const used = KAFKA.settings.client.schema.parse(
     process.env["WEIR_KAFKA_CLIENT"] ?? KAFKA.settings.client.default,
   );
   const kafka = async (client: KafkaClientName, batch: number): Promise<number> => {

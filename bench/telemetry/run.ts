@@ -5,6 +5,7 @@ import { DEFAULT_LIMITS } from "#core/cloudevents/admission.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { type Producer, type PublishResult } from "#kafka/ports.ts";
 import { traceProducer } from "#kafka/tracing.ts";
+import { resolveExportConfig } from "#runtime/export-config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 import { createTracer } from "#runtime/tracing.ts";
 
@@ -98,13 +99,9 @@ async function startServer(
   stack: AsyncDisposableStack,
 ): Promise<RpcServer> {
   const telemetry = stack.use(createTelemetry(silentLogger));
-  const tracer = await createTracer({
-    otlpEndpoint: tracing && endpoints[tracing.endpoint],
-    sampling: tracing?.sampling ?? 0,
-    serviceName: "bench",
-    telemetry,
-    log: silentLogger,
-  });
+  const settings = { otlpEndpoint: tracing && endpoints[tracing.endpoint], sampling: tracing?.sampling };
+  const { traces } = resolveExportConfig(settings, {});
+  const tracer = await createTracer(traces, { serviceName: "bench", telemetry, log: silentLogger });
   stack.use(tracer);
   const producer = traceProducer(createInstantLog(), tracer);
   const admission = createAdmission({

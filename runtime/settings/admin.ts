@@ -1,7 +1,7 @@
 import { duration, integer } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** What the admin services are given. Times in milliseconds. */
+/** Limits of the admin services. Times are in milliseconds. */
 export interface AdminConfig {
   readonly poolSize: number;
   readonly statementTimeoutMs: number;
@@ -17,47 +17,48 @@ export const ADMIN: Group<AdminConfig> = {
   settings: {
     poolSize: {
       name: "WEIR_ADMIN_DATABASE_POOL",
-      form: integer(1, 1_000),
+      schema: integer(1, 1_000),
       default: "4",
       unit: "connections",
-      meaning: "The most connections to WEIR_DATABASE_URL that a server holds for its admin services.",
+      description:
+        "The maximum number of connections to WEIR_DATABASE_URL that a server uses for its admin services.",
     },
     statementTimeoutMs: {
       name: "WEIR_ADMIN_STATEMENT_TIMEOUT",
-      form: duration("100ms", "5m"),
+      schema: duration("100ms", "5m"),
       default: "5s",
       unit: "duration",
-      meaning: "How long one statement of an admin service may run.",
+      description: "How long one statement of an admin service may run.",
     },
     concurrency: {
       name: "WEIR_ADMIN_CONCURRENCY",
-      form: integer(1, 1_000),
+      schema: integer(1, 1_000),
       default: "8",
       unit: "calls",
-      meaning: "How many calls of admin services run at once.",
+      description: "How many admin calls run concurrently.",
     },
     queue: {
       name: "WEIR_ADMIN_QUEUE",
-      form: integer(0, 100_000),
+      schema: integer(0, 100_000),
       default: "16",
       unit: "calls",
-      meaning: "How many calls of admin services may wait for their turn; a further one is UNAVAILABLE.",
+      description: "How many admin calls may be queued. Further calls fail with UNAVAILABLE.",
     },
     queueWaitMs: {
       name: "WEIR_ADMIN_QUEUE_WAIT",
-      form: duration("0s", "1m"),
+      schema: duration("0s", "1m"),
       default: "1s",
       unit: "duration",
-      meaning: "How long a call of an admin service may wait for its turn before it is UNAVAILABLE.",
+      description: "How long an admin call may be queued before it fails with UNAVAILABLE.",
     },
     deadLetterScanMs: {
       name: "WEIR_DEAD_LETTER_SCAN_TIME",
-      form: duration("10ms", "5m"),
+      schema: duration("10ms", "5m"),
       default: "5s",
       unit: "duration",
-      meaning:
-        "How long dead letters are looked through for one page or plan, which then ends short. What was found for a plan may be read for half as long beyond it.",
+      description:
+        "How long to scan dead letters for one page or plan before returning a partial result. Reading the dead letters found for a plan may take half as long again.",
     },
   },
-  join: (values) => values,
+  build: (values) => values,
 };

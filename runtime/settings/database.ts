@@ -1,7 +1,7 @@
 import { duration, integer, url } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** The database that is written to. Times in milliseconds. */
+/** The primary database. Times are in milliseconds. */
 export interface DatabaseConfig {
   readonly url: string;
   readonly poolSize: number;
@@ -15,33 +15,34 @@ export const DATABASE: Group<DatabaseConfig> = {
   settings: {
     url: {
       name: "WEIR_DATABASE_URL",
-      form: url("postgres:", "postgresql:"),
+      schema: url("postgres:", "postgresql:"),
       required: true,
       unit: "URL",
       secret: true,
-      meaning: "The database, postgres://user:password@host:5432/weir; TLS by ?sslmode=verify-full.",
+      description:
+        "The database URL, such as postgres://user:password@host:5432/weir. Add ?sslmode=verify-full for TLS.",
     },
     poolSize: {
       name: "WEIR_DATABASE_POOL",
-      form: integer(1, 1_000),
+      schema: integer(1, 1_000),
       default: "8",
       unit: "connections",
-      meaning: "The most connections that a process holds for writing.",
+      description: "The maximum number of connections that a process uses for writing.",
     },
     connectTimeoutMs: {
       name: "WEIR_DATABASE_CONNECT_TIMEOUT",
-      form: duration("100ms", "5m"),
+      schema: duration("100ms", "5m"),
       default: "5s",
       unit: "duration",
-      meaning: "How long to wait for a connection, a free one or a new one.",
+      description: "How long to wait for a pooled or new connection.",
     },
     statementTimeoutMs: {
       name: "WEIR_DATABASE_STATEMENT_TIMEOUT",
-      form: duration("100ms", "1h"),
+      schema: duration("100ms", "1h"),
       default: "30s",
       unit: "duration",
-      meaning: "How long one statement that writes may run.",
+      description: "How long one write statement may run.",
     },
   },
-  join: (values) => values,
+  build: (values) => values,
 };

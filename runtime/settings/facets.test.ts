@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 
 import { ConfigError, loadConfig } from "../config.ts";
 
-it("reads which extensions have a facet: names, each once, eight of them at most", () => {
+it("reads up to eight distinct extension names", () => {
   const read = (names: string): unknown =>
     loadConfig(["facets"], { WEIR_SEARCH_FACET_EXTENSIONS: names }).facets.extensions;
   expect(read("tenant, region,,tenant")).toEqual(["tenant", "region"]);

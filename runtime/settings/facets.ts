@@ -1,9 +1,9 @@
 import { attributeName, listOf } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** What facets there are, beside those that every search has. */
+/** Facets in addition to the built-in ones. */
 export interface FacetsConfig {
-  /** Names of extension attributes, each once. */
+  /** Distinct names of extension attributes. */
   readonly extensions: readonly string[];
 }
 
@@ -15,13 +15,13 @@ export const FACETS: Group<FacetsConfig> = {
   settings: {
     extensions: {
       name: "WEIR_SEARCH_FACET_EXTENSIONS",
-      form: listOf(attributeName)
+      schema: listOf(attributeName)
         .transform((names) => [...new Set(names)])
-        .refine(({ length }) => length <= MAX_EXTENSIONS, `must be ${MAX_EXTENSIONS} names at most`),
+        .refine(({ length }) => length <= MAX_EXTENSIONS, `must have at most ${MAX_EXTENSIONS} names`),
       default: "",
       unit: "list of names",
-      meaning: `The extension attributes that searches have a facet for, such as tenant,region. At most ${MAX_EXTENSIONS}. Give the workers the same: where they lack a name, facets of many events take longer.`,
+      description: `Up to ${MAX_EXTENSIONS} extension attributes that get a search facet, such as tenant,region. Set the same value on the workers, or facets over many events will be slower.`,
     },
   },
-  join: (values) => values,
+  build: (values) => values,
 };

@@ -20,9 +20,9 @@ interface Values {
   readonly stopDelayMs: number;
 }
 
-/** How the server listens. Times in milliseconds, sizes in bytes. */
+/** How the server listens. Times are in milliseconds and sizes in bytes. */
 export interface HttpConfig extends Omit<Values, "tlsCertificate" | "tlsKey"> {
-  /** Gives the certificate chain and its private key, in PEM, as they are at the time. */
+  /** Returns the current certificate chain and private key, in PEM. */
   readonly tls: (() => { readonly certificate: string; readonly key: string }) | undefined;
 }
 
@@ -32,167 +32,170 @@ export const HTTP: Group<Values, HttpConfig> = {
   settings: {
     processes: {
       name: "WEIR_SERVER_PROCESSES",
-      form: integer(1, 256),
+      schema: integer(1, 256),
       default: "1",
       unit: "processes",
-      meaning:
-        "How many processes serve WEIR_PORT. Every limit, queue and pool is that of one process. Above 1, WEIR_METRICS_PORT must be set.",
+      description:
+        "How many processes serve WEIR_PORT. Every limit, queue and pool applies per process. Above 1, WEIR_METRICS_PORT is required.",
     },
     port: {
       name: "WEIR_PORT",
-      form: port,
+      schema: port,
       default: "8080",
       unit: "port",
-      meaning: "The one port for Connect, gRPC, gRPC-Web and HTTP. 0 lets the system choose.",
+      description: "The single port for Connect, gRPC, gRPC-Web and HTTP. 0 lets the system choose.",
     },
     metricsPort: {
       name: "WEIR_METRICS_PORT",
-      form: port,
+      schema: port,
       unit: "port",
-      meaning:
-        "A port of its own for /metrics. Unset: /metrics is served on WEIR_PORT. Of several processes, each further one has the next port.",
+      description:
+        "A separate port for /metrics. If unset, /metrics is served on WEIR_PORT. Several processes use consecutive ports, starting at this one.",
     },
     tlsCertificate: {
       name: "WEIR_TLS_CERT_FILE",
-      form: changingFile,
+      schema: changingFile,
       unit: "path",
-      meaning:
-        "The certificate chain in PEM. With WEIR_TLS_KEY_FILE it turns on TLS (with ALPN) on WEIR_PORT. Renewed files are taken up within a minute.",
+      description:
+        "The certificate chain in PEM. Together with WEIR_TLS_KEY_FILE it enables TLS (with ALPN) on WEIR_PORT. Renewed files are reloaded within a minute.",
     },
     tlsKey: {
       name: "WEIR_TLS_KEY_FILE",
-      form: changingFile,
+      schema: changingFile,
       unit: "path",
-      meaning: "The private key in PEM that belongs to WEIR_TLS_CERT_FILE.",
+      description: "The private key for WEIR_TLS_CERT_FILE, in PEM.",
     },
     corsOrigins: {
       name: "WEIR_CORS_ORIGINS",
-      form: listOf(origin),
+      schema: listOf(origin),
       default: "",
       unit: "list of origins",
-      meaning: "The browser origins that may call, such as https://console.example; * for any. Empty: none.",
+      description:
+        "The browser origins allowed to call the server, such as https://console.example, or * for any. If empty, none is allowed.",
     },
     headerTimeoutMs: {
       name: "WEIR_HEADER_TIMEOUT",
-      form: duration("100ms", "10m"),
+      schema: duration("100ms", "10m"),
       default: "10s",
       unit: "duration",
-      meaning:
-        "How long a client may take over a request's headers, or an HTTP/2 connection over its preface.",
+      description: "How long a client may take to send a request's headers or the HTTP/2 connection preface.",
     },
     requestTimeoutMs: {
       name: "WEIR_REQUEST_TIMEOUT",
-      form: duration("100ms", "1h"),
+      schema: duration("100ms", "1h"),
       default: "30s",
       unit: "duration",
-      meaning: "The deadline of a call that brings none.",
+      description: "The deadline for calls that do not set one.",
     },
     requestTimeoutMaxMs: {
       name: "WEIR_REQUEST_TIMEOUT_MAX",
-      form: duration("100ms", "1h"),
+      schema: duration("100ms", "1h"),
       default: "2m",
       unit: "duration",
-      meaning: "The longest deadline of a call; a later one is brought forward to it.",
+      description: "The maximum deadline of a call. Longer deadlines are shortened to this.",
     },
     readLimitBytes: {
       name: "WEIR_READ_LIMIT",
-      // Above the largest WEIR_MAX_EVENT_SIZE, so that too large an event is refused as such, with its limit.
-      form: size("2MiB", "256MiB"),
+      // The minimum exceeds the largest WEIR_MAX_EVENT_SIZE, so that an oversized event gets the more specific error.
+      schema: size("2MiB", "256MiB"),
       default: "16MiB",
       unit: "size",
-      meaning:
-        "The largest message that is read, after decompression. Above the limits of an event and a batch, as JSON is longer.",
+      description:
+        "The maximum size of a request message after decompression. Keep it above the event and batch limits, because JSON is larger than protobuf.",
     },
     bodyMemoryBytes: {
       name: "WEIR_MAX_BODY_MEMORY",
-      form: size("2MiB", "64GiB"),
+      schema: size("2MiB", "64GiB"),
       default: "256MiB",
       unit: "size",
-      meaning:
-        "What all request bodies that a process is reading may hold together, as they came and inflated; a further one is UNAVAILABLE. At least twice WEIR_READ_LIMIT.",
+      description:
+        "The total memory for request bodies that a process is reading, compressed and decompressed. Further requests fail with UNAVAILABLE. Must be at least twice WEIR_READ_LIMIT.",
     },
     maxHeaderBytes: {
       name: "WEIR_MAX_HEADER_SIZE",
-      form: size("16KiB", "1MiB"),
+      schema: size("16KiB", "1MiB"),
       default: "128KiB",
       unit: "size",
-      meaning:
-        "The largest headers of a request. They bound the attributes of an event in HTTP's binary mode; what a proxy takes may be less.",
+      description:
+        "The maximum size of a request's headers. This limits an event's attributes in HTTP binary mode. A proxy may have a lower limit.",
     },
     maxConnections: {
       name: "WEIR_MAX_CONNECTIONS",
-      form: integer(1, 1_000_000),
+      schema: integer(1, 1_000_000),
       default: "10000",
       unit: "connections",
-      meaning: "How many connections may be open at once; further ones are closed.",
+      description: "How many connections may be open at once. Further connections are closed.",
     },
     maxStreams: {
       name: "WEIR_MAX_STREAMS",
-      form: integer(1, 1_000_000),
+      schema: integer(1, 1_000_000),
       default: "6000",
       unit: "streams",
-      meaning:
-        "How many streams may be open at once; a further one is UNAVAILABLE. Health and reflection, which are open to all, have a tenth.",
+      description:
+        "How many streams may be open at once. Further streams fail with UNAVAILABLE. Health and reflection, which need no token, are limited to a tenth of this.",
     },
     maxStreamDurationMs: {
       name: "WEIR_MAX_STREAM_DURATION",
-      form: duration("1s", "30d"),
+      schema: duration("1s", "30d"),
       default: "1h",
       unit: "duration",
-      meaning: "How long one stream may last; clients open it again.",
+      description: "How long one stream may last. Clients then reconnect.",
     },
     stopDelayMs: {
       name: "WEIR_STOP_DELAY",
-      form: duration("0s", "5m"),
+      schema: duration("0s", "5m"),
       default: "1s",
       unit: "duration",
-      meaning:
-        "How long a stopping server that is no longer ready still takes connections, for load balancers to notice.",
+      description:
+        "How long a stopping server keeps accepting connections after it reports not ready, so that load balancers can notice.",
     },
   },
   rules: [
     {
-      of: ["requestTimeoutMs", "requestTimeoutMaxMs"],
-      judge({ requestTimeoutMs, requestTimeoutMaxMs }, report) {
+      keys: ["requestTimeoutMs", "requestTimeoutMaxMs"],
+      check({ requestTimeoutMs, requestTimeoutMaxMs }, report) {
         if (requestTimeoutMs > requestTimeoutMaxMs) {
           report("WEIR_REQUEST_TIMEOUT", "must not be longer than WEIR_REQUEST_TIMEOUT_MAX");
         }
       },
     },
     {
-      of: ["bodyMemoryBytes", "readLimitBytes"],
-      judge({ bodyMemoryBytes, readLimitBytes }, report) {
+      keys: ["bodyMemoryBytes", "readLimitBytes"],
+      check({ bodyMemoryBytes, readLimitBytes }, report) {
         if (bodyMemoryBytes < 2 * readLimitBytes) {
-          report("WEIR_MAX_BODY_MEMORY", "must not be smaller than twice WEIR_READ_LIMIT");
+          report("WEIR_MAX_BODY_MEMORY", "must be at least twice WEIR_READ_LIMIT");
         }
       },
     },
     {
-      of: ["tlsCertificate", "tlsKey"],
-      judge({ tlsCertificate, tlsKey }, report) {
+      keys: ["tlsCertificate", "tlsKey"],
+      check({ tlsCertificate, tlsKey }, report) {
         if (tlsCertificate === undefined && tlsKey !== undefined) {
-          report("WEIR_TLS_CERT_FILE", "must be set where WEIR_TLS_KEY_FILE is");
+          report("WEIR_TLS_CERT_FILE", "is required when WEIR_TLS_KEY_FILE is set");
         }
         if (tlsCertificate !== undefined && tlsKey === undefined) {
-          report("WEIR_TLS_KEY_FILE", "must be set where WEIR_TLS_CERT_FILE is");
+          report("WEIR_TLS_KEY_FILE", "is required when WEIR_TLS_CERT_FILE is set");
         }
       },
     },
     {
-      of: ["processes", "metricsPort"],
-      judge({ processes, metricsPort }, report) {
+      keys: ["processes", "metricsPort"],
+      check({ processes, metricsPort }, report) {
         if (processes > 1 && !(metricsPort !== undefined && metricsPort > 0)) {
           report(
             "WEIR_METRICS_PORT",
-            "must be set, and not to 0, where WEIR_SERVER_PROCESSES is above 1: each process has metrics of its own, on a port of its own",
+            "must be set to a port other than 0 when WEIR_SERVER_PROCESSES is above 1, because each process serves its metrics on its own port",
           );
         } else if (metricsPort !== undefined && metricsPort + processes - 1 > 65_535) {
-          report("WEIR_METRICS_PORT", "leaves no port for the last of WEIR_SERVER_PROCESSES");
+          report(
+            "WEIR_METRICS_PORT",
+            "is too high: each of the WEIR_SERVER_PROCESSES needs its own port, up to 65535",
+          );
         }
       },
     },
   ],
-  join({ tlsCertificate, tlsKey, ...values }) {
+  build({ tlsCertificate, tlsKey, ...values }) {
     const tls =
       tlsCertificate === undefined || tlsKey === undefined
         ? undefined

@@ -1,7 +1,7 @@
 import { duration, file, oneOf, pem, text, url } from "./schemas.ts";
 import { type Group, type Report } from "./setting.ts";
 
-/** The signature algorithms that tokens may be pinned to. */
+/** The supported signature algorithms. */
 export type JwtAlgorithm = `${"HS" | "RS" | "ES"}${256 | 384 | 512}` | "EdDSA";
 
 /** Where the key that verifies tokens comes from. */
@@ -14,7 +14,7 @@ export type JwtKeySource =
 export interface JwtConfig {
   readonly algorithm: JwtAlgorithm;
   readonly key: JwtKeySource;
-  /** What a token must name; undefined: not checked. */
+  /** The required `iss` claim. Not checked if undefined. */
   readonly issuer: string | undefined;
   readonly audience: string | undefined;
   readonly leewayMs: number;
@@ -31,7 +31,7 @@ interface Values {
   readonly leewayMs: number;
 }
 
-/** RFC 7518 section 3.2: a key as long as the hash's output, or longer. */
+/** RFC 7518 section 3.2: the key must be at least as long as the hash output. */
 const LEAST_BYTES = { HS256: 32, HS384: 48, HS512: 64 } as const;
 
 /** The settings behind {@link JwtConfig}. */
@@ -40,76 +40,76 @@ export const JWT: Group<Values, JwtConfig> = {
   settings: {
     algorithm: {
       name: "WEIR_JWT_ALGORITHM",
-      form: oneOf("HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA"),
+      schema: oneOf("HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "ES256", "ES384", "ES512", "EdDSA"),
       required: true,
       unit: "algorithm",
-      meaning: "The one signature algorithm that is accepted: HS256–512, RS256–512, ES256–512 or EdDSA.",
+      description: "The only signature algorithm accepted: HS256–512, RS256–512, ES256–512 or EdDSA.",
     },
     secret: {
       name: "WEIR_JWT_SECRET",
-      form: text.refine((value) => Buffer.byteLength(value) >= LEAST_BYTES.HS256, {
+      schema: text.refine((value) => Buffer.byteLength(value) >= LEAST_BYTES.HS256, {
         error: ({ input }) =>
           `must have at least 32 bytes, 48 for HS384, 64 for HS512; it has ${Buffer.byteLength(String(input))}`,
       }),
       unit: "text",
       secret: true,
-      meaning:
+      description:
         "The shared secret of an HS algorithm; at least 32 bytes for HS256, 48 for HS384, 64 for HS512.",
     },
     publicKey: {
       name: "WEIR_JWT_PUBLIC_KEY",
-      form: pem,
+      schema: pem,
       unit: "PEM",
-      meaning:
+      description:
         "The public key (SPKI or X.509) of an RS, ES or EdDSA algorithm. Line breaks may be written as \\n.",
     },
     publicKeyFile: {
       name: "WEIR_JWT_PUBLIC_KEY_FILE",
-      form: file.pipe(pem),
+      schema: file.pipe(pem),
       unit: "path",
-      meaning: "A file with the public key, instead of WEIR_JWT_PUBLIC_KEY.",
+      description: "A file that contains the public key. An alternative to WEIR_JWT_PUBLIC_KEY.",
     },
     jwksUrl: {
       name: "WEIR_JWKS_URL",
-      form: url("https:", "http:").refine(
+      schema: url("https:", "http:").refine(
         (value) => !/^\w+:\/\/[^/?#]*@/.test(value),
-        "must not hold a user name or password: a key set is public",
+        "must not contain a user name or password, because a key set is public",
       ),
       unit: "URL",
-      meaning: "Where the issuer publishes its keys as a JSON Web Key Set, instead of a key given here.",
+      description: "The URL of the issuer's JSON Web Key Set. An alternative to configuring a key.",
     },
     issuer: {
       name: "WEIR_JWT_ISSUER",
-      form: text,
+      schema: text,
       unit: "text",
-      meaning: "The issuer that a token must name (iss). Unset: not checked.",
+      description: "The required issuer (iss) of a token. Not checked if unset.",
     },
     audience: {
       name: "WEIR_JWT_AUDIENCE",
-      form: text,
+      schema: text,
       unit: "text",
-      meaning: "The audience that a token must name (aud). Unset: not checked.",
+      description: "The required audience (aud) of a token. Not checked if unset.",
     },
     leewayMs: {
       name: "WEIR_JWT_LEEWAY",
-      form: duration("0s", "10m"),
+      schema: duration("0s", "10m"),
       default: "30s",
       unit: "duration",
-      meaning: "How far the issuer's clock may differ from ours.",
+      description: "The allowed clock skew between the issuer and the server.",
     },
   },
   rules: [
     {
-      of: ["secret", "publicKey", "publicKeyFile", "jwksUrl"],
-      judge(keys, report) {
+      keys: ["secret", "publicKey", "publicKeyFile", "jwksUrl"],
+      check(keys, report) {
         const [first, second] = keySources(keys);
         if (first === undefined || second === undefined) return;
-        const reason = "tokens are verified by exactly one source of keys";
-        report(second[0], `must not be set beside ${first[0]}: ${reason}`);
+        const reason = "configure exactly one key source";
+        report(second[0], `must not be set together with ${first[0]}: ${reason}`);
       },
     },
   ],
-  join({ algorithm, issuer, audience, leewayMs, ...keys }, report) {
+  build({ algorithm, issuer, audience, leewayMs, ...keys }, report) {
     const key = keySource(algorithm, keys, report);
     return key === undefined ? undefined : { algorithm, key, issuer, audience, leewayMs };
   },
@@ -118,7 +118,7 @@ export const JWT: Group<Values, JwtConfig> = {
 type Keys = Pick<Values, "secret" | "publicKey" | "publicKeyFile" | "jwksUrl">;
 type Source = readonly [variable: `WEIR_${string}`, JwtKeySource];
 
-/** Every source of keys that is set, with its variable. */
+/** Returns every configured key source, with its variable. */
 function keySources({ secret, publicKey, publicKeyFile, jwksUrl }: Keys): readonly Source[] {
   const sources: Source[] = [];
   if (secret !== undefined) sources.push(["WEIR_JWT_SECRET", { kind: "secret", secret }]);
@@ -130,7 +130,7 @@ function keySources({ secret, publicKey, publicKeyFile, jwksUrl }: Keys): readon
   return sources;
 }
 
-/** The first source of keys, of the kind that the algorithm takes. */
+/** Returns the first key source, and reports it if it does not suit the algorithm. */
 function keySource(algorithm: JwtAlgorithm, keys: Keys, report: Report): JwtKeySource | undefined {
   const symmetric = algorithm.startsWith("HS");
   const [first] = keySources(keys);
@@ -142,7 +142,8 @@ function keySource(algorithm: JwtAlgorithm, keys: Keys, report: Report): JwtKeyS
     return undefined;
   }
   const [name, key] = first;
-  if (symmetric !== (key.kind === "secret")) report(name, `does not go with WEIR_JWT_ALGORITHM ${algorithm}`);
+  if (symmetric !== (key.kind === "secret"))
+    report(name, `cannot be used with WEIR_JWT_ALGORITHM ${algorithm}`);
   if (key.kind === "secret" && Object.hasOwn(LEAST_BYTES, algorithm)) {
     const least = LEAST_BYTES[algorithm as keyof typeof LEAST_BYTES];
     const actual = Buffer.byteLength(key.secret);

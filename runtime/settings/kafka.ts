@@ -18,9 +18,9 @@ interface Values {
   readonly requestTimeoutMs: number;
 }
 
-/** How the brokers are reached. Times in milliseconds. */
+/** How to connect to the brokers. Times are in milliseconds. */
 export interface KafkaConfig extends Omit<Values, "tls" | "ca" | "saslMechanism" | "username" | "password"> {
-  /** undefined: plain TCP. `ca`: the brokers' certificate authority in PEM, where it is not a public one. */
+  /** Undefined for plain TCP. `ca` is the brokers' certificate authority in PEM, if it is a private one. */
   readonly tls: { readonly ca: string | undefined } | undefined;
   readonly sasl:
     | { readonly mechanism: SaslMechanism; readonly username: string; readonly password: string }
@@ -33,84 +33,85 @@ export const KAFKA: Group<Values, KafkaConfig> = {
   settings: {
     client: {
       name: "WEIR_KAFKA_CLIENT",
-      form: oneOf("platformatic", "kafkajs"),
+      schema: oneOf("platformatic", "kafkajs"),
       default: "platformatic",
       unit: "word",
-      meaning:
-        "The library that speaks to Kafka: platformatic or kafkajs. Workers that run different ones share their group.",
+      description:
+        "The Kafka client library: platformatic or kafkajs. Workers that use different libraries can share a consumer group.",
     },
     brokers: {
       name: "WEIR_KAFKA_BROKERS",
-      form: listOf(hostPort).refine((brokers) => brokers.length > 0, "must name at least one broker"),
+      schema: listOf(hostPort).refine((brokers) => brokers.length > 0, "must name at least one broker"),
       required: true,
       unit: "list of host:port",
-      meaning: "The brokers to begin with, such as kafka-1:9092,kafka-2:9092.",
+      description: "The bootstrap brokers, such as kafka-1:9092,kafka-2:9092.",
     },
     clientId: {
       name: "WEIR_KAFKA_CLIENT_ID",
-      form: kafkaName,
+      schema: kafkaName,
       default: "weir",
       unit: "text",
-      meaning: "The name that the brokers see in their logs and quotas.",
+      description: "The client id that brokers use for logs and quotas.",
     },
     tls: {
       name: "WEIR_KAFKA_TLS",
-      form: flag,
+      schema: flag,
       default: "false",
       unit: "true or false",
-      meaning: "Whether to speak TLS with the brokers; their certificates are verified.",
+      description: "Whether to connect to the brokers over TLS. Their certificates are verified.",
     },
     ca: {
       name: "WEIR_KAFKA_CA_FILE",
-      form: file,
+      schema: file,
       unit: "path",
-      meaning:
-        "The certificate authority of the brokers in PEM, where it is not a public one. Needs WEIR_KAFKA_TLS.",
+      description:
+        "The brokers' certificate authority in PEM, if it is a private one. Requires WEIR_KAFKA_TLS.",
     },
     saslMechanism: {
       name: "WEIR_KAFKA_SASL_MECHANISM",
-      form: oneOf("plain", "scram-sha-256", "scram-sha-512"),
+      schema: oneOf("plain", "scram-sha-256", "scram-sha-512"),
       unit: "word",
-      meaning: "How to log in: plain, scram-sha-256 or scram-sha-512. Unset: no login.",
+      description:
+        "The SASL mechanism: plain, scram-sha-256 or scram-sha-512. If unset, Weir does not authenticate.",
     },
     username: {
       name: "WEIR_KAFKA_USERNAME",
-      form: text,
+      schema: text,
       unit: "text",
-      meaning: "The user to log in as. Needs WEIR_KAFKA_SASL_MECHANISM.",
+      description: "The SASL user name. Requires WEIR_KAFKA_SASL_MECHANISM.",
     },
     password: {
       name: "WEIR_KAFKA_PASSWORD",
-      form: text,
+      schema: text,
       unit: "text",
       secret: true,
-      meaning: "The user's password.",
+      description: "The SASL password.",
     },
     connectTimeoutMs: {
       name: "WEIR_KAFKA_CONNECT_TIMEOUT",
-      form: duration("100ms", "5m"),
+      schema: duration("100ms", "5m"),
       default: "3s",
       unit: "duration",
-      meaning: "How long to wait for a connection to a broker.",
+      description: "How long to wait for a connection to a broker.",
     },
     requestTimeoutMs: {
       name: "WEIR_KAFKA_REQUEST_TIMEOUT",
-      form: duration("1s", "5m"),
+      schema: duration("1s", "5m"),
       default: "10s",
       unit: "duration",
-      meaning: "How long to wait for a broker's answer.",
+      description: "How long to wait for a broker's response.",
     },
   },
   rules: [
     {
-      of: ["ca", "tls"],
-      judge({ ca, tls }, report) {
+      keys: ["ca", "tls"],
+      check({ ca, tls }, report) {
         if (ca !== undefined && !tls) report("WEIR_KAFKA_CA_FILE", "needs WEIR_KAFKA_TLS=true");
       },
     },
     {
-      of: ["saslMechanism", "username", "password"],
-      judge({ saslMechanism: mechanism, username, password }, report) {
+      keys: ["saslMechanism", "username", "password"],
+      check({ saslMechanism: mechanism, username, password }, report) {
         const login = [
           ["WEIR_KAFKA_USERNAME", username],
           ["WEIR_KAFKA_PASSWORD", password],
@@ -118,12 +119,12 @@ export const KAFKA: Group<Values, KafkaConfig> = {
         for (const [name, value] of login) {
           if (mechanism === undefined && value !== undefined) report(name, "needs WEIR_KAFKA_SASL_MECHANISM");
           if (mechanism !== undefined && value === undefined)
-            report(name, "must be set where WEIR_KAFKA_SASL_MECHANISM is");
+            report(name, "is required when WEIR_KAFKA_SASL_MECHANISM is set");
         }
       },
     },
   ],
-  join({ tls, ca, saslMechanism: mechanism, username, password, ...values }) {
+  build({ tls, ca, saslMechanism: mechanism, username, password, ...values }) {
     const sasl =
       mechanism === undefined || username === undefined || password === undefined
         ? undefined

@@ -1,7 +1,7 @@
 import { flag, period, type Period } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** What the maintain role does beside what it always does. */
+/** The optional work of the maintain role. */
 export interface MaintenanceConfig {
   readonly retention: Period | undefined;
   readonly retentionDrop: boolean;
@@ -13,20 +13,20 @@ export const MAINTENANCE: Group<MaintenanceConfig> = {
   settings: {
     retention: {
       name: "WEIR_RETENTION",
-      // Less would take away months that events are still accepted for.
-      form: period({ months: 4, days: 124 }),
+      // A shorter period would remove partitions for which events are still accepted.
+      schema: period({ months: 4, days: 124 }),
       unit: "period",
-      meaning:
-        "How long events stay in the store, by their time: months that are older as a whole are detached from the table. Unset: for ever.",
+      description:
+        "How long events are kept in PostgreSQL, by their time attribute. A monthly table partition is detached once all of it is older than this. If unset, events are kept forever.",
     },
     retentionDrop: {
       name: "WEIR_RETENTION_DROP",
-      form: flag,
+      schema: flag,
       default: "false",
       unit: "true or false",
-      meaning:
-        "Whether months that WEIR_RETENTION detaches are dropped too, for good. Else they are left to the operator.",
+      description:
+        "Whether to permanently drop the table partitions that WEIR_RETENTION detaches. Otherwise they are left for the operator.",
     },
   },
-  join: (values) => values,
+  build: (values) => values,
 };

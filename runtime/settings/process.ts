@@ -1,10 +1,10 @@
 import { duration, oneOf, text } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** The levels of the log, the most talkative first. */
+/** The log levels, most verbose first. */
 export type LogLevel = "debug" | "info" | "warn" | "error";
 
-/** What every process reads. Times in milliseconds. */
+/** Settings that every process reads. Times are in milliseconds. */
 export interface ProcessConfig {
   readonly logLevel: LogLevel;
   readonly logFormat: "auto" | "json" | "pretty";
@@ -19,51 +19,52 @@ export const PROCESS: Group<ProcessConfig> = {
   settings: {
     logLevel: {
       name: "WEIR_LOG_LEVEL",
-      form: oneOf("debug", "info", "warn", "error"),
+      schema: oneOf("debug", "info", "warn", "error"),
       default: "info",
       unit: "level",
-      meaning: "The least level that is logged: debug, info, warn or error.",
+      description: "The minimum level to log: debug, info, warn or error.",
     },
     logFormat: {
       name: "WEIR_LOG_FORMAT",
-      form: oneOf("auto", "json", "pretty"),
+      schema: oneOf("auto", "json", "pretty"),
       default: "auto",
       unit: "word",
-      meaning: "json: one object a line; pretty: for people; auto: pretty on a terminal, else json.",
+      description:
+        "json: one object per line; pretty: human-readable; auto: pretty on a terminal, otherwise json.",
     },
     host: {
       name: "WEIR_HOST",
-      form: text,
+      schema: text,
       default: "127.0.0.1",
       unit: "address",
-      meaning: "The address that a process listens on; 0.0.0.0 or :: for all.",
+      description: "The address to listen on. Use 0.0.0.0 or :: for all interfaces.",
     },
     drainTimeoutMs: {
       name: "WEIR_DRAIN_TIMEOUT",
-      form: duration("0s", "10m"),
+      schema: duration("0s", "10m"),
       default: "15s",
       unit: "duration",
-      meaning:
-        "How long a stop waits for what is in flight: requests, records being published, a batch being stored.",
+      description:
+        "How long shutdown waits for work in flight: requests, records being published and batches being stored.",
     },
     stopTimeoutMs: {
       name: "WEIR_STOP_TIMEOUT",
-      form: duration("1s", "15m"),
+      schema: duration("1s", "15m"),
       default: "25s",
       unit: "duration",
-      meaning:
-        "How long a whole stop may take; the process then ends at once with status 1. Longer than WEIR_DRAIN_TIMEOUT.",
+      description:
+        "How long the whole shutdown may take before the process exits with status 1. Must be longer than WEIR_DRAIN_TIMEOUT.",
     },
   },
   rules: [
     {
-      of: ["drainTimeoutMs", "stopTimeoutMs"],
-      judge({ drainTimeoutMs, stopTimeoutMs }, report) {
+      keys: ["drainTimeoutMs", "stopTimeoutMs"],
+      check({ drainTimeoutMs, stopTimeoutMs }, report) {
         if (drainTimeoutMs >= stopTimeoutMs) {
           report("WEIR_STOP_TIMEOUT", "must be longer than WEIR_DRAIN_TIMEOUT");
         }
       },
     },
   ],
-  join: (values) => values,
+  build: (values) => values,
 };

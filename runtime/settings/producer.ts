@@ -3,7 +3,7 @@ import { type Group } from "./setting.ts";
 
 type Compression = "none" | "gzip" | "zstd";
 
-/** The bounds of publishing. Times in milliseconds, sizes in bytes. */
+/** The producer's limits. Times are in milliseconds and sizes in bytes. */
 export interface ProducerConfig {
   readonly queueRecords: number;
   readonly queueBytes: number;
@@ -17,33 +17,34 @@ export const PRODUCER: Group<ProducerConfig> = {
   settings: {
     queueRecords: {
       name: "WEIR_PRODUCER_QUEUE",
-      form: integer(1, 1_000_000),
+      schema: integer(1, 1_000_000),
       default: "8192",
       unit: "records",
-      meaning: "How many records may wait or be in flight; a further one is refused with UNAVAILABLE.",
+      description:
+        "How many records may be queued or in flight. Further records are rejected with UNAVAILABLE.",
     },
     queueBytes: {
       name: "WEIR_PRODUCER_QUEUE_SIZE",
-      form: size("2MiB", "16GiB"),
+      schema: size("2MiB", "16GiB"),
       default: "64MiB",
       unit: "size",
-      meaning: "How much they may hold together.",
+      description: "The maximum total size of the records that are queued or in flight.",
     },
     publishTimeoutMs: {
       name: "WEIR_PUBLISH_TIMEOUT",
-      form: duration("100ms", "5m"),
+      schema: duration("100ms", "5m"),
       default: "10s",
       unit: "duration",
-      meaning: "How long a record may take from the queue to its acknowledgement.",
+      description: "How long a record may take from being queued to being acknowledged.",
     },
     compression: {
       name: "WEIR_PRODUCER_COMPRESSION",
-      form: oneOf("none", "gzip", "zstd"),
+      schema: oneOf("none", "gzip", "zstd"),
       default: "none",
       unit: "word",
-      meaning:
-        "How records are compressed on their way to the brokers, which unpack them: none, gzip or zstd. It costs both sides processor time and pays where that network is what is scarce.",
+      description:
+        "How records are compressed on the way to the brokers, which decompress them: none, gzip or zstd. Compression costs CPU on both sides, so use it only if the network is the bottleneck.",
     },
   },
-  join: (values) => values,
+  build: (values) => values,
 };

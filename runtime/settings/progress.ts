@@ -1,7 +1,7 @@
 import { duration, integer } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** How a server follows what is stored. Times in milliseconds. */
+/** How a server follows storage progress. Times are in milliseconds. */
 export interface ProgressConfig {
   readonly pollMs: number;
   readonly waits: number;
@@ -9,24 +9,24 @@ export interface ProgressConfig {
 
 /** The settings behind {@link ProgressConfig}. */
 export const PROGRESS: Group<ProgressConfig> = {
-  title: "Server: what is stored as it comes",
+  title: "Server: storage progress",
   settings: {
     pollMs: {
       name: "WEIR_PROGRESS_POLL",
-      form: duration("50ms", "1m"),
+      schema: duration("50ms", "1m"),
       default: "1s",
       unit: "duration",
-      meaning:
-        "How often the checkpoints are looked up while somebody waits and no notification comes; with notifications they are looked up at once.",
+      description:
+        "How often to poll the checkpoints while a client is waiting and no notification arrives. A notification triggers a poll immediately.",
     },
     waits: {
       name: "WEIR_PROGRESS_WAITS",
-      form: integer(0, 1_000_000),
+      schema: integer(0, 1_000_000),
       default: "10000",
       unit: "events",
-      meaning:
-        "How many events may be waited for (wait_for) at once; what is beyond is answered as accepted, without a wait.",
+      description:
+        "How many events may be waiting for a stage (wait_for) at once. Further events are reported as accepted without waiting.",
     },
   },
-  join: (values) => values,
+  build: (values) => values,
 };

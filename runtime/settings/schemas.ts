@@ -1,17 +1,17 @@
 import { readFileSync } from "node:fs";
 import { z } from "zod";
 
-/** A schema that reads a setting's text into its value. What it says of a bad value never repeats a secret. */
-export type Form<T> = z.ZodType<T, string>;
+/** Parses a setting's text into its value. Its error messages never contain a secret. */
+export type Schema<T> = z.ZodType<T, string>;
 
 const DURATION_UNITS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 const SIZE_UNITS = { B: 1, KiB: 1024, MiB: 1024 ** 2, GiB: 1024 ** 3 } as const;
 
-/** Any text, without the white space around it. */
-export const text: Form<string> = z.string().trim();
+/** Any text, trimmed. */
+export const text: Schema<string> = z.string().trim();
 
 /** A whole number from `min` to `max`. */
-export function integer(min: number, max: number): Form<number> {
+export function integer(min: number, max: number): Schema<number> {
   return z
     .string()
     .trim()
@@ -21,28 +21,28 @@ export function integer(min: number, max: number): Form<number> {
 }
 
 /** A number from 0 to 1, such as 0.05. */
-export const ratio: Form<number> = z
+export const ratio: Schema<number> = z
   .string()
   .trim()
   .regex(/^(0|1|0?\.\d{1,15}|1\.0{1,15})$/, "must be a number from 0 to 1, such as 0.05")
   .transform(Number);
 
 /** A TCP port; 0 lets the system choose one. */
-export const port: Form<number> = integer(0, 65_535);
+export const port: Schema<number> = integer(0, 65_535);
 
-/** A duration with its unit, such as 250ms, 30s or 7d, read into milliseconds. */
-export function duration(min: string, max: string): Form<number> {
+/** A duration with its unit, such as 250ms, 30s or 7d, parsed into milliseconds. */
+export function duration(min: string, max: string): Schema<number> {
   return quantity(DURATION_UNITS, min, max, "a duration with its unit (ms, s, m, h or d), such as 30s");
 }
 
-/** A time by the calendar: one of the two is 0. */
+/** A calendar period. One of the two fields is 0. */
 export interface Period {
   readonly months: number;
   readonly days: number;
 }
 
-/** Whole months or days, such as 13mo or 400d; at least one of the two given, and a century at most. */
-export function period(least: Period): Form<Period> {
+/** Whole months or days, such as 13mo or 400d, from the given minimum up to 100 years. */
+export function period(least: Period): Schema<Period> {
   return z
     .string()
     .trim()
@@ -58,8 +58,8 @@ export function period(least: Period): Form<Period> {
     );
 }
 
-/** A size with its unit, such as 512KiB, read into bytes. */
-export function size(min: string, max: string): Form<number> {
+/** A size with its unit, such as 512KiB, parsed into bytes. */
+export function size(min: string, max: string): Schema<number> {
   return quantity(SIZE_UNITS, min, max, "a size with its unit (B, KiB, MiB or GiB), such as 64MiB");
 }
 
@@ -67,8 +67,8 @@ function quantity(
   units: Readonly<Record<string, number>>,
   min: string,
   max: string,
-  form: string,
-): Form<number> {
+  expected: string,
+): Schema<number> {
   const read = (value: string): number => {
     const [, digits, unit] = /^(\d{1,12})\s*([A-Za-z]+)$/.exec(value) ?? [];
     return Number(digits) * (units[unit ?? ""] ?? Number.NaN);
@@ -78,11 +78,11 @@ function quantity(
     .string()
     .trim()
     .transform(read)
-    .refine((value) => value >= least && value <= most, `must be ${form}, from ${min} to ${max}`);
+    .refine((value) => value >= least && value <= most, `must be ${expected}, from ${min} to ${max}`);
 }
 
 /** One of the given words. */
-export function oneOf<const T extends string>(...words: readonly [T, ...T[]]): Form<T> {
+export function oneOf<const T extends string>(...words: readonly [T, ...T[]]): Schema<T> {
   return z
     .string()
     .trim()
@@ -90,10 +90,10 @@ export function oneOf<const T extends string>(...words: readonly [T, ...T[]]): F
 }
 
 /** true or false. */
-export const flag: Form<boolean> = oneOf("true", "false").transform((value) => value === "true");
+export const flag: Schema<boolean> = oneOf("true", "false").transform((value) => value === "true");
 
-/** Items between commas, white space around them and empty items left out, each read by `item`. */
-export function listOf<T>(item: Form<T>): Form<readonly T[]> {
+/** A comma-separated list. Items are trimmed, empty ones are dropped, and the rest are parsed by `item`. */
+export function listOf<T>(item: Schema<T>): Schema<readonly T[]> {
   return z
     .string()
     .transform((value) =>
@@ -106,7 +106,7 @@ export function listOf<T>(item: Form<T>): Form<readonly T[]> {
 }
 
 /** A URL with one of the given protocols, kept as its text. */
-export function url(...protocols: readonly string[]): Form<string> {
+export function url(...protocols: readonly string[]): Schema<string> {
   return z
     .string()
     .trim()
@@ -117,7 +117,7 @@ export function url(...protocols: readonly string[]): Form<string> {
 }
 
 /** An origin as a browser sends it, such as https://console.example, or `*` for any. */
-export const origin: Form<string> = z
+export const origin: Schema<string> = z
   .string()
   .refine(
     (value) => value === "*" || URL.parse(value)?.origin === value,
@@ -125,24 +125,24 @@ export const origin: Form<string> = z
   );
 
 /** A host name or address with its port. */
-export const hostPort: Form<string> = z.string().refine((value) => {
+export const hostPort: Schema<string> = z.string().refine((value) => {
   const [, , number] = /^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9._-]+):(\d{1,5})$/.exec(value) ?? [];
   return number !== undefined && Number(number) <= 65_535;
 }, "must be host:port, such as kafka-1:9092");
 
-/** The name of an extension attribute of CloudEvents. */
-export const attributeName: Form<string> = z
+/** The name of a CloudEvents extension attribute. */
+export const attributeName: Schema<string> = z
   .string()
   .regex(/^[a-z0-9]{1,40}$/, "must be 1 to 40 of the characters a-z 0-9, such as tenant");
 
 /** A Kafka topic or consumer group name. */
-export const kafkaName: Form<string> = z
+export const kafkaName: Schema<string> = z
   .string()
   .trim()
   .regex(/^[A-Za-z0-9._-]{1,249}$/, "must be 1 to 249 of the characters A-Z a-z 0-9 . _ -");
 
-/** The path of a file that may change while the process runs, read into what gives its text as it then is. */
-export const changingFile: Form<() => string> = z.string().transform((path, context) => {
+/** The path of a file that may change at run time, parsed into a function that returns its current content. */
+export const changingFile: Schema<() => string> = z.string().transform((path, context) => {
   const read = (): string => readFileSync(path, "utf8");
   try {
     read();
@@ -154,11 +154,11 @@ export const changingFile: Form<() => string> = z.string().transform((path, cont
   }
 });
 
-/** The path of a file, read into the file's text. */
-export const file: Form<string> = changingFile.transform((read) => read());
+/** The path of a file, parsed into the file's content. */
+export const file: Schema<string> = changingFile.transform((read) => read());
 
 /** A public key in PEM. Line breaks may be written as \n, since some environments cannot hold them. */
-export const pem: Form<string> = z
+export const pem: Schema<string> = z
   .string()
   .transform((value) => value.replaceAll("\\n", "\n").trim())
   .refine(

@@ -1,7 +1,7 @@
 import { duration, integer, url } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** What reads are given. Times in milliseconds. */
+/** Limits of searches and other reads. Times are in milliseconds. */
 export interface SearchConfig {
   readonly databaseUrl: string | undefined;
   readonly poolSize: number;
@@ -19,73 +19,73 @@ export const SEARCH: Group<SearchConfig> = {
   settings: {
     databaseUrl: {
       name: "WEIR_READ_DATABASE_URL",
-      form: url("postgres:", "postgresql:"),
+      schema: url("postgres:", "postgresql:"),
       unit: "URL",
       secret: true,
-      meaning: "Where reads go, such as a replica. Unset: WEIR_DATABASE_URL.",
+      description: "The database for reads, such as a replica. If unset, WEIR_DATABASE_URL is used.",
     },
     poolSize: {
       name: "WEIR_READ_DATABASE_POOL",
-      form: integer(1, 1_000),
+      schema: integer(1, 1_000),
       default: "8",
       unit: "connections",
-      meaning:
-        "The most connections that a server holds for reading. For the plans of each PostgreSQL takes up to 50 MB, and more where there are years of events.",
+      description:
+        "The maximum number of connections that a server uses for reading. PostgreSQL needs up to 50 MB per connection for cached plans, and more with years of events.",
     },
     statementTimeoutMs: {
       name: "WEIR_READ_DATABASE_STATEMENT_TIMEOUT",
-      form: duration("100ms", "5m"),
+      schema: duration("100ms", "5m"),
       default: "2s",
       unit: "duration",
-      meaning: "How long one statement that reads may run.",
+      description: "How long one read statement may run.",
     },
     concurrency: {
       name: "WEIR_SEARCH_CONCURRENCY",
-      form: integer(1, 1_000),
+      schema: integer(1, 1_000),
       default: "8",
       unit: "searches",
-      meaning:
-        "How many reads run at once: a page, an event, and each of facets, histogram and total of a first page. No more than WEIR_READ_DATABASE_POOL has connections.",
+      description:
+        "How many reads run concurrently. A page, an event, and each of a first page's facets, histogram and total count as one read. Must not exceed WEIR_READ_DATABASE_POOL.",
     },
     queue: {
       name: "WEIR_SEARCH_QUEUE",
-      form: integer(0, 100_000),
+      schema: integer(0, 100_000),
       default: "64",
       unit: "searches",
-      meaning: "How many reads may wait for their turn; a further one is UNAVAILABLE.",
+      description: "How many reads may be queued. Further reads fail with UNAVAILABLE.",
     },
     queueWaitMs: {
       name: "WEIR_SEARCH_QUEUE_WAIT",
-      form: duration("0s", "1m"),
+      schema: duration("0s", "1m"),
       default: "1s",
       unit: "duration",
-      meaning: "How long a read may wait for its turn before it is UNAVAILABLE.",
+      description: "How long a read may be queued before it fails with UNAVAILABLE.",
     },
     exports: {
       name: "WEIR_SEARCH_EXPORTS",
-      form: integer(1, 1_000),
+      schema: integer(1, 1_000),
       default: "4",
       unit: "exports",
-      meaning:
-        "How many exports run at once, each with a connection of its own beside WEIR_READ_DATABASE_POOL; a further one is UNAVAILABLE.",
+      description:
+        "How many exports run concurrently. Each uses one connection in addition to WEIR_READ_DATABASE_POOL. Further exports fail with UNAVAILABLE.",
     },
     exportStatementTimeoutMs: {
       name: "WEIR_SEARCH_EXPORT_STATEMENT_TIMEOUT",
-      form: duration("100ms", "1h"),
+      schema: duration("100ms", "1h"),
       default: "1m",
       unit: "duration",
-      meaning: "How long one statement of an export may run, which brings the next some hundred events.",
+      description: "How long one export statement may run. Each statement fetches a few hundred events.",
     },
   },
   rules: [
     {
-      of: ["concurrency", "poolSize"],
-      judge({ concurrency, poolSize }, report) {
+      keys: ["concurrency", "poolSize"],
+      check({ concurrency, poolSize }, report) {
         if (concurrency > poolSize) {
-          report("WEIR_SEARCH_CONCURRENCY", "must not be above WEIR_READ_DATABASE_POOL");
+          report("WEIR_SEARCH_CONCURRENCY", "must not exceed WEIR_READ_DATABASE_POOL");
         }
       },
     },
   ],
-  join: (values) => values,
+  build: (values) => values,
 };

@@ -1,7 +1,7 @@
 import { duration, integer, kafkaName } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** The topics that Weir makes. Times in milliseconds. */
+/** The topics that Weir creates. Times are in milliseconds. */
 export interface TopicsConfig {
   readonly replication: number | undefined;
   readonly events: string;
@@ -18,53 +18,55 @@ export const TOPICS: Group<TopicsConfig> = {
   settings: {
     replication: {
       name: "WEIR_TOPIC_REPLICATION",
-      form: integer(1, 9),
+      schema: integer(1, 9),
       unit: "copies",
-      meaning: "The copies of each topic that Weir makes. Unset: three, or as many as there are brokers.",
+      description:
+        "The replication factor of the topics that Weir creates. If unset, it is three, or the number of brokers if there are fewer.",
     },
     events: {
       name: "WEIR_TOPIC_EVENTS",
-      form: kafkaName,
+      schema: kafkaName,
       default: "weir.events.v1",
       unit: "topic",
-      meaning: "The topic of the events.",
+      description: "The events topic.",
     },
     eventsPartitions: {
       name: "WEIR_TOPIC_EVENTS_PARTITIONS",
-      form: integer(1, 1_000),
+      schema: integer(1, 1_000),
       default: "12",
       unit: "partitions",
-      meaning:
-        "Its partitions: what the topic has, else nothing starts. To have more, add them with Kafka's tools, then set it everywhere: keys move, and order across the change is lost.",
+      description:
+        "The events topic's partition count. Weir does not start if the topic has a different count. To increase it, add partitions with Kafka's tools, then change this setting everywhere. Keys then move between partitions, so order is not kept across the change.",
     },
     eventsRetentionMs: {
       name: "WEIR_TOPIC_EVENTS_RETENTION",
-      form: duration("1m", "3650d"),
+      schema: duration("1m", "3650d"),
       default: "7d",
       unit: "duration",
-      meaning: "How long the log keeps an event (PostgreSQL keeps it longer).",
+      description: "How long Kafka keeps an event. PostgreSQL keeps it longer.",
     },
     deadLetters: {
       name: "WEIR_TOPIC_DEAD_LETTERS",
-      form: kafkaName,
+      schema: kafkaName,
       default: "weir.events.v1.dlq",
       unit: "topic",
-      meaning: "The topic of the dead letters.",
+      description: "The dead-letter topic.",
     },
     deadLettersPartitions: {
       name: "WEIR_TOPIC_DEAD_LETTERS_PARTITIONS",
-      form: integer(1, 1_000),
+      schema: integer(1, 1_000),
       default: "3",
       unit: "partitions",
-      meaning: "Its partitions: what the topic has, else nothing starts.",
+      description:
+        "The dead-letter topic's partition count. Weir does not start if the topic has a different count.",
     },
     deadLettersRetentionMs: {
       name: "WEIR_TOPIC_DEAD_LETTERS_RETENTION",
-      form: duration("1m", "3650d"),
+      schema: duration("1m", "3650d"),
       default: "30d",
       unit: "duration",
-      meaning: "How long a dead letter is kept.",
+      description: "How long a dead letter is kept.",
     },
   },
-  join: (values) => values,
+  build: (values) => values,
 };

@@ -1,12 +1,12 @@
 import { ratio, url } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** Where spans go, and how many are made. */
+/** Weir's own tracing settings. export-config.ts combines them with the OTEL_ variables. */
 export interface TracingConfig {
-  /** undefined: tracing is off. */
+  /** Undefined if the OTEL_ variables decide. */
   readonly otlpEndpoint: string | undefined;
-  /** From 0 to 1. */
-  readonly sampling: number;
+  /** From 0 to 1. Undefined if the OTEL_ variables decide. */
+  readonly sampling: number | undefined;
 }
 
 /** The settings behind {@link TracingConfig}. */
@@ -15,19 +15,18 @@ export const TRACING: Group<TracingConfig> = {
   settings: {
     otlpEndpoint: {
       name: "WEIR_OTLP_ENDPOINT",
-      form: url("http:", "https:"),
+      schema: url("http:", "https:"),
       unit: "URL",
-      meaning:
-        "Where spans go, such as http://127.0.0.1:4318: OTLP over HTTP in protobuf, to /v1/traces below it. Unset: tracing is off.",
+      description:
+        "The base URL of an OTLP collector, such as http://127.0.0.1:4318. Turns tracing on: spans are sent to /v1/traces as protobuf over HTTP. If unset, the OTEL_ variables decide, and without them tracing is off.",
     },
     sampling: {
       name: "WEIR_TRACE_SAMPLING",
-      form: ratio,
-      default: "1",
+      schema: ratio,
       unit: "0 to 1",
-      meaning:
-        "The part of the traces that is recorded, of those that begin here. A request that brings a traceparent is recorded where that says sampled.",
+      description:
+        "The fraction of new traces to record. A request with a traceparent is recorded if its sampled flag is set. If unset, OTEL_TRACES_SAMPLER decides, and without it all new traces are recorded.",
     },
   },
-  join: (values) => values,
+  build: (values) => values,
 };

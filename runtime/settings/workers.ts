@@ -4,7 +4,7 @@ import { type Group } from "./setting.ts";
 /** The roles that a worker process may have. */
 export type WorkerRole = "persist" | "index" | "redrive" | "maintain";
 
-/** What a worker process does. Times in milliseconds. */
+/** What a worker process does. Times are in milliseconds. */
 export interface WorkersConfig {
   readonly roles: readonly WorkerRole[];
   readonly port: number | undefined;
@@ -20,50 +20,52 @@ export const WORKERS: Group<WorkersConfig> = {
   settings: {
     roles: {
       name: "WEIR_WORKER_ROLES",
-      form: listOf(oneOf("persist", "index", "redrive", "maintain")).refine(
+      schema: listOf(oneOf("persist", "index", "redrive", "maintain")).refine(
         (roles) => roles.length > 0,
         "must name at least one role",
       ),
       default: "persist,index,redrive,maintain",
       unit: "list of roles",
-      meaning:
-        "What this process does: persist (the log into PostgreSQL), index (merges what searches find events by), redrive (bulk replays of dead letters), maintain (partitions made ahead, retention, sums of events by hour, the index of the dead letters put right).",
+      description:
+        "The roles of this process: persist (stores events from Kafka in PostgreSQL), index (merges search terms), redrive (replays dead letters in bulk) and maintain (creates table partitions, applies retention, computes hourly rollups and reconciles the dead-letter index).",
     },
     port: {
       name: "WEIR_WORKERS_PORT",
-      form: port,
+      schema: port,
       unit: "port",
-      meaning: "A port for the workers' /healthz, /readyz and /metrics, on WEIR_HOST. Unset: none.",
+      description:
+        "The port on WEIR_HOST for the workers' /healthz, /readyz and /metrics. If unset, they are not served.",
     },
     persistGroup: {
       name: "WEIR_PERSIST_GROUP",
-      form: kafkaName,
+      schema: kafkaName,
       default: "weir.persist.v1",
       unit: "consumer group",
-      meaning: "The consumer group of the persist role.",
+      description: "The consumer group of the persist role.",
     },
     persistBatchRecords: {
       name: "WEIR_PERSIST_BATCH",
-      form: integer(1, 10_000),
+      schema: integer(1, 10_000),
       default: "500",
       unit: "records",
-      meaning: "The most records that are stored in one transaction.",
+      description: "The maximum number of records stored in one transaction.",
     },
     persistBatchWaitMs: {
       name: "WEIR_PERSIST_BATCH_WAIT",
-      form: duration("0ms", "10s"),
+      schema: duration("0ms", "10s"),
       default: "250ms",
       unit: "duration",
-      meaning: "How long records are gathered while a partition brings more; at once when it is drained.",
+      description:
+        "How long to collect records into a batch while a partition has more. A batch is stored immediately once the partition is drained.",
     },
     consumerStuckMs: {
       name: "WEIR_CONSUMER_STUCK",
-      form: duration("40s", "1h"),
+      schema: duration("40s", "1h"),
       default: "60s",
       unit: "duration",
-      meaning:
-        "How long the consumer may show no sign of life, or wait in vain for records that the log has, before a fresh one takes its place.",
+      description:
+        "How long the consumer may be unresponsive, or receive nothing although records are available, before it is replaced.",
     },
   },
-  join: (values) => values,
+  build: (values) => values,
 };

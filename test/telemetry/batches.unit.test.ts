@@ -2,7 +2,8 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 
 import { type ConsumerHandler, type ReceivedRecord } from "#kafka/ports.ts";
 import { traceHandler } from "#kafka/tracing.ts";
-import { createTracer, type Tracer } from "#runtime/tracing.ts";
+import { resolveExportConfig } from "#runtime/export-config.ts";
+import { createTracer } from "#runtime/tracing.ts";
 
 import { silentLogger } from "../support/logger.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";
@@ -36,9 +37,8 @@ async function spansOf(
   records: ConsumerHandler["records"] = async () => {},
 ): Promise<readonly ReceivedSpan[]> {
   const before = sink.spans.length;
-  const tracer: Tracer | undefined = await createTracer({
-    otlpEndpoint: sink.url,
-    sampling: 1,
+  const { traces } = resolveExportConfig({ otlpEndpoint: sink.url, sampling: 1 }, {});
+  const tracer = await createTracer(traces, {
     serviceName: "test",
     telemetry: { count() {} },
     log: silentLogger,

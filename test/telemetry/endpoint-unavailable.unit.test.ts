@@ -2,6 +2,7 @@ import { createServer } from "node:http";
 import { type AddressInfo } from "node:net";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
+import { resolveExportConfig } from "#runtime/export-config.ts";
 import { createTracer, type Tracer } from "#runtime/tracing.ts";
 
 import { silentLogger } from "../support/logger.ts";
@@ -36,9 +37,8 @@ async function createWatchedTracer(otlpEndpoint: string) {
     changed = Promise.withResolvers();
   };
   const hear = (message: string): void => void logged.push(message);
-  const tracer = await createTracer({
-    otlpEndpoint,
-    sampling: 1,
+  const { traces } = resolveExportConfig({ otlpEndpoint, sampling: 1 }, {});
+  const tracer = await createTracer(traces, {
     serviceName: "test",
     log: { ...silentLogger, info: hear, warn: hear },
     telemetry: {
@@ -65,12 +65,12 @@ it("tells an outage and its end once each, and counts what it cost", async () =>
   const { tracer, counts, logged, until } = await createWatchedTracer(endpoint.url);
   makeSpans(tracer, 1_024);
   await until(() => counts.failed === 1_024);
-  expect(logged).toEqual(["Spans cannot be sent and are lost"]);
+  expect(logged).toEqual(["Span export is failing. Check the collector."]);
 
   endpoint.status = 200;
   makeSpans(tracer, 1_024);
   await until(() => counts.exported === 1_024);
-  expect(logged).toEqual(["Spans cannot be sent and are lost", "Spans are sent again"]);
+  expect(logged).toEqual(["Span export is failing. Check the collector.", "Span export has recovered"]);
   expect(counts.dropped).toBe(0);
 });
 

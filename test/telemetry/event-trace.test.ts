@@ -46,6 +46,8 @@ beforeAll(async () => {
       env: {
         WEIR_OTLP_ENDPOINT: `${sink.url}/`,
         WEIR_TRACE_SAMPLING: "0",
+        // Longer than any test, so that an export to a silent endpoint never ends.
+        OTEL_EXPORTER_OTLP_TIMEOUT: "600000",
         WEIR_TOPIC_EVENTS_PARTITIONS: String(PARTITIONS),
       },
     }),
@@ -289,17 +291,15 @@ it("counts the spans", async () => {
 
 it("costs no request anything while its endpoint does not answer, nor the process its stop", async () => {
   const { ingest } = createClients(weir.baseUrl, token, "gRPC", createCaller().headers);
-  const send = async (): Promise<number> => {
-    const began = performance.now();
-    await ingest.createEvent({ event: toMessage(sketch()) });
-    return performance.now() - began;
-  };
-  const asked = sink.fallSilent();
+  const send = async (): Promise<boolean> =>
+    (await ingest.createEvent({ event: toMessage(sketch()) })).receipt !== undefined;
+  const exportStarted = sink.stopResponding();
   await send();
-  await asked;
-  // An export is under way, and stays so for 5 s.
-  const times = await Promise.all(Array.from({ length: 50 }, send));
-  expect(Math.max(...times)).toBeLessThan(4_000);
+  await exportStarted;
+  // A request that waited for the pending export would never return.
+  expect(await Promise.all(Array.from({ length: 50 }, send))).not.toContain(false);
+  const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
+  expect(page).not.toContain('weir_trace_spans_total{outcome="failed"}');
 
   await weir.server.stop();
   expect(weir.server.exit()).toEqual({ code: 0, signal: null });

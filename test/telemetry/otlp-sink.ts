@@ -1,4 +1,4 @@
-import { createServer } from "node:http";
+import { createServer, type IncomingHttpHeaders } from "node:http";
 import { type AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
@@ -7,6 +7,8 @@ import { BinaryReader } from "@bufbuild/protobuf/wire";
 export interface ReceivedSpan {
   /** service.name of the process. */
   readonly service: string;
+  /** All resource attributes of the process. */
+  readonly resource: Readonly<Record<string, string | number>>;
   readonly traceId: string;
   readonly spanId: string;
   /** "" for a root. */
@@ -22,13 +24,22 @@ export interface ReceivedSpan {
   readonly isError: boolean;
 }
 
+/** A request as it arrived, in any encoding. */
+export interface ReceivedRequest {
+  readonly path: string | undefined;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
 /** An OTLP/HTTP collector that keeps what it gets. */
 export interface OtlpSink extends AsyncDisposable {
   /** For WEIR_OTLP_ENDPOINT. */
   readonly url: string;
+  /** The spans that arrived as protobuf. */
   readonly spans: readonly ReceivedSpan[];
+  readonly requests: readonly ReceivedRequest[];
   /** Answers no further request. Resolves when one has come. */
-  fallSilent(): Promise<void>;
+  stopResponding(): Promise<void>;
   /** Resolves with the spans once there are some for which it answers anything; a test's timeout is its bound. */
   until<T>(find: (spans: readonly ReceivedSpan[]) => T | undefined): Promise<T>;
 }
@@ -36,15 +47,17 @@ export interface OtlpSink extends AsyncDisposable {
 /** Listens on a port of the system's choice. */
 export async function startOtlpSink(): Promise<OtlpSink> {
   const spans: ReceivedSpan[] = [];
+  const requests: ReceivedRequest[] = [];
   let arrived = Promise.withResolvers<void>();
   let isSilent = false;
   const server = createServer((request, response) => {
     if (isSilent) return arrived.resolve();
     void buffer(request).then((body) => {
-      const isOtlp =
-        request.url === "/v1/traces" && request.headers["content-type"] === "application/x-protobuf";
-      if (isOtlp) spans.push(...decodeTraces(body));
-      response.writeHead(isOtlp ? 200 : 404, { "content-type": "application/x-protobuf" }).end();
+      const { url: path, headers } = request;
+      requests.push({ path, headers, body });
+      if (path === "/v1/traces" && headers["content-type"] === "application/x-protobuf")
+        spans.push(...decodeTraces(body));
+      response.writeHead(path === "/v1/traces" || path === "/v1/metrics" ? 200 : 404).end();
       arrived.resolve();
       arrived = Promise.withResolvers();
     });
@@ -53,7 +66,8 @@ export async function startOtlpSink(): Promise<OtlpSink> {
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     spans,
-    async fallSilent() {
+    requests,
+    async stopResponding() {
       isSilent = true;
       arrived = Promise.withResolvers();
       await arrived.promise;
@@ -100,22 +114,32 @@ const hex = (fields: Fields, number: number): string => bytesAt(fields, number).
 const integer = (fields: Fields, number: number): bigint =>
   (fields.get(number)?.[0] as bigint | undefined) ?? 0n;
 
-function decodeTraces(body: Uint8Array): ReceivedSpan[] {
+/** Decodes an ExportTraceServiceRequest. */
+export function decodeTraces(body: Uint8Array): ReceivedSpan[] {
   return messages(fieldsOf(body), 1).flatMap((resourceSpans) => {
     const [resource] = messages(resourceSpans, 1);
-    const service = String(resource === undefined ? "" : attributesOf(resource, 1)["service.name"]);
+    const attributes = resource === undefined ? {} : attributesOf(resource, 1);
     return messages(resourceSpans, 2)
       .flatMap((scopeSpans) => messages(scopeSpans, 2))
-      .map((span) => toSpan(span, service));
+      .map((span) => toSpan(span, attributes));
   });
+}
+
+/** Decodes an ExportMetricsServiceRequest into the resource attributes and the metric names. */
+export function decodeMetrics(body: Uint8Array): { resource: ReceivedSpan["resource"]; names: string[] } {
+  const [resourceMetrics = new Map()] = messages(fieldsOf(body), 1);
+  const [resource = new Map()] = messages(resourceMetrics, 1);
+  const metrics = messages(resourceMetrics, 2).flatMap((scopeMetrics) => messages(scopeMetrics, 2));
+  return { resource: attributesOf(resource, 1), names: metrics.map((metric) => text(metric, 1)) };
 }
 
 const KINDS = ["UNSPECIFIED", "INTERNAL", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"];
 const STATUS_ERROR = 2n;
 
-function toSpan(span: Fields, service: string): ReceivedSpan {
+function toSpan(span: Fields, resource: ReceivedSpan["resource"]): ReceivedSpan {
   return {
-    service,
+    service: String(resource["service.name"] ?? ""),
+    resource,
     traceId: hex(span, 1),
     spanId: hex(span, 2),
     traceState: text(span, 3),
