@@ -11,7 +11,7 @@ import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { ormRead } from "../db/orm.ts";
 import { read } from "../db/read.ts";
-import { deadLetters, foreignRecords } from "../schema/tables/dead-letters.ts";
+import { deadLetters as deadLetterTable, foreignRecords } from "../schema/tables/dead-letters.ts";
 
 /**
  * A row of the dead-letter index. An empty group marks a foreign record: one that Weir did not write to the dead-letter
@@ -240,12 +240,12 @@ export async function countDeadLetters(
   db: Database,
   of: { readonly group: string; readonly topic: string; readonly letterTopic: string },
 ): Promise<DeadLetterCounts> {
-  const { group, topic, partition, replayedAt } = deadLetters;
+  const { group, topic, partition, replayedAt } = deadLetterTable;
   const count = sql`count(*)`.mapWith(BigInt);
   const [partitions, [foreign]] = await Promise.all([
     ormRead(db)
       .select({ partition, deadLetters: count, replayed: sql`count(${replayedAt})`.mapWith(BigInt) })
-      .from(deadLetters)
+      .from(deadLetterTable)
       .where(and(eq(group, of.group), eq(topic, of.topic)))
       .groupBy(partition)
       .orderBy(partition),
