@@ -1,7 +1,7 @@
-// `npm run bench -- NAME`: a benchmark by its name. They print ratios; nothing is asserted, since a shared machine would
-// decide.
+// `npm run bench -- NAME`: runs one benchmark. Benchmarks print ratios and assert nothing, because results on a shared
+// machine vary too much.
 
-/** A file for each, whose `run` is given the arguments after the name. */
+/** Each benchmark's `run` receives the arguments that follow its name. */
 const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string[]): Promise<void> }>>> = {
   ingest: () => import("./ingest/run.ts"),
   kafka: () => import("./kafka-clients/run.ts"),
@@ -15,6 +15,6 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
 const [name = "", ...args] = process.argv.slice(2);
 const bench = Object.hasOwn(BENCHES, name) ? BENCHES[name] : undefined;
 if (bench === undefined) {
-  process.stderr.write(`Usage: npm run bench -- NAME. There are ${Object.keys(BENCHES).join(", ")}.\n`);
+  process.stderr.write(`Usage: npm run bench -- NAME. Choose from ${Object.keys(BENCHES).join(", ")}.\n`);
   process.exitCode = 2;
 } else await (await bench()).run(args);

@@ -7,34 +7,34 @@ import { fileURLToPath } from "node:url";
 import { settingsPage } from "#runtime/settings-page.ts";
 import { telemetryPage } from "#runtime/telemetry-page.ts";
 
-// `npm run check`: everything that can be said of the repository without running it. A line for each part with its
-// time, then the output of those that failed. Names of parts as arguments run these alone (`npm run check -- types`).
+// `npm run check`: runs the static checks. Prints one line with the duration of each, then the output of those that
+// failed. Arguments select checks by name (`npm run check -- types`).
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-/** The tools that run, by the ids of their process groups: buf is a child of what npm installs as buf. */
+/** The process groups of the running tools. Groups are needed because npm's buf is a wrapper around a child process. */
 const running = new Set<number>();
 let interruptedBy: NodeJS.Signals | undefined;
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, interrupt);
 
-/** Ends the tools, so that every part comes to its end and removes what it has made. */
+/** Signals the tools, so that every check ends and removes its temporary files. */
 function interrupt(signal: NodeJS.Signals): void {
   interruptedBy = signal;
   for (const group of running) {
     try {
       process.kill(-group, signal);
     } catch {
-      // It has ended in this moment.
+      // The tool has just exited.
     }
   }
 }
 
-/** A part resolves with a note or nothing where all is well, and rejects with what the reader must see. */
+/** A check resolves, optionally with a note, if it passes. Otherwise it rejects with the output to show. */
 type Part = () => Promise<string | undefined>;
 
 const sdkBuild = once(async () => await tool("tsc", "-p", "sdk/tsconfig.build.json"));
 
-// The long ones first: the parts run side by side, as many as there are processors.
+// Slowest first. The checks run concurrently, one per processor.
 const PARTS: Readonly<Record<string, Part>> = {
   "sdk-build": sdkBuild,
   types: async () => await tool("tsc", "-b"),
@@ -62,7 +62,7 @@ const PARTS: Readonly<Record<string, Part>> = {
     checkPage("docs/telemetry.md", telemetryPage(), "runtime/instruments.ts and runtime/spans.ts"),
 };
 
-/** Generates the code again, elsewhere, so that uncommitted changes are judged and nothing is overwritten. */
+/** Generates the code into a temporary folder, so that uncommitted changes are checked and nothing is overwritten. */
 async function checkGenerated(): Promise<undefined> {
   using folder = temporaryFolder();
   await tool("buf", "generate", "--output", folder.path);
@@ -74,12 +74,12 @@ async function checkGenerated(): Promise<undefined> {
   throw new Error(`Generated code differs from proto/; run \`npm run generate\`:\n${different.join("\n")}`);
 }
 
-/** Compares the contract with the main branch's, where there is one that has a contract. */
+/** Checks the protos for breaking changes against the main branch, if that exists and has protos. */
 async function checkBreaking(): Promise<string | undefined> {
   const base = await contractBase();
   if (base === undefined) return "no main branch with a contract to compare with";
   using folder = temporaryFolder();
-  // A checkout of the base, in the shape of ours: buf compares module by module.
+  // Recreate our layout for the base, because buf compares module by module.
   const archive = join(folder.path, "proto.tar");
   await git("archive", "--output", archive, base, "proto");
   await tool("tar", "-xf", archive, "-C", folder.path);
@@ -90,7 +90,7 @@ async function checkBreaking(): Promise<string | undefined> {
 }
 
 async function contractBase(): Promise<string | undefined> {
-  // A CI's checkout often has the remote's branch alone, or neither.
+  // A CI checkout often has only the remote branch, or neither.
   for (const branch of ["main", "origin/main"]) {
     try {
       await git("cat-file", "-e", `${branch}:proto`);
@@ -102,15 +102,15 @@ async function contractBase(): Promise<string | undefined> {
   return undefined;
 }
 
-/** Compares a page with what the code makes of it. */
+/** Checks that a generated page is up to date. */
 async function checkPage(path: string, page: string, source: string): Promise<undefined> {
   if (readFileSync(join(root, path), "utf8") === page) return undefined;
   throw new Error(`${path} differs from ${source}; run \`npm run config -- --markdown\`.`);
 }
 
-/** Compares postgres/schema/snapshot.txt with what the migrations make of an empty database. */
+/** Compares postgres/schema/snapshot.txt with the result of migrating an empty database. */
 async function checkSchema(): Promise<undefined> {
-  // The run of tests would bring a broker up, too, and this needs none.
+  // Keeps the test setup from starting a broker, which this check does not need.
   const env = { WEIR_TEST_KAFKA_BROKERS: "none" };
   await toolWith(env, "vitest", "run", "--project", "integration", "test/postgres/schema/schema.test.ts");
 }
@@ -132,17 +132,17 @@ function filesUnder(folder: string): ReadonlyMap<string, string> {
   return new Map(files.map((name) => [name, readFileSync(join(folder, name), "utf8")]));
 }
 
-/** A CI's checkout may belong to another user, which git refuses to read unless it is told. */
+/** A CI checkout may belong to another user, and git then requires safe.directory. */
 async function git(...args: readonly string[]): Promise<void> {
   await tool("git", "-c", "safe.directory=*", ...args);
 }
 
-/** Runs a tool of node_modules or the system in the repository; rejects with all its output where it fails. */
+/** Runs a tool from node_modules or PATH in the repository. Rejects with all its output if it fails. */
 function tool(command: string, ...args: readonly string[]): Promise<undefined> {
   return toolWith({}, command, ...args);
 }
 
-/** As `tool`, with more in its environment. */
+/** Like `tool`, with additional environment variables. */
 function toolWith(env: NodeJS.ProcessEnv, command: string, ...args: readonly string[]): Promise<undefined> {
   const PATH = [join(root, "node_modules/.bin"), process.env["PATH"]].join(delimiter);
   const { promise, resolve, reject } = Promise.withResolvers<undefined>();
@@ -197,7 +197,9 @@ async function runParts(names: readonly string[]): Promise<readonly string[]> {
 const asked = process.argv.slice(2);
 const unknown = asked.filter((name) => !Object.hasOwn(PARTS, name));
 if (unknown.length > 0) {
-  process.stderr.write(`No such part: ${unknown.join(", ")}. There are ${Object.keys(PARTS).join(", ")}.\n`);
+  process.stderr.write(
+    `Unknown check: ${unknown.join(", ")}. Choose from ${Object.keys(PARTS).join(", ")}.\n`,
+  );
   process.exit(2);
 }
 const failures = await runParts(asked.length > 0 ? asked : Object.keys(PARTS));

@@ -1,5 +1,5 @@
-// What the tests need of the machine beside Node.js. `npm test` asks for it before anything else, on the pinned Node.js;
-// ends with 1 and one line where something is missing.
+// Checks for the tools that the tests need besides Node.js. `npm test` runs this first, on the pinned Node.js. If any
+// is missing, it prints one line and exits with 1.
 import { spawnSync } from "node:child_process";
 
 import { fail } from "./install.mjs";

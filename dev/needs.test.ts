@@ -2,11 +2,13 @@ import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 
-it("names all that the tests lack in one line, before any of them runs", () => {
+it("names every missing tool in one line", () => {
   const { status, stderr } = spawnSync(process.execPath, [join(import.meta.dirname, "needs.mjs")], {
     env: { PATH: "" },
     encoding: "utf8",
   });
-  expect(stderr).toMatch(/^The tests need Java 17 with Maven \(there is no Java\), curl, git, [^\n]*\n$/);
+  expect(stderr).toMatch(
+    /^The tests need Java 17 with Maven \(Java is not installed\), curl, git, [^\n]*\n$/,
+  );
   expect(status).toBe(1);
 });

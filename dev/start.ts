@@ -16,7 +16,7 @@ import { type NamedPort, requireFree } from "./launcher/check-ports.ts";
 import { choosePorts, startPlatform } from "./launcher/platform.ts";
 import { freePort } from "./process/ports.ts";
 import { createProgress } from "./launcher/progress.ts";
-import { listenForTheEnd } from "./launcher/signals.ts";
+import { onShutdownRequest } from "./launcher/signals.ts";
 import { createSupervisor, Stopped } from "./launcher/supervisor.ts";
 import { ALL_SCOPES, devSecret, signDevToken } from "./token.ts";
 
@@ -26,11 +26,11 @@ const OTHER_STOPPING_MS = 60_000;
 const write = (text: string): void => void process.stdout.write(text);
 const progress = createProgress(write);
 const supervisor = createSupervisor(progress);
-listenForTheEnd({ end: supervisor.end, kill: supervisor.kill, say: progress.say });
+onShutdownRequest({ end: supervisor.end, kill: supervisor.kill, say: progress.say });
 
 await launch().catch(report);
 
-/** From nothing to a Weir that runs, and back once somebody asks for that or a part of it fails. */
+/** Starts Weir, and stops it when requested or when one of its processes fails. */
 async function launch(): Promise<void> {
   const dataFolder = openDataFolder();
   const secret = devSecret(dataFolder);
@@ -44,7 +44,8 @@ async function launch(): Promise<void> {
   const journalFile = join(dataFolder, "run.json");
   const envFile = join(dataFolder, "env");
   try {
-    for (const name of await stopLeftovers(journalFile)) progress.say(`${name} of an earlier start stopped`);
+    for (const name of await stopLeftovers(journalFile))
+      progress.say(`stopped ${name}, left over from an earlier start`);
     const named = namedPorts(config, port);
     await requireFree(listen.host, named);
     const ports = await choosePorts(
@@ -73,7 +74,7 @@ async function launch(): Promise<void> {
             progress,
             journal,
           }),
-        () => "all of it",
+        () => "total",
       );
       const token = await signDevToken(secret, { scopes: ALL_SCOPES, subject: "dev", ttlMs: TOKEN_LIFE_MS });
       const logs = join(dataFolder, "log");
@@ -110,7 +111,7 @@ async function launch(): Promise<void> {
   }
 }
 
-/** Every port that server and workers will listen on by a setting. */
+/** The ports that the settings assign to the server and workers. */
 function namedPorts({ http, workers }: Config, port: number): NamedPort[] {
   const { metricsPort, processes } = http;
   const metrics =
@@ -124,21 +125,21 @@ function namedPorts({ http, workers }: Config, port: number): NamedPort[] {
   ];
 }
 
-/** Says what went wrong, unless it is the end that somebody asked for. */
+/** Prints the error, unless it only signals a requested shutdown. */
 function report(error: unknown): void {
   if (error instanceof Stopped) return;
   process.stderr.write(`\n${error instanceof Error ? error.message : String(error)}\n\n`);
   process.exitCode = 1;
 }
 
-/** Takes the lock; waits where its holder is on its way out. */
+/** Acquires the lock, and waits for it if its holder is shutting down. */
 async function takeLock(file: string, url: string): Promise<Lock> {
   const deadline = Date.now() + OTHER_STOPPING_MS;
   for (;;) {
     const lock = acquireLock(file, url);
     if ("release" in lock) return lock;
     if (!lock.stopping || Date.now() > deadline)
-      throw new Error(`A Weir runs here already, at ${lock.url} (process ${lock.pid}).`);
+      throw new Error(`Weir is already running from this folder, at ${lock.url} (process ${lock.pid}).`);
     await sleep(100);
     supervisor.signal.throwIfAborted();
   }

@@ -5,7 +5,7 @@ import { SignJWT } from "jose";
 import { duration } from "#runtime/settings/schemas.ts";
 import { openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
 
-/** Who signs the tokens of a local Weir. */
+/** The issuer of a local Weir's tokens. */
 export const DEV_ISSUER = "weir-dev";
 
 /** Every scope that a token can carry. */
@@ -13,25 +13,25 @@ export const ALL_SCOPES = ["events.write", "events.read", "admin.read", "admin.w
 
 const USAGE = `Usage: npm run token -- [--scope SCOPES] [--sub NAME] [--ttl DURATION]
 
-  --scope  what the token allows, separated by commas (${ALL_SCOPES.join(",")}); all of them by default
-  --sub    whom it stands for; "dev" by default
-  --ttl    how long it is good for, such as 30m, 12h or 7d; 24h by default, at most 365d
+  --scope  comma-separated scopes (${ALL_SCOPES.join(",")}); all of them by default
+  --sub    the subject; "dev" by default
+  --ttl    the lifetime, such as 30m, 12h or 7d; 24h by default, at most 365d
 `;
 
 const ttlForm = duration("1s", "365d");
 
-/** The secret that a local Weir signs and verifies its tokens with (HS256); made when missing. */
+/** The HS256 secret of a local Weir. Created if missing. */
 export function devSecret(dataFolder: string): string {
   return readOrCreateSecret(join(dataFolder, "jwt-secret"));
 }
 
-/** The secret of the Weir whose .weir/env this shell has read, wherever that is; else of the one of this folder. */
+/** The secret from a .weir/env that this shell has sourced, or else the secret of this clone's data folder. */
 function secretInForce(): string {
   const { WEIR_JWT_ISSUER: issuer, WEIR_JWT_SECRET: secret } = process.env;
   return issuer === DEV_ISSUER && secret ? secret : devSecret(openDataFolder());
 }
 
-/** A token of the development issuer, as RFC 8693 writes scopes. `ttlMs` is rounded down to whole seconds. */
+/** Signs a development token, with scopes formatted as in RFC 8693. `ttlMs` is rounded down to whole seconds. */
 export function signDevToken(
   secret: string,
   claims: { readonly scopes: readonly string[]; readonly subject: string; readonly ttlMs: number },
@@ -60,10 +60,10 @@ async function main(): Promise<void> {
   const unknown = scopes.filter((scope) => !(ALL_SCOPES as readonly string[]).includes(scope));
   if (unknown.length > 0 || scopes.length === 0)
     throw new Error(
-      `--scope: ${unknown.join(", ") || "nothing"} is not a scope; there are ${ALL_SCOPES.join(", ")}.`,
+      `--scope: ${unknown.join(", ") || "an empty value"} is not a scope. Choose from ${ALL_SCOPES.join(", ")}.`,
     );
-  // Weir takes no token that stands for nobody; "$USER" is empty in many a container.
-  if (values.sub === "") throw new Error("--sub is empty; it must name somebody.");
+  // Weir rejects tokens without a subject, and "$USER" is empty in many containers.
+  if (values.sub === "") throw new Error("--sub is empty. Give the name of a user or service.");
   const ttl = ttlForm.safeParse(values.ttl);
   if (!ttl.success) throw new Error(`--ttl: ${ttl.error.issues[0]?.message}.`);
   const claims = { scopes, subject: values.sub, ttlMs: ttl.data };

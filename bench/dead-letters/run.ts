@@ -28,9 +28,8 @@ import { printRow } from "../support/report.ts";
 import { percentile } from "../support/statistics.ts";
 import { openBroker, startServer } from "../support/weir.ts";
 
-// `npm run bench -- redrive --letters 100000`: how soon dead letters are listed, how fast a worker replays them in bulk, and in
-// how much memory. The letters hold events of 600 B; the persist role does not run meanwhile, and stores them afterwards for
-// the count.
+// `npm run bench -- redrive --letters 100000`: measures the latency of listing dead letters, and the rate and memory of
+// a bulk replay. The events have 600 B. The persist role runs only afterwards, to count the replayed events.
 
 const DATA_BYTES = 600;
 const TARGET_PER_SECOND = 5_000;
@@ -38,7 +37,7 @@ const TARGET_LIST_MS = 300;
 const LISTS = 50;
 const MEBIBYTE = 1024 * 1024;
 
-/** What a run has. */
+/** The services and names that a run uses. */
 interface Bed {
   readonly db: Database;
   readonly databaseUrl: string;
@@ -47,7 +46,7 @@ interface Bed {
   readonly topics: TopicSettings;
 }
 
-/** The benchmark; the arguments are those of the command line after its name. */
+/** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
@@ -68,7 +67,7 @@ export async function run(args: readonly string[]): Promise<void> {
     maxPerSecond: 100_000,
     startedBy: "bench",
   });
-  if (begun === undefined) throw new Error("Another redrive has not ended.");
+  if (begun === undefined) throw new Error("Another redrive is still running.");
   const { pid } = worker.child;
   const cpuBefore = cpuSeconds([pid]) ?? Number.NaN;
   const memory: number[] = [];
@@ -91,7 +90,7 @@ export async function run(args: readonly string[]): Promise<void> {
     await sleep(250);
     rows = await countRows(bed.db);
   }
-  // A heap grows until it is collected: flat is where the last third needs no more than the one before.
+  // A heap grows until it is collected, so memory counts as flat if the last third needs no more than the second.
   const third = Math.floor(memory.length / 3);
   const [middle, last] = [memory.slice(third, 2 * third), memory.slice(2 * third)].map((part) =>
     Math.max(...part),
@@ -99,21 +98,21 @@ export async function run(args: readonly string[]): Promise<void> {
   const rate = replayed / seconds;
   const [inMiddle, atEnd] = [middle!, last!].map((bytes) => `${(bytes / MEBIBYTE).toFixed(0)} MiB`);
   printRow({
-    what: `redrive of ${count} dead letters of ${DATA_BYTES} B, with the worker's look for it; ${seconds.toFixed(2)} s`,
+    what: `redrive of ${count} dead letters of ${DATA_BYTES} B, including the worker's polling delay; ${seconds.toFixed(2)} s`,
     measured: `${rate.toFixed(0)} letters/s`,
     ratio: `${(rate / TARGET_PER_SECOND).toFixed(2)} of ${TARGET_PER_SECOND}`,
     target: `${TARGET_PER_SECOND}/s`,
     isMet: rate >= TARGET_PER_SECOND && replayed === count && rows === count,
     notes: [
-      `replayed ${replayed}, stored afterwards ${rows} rows, each once`,
-      `CPU of the worker: ${cpuMicros.toFixed(0)} µs a letter`,
-      `resident memory of the worker: ${inMiddle} at most in the second third, ${atEnd} in the last`,
-      `this machine now: ${jsonPace().toFixed(0)} JSON documents of 10 KB/s parsed and written by one processor`,
+      `replayed ${replayed}, then stored ${rows} distinct rows`,
+      `worker CPU: ${cpuMicros.toFixed(0)} µs per dead letter`,
+      `worker peak resident memory: ${inMiddle} in the second third, ${atEnd} in the last`,
+      `machine speed: one processor parses and serialises ${jsonPace().toFixed(0)} JSON documents of 10 KB per second`,
     ],
   });
 }
 
-/** The first page as a person asks for it, by RPC, one at a time. */
+/** Requests the first page over RPC, one call at a time. */
 async function measureList({ databaseUrl, brokers, group, topics }: Bed, count: number): Promise<void> {
   const broker = { address: brokers, [Symbol.asyncDispose]: async () => {} };
   const env = {
@@ -132,7 +131,7 @@ async function measureList({ databaseUrl, brokers, group, topics }: Bed, count: 
     const began = performance.now();
     const { deadLetters: page } = await deadLetters.listDeadLetters({});
     took.push(performance.now() - began);
-    if (page.length !== 50) throw new Error(`The first page has ${page.length} letters.`);
+    if (page.length !== 50) throw new Error(`The first page has ${page.length} dead letters.`);
   }
   const [first = Number.NaN] = took;
   const slowest = Math.max(...took);
@@ -265,7 +264,9 @@ async function memoryOf({ port }: Worker): Promise<number> {
   return Number(/^process_memory_usage(?:_bytes)? (\S+)$/m.exec(page)?.[1]);
 }
 
-/** Documents a second that the engine alone reads and writes: machines differ, and one of them from day to day. */
+/**
+ * JSON round trips per second. It calibrates the results, because speed varies between machines and from day to day.
+ */
 function jsonPace(): number {
   const text = JSON.stringify(Array.from({ length: 100 }, (_, id) => ({ id, data: "x".repeat(80) })));
   const cpuBefore = process.cpuUsage().user;

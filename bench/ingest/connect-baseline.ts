@@ -8,8 +8,8 @@ import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { answer } from "../support/child-task.ts";
 import { RECEIPT } from "./receipt.ts";
 
-// The limit of a unary call: connect-node, whose handler answers the same receipt to everybody. No checks, no token, no
-// deadline, no Kafka.
+// The baseline for a unary call: a connect-node handler that returns a constant receipt, with no validation, token,
+// deadline or Kafka.
 
 const server = createServer(
   connectNodeAdapter({

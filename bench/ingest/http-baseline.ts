@@ -8,8 +8,8 @@ import { CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { answer } from "../support/child-task.ts";
 import { RECEIPT_JSON } from "./receipt.ts";
 
-// The limit of the HTTP binding: node:http that decodes an event and answers as many bytes as a receipt has. No checks, no
-// token, no deadline, no Kafka.
+// The baseline for the HTTP binding: node:http decodes an event and returns a constant receipt, with no validation,
+// token, deadline or Kafka.
 
 const server = createServer((request, response) => {
   const chunks: Buffer[] = [];

@@ -1,7 +1,7 @@
-/** An HTTP/1.1 answer. */
+/** An HTTP/1.1 response. */
 export interface Answer {
   readonly status: number;
-  /** Its text; a chunked body with its chunks' sizes. */
+  /** The raw body. A chunked body still contains its chunk sizes. */
   readonly body: string;
 }
 
@@ -9,8 +9,8 @@ const END = Buffer.from("\r\n\r\n");
 const LAST_CHUNK = Buffer.from("0\r\n\r\n");
 
 /**
- * Reads the answers of one connection, as little of them as tells where each ends: for answers of a content-length, and
- * chunked ones without trailers.
+ * Splits one connection's bytes into responses, parsing as little as possible. Supports content-length, and chunked
+ * encoding without trailers.
  */
 export function createAnswerReader(onAnswer: (answer: Answer) => void): (chunk: Buffer) => void {
   let rest: Buffer = Buffer.alloc(0);

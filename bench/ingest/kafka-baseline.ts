@@ -7,10 +7,10 @@ import { type KafkaClientName } from "#kafka/client.ts";
 
 import { answer, order } from "../support/child-task.ts";
 
-// The limit of publishing: a Kafka client alone in a process, idempotent, acks=all, one batch of 600-byte values awaited
-// after the other, spread over the partitions.
+// The baseline for publishing: a bare Kafka client, idempotent with acks=all, that sends one batch of 600-byte values
+// at a time, spread over the partitions.
 
-/** What to publish how. */
+/** What to publish, and for how long. */
 export interface KafkaLimitOrder {
   readonly client: KafkaClientName;
   /** `host:port`. */

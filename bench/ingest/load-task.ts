@@ -4,10 +4,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { answer, order } from "../support/child-task.ts";
 import { createAnswerReader } from "./http-responses.ts";
 
-// The load generator, a process of its own: HTTP/1.1 over plain sockets, the same bytes again and again, one request at a
-// time on each connection. A client library would take more CPU than the server that is to be measured.
+// The load generator process. It repeats the same HTTP/1.1 request over plain sockets, one at a time per connection. A
+// client library would use more CPU than the server under test.
 
-/** What to send where. */
+/** What to send, and where. */
 export interface LoadOrder {
   readonly port: number;
   /** The bytes of a whole request, in base64. */
@@ -15,11 +15,11 @@ export interface LoadOrder {
   readonly connections: number;
   readonly warmupSeconds: number;
   readonly seconds: number;
-  /** Requests begin at this rate, however long their answers take; left out: each follows the one before. */
+  /** Starts requests at this fixed rate, however long responses take. By default they are sent back to back. */
   readonly perSecond?: number | undefined;
 }
 
-/** What came of it. Latencies are milliseconds, from when a request was due. */
+/** The results. Latencies are in milliseconds, measured from when a request was due. */
 export interface LoadReport {
   readonly perSecond: number;
   readonly p50: number;
@@ -33,13 +33,13 @@ const latencies: number[] = [];
 let isMeasuring = false;
 let isOver = false;
 
-/** One connection: sends a request and resolves at the end of its answer. */
+/** Opens a connection. The returned function sends a request and resolves when the response is complete. */
 async function connect(): Promise<() => Promise<void>> {
   const socket = net.connect({ port, host: "127.0.0.1", noDelay: true });
   let answered = Promise.withResolvers<void>();
   const read = createAnswerReader(({ status, body }) => {
     if (status === 200) answered.resolve();
-    else answered.reject(new Error(`The server answered ${status}: ${body}`));
+    else answered.reject(new Error(`The server returned ${status}: ${body}`));
   });
   socket.on("data", read);
   socket.on("error", (error) => answered.reject(error));
@@ -77,7 +77,7 @@ async function loadAtRate(rate: number): Promise<void> {
   for (let count = 1; !isOver; count++) {
     const due = began + (count * 1000) / rate;
     await sleep(Math.max(0, due - performance.now()));
-    // Where every connection waits for an answer, the request is late; that counts.
+    // If every connection is busy, the request starts late, and the delay counts towards its latency.
     while (idle.length === 0) await Promise.race(pending);
     const send = idle.pop()!;
     const sent = send().then(() => {

@@ -4,7 +4,8 @@ import { createWeirClient } from "../../sdk/index.ts";
 import { answer, order } from "../support/child-task.ts";
 import { sampleEvents } from "./requests.ts";
 
-// The SDK's publisher alone in a process, as a customer has it: as many events as its buffer lets in, each to its receipt.
+// Runs the SDK's publisher in its own process, as an application would. It publishes as fast as its buffer allows and
+// counts receipts.
 
 /** Where to publish, and for how long. */
 export interface PublishOrder {

@@ -4,7 +4,7 @@ import { timestampFromDate } from "@bufbuild/protobuf/wkt";
 import { type Receipt, ReceiptSchema, Stage } from "#gen/weir/v1/event_pb.ts";
 import { CreateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
 
-/** What the limits answer, of the length that Weir's own receipts have. */
+/** The receipt that the baselines return. It has the same length as Weir's. */
 export const RECEIPT: Receipt = create(ReceiptSchema, {
   name: "events/%2Fbench%2Fsource-00:bench-00000000",
   partitionKey: "/bench/source-00",
@@ -13,7 +13,7 @@ export const RECEIPT: Receipt = create(ReceiptSchema, {
   acceptTime: timestampFromDate(new Date()),
 });
 
-/** The same, as the HTTP binding writes it. */
+/** The same receipt, as the HTTP binding encodes it. */
 export const RECEIPT_JSON: string = toJsonString(
   CreateEventResponseSchema,
   create(CreateEventResponseSchema, { receipt: RECEIPT }),

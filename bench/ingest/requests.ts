@@ -5,10 +5,10 @@ import { BatchCreateEventsRequestSchema, CreateEventRequestSchema } from "#gen/w
 
 import { cloudEvent } from "../../sdk/index.ts";
 
-/** How large an event is as a protobuf message. */
+/** The size of an event as a protobuf message. */
 export const EVENT_BYTES = 600;
 
-/** Events of EVENT_BYTES bytes, of this moment, over 100 keys. */
+/** Creates events of EVENT_BYTES with the current time, spread over 100 keys. */
 export function sampleEvents(count: number): CloudEvent[] {
   return Array.from({ length: count }, (_, index) => {
     const event = (padding: string): CloudEvent =>
@@ -25,7 +25,7 @@ export function sampleEvents(count: number): CloudEvent[] {
   });
 }
 
-/** Where a request goes, and what it is. */
+/** The parts of an HTTP request. */
 export interface RequestParts {
   readonly path: string;
   readonly token: string;
@@ -33,7 +33,7 @@ export interface RequestParts {
   readonly body: Uint8Array;
 }
 
-/** The bytes of an HTTP/1.1 request, as the load generator takes them. */
+/** Encodes an HTTP/1.1 request in base64, for the load generator. */
 export function requestBytes({ path, token, contentType, body }: RequestParts): string {
   const lines = [
     `POST ${path} HTTP/1.1`,
@@ -45,7 +45,7 @@ export function requestBytes({ path, token, contentType, body }: RequestParts): 
   return Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`), body]).toString("base64");
 }
 
-/** A CreateEvent of the Connect protocol in protobuf. */
+/** A Connect CreateEvent request in protobuf. */
 export function unaryRequest(token: string): string {
   const [event] = sampleEvents(1);
   const body = toBinary(CreateEventRequestSchema, create(CreateEventRequestSchema, { event: event! }));
@@ -57,7 +57,7 @@ export function unaryRequest(token: string): string {
   });
 }
 
-/** A BatchCreateEvents of the Connect protocol in protobuf. */
+/** A Connect BatchCreateEvents request in protobuf. */
 export function batchRequest(token: string, count: number): string {
   const message = create(BatchCreateEventsRequestSchema, { events: sampleEvents(count) });
   return requestBytes({
@@ -68,7 +68,7 @@ export function batchRequest(token: string, count: number): string {
   });
 }
 
-/** An event of the HTTP binding, structured as JSON. */
+/** An HTTP binding request in structured mode, as JSON. */
 export function jsonRequest(token: string): string {
   const [event] = sampleEvents(1);
   const data = event!.data.case === "textData" ? event!.data.value : "null";
@@ -90,7 +90,7 @@ export function jsonRequest(token: string): string {
   });
 }
 
-/** An event of the HTTP binding, structured as protobuf. */
+/** An HTTP binding request in structured mode, as protobuf. */
 export function protobufRequest(token: string): string {
   const [event] = sampleEvents(1);
   return requestBytes({

@@ -5,7 +5,7 @@ import { KAFKA } from "#runtime/settings/kafka.ts";
 
 import { freePort } from "../../dev/process/ports.ts";
 import { type ServerTask, runClient, startServer as startLimit } from "../support/child-task.ts";
-// The types alone: these files are programs.
+// Import only the types, because these files are programs.
 import type { KafkaLimitOrder } from "./kafka-baseline.ts";
 import type { LoadOrder, LoadReport } from "./load-task.ts";
 import type { PublishOrder } from "./publish-task.ts";
@@ -14,21 +14,21 @@ import { batchRequest, EVENT_BYTES, jsonRequest, protobufRequest, unaryRequest }
 import { spreadOf, spreadOfAll } from "../support/statistics.ts";
 import { type BenchBroker, type BenchServer, openBroker, startServer, untilReady } from "../support/weir.ts";
 
-// `npm run bench -- ingest`: how near Weir's ingest is to the limits that are measured in the same run. Rounds of the limit
-// and of Weir take turns, so that what else the machine does meets both.
+// `npm run bench -- ingest`: compares Weir's ingest with baselines measured in the same run. The rounds alternate, so
+// that background load affects both sides.
 
 const CONNECTIONS = 32;
 const BATCH = 256;
 const MEBIBYTE = 1024 * 1024;
 
-/** How long it may take. */
+/** How long to measure. */
 interface Plan {
   readonly rounds: number;
   readonly seconds: number;
   readonly memoryMinutes: number;
 }
 
-/** The benchmark; the arguments are those of the command line after its name. */
+/** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
@@ -47,7 +47,7 @@ export async function run(args: readonly string[]): Promise<void> {
   const names = values.only?.split(",") ?? Object.keys(ROWS);
   const unknown = names.filter((name) => !Object.hasOwn(ROWS, name));
   if (unknown.length > 0)
-    throw new Error(`No such row: ${unknown.join(", ")}. There are ${Object.keys(ROWS).join(", ")}.`);
+    throw new Error(`Unknown row: ${unknown.join(", ")}. Choose from ${Object.keys(ROWS).join(", ")}.`);
   process.stdout.write(
     `${plan.rounds} rounds of ${plan.seconds} s; load ${describeLoad()}; Node.js ${process.version}\n\n`,
   );
@@ -58,21 +58,21 @@ export async function run(args: readonly string[]): Promise<void> {
 const ROWS: Readonly<Record<string, (broker: BenchBroker, plan: Plan) => Promise<void>>> = {
   http: (broker, plan) =>
     compareSingles(broker, plan, {
-      what: `HTTP binding, single, JSON, ${CONNECTIONS} connections; limit: node:http with JSON.parse`,
+      what: `HTTP binding, single, JSON, ${CONNECTIONS} connections; baseline: node:http with JSON.parse`,
       limit: "ingest/http-baseline.ts",
       target: 0.5,
       request: jsonRequest,
     }),
   "http-protobuf": (broker, plan) =>
     compareSingles(broker, plan, {
-      what: `HTTP binding, single, protobuf, ${CONNECTIONS} connections; limit: node:http with fromBinary`,
+      what: `HTTP binding, single, protobuf, ${CONNECTIONS} connections; baseline: node:http with fromBinary`,
       limit: "ingest/http-baseline.ts",
       target: 0.5,
       request: protobufRequest,
     }),
   connect: (broker, plan) =>
     compareSingles(broker, plan, {
-      what: `Connect unary, protobuf, ${CONNECTIONS} connections; limit: a connect-node echo`,
+      what: `Connect unary, protobuf, ${CONNECTIONS} connections; baseline: a connect-node echo`,
       limit: "ingest/connect-baseline.ts",
       target: 0.85,
       request: unaryRequest,
@@ -120,12 +120,12 @@ async function compareSingles(
     target: `≥ ${target * 100} %`,
     isMet: ratio.median >= target,
     notes:
-      cpuRatio === undefined ? [] : [`by CPU  ${describeRatio(cpuRatio)} (whatever else the machine does)`],
+      cpuRatio === undefined ? [] : [`by CPU  ${describeRatio(cpuRatio)} (independent of background load)`],
   });
 }
 
 interface Load extends LoadReport {
-  /** CPU time of the server for each request, in microseconds. */
+  /** The server's CPU time per request, in microseconds. */
   readonly microsEach: number | undefined;
 }
 
@@ -145,7 +145,7 @@ function describeCpu(micros: readonly (number | undefined)[]): string {
   return spread === undefined ? "CPU unknown" : `${spread.median.toFixed(0)} µs CPU each`;
 }
 
-/** The limit is the best batch of the client that the server uses; kafkajs is measured beside it. */
+/** The baseline is the server's Kafka client at its best batch size. kafkajs is measured too. */
 async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> {
   await using weir = await startServer(broker);
   const used = KAFKA.settings.client.schema.parse(
@@ -189,7 +189,7 @@ async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> 
   const ratio = spreadOf(rounds.map((each) => each.weir / each.limit));
   const toKafkajs = spreadOf(rounds.map((each) => each.weir / each.kafkajs));
   printRow({
-    what: `The SDK's publisher, one process, ${EVENT_BYTES} B events; limit: ${used} alone, its best batch`,
+    what: `The SDK's publisher, one process, ${EVENT_BYTES} B events; baseline: ${used} alone, its best batch`,
     measured: `${describeSpread(spreadOf(rounds.map((each) => each.weir)))} events/s`,
     limit: `${describeSpread(spreadOf(rounds.map((each) => each.limit)))} records/s; kafkajs ${describeSpread(spreadOf(rounds.map((each) => each.kafkajs)))}`,
     ratio: `${describeRatio(ratio)}; to kafkajs ${describeRatio(toKafkajs)}`,
@@ -208,12 +208,12 @@ async function measureBatches(broker: BenchBroker, plan: Plan): Promise<void> {
   const p99 = spreadOf(atRate.map((each) => each.p99));
   const p50 = spreadOf(atRate.map((each) => each.p50));
   printRow({
-    what: `A batch of ${BATCH}, 20 a second: p99`,
+    what: `Batches of ${BATCH}, 20 per second: p99`,
     measured: `p50 ${p50.median.toFixed(1)} ms, p99 ${describeSpread(p99, 1)} ms`,
     ratio: `${p99.median.toFixed(1)} ms`,
     target: "< 50 ms",
     isMet: p99.median < 50,
-    notes: [`batches one after the other on 4 connections: ${Math.round(most.perSecond * BATCH)} events/s`],
+    notes: [`back-to-back batches on 4 connections: ${Math.round(most.perSecond * BATCH)} events/s`],
   });
 }
 
@@ -252,7 +252,7 @@ async function measureMemory(broker: BenchBroker, { memoryMinutes }: Plan): Prom
     await load(weir, { request, connections: CONNECTIONS }, { seconds: memoryMinutes * 6 });
     parts.push((await residentBytes(weir.port)) / MEBIBYTE);
   }
-  // The first half is warming up: compilation, pools, the heap's own sizing.
+  // The first half is warm-up: compilation, pools and heap sizing.
   const half = parts.length / 2;
   const [early, late] = [spreadOf(parts.slice(half, half + 2)), spreadOf(parts.slice(-2))];
   const growth = late.median / early.median - 1;
@@ -266,10 +266,10 @@ async function measureMemory(broker: BenchBroker, { memoryMinutes }: Plan): Prom
   });
 }
 
-/** The resident set size, as the server's own metrics have it. */
+/** The resident set size, from the server's metrics. */
 async function residentBytes(port: number): Promise<number> {
   const page = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
   const bytes = /^process_memory_usage (\d+)/m.exec(page)?.[1];
-  if (bytes === undefined) throw new Error("The server's metrics do not say how much memory it has.");
+  if (bytes === undefined) throw new Error("The server's metrics do not include its memory usage.");
   return Number(bytes);
 }

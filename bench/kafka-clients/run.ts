@@ -16,8 +16,8 @@ import { describeLoad, describeSpread } from "../support/report.ts";
 import { type Spread, spreadOf } from "../support/statistics.ts";
 import { openBroker } from "../support/weir.ts";
 
-// `npm run bench -- kafka`: the two Kafka clients side by side, through Weir's own producer and consumer, and what each
-// compression costs and saves. Rounds take turns, so that what else the machine does meets all of them.
+// `npm run bench -- kafka`: compares the two Kafka clients through Weir's producer and consumer, and measures the cost
+// and benefit of each compression. The rounds alternate, so that background load affects all variants.
 
 const CLIENTS: readonly KafkaClientName[] = ["kafkajs", "platformatic"];
 const COMPRESSIONS = ["none", "gzip", "zstd"] as const;
@@ -27,9 +27,9 @@ const IDLE_MS = 10_000;
 
 /** One measurement. */
 interface Sample {
-  /** Records a second. */
+  /** Records per second. */
   readonly rate: number;
-  /** CPU time of this process a record, in microseconds. */
+  /** This process's CPU time per record, in microseconds. */
   readonly cpu: number;
 }
 
@@ -41,7 +41,7 @@ interface Bench {
   readonly seconds: number;
 }
 
-/** The benchmark; the arguments are those of the command line after its name. */
+/** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
@@ -88,7 +88,7 @@ async function compareClients(bench: Bench, rounds: number): Promise<void> {
   ] as const) {
     const [a, b] = CLIENTS.map((name) => samples.get(name)!);
     say(`${what}: platformatic / kafkajs`);
-    say(`  rate   ${times(a!, b!, "rate")}   CPU a record ${times(a!, b!, "cpu")}`);
+    say(`  rate   ${times(a!, b!, "rate")}   CPU per record ${times(a!, b!, "cpu")}`);
     for (const name of CLIENTS) say(`  ${name.padEnd(13)} ${describe(samples.get(name)!)}`);
   }
 }
@@ -105,18 +105,18 @@ async function compareCompressions(bench: Bench, rounds: number): Promise<void> 
         sizes.set(compression, (await sizeOf(bench, topic.name)) / records);
       }
     }
-    say(`compression by ${name}, against none`);
+    say(`compression with ${name}, compared with none`);
     for (const compression of COMPRESSIONS) {
       const mine = samples.get(compression)!;
       const ratio = `rate ${times(samples.get("none")!, mine, "rate")}, CPU ${times(samples.get("none")!, mine, "cpu")}`;
       const bytes = sizes.get(compression)!;
-      const saved = `${(bytes / sizes.get("none")!).toFixed(2)} of the bytes (${bytes.toFixed(0)} B a record)`;
+      const saved = `${(bytes / sizes.get("none")!).toFixed(2)} of the bytes (${bytes.toFixed(0)} B per record)`;
       say(`  ${compression.padEnd(5)} ${ratio}, ${saved}`);
     }
   }
 }
 
-/** Keeps so many records under way for a while. */
+/** Keeps IN_FLIGHT records in flight for the configured time. */
 async function produce(
   { clients, connection, log, seconds }: Bench,
   name: KafkaClientName,
@@ -143,7 +143,7 @@ async function produce(
         ...records[next++ % records.length]!,
         timestamp: Date.now(),
       });
-      if (outcome !== "acknowledged") throw new Error(`a record is ${outcome}`);
+      if (outcome !== "acknowledged") throw new Error(`publishing ended with the outcome ${outcome}`);
       total += 1;
       if (isCounting) counted += 1;
     }
@@ -205,7 +205,7 @@ async function consume(
   return sample;
 }
 
-/** What a producer and a consumer cost that have nothing to do. */
+/** Measures the CPU use of an idle producer and consumer. */
 async function measureIdle(bench: Bench, name: KafkaClientName): Promise<void> {
   const { clients, connection, log } = bench;
   await using topic = await createTopic(bench);
@@ -259,7 +259,7 @@ async function createTopic({
   return { name, [Symbol.asyncDispose]: () => deleteTopics(connection.brokers[0]!, [name]) };
 }
 
-/** What a topic takes on the brokers' disks. */
+/** A topic's size on the brokers' disks. */
 async function sizeOf({ admin }: Bench, topic: string): Promise<number> {
   const partitions = Array.from({ length: PARTITIONS }, (_, partition) => partition);
   const brokers = await admin.describeLogDirs({ topics: [{ name: topic, partitions }] });
@@ -269,7 +269,7 @@ async function sizeOf({ admin }: Bench, topic: string): Promise<number> {
     .reduce((sum, { partitionSize }) => sum + Number(partitionSize), 0);
 }
 
-/** A record as the ingest writes it, of some 600 B. */
+/** A record of about 600 B, like those that ingest writes. */
 function eventRecord(topic: string, index: number): OutgoingRecord {
   const data = {
     orderId: randomUUID(),
@@ -301,7 +301,7 @@ function eventRecord(topic: string, index: number): OutgoingRecord {
   };
 }
 
-/** How many times as much the second ones came to, of the medians of each round. */
+/** Formats the ratio of the second samples to the first: the median over the rounds, and the range. */
 function times(first: readonly Sample[], second: readonly Sample[], what: keyof Sample): string {
   const { median, min, max } = spreadOf(second.map((sample, round) => sample[what] / first[round]![what]));
   return `${median.toFixed(2)}× (${min.toFixed(2)}–${max.toFixed(2)})`;
@@ -309,7 +309,7 @@ function times(first: readonly Sample[], second: readonly Sample[], what: keyof 
 
 function describe(samples: readonly Sample[]): string {
   const spread = (what: keyof Sample): Spread => spreadOf(samples.map((sample) => sample[what]));
-  return `${describeSpread(spread("rate"))} records/s, ${describeSpread(spread("cpu"), 1)} µs of CPU a record`;
+  return `${describeSpread(spread("rate"))} records/s, ${describeSpread(spread("cpu"), 1)} µs of CPU per record`;
 }
 
 function say(line: string): void {

@@ -4,7 +4,7 @@ import { parseTimestamp } from "#core/encoding/timestamp.ts";
 
 import { createRandom } from "../support/random.ts";
 
-/** Bytes of an event, as an encoded protobuf CloudEvent. */
+/** The size of an event, encoded as a protobuf CloudEvent. */
 const EVENT_BYTES = 600;
 const EVENTS_A_SECOND = 500;
 
@@ -19,13 +19,13 @@ const WORDS =
     " ",
   );
 
-/** The partitions of the log that the events stand on. */
+/** The number of Kafka partitions that the events are spread over. */
 export const LOG_PARTITIONS: number = 12;
 
 /**
- * Orders of a shop, each with an id of its own, {@link EVENT_BYTES} long, in the order in which they happened.
+ * Creates shop order events with unique ids, {@link EVENT_BYTES} each, in time order.
  *
- * @param first how many there were before: two calls that follow each other make one history.
+ * @param first the number of events already created, so that consecutive calls form one history.
  */
 export function createEvents(first: number, count: number): readonly StoredEvent[] {
   const random = createRandom(first + 1);

@@ -20,27 +20,27 @@ import { type Server, startServer, type Store } from "./store.ts";
 import { describeLoad, describeRatio, describeSpread, printRow } from "../support/report.ts";
 import { spreadOf, spreadOfAll } from "../support/statistics.ts";
 
-// `npm run bench -- persist`: a backlog of events goes into PostgreSQL over one connection, as the persist role stores it,
-// batch by batch, while the index role works on a connection of its own; against binary COPY of the same rows and columns
-// into the same table with nothing but the key. Rounds of both take turns.
+// `npm run bench -- persist`: stores a backlog in batches over one connection, as the persist role does, while the
+// index role uses another. The baseline is a binary COPY of the same rows into the same table with only its primary
+// key. The rounds alternate.
 
-/** What a round is given. */
+/** The input of a round. */
 interface Backlog {
   readonly events: readonly StoredEvent[];
-  /** By partition of the log, in batches. */
+  /** The batches of each Kafka partition. */
   readonly lanes: readonly (readonly (readonly StoredEvent[])[])[];
 }
 
-/** What a round came to. */
+/** The result of a round. */
 interface Round {
   readonly perSecond: number;
-  /** CPU time an event in microseconds, where the system tells. */
+  /** CPU time per event in microseconds, if the system reports it. */
   readonly client: number;
   readonly writer: number | undefined;
   readonly index: number | undefined;
 }
 
-/** The benchmark; the arguments are those of the command line after its name. */
+/** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
@@ -122,20 +122,20 @@ function report(
   printRow({
     what: "storing a backlog with every index, one connection",
     measured: rate(ours),
-    limit: `${rate(limits)}: binary COPY of the same batches, the key alone`,
+    limit: `${rate(limits)}: binary COPY of the same batches, primary key only`,
     ratio: describeRatio(ratio),
     target: "≥ 60 %",
     isMet: ratio.median >= 0.6,
     notes: [
-      `to one COPY of 10,000 rows a transaction: ${describeRatio(ratioTo(bulks))} of ${rate(bulks)}`,
-      `CPU of an event in µs: ${cpu(ours)}; of the limit: ${cpu(limits)}`,
-      `merging what was pending at the end took ${drainSeconds.toFixed(2)} s`,
+      `compared with COPY of 10,000 rows per transaction: ${describeRatio(ratioTo(bulks))} of ${rate(bulks)}`,
+      `CPU µs per event: ${cpu(ours)}; baseline: ${cpu(limits)}`,
+      `merging the remaining terms took ${drainSeconds.toFixed(2)} s`,
     ],
   });
   const perEvent = [...bytes].map(([what, size]) => [what, size / events.length] as const);
   const total = perEvent.reduce((sum, [, size]) => sum + size, 0);
   printRow({
-    what: "disk of an event, all in",
+    what: "disk space per event, including indexes",
     measured: `${total.toFixed(0)} B: ${perEvent.map(([what, size]) => `${what} ${size.toFixed(0)}`).join(", ")}`,
     ratio: `${(total / 1_500).toFixed(2)} of the target`,
     target: "≤ 1,500 B",
@@ -145,13 +145,13 @@ function report(
 
 type StoreBatch = (db: Database, batch: readonly StoredEvent[]) => Promise<unknown>;
 
-/** The limit: nothing but the rows, a transaction for each batch. */
+/** The baseline: only the rows, in one transaction per batch. */
 function copyBatch(db: Database, batch: readonly StoredEvent[]): Promise<void> {
   const rows = encodeRows(batch);
   return transaction(db, (tx) => tx.copy(COPY_EVENTS, rows));
 }
 
-/** What a worker does with a batch once it is decoded. */
+/** Stores a decoded batch the way a worker does. */
 async function persistInto(store: Store): Promise<StoreBatch> {
   await using db = store.open(1);
   const claims: Claim[] = [];
@@ -172,7 +172,7 @@ async function persistInto(store: Store): Promise<StoreBatch> {
   };
 }
 
-/** One round into an empty table: the partitions beside each other, the batches of each one after another. */
+/** Runs one round on an empty table. Partitions run concurrently, and each partition's batches in order. */
 async function measure(
   store: Store,
   { events, lanes }: Backlog,
@@ -227,7 +227,7 @@ async function pidOf(db: Database): Promise<number> {
   return rows[0]!.pid;
 }
 
-/** Fills one table, and tells what each million costs. */
+/** Fills one table and reports how the cost changes as it grows. */
 async function grow(server: Server, upTo: number, batch: number): Promise<void> {
   const step = 250_000;
   const store = await server.createStore("growing", new Date(Date.UTC(2026, 10, 1)));
@@ -240,13 +240,13 @@ async function grow(server: Server, upTo: number, batch: number): Promise<void> 
     await using db = store.open(1);
     const growth = { rows: first + step, writer: round.writer, index: round.index, bytes: await bytesOf(db) };
     process.stdout.write(
-      `${round.perSecond.toFixed(0)} events/s, the client's CPU ${round.client.toFixed(1)} µs a row; ${describeGrowth(growth)}\n`,
+      `${round.perSecond.toFixed(0)} events/s, client CPU ${round.client.toFixed(1)} µs per row; ${describeGrowth(growth)}\n`,
     );
   }
   const million = (from: number): number => spreadOf(rates.slice(from, from + 4)).median;
   const ratio = million(rates.length - 4) / million(0);
   printRow({
-    what: `the cost stays: the last million of ${upTo.toLocaleString("en")} against the first`,
+    what: `rate as the table grows: the last million of ${upTo.toLocaleString("en")} compared with the first`,
     measured: `${million(rates.length - 4).toFixed(0)} events/s`,
     limit: `${million(0).toFixed(0)} events/s`,
     ratio: `${(ratio * 100).toFixed(1)} %`,

@@ -6,21 +6,21 @@ import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { createServiceFolder, startLocalPostgres } from "../../test/support/local-services.ts";
 import { silentLogger } from "../../test/support/logger.ts";
 
-/** A PostgreSQL of the benchmark's own, as it is by default, fsync on. */
+/** A dedicated PostgreSQL with default settings, including fsync. */
 export interface Server extends AsyncDisposable {
-  /** A database of this name, migrated, with the partitions of the events' time. */
+  /** Creates and migrates a database, with table partitions around `now`. */
   createStore(name: string, now: Date): Promise<Store>;
 }
 
-/** A database that is measured. */
+/** A database under test. */
 export interface Store {
-  /** Connects to it anew. */
+  /** Opens a new pool. */
   open(connections: number): Database;
-  /** One statement, on a connection of its own. */
+  /** Runs one statement on its own connection. */
   query<R extends pg.QueryResultRow>(text: string): Promise<readonly R[]>;
 }
 
-/** Starts it, in a temporary folder that goes when it stops. */
+/** Starts PostgreSQL in a temporary folder, which is removed when it stops. */
 export async function startServer(): Promise<Server> {
   const { folder, remove } = createServiceFolder("weir-bench-");
   const { urlOf, stop } = await startLocalPostgres(folder);

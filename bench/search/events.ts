@@ -3,22 +3,22 @@ import { type CloudEvent, type StoredEvent } from "#core/event.ts";
 
 import { createRandom } from "../support/random.ts";
 
-/** The events happened in the {@link DAYS} days before this, in milliseconds since 1970: the first moment of a month. */
+/** The events fall in the {@link DAYS} days before this time (epoch milliseconds), which is the start of a month. */
 export const END: number = Date.UTC(2026, 11, 1);
-/** How many days the events are of. */
+/** How many days the events span. */
 export const DAYS = 90;
-/** How many events are made at once, from a seed of their own. */
+/** How many events are generated at once, from one seed. */
 export const CHUNK = 10_000;
-/** The topic that they stand on. */
+/** The events' topic. */
 export const TOPIC = "weir.events.v1";
-/** The consumer group that has stored them. */
+/** The consumer group that stored them. */
 export const GROUP = "weir.persist.v1";
 /** The partitions of the topic. */
 export const LOG_PARTITIONS = 12;
-/** Their extension attributes that have a facet. */
+/** The extension attributes that have a facet. */
 export const FACET_EXTENSIONS: readonly string[] = ["tenant", "region"];
 
-/** Bytes of an event, as an encoded protobuf CloudEvent. */
+/** The size of an event, encoded as a protobuf CloudEvent. */
 const EVENT_BYTES = 600;
 const DAY_MS = 86_400_000;
 
@@ -37,7 +37,7 @@ const ONSETS = "b c d f g h k l m n p r s t v w br dr gr kr pl st tr sk fl".spli
 const NUCLEI = ["a", "e", "i", "o", "u", "ou", "or", "en"];
 const VOCABULARY_SIZE = 30_000;
 
-/** Words of two to four syllables, each once; the first are the most frequent. */
+/** Distinct words of two to four syllables, the most frequent first. */
 export const VOCABULARY: readonly string[] = createVocabulary();
 
 /** The types, the most frequent first. */
@@ -54,17 +54,17 @@ export const SOURCES: readonly string[] = Array.from(
 /** How many tenants there are: `t0` is the most frequent. */
 export const TENANTS = 400;
 
-/** One event in so many has the path `data.audit.waiver`. */
+/** One in this many events has the path `data.audit.waiver`. */
 export const WAIVER_EVERY = 100_000;
-/** One event in so many has a word of its own, {@link needleWord}. */
+/** One in this many events has a unique word. See {@link needleWord}. */
 export const NEEDLE_EVERY = 250_000;
 
-/** The word that the event at this place has, a multiple of {@link NEEDLE_EVERY}, and no other. */
+/** The unique word of the event at this index, which must be a multiple of {@link NEEDLE_EVERY}. */
 export function needleWord(place: number): string {
   return `zyx${VOCABULARY[Math.floor(place / NEEDLE_EVERY)]}xyz`;
 }
 
-/** Nearly always among the first of a list: the n-th is about n times as rare as the first (Zipf's law). */
+/** Picks an index by Zipf's law: the n-th is about n times rarer than the first. */
 function zipf(random: (below: number) => number, length: number): number {
   return Math.floor((length + 1) ** (random(0x40000000) / 0x40000000)) - 1;
 }
@@ -90,7 +90,7 @@ interface Source {
   readonly pick: <T>(from: readonly T[]) => T;
   readonly zipf: (length: number) => number;
   readonly uuid: () => string;
-  /** An amount of money from 1 to 10,000, small ones more often. */
+  /** An amount of money from 1 to 10,000, skewed towards small values. */
   readonly amount: () => number;
   readonly words: (count: number) => string;
 }
@@ -117,7 +117,7 @@ function createSource(seed: number): Source {
 
 type Payload = Record<string, unknown>;
 
-/** Payloads by what the type is about; others have that of a customer. */
+/** Payload generators by the subject of the event type. Other types use the customer payload. */
 const SHAPES: Readonly<Record<string, (source: Source, customer: string) => Payload>> = {
   order: ({ random, pick, zipf: rank, uuid, amount }, customer) => ({
     orderId: uuid(),
@@ -159,8 +159,8 @@ const SHAPES: Readonly<Record<string, (source: Source, customer: string) => Payl
 };
 
 /**
- * The events of a chunk, in about the order in which they happened: `total` of them in the time until {@link END}. Chunks beyond
- * those happen after it, as fast as they are stored.
+ * Creates the events of a chunk, roughly in time order. The first `total` events fall before {@link END}. Later chunks
+ * come after it, at the rate of full ingest load.
  */
 export function createChunk(chunk: number, total: number): readonly StoredEvent[] {
   const source = createSource(chunk + 1);
@@ -169,7 +169,7 @@ export function createChunk(chunk: number, total: number): readonly StoredEvent[
   return Array.from({ length }, (_, index) => createEvent(source, first + index, total));
 }
 
-/** Events of a millisecond after {@link END}, about as many as are stored in one at full load. */
+/** Events per millisecond after {@link END}, roughly the rate of full ingest load. */
 const PER_MS = 4;
 
 function createEvent(source: Source, place: number, total: number): StoredEvent {
@@ -178,7 +178,8 @@ function createEvent(source: Source, place: number, total: number): StoredEvent 
     place < total
       ? END - DAYS * DAY_MS + Math.floor((place * DAYS * DAY_MS) / total) + 50
       : END + Math.floor((place - total) / PER_MS);
-  // One in a hundred comes hours late, of the last days too. What comes after them stays in months of its own, which are emptied again.
+  // One event in a hundred arrives hours late. Events beyond `total` stay in their own monthly partitions, which are
+  // truncated afterwards.
   const late = random(100) === 0 ? random(6 * 3_600_000) : random(2_000);
   const time = Math.max(acceptTime - 20 - late, place < total ? END - DAYS * DAY_MS : END);
   const type = TYPES[rank(TYPES.length)]!;
@@ -246,7 +247,10 @@ const MESSAGE = `,"message":"`;
 const DIGEST = `","digest":"`;
 const DIGEST_LENGTH = 24;
 
-/** The payload with a message of some words, and what is left of the room filled by one that nobody looks for. */
+/**
+ * Pads the payload with a message of random words, and fills the remaining space with a digest that is never searched
+ * for.
+ */
 function fill(body: string, room: number, { words, uuid }: Source): string {
   let left = room - MESSAGE.length - DIGEST.length - 1;
   let message = "";

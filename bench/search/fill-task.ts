@@ -6,21 +6,21 @@ import { silentLogger } from "../../test/support/logger.ts";
 import { answer, order } from "../support/child-task.ts";
 import { CHUNK, createChunk, LOG_PARTITIONS } from "./events.ts";
 
-// One of the processes that make the events which searches are measured on.
+// One of the processes that generate the events for the search benchmark.
 
-/** What it is told. */
+/** The options of this process. */
 export interface FillOrder {
   readonly url: string;
-  /** What its connection says it is. */
+  /** The application_name of its connection. */
   readonly applicationName: string;
-  /** Events in all. */
+  /** The total number of events. */
   readonly rows: number;
-  /** Which of the processes it is, and of how many: they take turns by chunks. */
+  /** This process's index and the number of processes. Chunks are assigned round-robin. */
   readonly index: number;
   readonly of: number;
 }
 
-/** What it answers at the end. */
+/** The final reply. */
 export interface FillResult {
   readonly chunks: number;
 }
@@ -42,7 +42,7 @@ let done = 0;
 for (let chunk = index; chunk < chunks; chunk += of) {
   if (there.has(chunk)) continue;
   const encoded = encodeRows(createChunk(chunk, rows));
-  // The next is encoded while PostgreSQL takes this one.
+  // The next chunk is encoded while PostgreSQL stores this one.
   await copied;
   copied = transaction(db, (tx) => tx.copy(COPY_EVENTS, encoded));
   done += 1;
@@ -50,7 +50,9 @@ for (let chunk = index; chunk < chunks; chunk += of) {
 await copied;
 answer({ chunks: done } satisfies FillResult);
 
-/** The chunks of a fill that was broken off. One is one transaction: with its first event all of it is there. */
+/**
+ * The chunks that an interrupted fill already stored. Each is one transaction, so checking its first event is enough.
+ */
 async function storedChunks(): Promise<ReadonlySet<number>> {
   const places = Array.from({ length: chunks }, (_, chunk) => chunk * CHUNK);
   const { rows: found } = await db.pool.query<{ chunk: number }>({

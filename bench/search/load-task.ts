@@ -10,18 +10,18 @@ import { createRollUp } from "../../workers/rollups/roll-up.ts";
 import { answer, order } from "../support/child-task.ts";
 import { CHUNK, createChunk, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./events.ts";
 
-// Stores events until it is ended, as the persist role does, beside the roles that every Weir has.
+// Stores events the way the persist role does until it is stopped, and runs the index and rollup work alongside.
 
-/** What it is told. */
+/** The options of this process. */
 export interface LoadOrder {
   readonly url: string;
-  /** Events that are there. */
+  /** The number of events already stored. */
   readonly rows: number;
 }
 
-/** What it says with each batch. */
+/** The message sent after each batch. */
 export interface LoadReport {
-  /** Events so far. */
+  /** The number of events stored so far. */
   readonly stored: number;
 }
 

@@ -8,20 +8,20 @@ import type { LoadOrder, LoadReport } from "./load-task.ts";
 import { END, GROUP, LOG_PARTITIONS } from "./events.ts";
 import { type SearchStore } from "./store.ts";
 
-/** When so many events were stored, it is under way. */
+/** The load counts as steady after this many events. */
 const FIRST = 50_000;
 
-/** How many events were stored, and how many a second since the work began. */
+/** The number of events stored, and the rate per second since the work began. */
 export interface LoadProgress {
   readonly stored: number;
   readonly rate: number;
 }
 
 /**
- * Works while another process stores events as fast as it can, which come after those that are there, and the roles beside it
- * merge terms and sum up by hour. What was stored is gone afterwards.
+ * Runs `work` while another process stores newer events as fast as it can, merges terms and computes rollups. The
+ * additional events are removed afterwards.
  *
- * @param work is given how to learn how far that has come.
+ * @param work receives a function that reports the load's progress.
  */
 export async function underLoad(
   store: SearchStore,
@@ -56,10 +56,10 @@ export async function underLoad(
 }
 
 function failed(): never {
-  throw new Error("The process that stores events has ended.");
+  throw new Error("The process that stores events has exited.");
 }
 
-/** As if it had never been. */
+/** Removes every trace of the load. */
 async function removeLoad(db: Database, rows: number): Promise<void> {
   const { rows: later } = await db.pool.query<{ name: string }>({
     text: `select inhrelid::regclass::text as name from pg_inherits join pg_class on pg_class.oid = inhrelid
@@ -78,7 +78,7 @@ async function removeLoad(db: Database, rows: number): Promise<void> {
       "update consumer.checkpoint set next_offset = $3, high_water = $3 where group_id = $1 and partition = $2",
       [GROUP, partition, next],
     );
-    // What has come last before the load may have got into a group beside it.
+    // The last events before the load may share a row group with it.
     await db.pool.query(
       "update events.rollup_era set next_offset = $2, grouped_offset = least(grouped_offset, $2) where partition = $1",
       [partition, next],

@@ -20,45 +20,48 @@ import {
   WAIVER_EVERY,
 } from "./events.ts";
 
-/** A line of the table: questions of one kind, with what each may take. */
+/** One kind of query and its latency target. */
 export interface Line {
   readonly what: string;
-  /** What 95 of a hundred are to be answered within, in milliseconds; undefined where it is only told. */
+  /** The p95 target in milliseconds. Undefined if the latency is only reported. */
   readonly target: number | undefined;
-  /** How many questions at most. */
+  /** The maximum number of queries. */
   readonly most?: number;
-  /** Filters, each with values of its own. */
+  /** Generates a filter with random values. */
   readonly filterAt: (chance: Chance) => string;
-  /** "page": the first 50; "later page": the 1,000th of a question; "summaries": facets, histogram and total at once; "all": both. */
+  /**
+   * "page": the first 50 events; "later page": the 1,000th page; "summaries": facets, histogram and total concurrently;
+   * "all": the first page and the summaries.
+   */
   readonly asks: "page" | "later page" | "summaries" | "all";
 }
 
-/** A question, and from where on. */
+/** A query and the cursor to start from. */
 export interface Asked {
   readonly text: string;
   readonly question: Question;
   readonly after: Cursor | undefined;
 }
 
-/** The questions of each line. */
+/** The queries of each scenario. */
 export type Prepared = ReadonlyMap<Line, readonly Asked[]>;
 
-/** What filters are made of. */
+/** Random inputs for generating filters. */
 export interface Chance {
   readonly random: (below: number) => number;
   readonly pick: <T>(from: readonly T[]) => T;
-  /** One of the events that are stored. */
+  /** A random stored event. */
   readonly event: () => StoredEvent;
-  /** A place in a list, the first more often (1/n). */
+  /** A random index into a list, where the n-th has a weight of 1/n. */
   readonly rank: (length: number) => number;
   /** How many events are stored. */
   readonly rows: number;
 }
 
-/** Always the same chance for so many rows. */
+/** Creates random inputs that are the same for the same row count and seed. */
 export function createChance(rows: number, seed: number): Chance {
   const random = createRandom(seed);
-  // Some chunks of the whole time; to make one takes a while.
+  // Generating a chunk is slow, so use only a few from across the whole period.
   const chunks = Array.from({ length: 4 }, () => createChunk(random(Math.ceil(rows / CHUNK)), rows));
   const pick = <T>(from: readonly T[]): T => from[random(from.length)]!;
   return {
@@ -77,7 +80,7 @@ const payloadOf = ({ event }: StoredEvent): Record<string, unknown> =>
 const wordsOfNote = (event: StoredEvent): readonly string[] =>
   (payloadOf(event) as { readonly note: string }).note.split(" ");
 
-/** An hour to a week, somewhere in the time that events are of. */
+/** A random time range of one hour to one week within the events' period. */
 function stretch({ random }: Chance): string {
   const hours = 1 + random(7 * 24);
   const from = END - random((DAYS - 7) * 24) * 3_600_000 - hours * 3_600_000;
@@ -94,7 +97,7 @@ const INDEXED: readonly ((chance: Chance) => string)[] = [
   (chance) => `source = ${quote(SOURCES[chance.rank(SOURCES.length)]!)} ${stretch(chance)}`,
 ];
 
-/** So frequent that a thousand pages have them, with a million events too. */
+/** Filters that match at least a thousand pages, even with only a million events. */
 const FREQUENT: readonly string[] = [
   `type = ${quote(TYPES[0]!)}`,
   `source = ${quote(SOURCES[0]!)}`,
@@ -119,7 +122,7 @@ const EQUAL: readonly ((chance: Chance) => string)[] = [
 
 const amount = ({ random }: Chance): string => (10 ** (1 + (3 * random(1_000)) / 1_000)).toFixed(2);
 
-/** The lines of the table. */
+/** The scenarios, one per row of the results. */
 export const LINES: readonly Line[] = [
   {
     what: "a page with an indexed condition, the first",
@@ -204,7 +207,7 @@ export const LINES: readonly Line[] = [
       ])} time >= now-1d`,
   },
   {
-    what: "facets + histogram + total of a whole day, nothing else asked",
+    what: "facets + histogram + total of a whole day, no other condition",
     target: undefined,
     asks: "summaries",
     filterAt: ({ random }) => {
@@ -232,7 +235,7 @@ export const LINES: readonly Line[] = [
       ]),
   },
   {
-    what: "a minute of receive_time, or a place on the log, without a time bound",
+    what: "a minute of receive_time, or a Kafka offset, without a time bound",
     target: 100,
     asks: "page",
     filterAt({ pick, event }) {
@@ -270,7 +273,7 @@ export const LINES: readonly Line[] = [
   },
 ];
 
-/** A filter with the moment from which its `now` counts. */
+/** Parses a filter, with `now` fixed at the end of the events' period. */
 export function questionOf(text: string): Question {
   const parsed = parseFilter(text);
   if (!parsed.ok)
@@ -279,7 +282,7 @@ export function questionOf(text: string): Question {
 }
 
 const PAGE = 50;
-/** One more than the page says whether there is another. */
+/** One extra row shows whether there is another page. */
 const LIMIT = PAGE + 1;
 const FIELDS: readonly FacetField[] = [
   "type",
@@ -291,7 +294,7 @@ const FIELDS: readonly FacetField[] = [
   "ext.region",
 ];
 
-/** Asks a question as the server does. */
+/** Runs a query the way the server does. */
 export async function ask(
   db: Database,
   { asks }: Pick<Line, "asks">,
@@ -311,7 +314,7 @@ export async function ask(
   ]);
 }
 
-/** Walks page by page, and answers the place of the last event of the one before the n-th, or before the last. */
+/** Pages through the results and returns the cursor for page `n`, or for the last page if there are fewer. */
 export async function cursorOf(db: Database, question: Question, n: number): Promise<Cursor | undefined> {
   let after: Cursor | undefined;
   for (let page = 1; page < n; page++) {
@@ -327,13 +330,10 @@ export async function cursorOf(db: Database, question: Question, n: number): Pro
   return after;
 }
 
-/**
- * How long a line is measured at least, in milliseconds. A round of pages takes half a second, and under load its p95 was 8 or 14 ms by what else fell
- * into it.
- */
+/** The minimum time to measure a scenario, in milliseconds. A single round is too short for a stable p95 under load. */
 export const MEASURED_MS = 5_000;
 
-/** All of some questions, and all again until so many milliseconds have passed. */
+/** Yields all items, and repeats them in full rounds until `leastMs` have passed. */
 export function* inRounds<T>(questions: readonly T[], leastMs: number): Generator<T> {
   const until = performance.now() + leastMs;
   do yield* questions;

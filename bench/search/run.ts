@@ -24,21 +24,21 @@ import { measureServer } from "./server.ts";
 import { openSearchStore, type SearchStore } from "./store.ts";
 import { percentile } from "../support/statistics.ts";
 
-// `npm run bench -- search`: how long searches take among a million events, or ten. Each line asks many questions of one kind,
-// each with values of its own and each once before it is measured; what counts is how long 95 of a hundred take at most.
+// `npm run bench -- search`: measures search latency over a million events or more. Each scenario runs many queries of
+// one kind with different values, each once for warm-up. Targets apply to the p95.
 
-/** What a line came to, in milliseconds. */
+/** A scenario's latency, in milliseconds. */
 export interface Latency {
   readonly p50: number;
   readonly p95: number;
   readonly max: number;
 }
 
-/** People who ask at once, each the next question when the last was answered. */
+/** The number of concurrent users. Each sends the next query as soon as the previous one returns. */
 const CROWD = 8;
 const LATER_PAGE = 1_000;
 
-/** The benchmark; the arguments are those of the command line after its name. */
+/** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
@@ -53,7 +53,7 @@ export async function run(args: readonly string[]): Promise<void> {
   const [rows, times] = [Number(values.rows), Number(values.times)];
   await using store = await openSearchStore(rows);
   process.stdout.write(
-    `${times} questions a line among ${rows.toLocaleString("en")} events, the newest 50 of each; load ${describeLoad()}; Node.js ${process.version}\n\n`,
+    `${times} queries per scenario over ${rows.toLocaleString("en")} events, the newest 50 of each; load ${describeLoad()}; Node.js ${process.version}\n\n`,
   );
   await using db = openForSearch(store);
   const lines = LINES.filter(({ what }) => what.includes(values.only));
@@ -105,7 +105,7 @@ async function report(db: Database, line: Line, asked: readonly Asked[]): Promis
     ratio: line.target === undefined ? "–" : `${(latency.p95 / line.target).toFixed(2)} of the target`,
     target: line.target === undefined ? "none" : `p95 < ${line.target} ms`,
     isMet: line.target === undefined || latency.p95 < line.target,
-    notes: [`CPU of PostgreSQL: ${cpu} ms a question`, `the slowest: ${slowest}`],
+    notes: [`PostgreSQL CPU: ${cpu} ms per query`, `the slowest: ${slowest}`],
   });
 }
 
@@ -150,7 +150,7 @@ function describe({ p50, p95, max }: Latency): string {
   return `p50 ${p50.toFixed(1)} ms, p95 ${p95.toFixed(1)} ms, at most ${max.toFixed(1)} ms`;
 }
 
-/** Eight at once, each with pages of every kind in turn. */
+/** Measures concurrent users who request first pages of every kind. */
 async function measureCrowd(db: Database, prepared: Prepared): Promise<void> {
   const pages = [...prepared].filter(([{ asks, target }]) => asks === "page" && target !== undefined);
   const questions = pages.flatMap(([line, asked]) => asked.map((each) => ({ line, ...each })));
@@ -160,7 +160,7 @@ async function measureCrowd(db: Database, prepared: Prepared): Promise<void> {
   await Promise.all(
     Array.from({ length: CROWD }, async (_, person) => {
       for (let at = person; at < questions.length; at += CROWD) {
-        // One person's questions are of all kinds.
+        // Shuffle, so that each user sends all kinds of queries.
         const { line, question, after } = questions[(at * 7919) % questions.length]!;
         const asking = performance.now();
         await ask(db, line, question, after);
@@ -170,7 +170,7 @@ async function measureCrowd(db: Database, prepared: Prepared): Promise<void> {
   );
   const seconds = (performance.now() - began) / 1_000;
   printRow({
-    what: `${CROWD} people at once, first pages of every kind above`,
+    what: `${CROWD} concurrent users, first pages of every kind above`,
     measured: describe(latencyOf(took)),
     ratio: `${(took.length / seconds).toFixed(0)} pages/s`,
     target: "none",
@@ -178,7 +178,7 @@ async function measureCrowd(db: Database, prepared: Prepared): Promise<void> {
   });
 }
 
-/** The plan of the first question of each shape: with other values it is the same or chosen by how frequent they are. */
+/** Prints the plans of a scenario's first queries. Plans differ only with how frequent the values are. */
 async function explain(db: Database, line: Line, asked: readonly Asked[]): Promise<void> {
   process.stdout.write(`## ${line.what}\n`);
   for (const { text, question, after } of asked.slice(0, 8)) {
@@ -213,9 +213,9 @@ async function compareUnderLoad(
       const { stored, rate } = progress();
       printRow({
         what: `under full ingest load: ${line.what}`,
-        measured: `${describe(latency)}, beside ${rate.toFixed(0)} events/s, ${stored.toLocaleString("en")} so far`,
+        measured: `${describe(latency)}, while storing ${rate.toFixed(0)} events/s, ${stored.toLocaleString("en")} so far`,
         limit: describe(before),
-        ratio: `${(latency.p50 / before.p50).toFixed(2)} of the quiet by p50, ${(latency.p95 / before.p95).toFixed(2)} by p95`,
+        ratio: `${(latency.p50 / before.p50).toFixed(2)} of the idle p50, ${(latency.p95 / before.p95).toFixed(2)} of the idle p95`,
         target: `p95 < ${target} ms`,
         isMet: latency.p95 < target,
         notes: [`the slowest: ${slowest}`],

@@ -11,7 +11,7 @@ import { type SearchStore } from "./store.ts";
 import { percentile } from "../support/statistics.ts";
 import { startServer } from "../support/weir.ts";
 
-/** Asks a server process by RPC what was asked of PostgreSQL, so that its own share is seen. */
+/** Repeats the queries over RPC against a server process, to show the server's overhead. */
 export async function measureServer(store: SearchStore, prepared: Prepared): Promise<void> {
   // Searches need no Kafka.
   const broker = { address: `127.0.0.1:${await freePort()}`, [Symbol.asyncDispose]: async () => {} };
@@ -35,12 +35,12 @@ export async function measureServer(store: SearchStore, prepared: Prepared): Pro
   );
   for (const [{ what, asks, target }, asked] of prepared) {
     if (asks === "later page" || asks === "summaries" || target === undefined) continue;
-    // The server's own `now` is another than that of the events.
+    // The server's `now` differs from the events' fixed `now`.
     const filters = asked.map(({ text }) =>
       text.replace("now-1d", JSON.stringify(new Date(END - 86_400_000).toISOString())),
     );
     const summaries = asks === "all" ? [] : [Summary.NONE];
-    // A new process takes some hundred calls until its code is compiled.
+    // A new process needs a few hundred calls to warm up.
     for (const filter of inRounds(filters, MEASURED_MS)) await client.searchEvents({ filter, summaries });
     const warm: number[] = [];
     for (const filter of inRounds(filters, MEASURED_MS)) {
@@ -49,7 +49,7 @@ export async function measureServer(store: SearchStore, prepared: Prepared): Pro
       warm.push(performance.now() - began);
     }
     printRow({
-      what: `by RPC, of one who asks at a time: ${what}`,
+      what: `over RPC, one call at a time: ${what}`,
       measured: `p50 ${percentile(warm, 0.5).toFixed(1)} ms, p95 ${percentile(warm, 0.95).toFixed(1)} ms`,
       ratio: `${(percentile(warm, 0.95) / target).toFixed(2)} of the target`,
       target: `p95 < ${target} ms`,

@@ -26,21 +26,21 @@ import { bytesOf, describeGrowth } from "../support/growth.ts";
 import { createChunk, DAYS, END, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./events.ts";
 import type { FillOrder, FillResult } from "./fill-task.ts";
 
-/** A PostgreSQL with the events of the benchmark; disposing stops it and keeps the data. */
+/** A PostgreSQL with the benchmark's events. Disposing of it stops the server and keeps the data. */
 export interface SearchStore extends AsyncDisposable {
-  /** Of a superuser. */
+  /** A superuser URL. */
   readonly url: string;
-  /** Connects to it anew. */
+  /** Opens a new pool. */
   open(options: Partial<DatabaseOptions>): Database;
 }
 
 const FILLERS = 3;
 const FILLER = "weir bench fill";
 const INDEXER = "weir bench index";
-/** So many rows are told of at a time. */
+/** Progress is reported every this many rows. */
 const STEP = 1_000_000;
 
-// A crash while the data are made costs making them again, no more.
+// Durability is off, because the data can be generated again after a crash.
 const WHILE_MADE = {
   fsync: "off",
   full_page_writes: "off",
@@ -54,21 +54,22 @@ const WHILE_MADE = {
   autovacuum: "off",
 };
 
-// PostgreSQL comes with 128 MB, and its documentation advises a quarter of the memory.
+// PostgreSQL defaults to 128 MB, and its documentation advises a quarter of the memory.
 const WHILE_ASKED = { shared_buffers: "4GB" };
 
 /**
- * Starts a PostgreSQL with so many events, as it is by default but for its buffers. They are made once and kept in the cache folder that clones
- * share; where the schema has gone on since it is migrated, and where it or what makes the rows was changed, they are made anew.
+ * Starts a PostgreSQL with this many events and default settings, except for its buffers. The data is generated once
+ * and kept in the shared cache. New migrations are applied to it. It is regenerated if an existing migration or the row
+ * generator has changed.
  *
- * @throws Error where another process has them.
+ * @throws Error if another process is using the data.
  */
 export async function openSearchStore(rows: number): Promise<SearchStore> {
   const folder = join(cacheFolder(), `bench-search-${rows}`);
   mkdirSync(join(folder, "log"), { recursive: true });
   const lock = acquireLock(join(folder, "lock"), "");
   if (!("release" in lock))
-    throw new Error(`Process ${lock.pid} has the events in ${folder}: wait for its end.`);
+    throw new Error(`Process ${lock.pid} is using the events in ${folder}. Wait for it to finish.`);
   await using stack = new AsyncDisposableStack();
   stack.defer(() => lock.release());
   const place = await choosePostgresPlace(folder);
@@ -86,7 +87,7 @@ export async function openSearchStore(rows: number): Promise<SearchStore> {
   const wanted = fingerprint(rows);
   if (!(await isGood(made, wanted, start))) {
     rmSync(made, { force: true });
-    // What was broken off goes on.
+    // An interrupted fill is resumed.
     if (!hasText(begun, wanted)) rmSync(place.dataDir, { recursive: true, force: true });
     writeFileSync(begun, wanted);
     await make(place, start, rows);
@@ -106,14 +107,14 @@ interface Running {
 
 type Start = (settings: Readonly<Record<string, string>>) => Promise<Running>;
 
-/** Of what is written for some events: whatever in the code makes them otherwise changes it. */
+/** A hash of some encoded rows. It changes if the code generates or encodes rows differently. */
 function fingerprint(rows: number): string {
   return createHash("sha256")
     .update(encodeRows(createChunk(0, rows)))
     .digest("hex");
 }
 
-/** Whether the data are whole and of this code; if they can be brought to its schema they are. */
+/** Whether the data is complete and matches this code. Applies any new migrations. */
 async function isGood(made: string, wanted: string, start: Start): Promise<boolean> {
   if (!hasText(made, wanted)) return false;
   const { url, stop } = await start({});
@@ -150,7 +151,7 @@ async function make(place: PostgresPlace, start: Start, rows: number): Promise<v
     const seconds = ((performance.now() - began) / 1_000).toFixed(0);
     process.stdout.write(`${seconds.padStart(6)} s  ${line}\n`);
   };
-  say(`${rows.toLocaleString("en")} events of ${DAYS} days are made once, and kept in ${place.dataDir}`);
+  say(`generating ${rows.toLocaleString("en")} events over ${DAYS} days, once, in ${place.dataDir}`);
   const { url, stop } = await start(WHILE_MADE);
   try {
     await migrate({ url, logger: silentLogger, now: new Date(END) });
@@ -162,13 +163,16 @@ async function make(place: PostgresPlace, start: Start, rows: number): Promise<v
     await client.query("vacuum (analyze) events.event");
     await client.query("checkpoint");
     await client.end();
-    say("made\n");
+    say("done\n");
   } finally {
     await stop();
   }
 }
 
-/** Some processes copy the events in, while the index role merges their terms; after each {@link STEP} it says what a row cost. */
+/**
+ * Copies the events in from several processes while the index role merges terms. Reports the cost per row after each
+ * {@link STEP}.
+ */
 async function fill(url: string, rows: number, say: (line: string) => void): Promise<void> {
   await using db = open(url, {});
   await using indexing = open(url, { applicationName: INDEXER });
@@ -200,7 +204,7 @@ async function fill(url: string, rows: number, say: (line: string) => void): Pro
 }
 
 async function watchGrowth(db: Database, say: (line: string) => void, signal: AbortSignal): Promise<void> {
-  // Of connections that have been closed meanwhile too.
+  // Includes connections that have since closed.
   const spent = { [FILLER]: new Map<number, number>(), [INDEXER]: new Map<number, number>() };
   const sum = (of: ReadonlyMap<number, number>): number =>
     [...of.values()].reduce((all, each) => all + each, 0);
@@ -230,7 +234,7 @@ async function watchGrowth(db: Database, say: (line: string) => void, signal: Ab
   }
 }
 
-/** As if the persist role had stored them. */
+/** Advances the checkpoints as if the persist role had stored the events. */
 async function passCheckpoints(url: string, rows: number): Promise<void> {
   await using db = open(url, {});
   for (let partition = 0; partition < LOG_PARTITIONS; partition++) {
@@ -242,7 +246,7 @@ async function passCheckpoints(url: string, rows: number): Promise<void> {
   }
 }
 
-/** As the maintain role does it. */
+/** Brings the rollups and row groups up to date, as the maintain role does. */
 async function keepUp(url: string): Promise<void> {
   await using db = open(url, {});
   while (((await rollUp(db))?.lag ?? 0) > 0);

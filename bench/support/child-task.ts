@@ -3,15 +3,15 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-// Whatever is measured, and whatever loads it, is a process of its own, which is given its order and answers by messages.
+// Servers under test and load generators run as separate processes, which exchange options and results over IPC.
 
-/** A process that serves a port. */
+/** A child process that serves a port. */
 export interface ServerTask extends AsyncDisposable {
   readonly port: number;
   readonly pid: number;
 }
 
-/** Starts a server, which says on which port it listens; disposing ends it. */
+/** Starts a server that reports its port. `entry` is relative to bench/. Disposing of the result stops it. */
 export async function startServer(entry: string): Promise<ServerTask> {
   const child = start(entry);
   const { port } = (await answerOf(child, entry)) as { readonly port: number };
@@ -25,17 +25,18 @@ export async function startServer(entry: string): Promise<ServerTask> {
   };
 }
 
-/** A client process: what it came to, and what another process spent meanwhile. */
+/** A client process's result, and the CPU time that other processes used meanwhile. */
 export interface TaskResult<T> {
   readonly result: T;
-  /** CPU seconds of the process that was watched; undefined where the system has no /proc. */
+  /** CPU seconds of the watched processes. Undefined on systems without /proc. */
   readonly watchedCpu: number | undefined;
 }
 
 /**
- * Runs a client process to its end. It answers twice: when it begins to measure, and with its result.
+ * Runs a client process to completion. It must reply twice: when it starts measuring, and with its result.
  *
- * @param watch the processes whose CPU time counts between the two.
+ * @param entry the client's file, relative to bench/.
+ * @param watch the processes whose CPU time is measured between the two replies.
  */
 export async function runClient<T>(
   entry: string,
@@ -70,15 +71,15 @@ async function answerOf(child: ChildProcess, entry: string): Promise<unknown> {
   return answer;
 }
 
-/** Linux counts in ticks of 10 ms (proc(5), fields 14 and 15 of stat, and USER_HZ). */
+/** Linux counts in ticks of 10 ms (see USER_HZ and fields 14 and 15 of stat in proc(5)). */
 const TICKS_PER_SECOND = 100;
 
-/** CPU time of processes so far, user and system; undefined where the system has no /proc. */
+/** The user and system CPU time of these processes so far. Undefined on systems without /proc. */
 export function cpuSeconds(pids: readonly number[]): number | undefined {
   try {
     let ticks = 0;
     for (const pid of pids) {
-      // The name, in parentheses, may hold spaces.
+      // The name, in parentheses, may contain spaces.
       const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];
       ticks += Number(fields[11]) + Number(fields[12]);
     }
@@ -88,13 +89,13 @@ export function cpuSeconds(pids: readonly number[]): number | undefined {
   }
 }
 
-/** The order of this process, where it is a client. */
+/** Receives this client process's options from its parent. */
 export async function order<T>(): Promise<T> {
   const [given] = (await once(process, "message")) as [T];
   return given;
 }
 
-/** Answers the process that started this one. */
+/** Sends a message to the parent process. */
 export function answer(value: object): void {
   process.send?.(value);
 }

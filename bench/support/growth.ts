@@ -2,24 +2,24 @@ import { type Database } from "#postgres/db/pool.ts";
 
 import { describeLoad } from "./report.ts";
 
-/** What the rows cost each that came last, in CPU µs, and what all of a table take on disk. */
+/** The CPU cost of the latest rows, in µs per row, and the table's size on disk. */
 export interface Growth {
-  /** Rows in all. */
+  /** The total number of rows. */
   readonly rows: number;
-  /** Of the backends that insert; undefined where the system does not tell. */
+  /** CPU of the inserting backends. Undefined if the system does not report it. */
   readonly writer: number | undefined;
-  /** Of the index role's backend. */
+  /** CPU of the index role's backend. */
   readonly index: number | undefined;
   readonly bytes: number;
 }
 
-/** A line for a table that is being filled: what stays the same however many rows there are, and what does not. */
+/** A progress line that shows how the cost per row changes as a table grows. */
 export function describeGrowth({ rows, writer, index, bytes }: Growth): string {
   const micros = (value: number | undefined): string => value?.toFixed(1) ?? "?";
-  return `${rows.toLocaleString("en")} rows; CPU µs a row: inserting ${micros(writer)}, merging terms ${micros(index)}; ${(bytes / rows).toFixed(0)} B a row; load ${describeLoad()}`;
+  return `${rows.toLocaleString("en")} rows; CPU µs per row: inserting ${micros(writer)}, merging terms ${micros(index)}; ${(bytes / rows).toFixed(0)} B per row; load ${describeLoad()}`;
 }
 
-/** Bytes of the table of events and of each of its indexes, over all partitions. */
+/** The size in bytes of the events table and of each of its indexes, over all partitions. */
 export async function sizesOf(db: Database): Promise<ReadonlyMap<string, number>> {
   const { rows } = await db.pool.query<{ what: string; bytes: string }>(`
     with leaf as (select relid from pg_partition_tree('events.event') where isleaf)
@@ -31,7 +31,7 @@ export async function sizesOf(db: Database): Promise<ReadonlyMap<string, number>
   return new Map(rows.map(({ what, bytes }) => [what, Number(bytes)]));
 }
 
-/** Bytes of all of it. */
+/** The total size in bytes of the events table and its indexes. */
 export async function bytesOf(db: Database): Promise<number> {
   return [...(await sizesOf(db)).values()].reduce((sum, size) => sum + size, 0);
 }

@@ -1,4 +1,4 @@
-/** A source of whole numbers below a bound that gives the same ones in every run (mulberry32). */
+/** A seeded generator of integers below a limit (mulberry32). The same seed gives the same sequence. */
 export function createRandom(seed: number): (below: number) => number {
   let state = seed;
   return (below) => {

@@ -11,13 +11,13 @@ import { freePort } from "../../dev/process/ports.ts";
 import { createServiceFolder, startLocalKafka } from "../../test/support/local-services.ts";
 import { deleteTopics } from "../../test/support/topic.ts";
 
-/** The broker of a bench. */
+/** The broker that a benchmark uses. */
 export interface BenchBroker extends AsyncDisposable {
   /** `host:port`. */
   readonly address: string;
 }
 
-/** The broker that WEIR_KAFKA_BROKERS names, else one of the bench's own. */
+/** Uses the broker in WEIR_KAFKA_BROKERS, or starts one. */
 export async function openBroker(): Promise<BenchBroker> {
   const given = process.env["WEIR_KAFKA_BROKERS"];
   if (given !== undefined) return { address: given, [Symbol.asyncDispose]: async () => {} };
@@ -34,16 +34,19 @@ export async function openBroker(): Promise<BenchBroker> {
 
 const INGEST = "weir.v1.IngestService";
 
-/** A server; unless it is told otherwise there is no PostgreSQL, which it does not need for taking events in. */
+/** A server. By default it has no PostgreSQL, which ingest does not need. */
 export interface BenchServer extends AsyncDisposable {
   readonly port: number;
   readonly pid: number;
   readonly token: string;
-  /** The topic of the events, of twelve partitions. */
+  /** The events topic, with twelve partitions. */
   readonly topic: string;
 }
 
-/** Starts a server with a topic of its own, until a service is ready; disposing stops it and deletes the topic. */
+/**
+ * Starts a server with its own topics and waits until `service` is ready. Disposing of it stops it and deletes the
+ * topics.
+ */
 export async function startServer(
   { address }: BenchBroker,
   env: Readonly<Record<string, string>> = {},
@@ -93,18 +96,20 @@ function failed(server: Child): never {
   throw new Error(describeEnd(server));
 }
 
-/** BENCH_PROFILE=<folder> leaves a CPU profile of every server there, to be read in a browser's developer tools. */
+/** BENCH_PROFILE=<folder> writes a CPU profile of every server there, for a browser's developer tools. */
 function profiling(): readonly string[] {
   const folder = process.env["BENCH_PROFILE"];
   return folder === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${folder}`];
 }
 
-/** Resolves once a server says, on this port, that a service is ready, by default to take events in; rejects after a minute. */
+/**
+ * Resolves once the server on this port reports that a service (by default ingest) is ready. Rejects after a minute.
+ */
 export async function untilReady(port: number, service: string = INGEST): Promise<void> {
   const url = `http://127.0.0.1:${port}/readyz?service=${service}`;
   const deadline = Date.now() + 60_000;
   while (!(await answersWell(url))) {
-    if (Date.now() > deadline) throw new Error(`${url} did not answer that the service is ready.`);
+    if (Date.now() > deadline) throw new Error(`${url} did not report ready within a minute.`);
     await sleep(50);
   }
 }

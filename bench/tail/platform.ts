@@ -16,16 +16,16 @@ import { createServiceFolder, startLocalPostgres } from "../../test/support/loca
 import { silentLogger } from "../../test/support/logger.ts";
 import { openBroker, startServer, untilReady } from "../support/weir.ts";
 
-/** A whole Weir: Kafka, PostgreSQL, one server and one worker with its usual roles. */
+/** A complete Weir: Kafka, PostgreSQL, one server and one worker with the default roles. */
 export interface TailPlatform extends AsyncDisposable {
   readonly ingest: Client<typeof IngestService>;
-  /** Clients of tails, each with a connection of its own, over HTTP/2. */
+  /** Creates tail clients, each with its own HTTP/2 connection. */
   tails(connections: number): readonly Client<typeof TailService>[];
-  /** Of the server, by its name with labels; 0 where there is none. */
+  /** Reads a server metric by its name and labels. Returns 0 if it is absent. */
   metric(name: string): Promise<number>;
 }
 
-/** Starts one; disposing of it ends and removes all of it. */
+/** Starts the platform. Disposing of it stops and removes everything. */
 export async function startTailPlatform(): Promise<TailPlatform> {
   await using stack = new AsyncDisposableStack();
   const broker = stack.use(await openBroker());

@@ -13,15 +13,15 @@ import { printRow } from "../support/report.ts";
 import { percentile } from "../support/statistics.ts";
 import { startTailPlatform, type TailPlatform } from "./platform.ts";
 
-// `npm run bench -- tail`: how soon, how fast and at what cost events are shown. Clients and servers share the machine. Events
-// have 300 B of data.
+// `npm run bench -- tail`: measures the latency, throughput and cost of tails. Clients and servers share the machine.
+// Events have 300 B of data.
 
 const MEBIBYTE = 1024 * 1024;
 const FILTERS = 100;
-/** A server takes 256 streams on a connection. */
+/** The server allows 256 streams per connection. */
 const STREAMS_OF_CONNECTION = 250;
 
-/** The benchmark; the arguments are those of the command line after its name. */
+/** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
   const { values } = parseArgs({
     args: [...args],
@@ -34,7 +34,7 @@ export async function run(args: readonly string[]): Promise<void> {
   });
   const seconds = Number(values.seconds);
   await using platform = await startTailPlatform();
-  // First, as its heap has grown with nothing yet.
+  // Measured first, before other work has grown the server's heap.
   await measureIdle(platform, Number(values.idle), seconds);
   await measureReceipts(platform);
   await measureLatency(platform, seconds);
@@ -61,7 +61,7 @@ function eventOf(source: string): CloudEvent {
 
 async function measureReceipts({ ingest }: TailPlatform): Promise<void> {
   const took: number[] = [];
-  // The first ones wait for the worker to join its group, and warm everything up.
+  // The first calls wait for the worker to join its group, and warm everything up.
   for (let count = -100; count < 500; count += 1) {
     const began = performance.now();
     const request = { event: eventOf("/receipts"), waitFor: Stage.STORED };
@@ -71,7 +71,7 @@ async function measureReceipts({ ingest }: TailPlatform): Promise<void> {
   }
   const p99 = percentile(took, 0.99);
   printRow({
-    what: "receipts that wait until the event is stored, one after the other",
+    what: "sequential receipts that wait until the event is stored",
     measured: `p50 ${percentile(took, 0.5).toFixed(1)} ms, p99 ${p99.toFixed(1)} ms`,
     ratio: `${(p99 / 100).toFixed(2)} of the target`,
     target: "p99 < 100 ms",
@@ -79,7 +79,7 @@ async function measureReceipts({ ingest }: TailPlatform): Promise<void> {
   });
 }
 
-/** Sends 1,000 events a second, in batches of 10, and answers how many it sent once all are acknowledged. */
+/** Sends 1,000 events per second in batches of 10. Returns the number sent once all are acknowledged. */
 async function send(
   { ingest }: TailPlatform,
   source: string,
@@ -107,7 +107,7 @@ interface Viewer {
   readonly count: number;
 }
 
-/** Reads a tail until the signal is raised. */
+/** Reads a tail until the signal is aborted. */
 function view(
   client: Client<typeof TailService>,
   filter: string,
@@ -119,7 +119,7 @@ function view(
   const read = async (): Promise<void> => {
     for await (const { message } of client.tailEvents({ filter }, { signal })) {
       if (message.case === "opened") opened.resolve();
-      if (message.case === "gap") throw new Error("A gap that nobody asked for.");
+      if (message.case === "gap") throw new Error("The tail reported an unexpected gap.");
       if (message.case !== "batch") continue;
       count += message.value.events.length;
       for (const { cloudEvent } of message.value.events) seen(cloudEvent!.id);
@@ -160,7 +160,7 @@ async function measureLatency(platform: TailPlatform, seconds: number): Promise<
   await viewer.ended;
   const [p50, p99] = [percentile(took, 0.5), percentile(took, 0.99)];
   printRow({
-    what: `from the call to the message of a tail, at 1,000 events/s in batches of 10, ${sent} events`,
+    what: `latency from the ingest call to the tail message, at 1,000 events/s in batches of 10, ${sent} events`,
     measured: `p50 ${p50.toFixed(1)} ms, p99 ${p99.toFixed(1)} ms`,
     ratio: `${(p50 / 60).toFixed(2)} and ${(p99 / 250).toFixed(2)} of the targets`,
     target: "p50 < 60 ms, p99 < 250 ms",
@@ -230,9 +230,9 @@ async function measureMany(platform: TailPlatform, count: number, seconds: numbe
   ];
   printRow({
     what: `${count} viewers with ${FILTERS} different filters at 1,000 events/s in, ${sent} events`,
-    measured: `each complete after ${took.toFixed(1)} s; ${(byReader / took).toFixed(1)} statements/s of the one reader, ${byOthers} of viewers`,
-    ratio: `${(took / seconds).toFixed(2)} of the time of sending`,
-    target: "each complete, one statement a wake",
+    measured: `all complete after ${took.toFixed(1)} s; ${(byReader / took).toFixed(1)} statements/s by the shared reader, ${byOthers} by viewers`,
+    ratio: `${(took / seconds).toFixed(2)} of the sending time`,
+    target: "all complete, one statement per wake-up",
     isMet: took < seconds * 1.2 && byOthers === 0,
     notes: [`${(cpu * 100).toFixed(0)} % of a core for the server`],
   });
@@ -250,7 +250,7 @@ async function measureIdle(platform: TailPlatform, count: number, seconds: numbe
   await Promise.all(viewers.map(({ opened }) => opened));
   await sleep(5_000);
   const [began, before] = [performance.now(), await cpuOf(platform)];
-  // Long enough for each to be sent a heartbeat.
+  // Long enough for every viewer to get a heartbeat.
   await sleep(Math.max(seconds, 20) * 1_000);
   const cpu = ((await cpuOf(platform)) - before) / ((performance.now() - began) / 1_000);
   const memory = (await platform.metric("process_memory_usage")) / MEBIBYTE;
@@ -262,7 +262,7 @@ async function measureIdle(platform: TailPlatform, count: number, seconds: numbe
     ratio: `${(memory / 381).toFixed(2)} and ${(cpu / 0.2).toFixed(2)} of the targets`,
     target: "< 400 MB (381 MiB), < 20 % of a core",
     isMet: memory < 381 && cpu < 0.2,
-    notes: [`${alone.toFixed(0)} MiB before the first`],
+    notes: [`${alone.toFixed(0)} MiB before the first viewer`],
   });
 }
 

@@ -37,9 +37,9 @@ const MODES: readonly Mode[] = [
 ];
 
 /**
- * What tracing costs a call of CreateEvent: the whole server in this thread, Connect clients and the OTLP endpoint in
- * another, and a log that acknowledges at once, since a real one would hide the cost behind its own. Rounds of all modes
- * take turns; medians.
+ * Measures the cost of tracing per CreateEvent call. The server runs in this thread, and the clients and the OTLP
+ * endpoint in another. The producer acknowledges immediately, because the cost of real Kafka would hide that of
+ * tracing. The modes alternate, and medians are reported.
  */
 export async function run(): Promise<void> {
   await using stack = new AsyncDisposableStack();
@@ -67,11 +67,11 @@ export async function run(): Promise<void> {
     for (const mode of MODES) figures.get(mode)?.push(await measure(mode, CALLS));
 
   const off = figures.get(OFF) ?? [];
-  process.stdout.write("tracing                       CPU of a call   to off    calls/s   to off\n");
+  process.stdout.write("tracing                        CPU per call   to off    calls/s   to off\n");
   for (const [{ name }, mine] of figures) {
     const [cpu, rate] = (["cpuMicros", "perSecond"] as const).map((figure) => ({
       median: spreadOf(mine.map((round) => round[figure])).median,
-      // Of each round's own, so that what the machine did meanwhile falls on both.
+      // Compare within each round, so that background load affects both sides.
       ratio: spreadOf(mine.map((round, index) => round[figure] / (off[index]?.[figure] ?? Number.NaN)))
         .median,
     }));
@@ -88,7 +88,7 @@ export async function run(): Promise<void> {
 }
 
 interface Figures {
-  /** Of the server's thread. */
+  /** The CPU time of the server's thread. */
   readonly cpuMicros: number;
   readonly perSecond: number;
 }
@@ -115,14 +115,14 @@ async function startServer(
   const { service } = createIngest({
     admission,
     limits: LIMITS,
-    // No call of the bench waits for a stage.
+    // No call in this benchmark waits for a stage.
     stored: { wait: async (places) => places.map(() => undefined), waiting: 0 },
     stopping: new AbortController().signal,
   });
   return await startRpcServer({ routes: (router) => void router.service(IngestService, service), tracer });
 }
 
-/** A producer whose log acknowledges at once: of the way to Kafka nothing is measured here. */
+/** A producer that acknowledges immediately, so that Kafka is not measured. */
 function createInstantLog(): Producer {
   let offset = 0n;
   const publish: Producer["publish"] = async ({ topic, partition }): Promise<PublishResult> => ({

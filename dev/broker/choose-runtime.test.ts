@@ -23,35 +23,35 @@ beforeEach(() => {
 
 afterEach(() => rmSync(dataFolder, { recursive: true }));
 
-describe("what Kafka runs on", () => {
+describe("the Kafka runtime", () => {
   it.each<[string, Partial<Machine>]>([
     ["with Maven", { java: () => 17, hasMaven: () => true }],
-    ["with jars from an earlier time", { java: () => 21, hasJars: () => true }],
-    ["even where there is Docker too", { java: () => 17, hasMaven: () => true, hasDocker: () => true }],
+    ["with cached jars", { java: () => 21, hasJars: () => true }],
+    ["even if Docker is available", { java: () => 17, hasMaven: () => true, hasDocker: () => true }],
   ])("is Java %s", (_, machine) => {
     expect(chooseKafkaRuntime({ ...nothing, ...machine }, dataFolder)).toBe("java");
   });
 
   it.each<[string, Partial<Machine>]>([
-    ["there is no Java", {}],
+    ["Java is missing", {}],
     ["Java is too old", { java: () => 11, hasMaven: () => true, hasJars: () => true }],
     ["there is no Maven and there are no jars", { java: () => 17 }],
-  ])("is Docker where %s", (_, machine) => {
+  ])("is Docker if %s", (_, machine) => {
     expect(chooseKafkaRuntime({ ...nothing, ...machine, hasDocker: () => true }, dataFolder)).toBe("docker");
   });
 
   it.each<[string, Partial<Machine>, string]>([
-    ["nothing", {}, "there is no Java,"],
-    ["an old Java", { java: () => 11, hasMaven: () => true }, "there is only Java 11,"],
-    ["no Maven", { java: () => 17 }, "there is Java 17 but no Maven (mvn),"],
-  ])("is an error of one line where there is %s and no Docker", (_, machine, found) => {
+    ["nothing", {}, "Java is not installed,"],
+    ["an old Java", { java: () => 11, hasMaven: () => true }, "Java 11 is too old,"],
+    ["no Maven", { java: () => 17 }, "Java 17 is installed but Maven (mvn) is not,"],
+  ])("is a one-line error if there is %s and no Docker", (_, machine, found) => {
     const choose = (): unknown => chooseKafkaRuntime({ ...nothing, ...machine }, dataFolder);
     expect(choose).toThrow(found);
     expect(choose).toThrow(/^[^\n]*WEIR_KAFKA_BROKERS[^\n]*$/);
   });
 });
 
-describe("a log that was begun", () => {
+describe("existing data", () => {
   const JAVAS = "kafka/log/meta.properties";
   const DOCKERS = "kafka-docker/meta.properties";
   const begin = (file: string): void => {
@@ -62,29 +62,29 @@ describe("a log that was begun", () => {
   it.each([
     ["java", JAVAS],
     ["docker", DOCKERS],
-  ])("on %s stays there where there is the other too", (runtime, file) => {
+  ])("from %s keeps its runtime even if the other is available", (runtime, file) => {
     begin(file);
     expect(chooseKafkaRuntime(withBoth, dataFolder)).toBe(runtime);
   });
 
   it.each<[string, string, Machine, string]>([
-    ["Java", JAVAS, withDocker, "there is no Java: install Java 17 with Maven"],
-    ["Docker", DOCKERS, withJava, "there is no Docker that answers: start it"],
-  ])("on %s is not left for the other where that is gone", (_, file, machine, what) => {
+    ["Java", JAVAS, withDocker, "Java is not installed: install Java 17 with Maven"],
+    ["Docker", DOCKERS, withJava, "Docker is not responding: start it"],
+  ])("from %s causes an error if that runtime is gone", (_, file, machine, what) => {
     begin(file);
     const choose = (): unknown => chooseKafkaRuntime(machine, dataFolder);
     expect(choose).toThrow(what);
-    expect(choose).toThrow(/^[^\n]*delete the folder to begin anew\.$/);
+    expect(choose).toThrow(/^[^\n]*delete the folder to start over\.$/);
   });
 
-  it("on both is gone on with as if there were none", () => {
+  it("from both runtimes does not affect the choice", () => {
     for (const file of [JAVAS, DOCKERS]) begin(file);
     expect(chooseKafkaRuntime(withBoth, dataFolder)).toBe("java");
     expect(chooseKafkaRuntime(withDocker, dataFolder)).toBe("docker");
   });
 });
 
-it("refuses a data folder with a comma, where Kafka would see two", () => {
+it("rejects a data folder with a comma, which Kafka would read as two folders", () => {
   expect(() => chooseKafkaRuntime(withJava, "/home/a,b/.weir")).toThrow(
     /^Kafka cannot keep data in \/home\/a,b\/\.weir, [^\n]*WEIR_DEV_DATA_DIR[^\n]*$/,
   );

@@ -7,54 +7,54 @@ import { kafkaJarsFolder } from "./jars.ts";
 const OLDEST_JAVA = 17;
 const ON_DEBIAN = "(Debian: apt-get install openjdk-17-jre-headless maven)";
 
-/** What a broker runs on: jars on this machine's Java, or the image on Docker. */
+/** How the broker runs: from jars on the local Java, or from the Docker image. */
 export type KafkaRuntime = "java" | "docker";
 
-/** What can be asked of this machine. */
+/** Detects what is installed on this machine. */
 export interface Machine {
-  /** The major version of `java`; undefined where there is none. */
+  /** The major version of `java`, or undefined if it is not installed. */
   readonly java: () => number | undefined;
   readonly hasMaven: () => boolean;
   readonly hasDocker: () => boolean;
-  /** The jars were fetched before. */
+  /** Whether the jars are already in the cache. */
   readonly hasJars: () => boolean;
 }
 
 /**
- * What to run Kafka on: what this data folder's log was begun on, for neither goes on with the other's; else Java 17 or
- * later with jars from the cache or Maven to fetch them, else Docker.
+ * Chooses how to run Kafka. Existing data keeps its runtime, because each runtime has its own data folder. Otherwise it
+ * is Java 17 or later with cached jars or Maven, and failing that, Docker.
  *
- * @throws Error of one line that says what is missing and what to do.
+ * @throws Error with one line that says what is missing and what to do.
  */
 export function chooseKafkaRuntime(machine: Machine, dataFolder: string): KafkaRuntime {
   const begun = begunOn(dataFolder);
   const missing = missingForJars(machine);
   if (begun !== "docker" && missing === undefined) {
-    // Kafka reads its setting as a list of folders.
+    // Kafka reads log.dirs as a comma-separated list.
     if (dataFolder.includes(","))
       throw new Error(
-        `Kafka cannot keep data in ${dataFolder}, whose path has a comma: set WEIR_DEV_DATA_DIR to another.`,
+        `Kafka cannot keep data in ${dataFolder}, because the path contains a comma: set WEIR_DEV_DATA_DIR to another folder.`,
       );
     return "java";
   }
   if (begun !== "java" && machine.hasDocker()) return "docker";
   if (begun === "docker")
     throw new Error(
-      `Kafka's data in ${dataFolder} were begun on Docker, and there is no Docker that answers: ` +
-        "start it, or delete the folder to begin anew.",
+      `Kafka's data in ${dataFolder} was created with Docker, but Docker is not responding: ` +
+        "start it, or delete the folder to start over.",
     );
   if (begun === "java")
     throw new Error(
-      `Kafka's data in ${dataFolder} were begun on Java, and ${missing}: ` +
-        `install Java ${OLDEST_JAVA} with Maven ${ON_DEBIAN}, or delete the folder to begin anew.`,
+      `Kafka's data in ${dataFolder} was created with Java, but ${missing}: ` +
+        `install Java ${OLDEST_JAVA} with Maven ${ON_DEBIAN}, or delete the folder to start over.`,
     );
   throw new Error(
-    `Kafka needs Java ${OLDEST_JAVA} with Maven, or Docker; ${missing}, and no Docker that answers. Install either ` +
-      `${ON_DEBIAN}, or set WEIR_KAFKA_BROKERS to brokers of your own.`,
+    `Kafka needs Java ${OLDEST_JAVA} with Maven, or Docker; ${missing}, and Docker is not responding. Install either ` +
+      `${ON_DEBIAN}, or set WEIR_KAFKA_BROKERS to your own brokers.`,
   );
 }
 
-/** Undefined where there is no log yet, and where there is one of each. */
+/** The runtime that created the existing data. Undefined if there is no data, or data from both. */
 function begunOn(dataFolder: string): KafkaRuntime | undefined {
   const onJava = existsSync(join(dataFolder, "kafka", "log", "meta.properties"));
   const onDocker = existsSync(join(dataFolder, "kafka-docker", "meta.properties"));
@@ -62,15 +62,17 @@ function begunOn(dataFolder: string): KafkaRuntime | undefined {
   return onJava ? "java" : "docker";
 }
 
-/** Why Kafka's jars cannot be run on this machine, in a few words; undefined where they can. */
+/** Says briefly why Kafka's jars cannot run on this machine, or returns undefined if they can. */
 export function missingForJars(machine: Machine): string | undefined {
   const java = machine.java();
-  if (java === undefined) return "there is no Java";
-  if (java < OLDEST_JAVA) return `there is only Java ${java}`;
-  return machine.hasJars() || machine.hasMaven() ? undefined : `there is Java ${java} but no Maven (mvn)`;
+  if (java === undefined) return "Java is not installed";
+  if (java < OLDEST_JAVA) return `Java ${java} is too old`;
+  return machine.hasJars() || machine.hasMaven()
+    ? undefined
+    : `Java ${java} is installed but Maven (mvn) is not`;
 }
 
-/** This machine, with Kafka's jars in this cache. */
+/** Inspects this machine, and looks for Kafka's jars in the given cache. */
 export function thisMachine(cache: string): Machine {
   return {
     java() {
@@ -83,7 +85,7 @@ export function thisMachine(cache: string): Machine {
   };
 }
 
-/** The major version in what `java -version` prints, such as `openjdk version "17.0.15"`; 8 for `"1.8.0_392"`. */
+/** Parses the major version from `java -version`: 17 for `openjdk version "17.0.15"`, 8 for `"1.8.0_392"`. */
 export function javaMajor(printed: string): number | undefined {
   const [, first, second] = /version "(\d+)(?:\.(\d+))?/.exec(printed) ?? [];
   if (first === undefined) return undefined;

@@ -8,15 +8,15 @@ import { answersMetadata } from "./probe.ts";
 import { imageEnvironment, KAFKA_IMAGE } from "./properties.ts";
 import { type KafkaOptions } from "./kafka.ts";
 
-/** Fetching the image (400 MB) is part of the first start. */
+/** The first start includes pulling the image (400 MB). */
 const READY_TIMEOUT_MS = 600_000;
 const IMAGE_DATA = "/var/lib/kafka/data";
 
-/** The same broker as `startKafka` starts, from the `apache/kafka` image, its data in `dataDir` too. */
+/** Like `startKafka`, but runs the `apache/kafka` image. The data is also kept in `dataDir`. */
 export async function startKafkaInDocker(options: Omit<KafkaOptions, "jars">): Promise<Child> {
   const { dataDir, port, controllerPort, signal } = options;
   mkdirSync(dataDir, { recursive: true });
-  // The image's user is not ours.
+  // The image runs as a different user.
   chmodSync(dataDir, 0o777);
   const name = `weir-kafka-${createHash("sha256").update(dataDir).digest("hex").slice(0, 12)}`;
   // A container outlives a docker client that was killed.
@@ -55,7 +55,7 @@ export async function startKafkaInDocker(options: Omit<KafkaOptions, "jars">): P
 
 function clusterId(dataDir: string): string {
   const file = `${dataDir}.cluster-id`;
-  // The leading zero keeps a dash from the beginning, which the image's script would take for an option.
+  // The zero byte keeps the id from starting with a dash, which the image's script would parse as an option.
   if (!existsSync(file))
     writeFileSync(file, Buffer.concat([Buffer.of(0), randomBytes(15)]).toString("base64url"));
   return readFileSync(file, "utf8");

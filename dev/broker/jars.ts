@@ -15,28 +15,28 @@ import { join, resolve } from "node:path";
 import { type Journal } from "../process/journal.ts";
 import { runTool } from "../process/tool.ts";
 
-/** Java takes the encoding of file names from the locale, and from nothing else. */
+/** Java takes the encoding of file names only from the locale. */
 export const UTF8_NAMES = { LANG: "C.UTF-8", LC_ALL: "C.UTF-8" } as const;
 
 const PARTIAL = "partial-";
 const ABANDONED_MS = 3_600_000;
 const POM = join(import.meta.dirname, "pom.xml");
 
-/** Where what any clone of one user may share is kept: `$XDG_CACHE_HOME/weir`, else `~/.cache/weir`. */
+/** The cache that a user's clones share: `$XDG_CACHE_HOME/weir`, or `~/.cache/weir`. */
 export function cacheFolder(): string {
   const base = process.env["XDG_CACHE_HOME"];
   return resolve(base !== undefined && base !== "" ? base : join(homedir(), ".cache"), "weir");
 }
 
-/** The folder of Kafka's jars in this cache, named after what the pom asks for. It may not exist yet. */
+/** The cache folder for Kafka's jars, named after a hash of pom.xml. It may not exist yet. */
 export function kafkaJarsFolder(cache: string): string {
   const hash = createHash("sha256").update(readFileSync(POM)).digest("hex").slice(0, 12);
   return join(cache, `kafka-${hash}`);
 }
 
 /**
- * The folder of Kafka's jars, fetched by Maven the first time (about 43 MB) and found ever after, offline too. Two
- * processes at once are safe: each fetches into a folder of its own, and the first to be done gives it the name.
+ * Returns the folder of Kafka's jars. Maven downloads them once (about 43 MB), and later calls work offline. Concurrent
+ * calls are safe: each downloads into its own folder, and the first to finish renames it.
  */
 export async function fetchKafkaJars(
   cache: string,
@@ -74,7 +74,7 @@ export async function fetchKafkaJars(
   }
 }
 
-/** What downloads that were killed have left. */
+/** Removes what interrupted downloads left behind. */
 function removeAbandoned(cache: string): void {
   for (const name of readdirSync(cache).filter((each) => each.startsWith(PARTIAL))) {
     const folder = join(cache, name);

@@ -10,19 +10,19 @@ import { answersMetadata } from "./probe.ts";
 import { brokerProperties, propertiesFile } from "./properties.ts";
 import { runTool } from "../process/tool.ts";
 
-/** What it takes to start a {@link Child} that is a Kafka broker. */
+/** Options for starting a Kafka broker. */
 export interface KafkaOptions {
   /** The folder of Kafka's jars. */
   readonly jars: string;
-  /** The broker's own folder: configuration and log segments. Absolute; made when missing. */
+  /** The absolute path for the broker's configuration and log segments. Created if missing. */
   readonly dataDir: string;
-  /** Where `kafka.log` goes. Absolute. */
+  /** The absolute path of the folder for `kafka.log`. */
   readonly logDir: string;
-  /** Where clients connect, on 127.0.0.1. */
+  /** The client port, on 127.0.0.1. */
   readonly port: number;
-  /** Where the broker's controller half listens, on 127.0.0.1. May change between two starts of the same data. */
+  /** The controller port, on 127.0.0.1. It may change between starts with the same data. */
   readonly controllerPort: number;
-  /** Settings of the broker, by name, in place of those that it has by default. */
+  /** Broker settings that override the defaults. */
   readonly settings?: Readonly<Record<string, string>>;
   readonly journal?: Journal | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -31,8 +31,8 @@ export interface KafkaOptions {
 const READY_TIMEOUT_MS = 60_000;
 
 /**
- * Starts a real Apache Kafka of one node, formatted the first time, and resolves once it serves requests. Its data
- * survive a stop and a kill. Topics are not made on first use.
+ * Starts a single-node Apache Kafka, formatting its storage the first time, and resolves once it serves requests. Its
+ * data survives a stop or a kill. Topics are not created automatically.
  */
 export async function startKafka(options: KafkaOptions): Promise<Child> {
   const { jars, dataDir, port, controllerPort, signal } = options;
@@ -62,15 +62,17 @@ export async function startKafka(options: KafkaOptions): Promise<Child> {
   ];
   const useArchive = isRecorded ? [`-XX:SharedArchiveFile=${archive}`] : [];
   if (!existsSync(join(logDirs, "meta.properties"))) {
-    // A format that was cut short leaves no partition of a topic.
+    // An interrupted format leaves no topic partitions, so these would be real data.
     if (
       existsSync(logDirs) &&
       readdirSync(logDirs).some((name) => /^(?!__cluster_metadata-).+-\d+$/.test(name))
     )
-      throw new Error(`${logDirs} holds topics, but no meta.properties: move it away to begin anew.`);
+      throw new Error(
+        `${logDirs} contains topics but no meta.properties. Move the folder away to start over.`,
+      );
     rmSync(logDirs, { recursive: true, force: true });
     const clusterId = randomBytes(16).toString("base64url");
-    // In one argument: an id may begin with a dash, and would be taken for an option.
+    // Pass the id in the same argument, because one that starts with a dash would be parsed as an option.
     const format = ["kafka.tools.StorageTool", "format", `--cluster-id=${clusterId}`, "-c", config];
     await runTool("java", [...useArchive, ...jvm, ...format], {
       failure: "Kafka's data folder could not be formatted",
@@ -80,7 +82,7 @@ export async function startKafka(options: KafkaOptions): Promise<Child> {
     });
   }
 
-  // The first run leaves an archive of its loaded classes when it ends; every later start then takes half the time.
+  // The first run writes an archive of its loaded classes on exit, which halves later startup times.
   const recording = `${archive}.${process.pid}`;
   const child = await startChild({
     name: "Kafka",
@@ -98,7 +100,7 @@ export async function startKafka(options: KafkaOptions): Promise<Child> {
   });
   void child.exited.then(({ signal: endedBy }) => {
     if (!existsSync(recording)) return;
-    // Cut short, it would be worse than none.
+    // A truncated archive is worse than none.
     if (endedBy === "SIGKILL") rmSync(recording);
     else renameSync(recording, archive);
   });
@@ -106,7 +108,7 @@ export async function startKafka(options: KafkaOptions): Promise<Child> {
   return isRecorded ? child : { ...child, stopRemark: "wrote its class archive, once" };
 }
 
-/** The broker keeps its own log short; what the JVM itself has to say is appended to the same file. */
+/** The broker rotates its own log. The JVM's output is appended to the same file. */
 function log4jProperties(file: string): Record<string, string> {
   return {
     status: "error",

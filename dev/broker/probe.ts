@@ -5,9 +5,9 @@ const VERSION = 1;
 const TIMEOUT_MS = 2000;
 
 /**
- * Whether a Kafka broker on this port of 127.0.0.1 answers a Metadata request with at least one broker: an open port
- * alone says nothing, for the broker accepts connections before it serves them. (Coordinators may take a moment more;
- * every Kafka client retries that.)
+ * Whether the Kafka broker on this port of 127.0.0.1 responds to a Metadata request with at least one broker. An open
+ * port is not enough, because the broker accepts connections before it serves them. Coordinators may take a moment
+ * longer, but every client retries that.
  */
 export function answersMetadata(port: number): Promise<boolean> {
   return new Promise((resolve) => {
@@ -29,7 +29,7 @@ export function answersMetadata(port: number): Promise<boolean> {
   });
 }
 
-/** Kafka protocol guide, Metadata request version 1 of a nameless client that asks for no topic. */
+/** A Metadata request, version 1, with no client id and no topics (see the Kafka protocol guide). */
 function metadataRequest(): Buffer {
   const request = Buffer.alloc(18);
   request.writeInt32BE(14, 0);

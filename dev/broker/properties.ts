@@ -1,17 +1,17 @@
-/** Where a broker of one node listens, and where it keeps its data. */
+/** The addresses and data folder of a single-node broker. */
 export interface BrokerPlace {
   /** The address that both listeners bind to. */
   readonly host: string;
   readonly port: number;
-  /** What clients are told to connect to, `host:port`. */
+  /** The `host:port` advertised to clients. */
   readonly advertised: string;
   readonly controllerPort: number;
   readonly logDirs: string;
 }
 
 /**
- * The configuration of a Kafka of one node that is its own controller: one copy of everything, no topic made on first
- * use, and quick to come back.
+ * The configuration of a single-node Kafka that is its own controller: no replication, no automatic topic creation, and
+ * fast restarts.
  */
 export function brokerProperties(place: BrokerPlace): Record<string, string> {
   return {
@@ -22,7 +22,7 @@ export function brokerProperties(place: BrokerPlace): Record<string, string> {
     "controller.listener.names": "CONTROLLER",
     "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
     "inter.broker.listener.name": "PLAINTEXT",
-    // A static quorum keeps the controller's port out of the data, so that another may be chosen later.
+    // A static quorum keeps the controller's port out of the data, so the port can change later.
     "controller.quorum.voters": `1@127.0.0.1:${place.controllerPort}`,
     "log.dirs": place.logDirs,
     "offsets.topic.replication.factor": "1",
@@ -34,15 +34,15 @@ export function brokerProperties(place: BrokerPlace): Record<string, string> {
     "share.coordinator.state.topic.min.isr": "1",
     "group.initial.rebalance.delay.ms": "0",
     "auto.create.topics.enable": "false",
-    // After a kill the next start waits until the former session has expired.
+    // After a kill, the next start waits for the previous session to expire.
     "broker.session.timeout.ms": "3000",
     "broker.heartbeat.interval.ms": "500",
   };
 }
 
 /**
- * A file of properties as Java reads it: in ISO-8859-1, whatever the locale, with a backslash to escape (java.util.Properties,
- * `load`), so that every other character is written by its UTF-16 units.
+ * Formats a Java properties file. `java.util.Properties.load` reads ISO-8859-1 whatever the locale, so all characters
+ * except printable ASCII are escaped as UTF-16 code units.
  */
 export function propertiesFile(properties: Readonly<Record<string, string>>): string {
   const escaped = (text: string): string =>
@@ -55,7 +55,7 @@ export function propertiesFile(properties: Readonly<Record<string, string>>): st
     .join("");
 }
 
-/** The same as the environment of the `apache/kafka` image, with `settings` in place of those that it has by default. */
+/** The same configuration as environment variables for the `apache/kafka` image. `settings` override the defaults. */
 export function imageEnvironment(
   place: BrokerPlace,
   settings: Readonly<Record<string, string>> = {},
@@ -68,5 +68,5 @@ export function imageEnvironment(
   );
 }
 
-/** The image that stands in for the jars where there is Docker and no Java. */
+/** The image to use if Docker is available and Java is not. */
 export const KAFKA_IMAGE = "apache/kafka:4.4.0";

@@ -16,7 +16,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true }));
 
-/** What stands for PostgreSQL's programs, and whether they can run. */
+/** Creates stand-ins for PostgreSQL's binaries, working or broken. */
 function makeBinaries(native: string, runs: boolean): void {
   mkdirSync(join(native, "bin"), { recursive: true });
   writeFileSync(join(native, "bin", "postgres"), `#!/bin/sh\nexit ${runs ? 0 : 127}\n`, { mode: 0o755 });
@@ -24,8 +24,8 @@ function makeBinaries(native: string, runs: boolean): void {
   writeFileSync(join(native, "share", "postgresql", "postgres.bki"), "");
 }
 
-it.runIf(process.getuid?.() === 0)("copies PostgreSQL's programs again where the copy cannot run", () => {
-  // Only root may enter the clone.
+it.runIf(process.getuid?.() === 0)("copies the binaries again if the existing copy cannot run", () => {
+  // Only root can access the clone.
   const clone = join(folder, "clone");
   const installed = join(clone, "node_modules", PACKAGE);
   makeBinaries(join(installed, "native"), true);

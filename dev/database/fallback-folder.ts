@@ -10,19 +10,19 @@ import {
 } from "node:fs";
 import { dirname, join } from "node:path";
 
-/** Where root keeps what PostgreSQL's user could not reach in the clone. */
+/** Where root keeps PostgreSQL's files if PostgreSQL's user cannot access the clone. */
 export const ELSEWHERE = "/var/lib/weir-dev";
 
-/** In each folder there: the data folder that it belongs to. */
+/** The file in each fallback folder that names the data folder that it belongs to. */
 const CLAIM = "belongs-to";
 
-/** A new folder there. */
+/** Creates a new fallback folder. */
 export function createFolder(elsewhere: string): string {
   makeEnterable(elsewhere);
   return mkdtempSync(join(elsewhere, "data-"));
 }
 
-/** The folder there that belongs to this data folder and is good; the newest of several. */
+/** Returns the newest fallback folder that belongs to this data folder and passes the check. */
 export function claimedFolder(
   elsewhere: string,
   dataFolder: string,
@@ -37,23 +37,23 @@ export function claimedFolder(
 }
 
 /**
- * Notes that a folder there belongs to this data folder. One that was moved takes its folder along; a copy does not.
+ * Records that a fallback folder belongs to this data folder. A moved data folder keeps its claim; a copy gets none.
  *
- * @throws Error of one line where it belongs to another that still exists.
+ * @throws Error with one line if it belongs to another data folder that still exists.
  */
 export function claimFolder(folder: string, dataFolder: string): void {
   const holder = claimOf(folder);
   if (holder === dataFolder) return;
   if (holder !== undefined && isInUse(folder, holder))
     throw new Error(
-      `The PostgreSQL data in ${folder} belong to ${holder}, of which ${dataFolder} is a copy: ` +
+      `The PostgreSQL data in ${folder} belongs to ${holder}, and ${dataFolder} is a copy of that: ` +
         `delete ${join(dataFolder, "postgres.json")} and ${join(dataFolder, "log", "postgres.log")} ` +
-        "to begin with an empty database here.",
+        "to start with an empty database here.",
     );
   writeFileSync(join(folder, CLAIM), `${dataFolder}\n`);
 }
 
-/** Where a data folder has lost its note, it is enough that a PostgreSQL has run for it. */
+/** If the holder has lost its postgres.json, a PostgreSQL log is enough to show that it uses the folder. */
 function isInUse(folder: string, holder: string): boolean {
   try {
     return (
@@ -65,7 +65,7 @@ function isInUse(folder: string, holder: string): boolean {
   }
 }
 
-/** Whatever the umask says. */
+/** Creates the folder and lets every user traverse it, whatever the umask. */
 export function makeEnterable(folder: string): void {
   if (mkdirSync(dirname(folder), { recursive: true }) !== undefined) chmodSync(dirname(folder), 0o711);
   mkdirSync(folder, { recursive: true });

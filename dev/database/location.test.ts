@@ -35,7 +35,7 @@ function choose(folder = dataFolder): Promise<PostgresPlace> {
   return choosePostgresPlace(folder, elsewhere);
 }
 
-/** What there is once PostgreSQL has run there. */
+/** Creates the files that exist once PostgreSQL has run. */
 function makeCluster({ dataDir }: PostgresPlace): void {
   mkdirSync(dataDir);
   writeFileSync(join(dataDir, "PG_VERSION"), "18\n");
@@ -43,7 +43,7 @@ function makeCluster({ dataDir }: PostgresPlace): void {
   writeFileSync(join(dataFolder, "log", "postgres.log"), "");
 }
 
-/** A folder that anybody may enter. */
+/** Creates a folder that every user can access. */
 function newFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), "weir-place-"));
   chmodSync(folder, 0o755);
@@ -51,15 +51,15 @@ function newFolder(): string {
   return folder;
 }
 
-/** Whoever PostgreSQL runs as can run it there, and reach the parent of its data. */
+/** Checks that PostgreSQL's user can run the binaries and access the parent of the data folder. */
 function expectUsable({ user, binaries, dataDir }: PostgresPlace): void {
   const asUser = { ...user, cwd: "/" };
   expect(spawnSync(join(binaries, "bin", "postgres"), ["--version"], asUser).status).toBe(0);
   expect(user === undefined || canEnter(user, dirname(dataDir))).toBe(true);
 }
 
-describe("PostgreSQL's place", () => {
-  it("is in a data folder that anybody may enter", async () => {
+describe("PostgreSQL's location", () => {
+  it("is inside a data folder that every user can access", async () => {
     chmodSync(dataFolder, 0o755);
     const place = await choose();
     expect(place.dataDir).toBe(join(dataFolder, "postgres", "data"));
@@ -67,14 +67,14 @@ describe("PostgreSQL's place", () => {
     expectUsable(place);
   });
 
-  it("is elsewhere only where we are root and the data folder is root's alone", async () => {
+  it("is a fallback folder only if we are root and the data folder is private", async () => {
     const place = await choose();
     expect(place.isElsewhere).toBe(isRoot);
     expect(place.dataDir.startsWith(dataFolder)).toBe(!isRoot);
     expectUsable(place);
   });
 
-  it("never is one that root owns", async () => {
+  it("never runs PostgreSQL as root", async () => {
     expect((await choose()).user?.uid).not.toBe(0);
   });
 
@@ -88,7 +88,7 @@ describe("PostgreSQL's place", () => {
     });
   });
 
-  it("goes with a data folder that is moved, and is another's in a copy", async () => {
+  it("follows a moved data folder, and is separate in a copy", async () => {
     chmodSync(dataFolder, 0o755);
     const place = await choose();
     makeCluster(place);
@@ -107,7 +107,7 @@ describe("PostgreSQL's place", () => {
     expect(existsSync(join(moved, "postgres", "data", "PG_VERSION"))).toBe(true);
   });
 
-  it("is found by what an older note says of a folder that has moved", async () => {
+  it("is found even if postgres.json has an outdated absolute path", async () => {
     chmodSync(dataFolder, 0o755);
     makeCluster(await choose());
     writeFileSync(
@@ -120,9 +120,9 @@ describe("PostgreSQL's place", () => {
   it.each([
     ["missing", undefined],
     ["empty", ""],
-    ["cut short", '{"folder": "po'],
-    ["another's", '{"folder": 1}'],
-  ])("keeps its data where the note is %s, which then get a new password", async (_, note) => {
+    ["truncated", '{"folder": "po'],
+    ["invalid", '{"folder": 1}'],
+  ])("keeps its data and gets a new password if postgres.json is %s", async (_, note) => {
     for (const mode of [0o755, 0o700]) {
       chmodSync(dataFolder, mode);
       const place = await choose();
@@ -141,7 +141,7 @@ describe("PostgreSQL's place", () => {
     }
   });
 
-  it("is begun anew where the data folder was deleted, beside what that had elsewhere", async () => {
+  it("starts empty after the data folder is deleted, and leaves the old fallback folder alone", async () => {
     const place = await choose();
     makeCluster(place);
     rmSync(dataFolder, { recursive: true });
@@ -152,8 +152,8 @@ describe("PostgreSQL's place", () => {
     expect(existsSync(join(place.dataDir, "PG_VERSION"))).toBe(isRoot);
   });
 
-  describe.runIf(isRoot)("elsewhere", () => {
-    it("is refused to a copy as long as the original is there, and goes with one that was moved", async () => {
+  describe.runIf(isRoot)("in a fallback folder", () => {
+    it("is denied to a copy while the original exists, and follows a moved data folder", async () => {
       const place = await choose();
       makeCluster(place);
       const copy = join(newFolder(), "copy");
@@ -161,22 +161,22 @@ describe("PostgreSQL's place", () => {
       chmodSync(copy, 0o700);
       await expect(choose(copy)).rejects.toThrow(
         new RegExp(
-          `^The PostgreSQL data in \\S+ belong to ${dataFolder}, of which ${copy} is a copy: delete`,
+          `^The PostgreSQL data in \\S+ belongs to ${dataFolder}, and ${copy} is a copy of that: delete`,
         ),
       );
       rmSync(dataFolder, { recursive: true });
       expect(await choose(copy)).toMatchObject({ dataDir: place.dataDir, password: place.password });
     });
 
-    it("says so where data were moved to where PostgreSQL's user cannot go", async () => {
+    it("reports data that was moved to where PostgreSQL's user cannot access it", async () => {
       chmodSync(dataFolder, 0o755);
       makeCluster(await choose());
       chmodSync(dataFolder, 0o700);
-      await expect(choose()).rejects.toThrow(/^PostgreSQL's data are in \S+, which its user .* cannot enter/);
+      await expect(choose()).rejects.toThrow(/^PostgreSQL's data is in \S+, which its user .* cannot access/);
     });
   });
 
-  it("is seen to be enterable whatever PATH says", () => {
+  it("is checked for access without relying on PATH", () => {
     const { PATH } = process.env;
     process.env["PATH"] = "";
     const user = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 };
@@ -188,7 +188,7 @@ describe("PostgreSQL's place", () => {
     }
   });
 
-  it("keeps its password for its owner's eyes alone", async () => {
+  it("keeps its password in a private file", async () => {
     const { password } = await choose();
     expect(password).toMatch(/^[0-9a-f]{48}$/);
     expect(statSync(join(dataFolder, "postgres.json")).mode & 0o777).toBe(0o600);

@@ -9,27 +9,28 @@ import { canEnter, postgresOwner, type Owner } from "./owner.ts";
 
 const PASSWORD_BYTES = 24;
 
-/** Where PostgreSQL lives, and as whom. */
+/** Where PostgreSQL's files are, and which user it runs as. */
 export interface PostgresPlace {
   readonly dataDir: string;
   readonly binaries: string;
   readonly password: string;
-  /** The password is new and the data are not: nobody knows theirs any more. */
+  /** True if the data already existed but its password was lost and must be replaced. */
   readonly isPasswordNew: boolean;
   readonly user: Owner | undefined;
-  /** The data are not in the data folder, for PostgreSQL's user cannot enter it. */
+  /** True if the data is outside the data folder, because PostgreSQL's user cannot access that. */
   readonly isElsewhere: boolean;
 }
 
-/** `folder` is relative to the data folder where it lies in it, so that both can be moved and copied. */
+/** `folder` is relative if it is inside the data folder, so that the two can be moved and copied together. */
 const stateSchema = z.object({ folder: z.string().min(1), password: z.string().min(1) });
 
 /**
- * Finds PostgreSQL its place and keeps it in the data folder's `postgres.json`: in that folder itself, or, where we are
- * root and the user that PostgreSQL then runs as cannot enter it, in a folder of /var/lib/weir-dev. The password is made
- * here, and known to that file alone; where it is lost, data are found again and get a new one. Data are never removed.
+ * Chooses where PostgreSQL keeps its data, and saves the choice in the data folder's `postgres.json`. That is the data
+ * folder itself, or a folder in /var/lib/weir-dev if we are root and PostgreSQL's user cannot access the data folder.
+ * The password is generated here and stored only in that file. If the file is lost, the data is found again and gets a
+ * new password. Data is never removed.
  *
- * @throws Error of one line where the data belong to another data folder, or PostgreSQL's user cannot go there.
+ * @throws Error with one line if the data belongs to another data folder, or PostgreSQL's user cannot access it.
  */
 export async function choosePostgresPlace(
   dataFolder: string,
@@ -47,8 +48,8 @@ export async function choosePostgresPlace(
   if (isElsewhere) claimFolder(folder, dataFolder);
   if (user !== undefined && !canEnter(user, folder))
     throw new Error(
-      `PostgreSQL's data are in ${folder}, which its user (uid ${user.uid}) cannot enter: ` +
-        "let everybody enter the folders above (chmod o+x), or move the clone to where that is so.",
+      `PostgreSQL's data is in ${folder}, which its user (uid ${user.uid}) cannot access: ` +
+        "run chmod o+x on the parent folders, or move the clone to an accessible folder.",
     );
   const password = state?.password ?? randomBytes(PASSWORD_BYTES).toString("hex");
   const kept = isElsewhere ? folder : relative(dataFolder, folder);
@@ -64,19 +65,19 @@ export async function choosePostgresPlace(
   };
 }
 
-/** The folder with this data folder's cluster; undefined where there is none yet. */
+/** Returns the folder that holds this data folder's cluster, or undefined if there is none yet. */
 function findData(
   dataFolder: string,
   inside: string,
   kept: string | undefined,
   elsewhere: string,
 ): string | undefined {
-  // What lies in the data folder was moved and copied with it, wherever it was when the path was written.
+  // Trust a saved absolute path only for a fallback folder. Data inside the data folder moves and is copied with it.
   const named = kept === undefined ? undefined : resolve(dataFolder, kept);
   if (named !== undefined && isAbsolute(kept ?? "") && isBelow(elsewhere, named) && hasCluster(named))
     return named;
   if (hasCluster(inside)) return inside;
-  // Without a log no PostgreSQL has run for this folder: what lies elsewhere is that of a folder that was deleted.
+  // Without a log, PostgreSQL has never run for this folder, so any fallback data belongs to a deleted folder.
   const hasRun = existsSync(join(dataFolder, "log", "postgres.log"));
   return hasRun ? claimedFolder(elsewhere, dataFolder, hasCluster) : undefined;
 }
@@ -98,7 +99,7 @@ function readState(file: string): z.infer<typeof stateSchema> | undefined {
   }
 }
 
-/** As root, whoever made the cluster before (an ordinary user, perhaps) goes on with it. */
+/** When running as root, keep using the user who created the cluster. */
 function ownerOf(folder: string): Owner | undefined {
   if (process.getuid?.() !== 0) return undefined;
   const stat = statSync(join(folder, "data"), { throwIfNoEntry: false });

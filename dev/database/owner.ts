@@ -1,6 +1,6 @@
 import { execFileSync, spawnSync } from "node:child_process";
 
-/** A user of this machine, as `spawn` takes it. */
+/** A local user, in the form that `spawn` accepts. */
 export interface Owner {
   readonly uid: number;
   readonly gid: number;
@@ -8,7 +8,7 @@ export interface Owner {
 
 const NAME = "postgres";
 
-/** The ways to make a system user, in the order in which they are tried: shadow, Debian, BusyBox. */
+/** Commands that create a system user, in the order in which they are tried: shadow, Debian, BusyBox. */
 const MAKERS: readonly (readonly [string, ...string[]])[] = [
   ["useradd", "--system", "--user-group", "--no-create-home", NAME],
   ["adduser", "--system", "--group", "--no-create-home", NAME],
@@ -16,8 +16,8 @@ const MAKERS: readonly (readonly [string, ...string[]])[] = [
 ];
 
 /**
- * Whom PostgreSQL runs as, since it refuses to run as root: undefined (ourselves) for an ordinary user, else the user
- * `postgres`, made when missing (on macOS `_postgres`, which is always there).
+ * Returns the user to run PostgreSQL as, since it does not run as root. For a non-root caller that is undefined (the
+ * caller). Otherwise it is `postgres`, created if missing, or the built-in `_postgres` on macOS.
  */
 export function postgresOwner(): Owner | undefined {
   if (process.getuid?.() !== 0) return undefined;
@@ -29,13 +29,13 @@ export function postgresOwner(): Owner | undefined {
     if (made !== undefined) return made;
   }
   throw new Error(
-    `PostgreSQL cannot run as root, and no user ${NAME} could be made: make one, or set WEIR_DATABASE_URL.`,
+    `PostgreSQL cannot run as root, and the user ${NAME} could not be created: create it, or set WEIR_DATABASE_URL.`,
   );
 }
 
-/** Whether this user, without any group but its own, can reach a folder or run a file. */
+/** Whether this user, with only its primary group, can traverse a folder or execute a file. */
 export function canEnter(user: Owner, path: string): boolean {
-  // The shell's own test, for PATH may be anything.
+  // Use the shell's built-in test, because PATH may be anything.
   const script = ["-c", '[ -x "$1" ]', "sh", path];
   return spawnSync("/bin/sh", script, { ...user, cwd: "/", stdio: "ignore" }).status === 0;
 }

@@ -23,39 +23,39 @@ const POSTGRES_USER = "weir";
 const READY_TIMEOUT_MS = 60_000;
 const RETRY_MS = 100;
 
-/** The database that a new server has beside its own `postgres`. */
+/** The database created in addition to `postgres`. */
 export const POSTGRES_DATABASE = "weir";
 
-/** What it takes to start a {@link Child} that is a PostgreSQL server. */
+/** Options for starting a PostgreSQL server. */
 export interface PostgresOptions {
   /** The folder with PostgreSQL's own `bin`, `lib` and `share`. */
   readonly binaries: string;
-  /** The server's own folder; must be reachable by `user`. Absolute; made when missing. */
+  /** The absolute path of the server's data. `user` must be able to access it. Created if missing. */
   readonly dataDir: string;
-  /** Where the server's log goes. Absolute; need not be reachable by `user`. */
+  /** The absolute path of the server's log. `user` does not need access to it. */
   readonly logFile: string;
-  /** Where clients connect, on 127.0.0.1. There is no Unix socket. */
+  /** The client port, on 127.0.0.1. There is no Unix socket. */
   readonly port: number;
-  /** The superuser's, as given when the data folder was made. */
+  /** The superuser's password, as set when the data folder was created. */
   readonly password: string;
-  /** Makes `password` the superuser's of data that have another. Default: it is theirs already. */
+  /** If true, replaces the existing superuser password with `password`. Default false. */
   readonly isPasswordNew?: boolean;
-  /** PostgreSQL refuses to run as root: the user to run it as there. */
+  /** The user to run as if we are root, because PostgreSQL does not run as root. */
   readonly user?: Owner | undefined;
-  /** Further settings of this server, such as `fsync: "off"`. */
+  /** Additional server settings, such as `fsync: "off"`. */
   readonly settings?: Readonly<Record<string, string>>;
   readonly journal?: Journal | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The address of one database of a server that {@link startPostgres} started, for its superuser. */
+/** The superuser URL of a database on a server started by {@link startPostgres}. */
 export function postgresUrl(port: number, password: string, database: string): string {
   return `postgres://${POSTGRES_USER}:${encodeURIComponent(password)}@127.0.0.1:${port}/${database}`;
 }
 
 /**
- * Starts a PostgreSQL server, whose data folder is made the first time with UTF-8, the C locale and password
- * authentication, and resolves once it takes connections. Its data survive a stop and a kill.
+ * Starts a PostgreSQL server and resolves once it accepts connections. The first start initialises the data folder with
+ * UTF-8, the C locale and password authentication. The data survives a stop or a kill.
  */
 export async function startPostgres(options: PostgresOptions): Promise<Child> {
   const { binaries, dataDir, logFile, port, user, signal } = options;
@@ -87,8 +87,8 @@ export async function startPostgres(options: PostgresOptions): Promise<Child> {
       return await untilReady(child, () => isReady(dataDir, child.pid), { timeoutMs, signal });
     } catch (error) {
       const said = tailOf(logFile, child.logStart);
-      // After a kill the former server's processes hold its shared memory until they have noticed, and its id until somebody has
-      // taken note of its end.
+      // After a kill, the old backends hold the shared memory until they notice, and the old process id exists until it
+      // is reaped.
       const isPassing =
         said.includes("is still in use") || (said.includes("already exists") && !isHeld(dataDir));
       if (!isPassing || Date.now() > deadline) throw error;
@@ -97,13 +97,13 @@ export async function startPostgres(options: PostgresOptions): Promise<Child> {
   }
 }
 
-/** The lines of postmaster.pid, of which the first two say which process, and in which folder that runs; none where there is no server. */
+/** The lines of postmaster.pid, or none if it is missing. The first two are the process id and the data folder. */
 function readLock(dataDir: string): readonly string[] {
   const file = join(dataDir, "postmaster.pid");
   return existsSync(file) ? readFileSync(file, "utf8").split("\n") : [];
 }
 
-/** Whether the process that postmaster.pid names lives. */
+/** Whether the process named in postmaster.pid is running. */
 function isHeld(dataDir: string): boolean {
   const [pid] = readLock(dataDir);
   return pid !== undefined && identify(Number(pid)) !== undefined;
@@ -113,19 +113,19 @@ function refuseLiveCopy(dataDir: string): void {
   const [pid, original = dataDir] = readLock(dataDir);
   if (original !== dataDir && existsSync(original) && identify(Number(pid)) !== undefined)
     throw new Error(
-      `${dataDir} is a copy of ${original}, made while PostgreSQL ran there: stop that, and copy again.`,
+      `${dataDir} was copied from ${original} while PostgreSQL was running there. Stop it and copy again.`,
     );
 }
 
 /**
- * After a power cut, postmaster.pid names a process that is another by now, as in containers, where ids come again soon; PostgreSQL takes
- * it for a server that runs.
+ * After a power cut, another process may have the id in postmaster.pid, especially in containers, which reuse ids
+ * quickly. PostgreSQL would mistake it for a running server.
  */
 function forgetStranger(dataDir: string): void {
   const [pid] = readLock(dataDir);
   if (pid === undefined) return;
   try {
-    // The whole line, however wide a terminal is.
+    // Keep ps from truncating the line to the terminal's width.
     const env = { ...process.env, COLUMNS: "" };
     const command = execFileSync("ps", ["-ww", "-o", "command=", "-p", pid], {
       encoding: "utf8",
@@ -134,7 +134,7 @@ function forgetStranger(dataDir: string): void {
     });
     if (!command.includes("postgres")) rmSync(join(dataDir, "postmaster.pid"));
   } catch {
-    // There is no such process, which PostgreSQL sees by itself, or no ps.
+    // Either ps is missing, or the process does not exist, which PostgreSQL detects by itself.
   }
 }
 
@@ -144,7 +144,7 @@ function isReady(dataDir: string, pid: number): boolean {
   return lines[0] === String(pid) && lines[7]?.trim() === "ready";
 }
 
-/** Alone with the data, without any port: nobody else is asked for a password, or let in without one. */
+/** Uses single-user mode, which opens no port, so there is no moment at which others can connect without a password. */
 async function replacePassword({
   binaries,
   dataDir,
@@ -163,7 +163,7 @@ async function replacePassword({
   });
 }
 
-/** Makes the data folder under another name first, so that one cut short is never taken for a whole one. */
+/** Initialises under a temporary name, so that an interrupted run is never mistaken for a complete data folder. */
 async function initialise(options: PostgresOptions): Promise<void> {
   const { binaries, dataDir, password, user, journal, signal } = options;
   const partial = `${dataDir}.partial`;
@@ -171,14 +171,14 @@ async function initialise(options: PostgresOptions): Promise<void> {
   rmSync(partial, { recursive: true, force: true });
   if (existsSync(dataDir) && readdirSync(dataDir).length > 0)
     throw new Error(
-      `${dataDir} holds files, but no PG_VERSION, so it is no whole PostgreSQL: move it away to begin anew.`,
+      `${dataDir} contains files but no PG_VERSION, so it is not a complete PostgreSQL data folder. Move it away to start over.`,
     );
   mkdirSync(dirname(dataDir), { recursive: true });
   mkdirSync(partial, { mode: 0o700 });
   try {
     writeFileSync(secret, `${password}\n`, { mode: 0o600 });
     if (user !== undefined) for (const path of [partial, secret]) chownSync(path, user.uid, user.gid);
-    const failure = "PostgreSQL's data folder could not be made";
+    const failure = "PostgreSQL's data folder could not be initialised";
     const tool = { failure, user, cwd: partial, journal, signal };
     await runTool(
       join(binaries, "bin", "initdb"),

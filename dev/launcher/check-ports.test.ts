@@ -5,7 +5,7 @@ import { expect, it } from "vitest";
 import { type NamedPort, requireFree } from "./check-ports.ts";
 import { freePort } from "../process/ports.ts";
 
-it("lets pass ports that are free and no two alike", async () => {
+it("accepts ports that are free and distinct", async () => {
   const [port, workersPort] = [await freePort(), await freePort()];
   const ports: readonly NamedPort[] = [
     ["WEIR_PORT", port],
@@ -14,14 +14,16 @@ it("lets pass ports that are free and no two alike", async () => {
   await expect(requireFree("127.0.0.1", ports)).resolves.toBeUndefined();
 });
 
-it("names both settings of equal ports", async () => {
+it("names both settings if two ports are equal", async () => {
   const port = await freePort();
   await expect(
     requireFree("127.0.0.1", [
       ["WEIR_PORT", port],
       ["WEIR_WORKERS_PORT", port],
     ]),
-  ).rejects.toThrow(`WEIR_PORT and WEIR_WORKERS_PORT are both ${port}: set WEIR_WORKERS_PORT to another.`);
+  ).rejects.toThrow(
+    `WEIR_PORT and WEIR_WORKERS_PORT are both ${port}: set WEIR_WORKERS_PORT to another port.`,
+  );
 });
 
 it("names the setting of a port that is taken", async () => {
@@ -29,13 +31,13 @@ it("names the setting of a port that is taken", async () => {
   await once(other, "listening");
   const { port } = other.address() as AddressInfo;
   await expect(requireFree("127.0.0.1", [["WEIR_METRICS_PORT", port]])).rejects.toThrow(
-    `Port ${port} of 127.0.0.1 is not to be had (EADDRINUSE): set WEIR_METRICS_PORT to another.`,
+    `Port ${port} of 127.0.0.1 is not available (EADDRINUSE): set WEIR_METRICS_PORT to another port.`,
   );
   other.close();
 });
 
-it.each(["203.0.113.7", "no-such-host.invalid"])("names WEIR_HOST where that is %s", async (host) => {
+it.each(["203.0.113.7", "no-such-host.invalid"])("names WEIR_HOST if it is %s", async (host) => {
   await expect(requireFree(host, [["WEIR_PORT", await freePort()]])).rejects.toThrow(
-    new RegExp(`^Nothing can listen on ${host} \\(\\w+\\): set WEIR_HOST to an address of this machine.$`),
+    new RegExp(`^Cannot listen on ${host} \\(\\w+\\): set WEIR_HOST to an address of this machine.$`),
   );
 });

@@ -17,7 +17,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true }));
 
-/** What an ordinary user is told who opens the data folder. */
+/** Returns the message that a non-root user gets when opening the data folder. */
 function open(): string {
   const script =
     'const { openDataFolder } = await import(process.argv[1]); openDataFolder(); console.log("opened")';
@@ -39,13 +39,13 @@ function giveToUser(...paths: string[]): void {
 }
 
 describe("the data folder", () => {
-  it("opens where all in it may be written", () => {
+  it("opens if everything in it is writable", () => {
     writeFileSync(join(folder, "log", "server.log"), "");
     giveToUser(folder, join(folder, "log"), join(folder, "log", "server.log"));
     expect(open()).toBe("opened");
   });
 
-  it("names a file in it that may not be written", () => {
+  it("names a file that is not writable", () => {
     const log = join(folder, "log", "postgres.log");
     writeFileSync(log, "");
     chmodSync(log, 0o400);
@@ -53,28 +53,31 @@ describe("the data folder", () => {
     expect(open()).toContain(`The file ${log} cannot be written (EACCES`);
   });
 
-  it.runIf(isRoot)("says whose it is, and what to do", () => {
+  it.runIf(isRoot)("names the owner and says what to do", () => {
     expect(open()).toContain(
       `The data folder ${folder} cannot be written (EACCES; it belongs to uid 0): start as that user, ` +
-        "give it to yourself (sudo chown -R), or set WEIR_DEV_DATA_DIR to another.",
+        "take ownership (sudo chown -R), or set WEIR_DEV_DATA_DIR to another folder.",
     );
   });
 });
 
 describe("the secret", () => {
-  it("is made once", () => {
+  it("is created once", () => {
     const file = join(folder, "jwt-secret");
     const secret = readOrCreateSecret(file);
     expect(secret).toMatch(/^[0-9a-f]{64}$/);
     expect(readOrCreateSecret(file)).toBe(secret);
   });
 
-  it.each(["", "\n", "cut short", "0".repeat(63)])("is refused with its file where that holds %j", (text) => {
-    const file = join(folder, "jwt-secret");
-    writeFileSync(file, text);
-    expect(() => readOrCreateSecret(file)).toThrow(
-      `${file} does not hold a key of 64 hexadecimal digits: delete it, and a new one is made.`,
-    );
-    expect(readFileSync(file, "utf8")).toBe(text);
-  });
+  it.each(["", "\n", "truncated", "0".repeat(63)])(
+    "is rejected, naming the file, if the file contains %j",
+    (text) => {
+      const file = join(folder, "jwt-secret");
+      writeFileSync(file, text);
+      expect(() => readOrCreateSecret(file)).toThrow(
+        `${file} does not contain a key of 64 hexadecimal digits. Delete it to generate a new one.`,
+      );
+      expect(readFileSync(file, "utf8")).toBe(text);
+    },
+  );
 });

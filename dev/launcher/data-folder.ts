@@ -13,12 +13,12 @@ import { join, resolve } from "node:path";
 
 const SECRET_BYTES = 32;
 
-/** The folder of the clone. */
+/** The repository root. */
 export const root: string = resolve(import.meta.dirname, "../..");
 
 /**
- * Where the launcher keeps everything: `.weir` in the clone, or `WEIR_DEV_DATA_DIR`. Made when missing, and seen to be
- * writable: else an error of one line.
+ * Returns the launcher's data folder: `WEIR_DEV_DATA_DIR`, or `.weir` in the repository. Creates it if missing, and
+ * throws a one-line error if it is not writable.
  */
 export function openDataFolder(): string {
   const wanted = process.env["WEIR_DEV_DATA_DIR"];
@@ -32,7 +32,7 @@ export function openDataFolder(): string {
   } catch (error) {
     throw unwritable("data folder", folder, error);
   }
-  // Another user (root, by sudo) may have started here before.
+  // Another user, such as root through sudo, may have run the launcher here before.
   for (const each of [logs, ...filesIn(folder), ...filesIn(logs)]) {
     try {
       accessSync(each, constants.R_OK | constants.W_OK);
@@ -52,15 +52,15 @@ function filesIn(folder: string): string[] {
 function unwritable(kind: string, path: string, error: unknown): Error {
   const owner = ownerOf(path);
   const whose = owner === undefined || owner === process.getuid?.() ? "" : `; it belongs to uid ${owner}`;
-  const giveIt = whose === "" ? "" : "start as that user, give it to yourself (sudo chown -R), or ";
+  const giveIt = whose === "" ? "" : "start as that user, take ownership (sudo chown -R), or ";
   return new Error(
     `The ${kind} ${path} cannot be written (${(error as NodeJS.ErrnoException).code}${whose}): ` +
-      `${giveIt}set WEIR_DEV_DATA_DIR to another.`,
+      `${giveIt}set WEIR_DEV_DATA_DIR to another folder.`,
     { cause: error },
   );
 }
 
-/** Undefined where it, or what it would lie in, is not there or no folder. */
+/** Undefined if the path does not exist or one of its parents is not a folder. */
 function ownerOf(path: string): number | undefined {
   try {
     return statSync(path).uid;
@@ -69,7 +69,7 @@ function ownerOf(path: string): number | undefined {
   }
 }
 
-/** The secret in this file, 256 random bits in hexadecimal; made when missing, for its owner's eyes alone. */
+/** Reads a secret of 256 random bits in hexadecimal. If the file is missing, creates it readable only by its owner. */
 export function readOrCreateSecret(file: string): string {
   try {
     writeFileSync(file, `${randomBytes(SECRET_BYTES).toString("hex")}\n`, { mode: 0o600, flag: "wx" });
@@ -79,7 +79,7 @@ export function readOrCreateSecret(file: string): string {
   const secret = readFileSync(file, "utf8").trim();
   if (!/^[0-9a-f]{64}$/.test(secret))
     throw new Error(
-      `${file} does not hold a key of 64 hexadecimal digits: delete it, and a new one is made.`,
+      `${file} does not contain a key of 64 hexadecimal digits. Delete it to generate a new one.`,
     );
   return secret;
 }

@@ -7,7 +7,7 @@ import { expect, it } from "vitest";
 import { readEnvironment } from "./environment.ts";
 import { writeEnvFile } from "./env-file.ts";
 
-it("is read by a shell, holds the settings of services and tokens alone, and is its owner's", () => {
+it("can be sourced by a shell, has only service and token settings, and is private", () => {
   const folder = mkdtempSync(join(tmpdir(), "weir-env-"));
   const file = join(folder, "env");
   writeFileSync(file, "WEIR_PORT=1", { mode: 0o644 });
@@ -27,7 +27,7 @@ it("is read by a shell, holds the settings of services and tokens alone, and is 
   );
   expect(read).toEqual({ ...env, WEIR_DEV_STARTED: "localhost:9092" });
   expect(statSync(file).mode & 0o777).toBe(0o600);
-  // A later start in that shell does not take for the operator's own what the launcher had started.
+  // A later start in that shell must not mistake the launcher's services for external ones.
   const ownOf = (more: NodeJS.ProcessEnv): readonly string[] =>
     readEnvironment({ ...read, ...more }, "secret".repeat(8)).own.map(({ setting }) => setting);
   expect(ownOf({})).toEqual(["WEIR_DATABASE_URL"]);

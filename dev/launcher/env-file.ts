@@ -2,7 +2,7 @@ import { rmSync, writeFileSync } from "node:fs";
 
 import { quote } from "./panel.ts";
 
-/** What another process needs to reach this Weir, or to be one of its own, beside the operator's settings. */
+/** The variables that another process needs in order to call or join this Weir, besides the operator's settings. */
 const LOCAL = [
   "WEIR_URL",
   "WEIR_WORKERS_URL",
@@ -15,18 +15,18 @@ const LOCAL = [
   "WEIR_JWT_ISSUER",
 ];
 
-/** Names what the launcher has started itself, by the values of the settings that lead there: a later start does not wait for those. */
+/** Lists the addresses of the services that the launcher started, so that a later start does not wait for them. */
 export const STARTED = "WEIR_DEV_STARTED";
 
 /**
- * Writes these settings for a shell to read (`set -a; . FILE`), for their owner's eyes alone; their ports are free to choose.
- * `own` are the settings that lead to services of the operator's own.
+ * Writes these settings to a private file that a shell can source (`set -a; . FILE`). Listening ports are omitted, so
+ * that other processes choose their own. `external` names the settings that point to the operator's own services.
  */
 export function writeEnvFile(file: string, env: NodeJS.ProcessEnv, own: readonly string[]): void {
   const started = ["WEIR_DATABASE_URL", "WEIR_KAFKA_BROKERS"].filter((name) => !own.includes(name));
   const lines = LOCAL.flatMap((name) => (env[name] === undefined ? [] : [`${name}=${quote(env[name])}\n`]));
   lines.push(`${STARTED}=${quote(started.map((name) => env[name]).join(" "))}\n`);
-  // The mode is that of a new file alone.
+  // The mode applies only to a new file.
   rmSync(file, { force: true });
   writeFileSync(file, lines.join(""), { mode: 0o600 });
 }

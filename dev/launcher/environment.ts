@@ -4,24 +4,24 @@ import { STARTED } from "./env-file.ts";
 import { type OwnService, postgresAddress } from "./external-service.ts";
 import { DEV_ISSUER } from "../token.ts";
 
-/** Would name another key, or another issuer, than the launcher's own. */
+/** These would conflict with the launcher's own key and tokens. */
 const OTHER_KEYS = ["WEIR_JWT_PUBLIC_KEY", "WEIR_JWT_PUBLIC_KEY_FILE", "WEIR_JWKS_URL", "WEIR_JWT_AUDIENCE"];
 
-/** What the launcher makes of the environment that it was started with. */
+/** The launcher's configuration, derived from its environment. */
 export interface LaunchEnvironment {
   readonly config: Config;
-  /** PostgreSQL and Kafka that are the operator's own. */
+  /** The services that the operator provides. */
   readonly own: readonly OwnService[];
   readonly hasBrokers: boolean;
-  /** For server and workers, without the addresses of what the launcher will start. */
+  /** The environment for the server and workers, without the addresses of services that are yet to be started. */
   readonly variables: NodeJS.ProcessEnv;
 }
 
 /**
- * Reads the operator's settings, all of them, before anything is started. Tokens are always the launcher's own:
- * another key is left out. So is where an earlier start had its PostgreSQL and Kafka, in a shell that has read its env file.
+ * Validates all of the operator's settings before anything starts. The launcher always uses its own token key, so other
+ * keys are ignored. So are service addresses that a shell inherited from an earlier start's env file.
  *
- * @throws ConfigError that names every variable at fault.
+ * @throws ConfigError that names every invalid variable.
  */
 export function readEnvironment(env: NodeJS.ProcessEnv, secret: string): LaunchEnvironment {
   const started = ["", ...(env[STARTED] ?? "").split(" ")];
@@ -53,7 +53,7 @@ export function readEnvironment(env: NodeJS.ProcessEnv, secret: string): LaunchE
   return { config, own, hasBrokers, variables };
 }
 
-/** The host part of a URL at which a listener on this address is reached from here. */
+/** Returns the URL host at which this machine reaches a listener on the given address. */
 export function urlHost(address: string): string {
   if (address === "0.0.0.0") return "127.0.0.1";
   if (address === "::") return "[::1]";

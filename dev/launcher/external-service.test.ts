@@ -5,7 +5,7 @@ import { expect, it } from "vitest";
 import { freePort } from "../process/ports.ts";
 import { postgresAddress, untilReached } from "./external-service.ts";
 
-it("says what it waits for, and by which setting, until that is there", async () => {
+it("names the service and its setting while it waits", async () => {
   const port = await freePort();
   const said: string[] = [];
   const service = {
@@ -27,7 +27,7 @@ it("says what it waits for, and by which setting, until that is there", async ()
   await once(server, "close");
 });
 
-it("gives up with the setting to change", async () => {
+it("times out with the name of the setting", async () => {
   const addresses = [`127.0.0.1:${await freePort()}`, "no-such-host.invalid:9092"];
   const waiting = untilReached(
     { name: "Kafka", setting: "WEIR_KAFKA_BROKERS", addresses },

@@ -5,19 +5,19 @@ import { setTimeout as sleep } from "node:timers/promises";
 const CONNECT_MS = 3_000;
 const RETRY_MS = 250;
 
-/** A service of the operator's own. */
+/** A service that the operator provides. */
 export interface OwnService {
   readonly name: "PostgreSQL" | "Kafka";
-  /** What names its addresses. */
+  /** The setting that holds its addresses. */
   readonly setting: string;
-  /** `host:port`, an IPv6 address in brackets. Empty where it is reached another way, and not to be waited for. */
+  /** `host:port`, with an IPv6 address in brackets. Empty if it is not reached over TCP and cannot be waited for. */
   readonly addresses: readonly string[];
 }
 
 /**
- * Resolves once one of the service's addresses takes connections, and says that it waits where none does at first.
+ * Resolves once one of the service's addresses accepts connections. Prints a line if it has to wait.
  *
- * @throws Error of one line that names the setting, after `timeoutMs` (default 20,000).
+ * @throws Error with one line that names the setting, after `timeoutMs` (default 20,000).
  */
 export async function untilReached(
   service: OwnService,
@@ -43,7 +43,7 @@ export async function untilReached(
   }
 }
 
-/** The address in a URL of PostgreSQL's; undefined where that names a Unix socket. */
+/** The `host:port` of a PostgreSQL URL, or undefined for a Unix socket. */
 export function postgresAddress(url: string): string | undefined {
   const { hostname, port } = new URL(url);
   return hostname === "" || hostname.startsWith("%2F")
@@ -59,7 +59,7 @@ async function whyNotReached(address: string): Promise<string | undefined> {
     return undefined;
   } catch (error) {
     const { code, name } = error as NodeJS.ErrnoException;
-    return name === "AbortError" ? "no answer" : (code ?? String(error));
+    return name === "AbortError" ? "timed out" : (code ?? String(error));
   } finally {
     socket.on("error", () => {}).destroy();
   }

@@ -4,12 +4,12 @@ import { text } from "node:stream/consumers";
 
 const TIMEOUT_MS = 5_000;
 
-/** Whether a GET of this URL is answered with 200 now. A certificate is not verified: who serves there is known. */
+/** Whether a GET of this URL returns 200. The certificate is not verified, because the server is our own child. */
 export async function isServing(url: string): Promise<boolean> {
   return (await ask(url, async (response) => response.resume().statusCode === 200)) ?? false;
 }
 
-/** What a GET of this URL is answered with, whatever its status; undefined where there is no answer. */
+/** Returns the body of a GET of this URL, whatever the status, or undefined if there is no response. */
 export function getBody(url: string): Promise<string | undefined> {
   return ask(url, text);
 }
@@ -23,7 +23,7 @@ function ask<T>(url: string, read: (response: IncomingMessage) => Promise<T>): P
     });
     request.once("timeout", () => request.destroy());
     request.once("error", end);
-    // Before the answer came, or in the midst of it; after it this does nothing.
+    // Handles a close before or during the response. Afterwards it has no effect.
     request.once("close", () => setImmediate(end));
   });
 }

@@ -35,7 +35,7 @@ function acquired(): Lock {
   return lock;
 }
 
-it("is held by one, and tells the second who holds it and where that serves", () => {
+it("has one holder, and reports that holder and its URL to others", () => {
   const lock = acquired();
   const holder = { ...identify(process.pid), url: URL, stopping: false, folder: identifyFolder(folder) };
   expect(acquireLock(file, "http://elsewhere")).toEqual(holder);
@@ -48,14 +48,14 @@ it("leaves nothing behind when released, and can be taken again", () => {
   acquired().release();
 });
 
-it("tells that its holder is on its way out", () => {
+it("reports that its holder is stopping", () => {
   const lock = acquired();
   lock.markStopping();
   expect(acquireLock(file, URL)).toMatchObject({ pid: process.pid, stopping: true });
   lock.release();
 });
 
-it("is taken over from a process that is gone", async () => {
+it("is taken over from a process that has exited", async () => {
   const other = spawn(process.execPath, ["-e", "setInterval(() => {}, 1000)"]);
   const identity = identify(other.pid ?? 0);
   writeFileSync(
@@ -68,7 +68,7 @@ it("is taken over from a process that is gone", async () => {
   acquired().release();
 });
 
-it("is taken over where the holder's id belongs to another process by now", () => {
+it("is taken over if another process has reused the holder's id", () => {
   writeFileSync(
     file,
     JSON.stringify({
@@ -84,7 +84,7 @@ it("is taken over where the holder's id belongs to another process by now", () =
   lock.release();
 });
 
-it("is free in a copy of a folder that is locked, and still held where that was moved", () => {
+it("is free in a copy of the folder, and still held after a move", () => {
   const lock = acquired();
   const copy = join(folder, "copy");
   cpSync(folder, `${folder}-copy`, { recursive: true });
@@ -99,7 +99,7 @@ it("is free in a copy of a folder that is locked, and still held where that was 
   lock.release();
 });
 
-it("is taken over where it was cut short", () => {
+it("is taken over if the file is truncated", () => {
   writeFileSync(file, '{"pid": 1');
   const lock = acquired();
   expect(JSON.parse(readFileSync(file, "utf8"))).toMatchObject({ pid: process.pid });
@@ -107,7 +107,7 @@ it("is taken over where it was cut short", () => {
   expect(existsSync(file)).toBe(false);
 });
 
-it("is no hindrance to a stop where nothing can be written", () => {
+it("does not block shutdown if nothing can be written", () => {
   const lock = acquired();
   rmSync(folder, { recursive: true });
   expect(() => {

@@ -6,11 +6,11 @@ import { identify, identifyFolder, isAlive, type ProcessIdentity } from "../proc
 
 /** Who holds a lock. */
 export interface Holder extends ProcessIdentity {
-  /** Where the holder serves. */
+  /** The URL at which the holder serves. */
   readonly url: string;
-  /** The holder is on its way out. */
+  /** Whether the holder is shutting down. */
   readonly stopping: boolean;
-  /** Which folder it locked: the lock in a copy of that folder is nobody's. */
+  /** The identity of the locked folder. The lock in a copy of that folder is not held. */
   readonly folder: string;
 }
 
@@ -24,18 +24,18 @@ const holderSchema: z.ZodType<Holder> = z.object({
 
 /** A lock that this process holds. */
 export interface Lock {
-  /** Tells others that the lock will be free soon, where the disk has room for that. Never throws. */
+  /** Marks the lock as about to be released, if the disk has space. Never throws. */
   markStopping(): void;
   release(): void;
 }
 
 /**
- * Takes the lock that this file stands for, or says who holds it. The lock of a process that is no more is taken over,
- * even where its id belongs to another process by now.
+ * Acquires the lock file, or returns its holder. A lock whose holder has exited is taken over, even if another process
+ * has reused the holder's id.
  */
 export function acquireLock(file: string, url: string): Lock | Holder {
   const self = identify(process.pid);
-  if (self === undefined) throw new Error("This process cannot be found among the running ones.");
+  if (self === undefined) throw new Error("This process is missing from the system's process list.");
   const mine = `${file}.${process.pid}`;
   const folder = identifyFolder(dirname(file));
   const text = (stopping: boolean): string => `${JSON.stringify({ ...self, url, stopping, folder })}\n`;
@@ -43,7 +43,7 @@ export function acquireLock(file: string, url: string): Lock | Holder {
   try {
     for (;;) {
       try {
-        // A link appears with its whole content or not at all, and never replaces another.
+        // A hard link appears atomically with its content, and never replaces an existing file.
         linkSync(mine, file);
         break;
       } catch (error) {
@@ -65,7 +65,7 @@ export function acquireLock(file: string, url: string): Lock | Holder {
         writeFileSync(mine, text(true));
         renameSync(mine, file);
       } catch {
-        // A full disk is no reason not to stop.
+        // A full disk must not prevent shutdown.
         rmSync(mine, { force: true });
       }
     },
@@ -76,7 +76,7 @@ export function acquireLock(file: string, url: string): Lock | Holder {
   };
 }
 
-/** Undefined where there is no lock by now. */
+/** Undefined if the lock file no longer exists. */
 function readLock(file: string): { readonly text: string; readonly holder?: Holder } | undefined {
   let text: string | undefined;
   try {
@@ -87,7 +87,7 @@ function readLock(file: string): { readonly text: string; readonly holder?: Hold
   }
 }
 
-/** Moves the lock aside before removing it: what another process put there in the meantime is given back. */
+/** Renames the lock before deleting it, so that a lock that another process has just acquired can be restored. */
 function removeStale(file: string, mine: string, stale: string): void {
   const aside = `${mine}.stale`;
   try {

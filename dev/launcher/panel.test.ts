@@ -5,9 +5,9 @@ import { panel, postLine, quote, searchLine } from "./panel.ts";
 
 const facts = { url: "http://127.0.0.1:8080", token: "aaa.bbb.ccc" };
 
-/** The words that a shell makes of a line. */
+/** Splits a line into words with a real shell. */
 function words(line: string, shell = "sh"): string[] {
-  // NUL between words, for a word may hold a line's end.
+  // Separate words with NUL, because a word may contain a newline.
   const script = `show() { for word; do printf '%s\\000' "$word"; done; }; show ${line}`;
   return execFileSync(shell, ["-c", script], { encoding: "utf8" }).split("\0").slice(0, -1);
 }
@@ -21,13 +21,13 @@ describe("quote", () => {
     [""],
     ["line\nend"],
     ["*?[a]~#&|;<>()"],
-  ])("makes one word of %j", (text) => {
+  ])("quotes %j as one word", (text) => {
     expect(words(quote(text))).toEqual([text]);
   });
 });
 
-describe.each(["sh", "bash"])("the lines of the panel, pasted into %s", (shell) => {
-  it("post an event with the token, a new id and the time of pasting", () => {
+describe.each(["sh", "bash"])("the panel's commands, pasted into %s", (shell) => {
+  it("post an event with the token, a new id and the current time", () => {
     const line = words(postLine(facts), shell);
     expect(line.slice(0, 3)).toEqual(["curl", "-sS", "http://127.0.0.1:8080/v1/events"]);
     expect(line).toContain("Authorization: Bearer aaa.bbb.ccc");
@@ -47,10 +47,10 @@ describe.each(["sh", "bash"])("the lines of the panel, pasted into %s", (shell) 
   });
 });
 
-describe("the lines of the panel, where the server speaks TLS", () => {
+describe("the panel's commands for a TLS server", () => {
   const tls = { ...facts, url: "https://127.0.0.1:8080" };
 
-  it("do not ask who signed the certificate, and leave HTTP/2 to ALPN", () => {
+  it("skip certificate verification and negotiate HTTP/2 with ALPN", () => {
     expect(words(postLine(tls)).slice(0, 4)).toEqual(["curl", "-sS", "--insecure", `${tls.url}/v1/events`]);
     expect(words(searchLine(tls)).slice(0, 4)).toEqual(["npx", "buf", "curl", "--insecure"]);
   });
@@ -67,27 +67,27 @@ describe("the panel", () => {
     envFile: "/clone/.weir/env",
   };
 
-  it("names the URLs, the token alone on its line, the logs and the settings", () => {
+  it("shows the URLs, the token on its own line, the logs and the settings", () => {
     const text = panel({ ...more, oneCopy: true });
     expect(text).toContain("http://127.0.0.1:9/metrics\n");
     expect(text).toContain("/clone/.weir/env\n");
-    expect(text).toContain("Weir runs at http://127.0.0.1:8080\n");
+    expect(text).toContain("Weir is running at http://127.0.0.1:8080\n");
     expect(text.split("\n")).toContain("aaa.bbb.ccc");
     expect(text.split("\n")).toContain(postLine(facts));
     expect(text.split("\n")).toContain(searchLine(facts));
     expect(text).toContain("/clone/.weir/log");
   });
 
-  it("says what does not work and what to do, only where that is so", () => {
+  it("shows problems and what to do, only if there are any", () => {
     const faults = ["persist: FAILED: the checkpoint …"];
     const text = panel({ ...more, oneCopy: true, faults });
     expect(text).toContain("\n  persist: FAILED: the checkpoint …\n");
-    expect(text).toContain("stop this and delete /clone/.weir.");
+    expect(text).toContain("stop Weir and delete /clone/.weir.");
     expect(panel({ ...more, oneCopy: true, faults, beginAnew: undefined })).not.toContain("delete");
-    expect(panel({ ...more, oneCopy: true })).not.toContain("NOT ALL");
+    expect(panel({ ...more, oneCopy: true })).not.toContain("PROBLEMS");
   });
 
-  it("says that there is one copy only where that is so", () => {
+  it("warns about a single copy only if there is one broker", () => {
     expect(panel({ ...more, oneCopy: true })).toContain("one copy");
     expect(panel({ ...more, oneCopy: false })).not.toContain("copy");
   });

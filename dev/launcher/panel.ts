@@ -1,32 +1,32 @@
-/** What a person needs to know of a Weir that runs. */
+/** What the panel shows about a running Weir. */
 export interface PanelFacts {
-  /** Where it serves, without a path. */
+  /** The server's base URL. */
   readonly url: string;
-  /** Where the workers answer, without a path. */
+  /** The workers' base URL. */
   readonly workersUrl: string;
   readonly token: string;
-  /** How long the token is good for, such as "24 h". */
+  /** How long the token is valid, such as "24 hours". */
   readonly tokenLife: string;
-  /** There is one broker, so one copy of each event. */
+  /** Whether there is a single broker, and so only one copy of each event. */
   readonly oneCopy: boolean;
-  /** Why roles of the workers do not do all of their work, a text each. */
+  /** The problems that worker roles report. */
   readonly faults: readonly string[];
-  /** The folder without which all begins anew; undefined where that would leave something behind. */
+  /** The folder to delete in order to start over. Undefined if that would leave data in external services. */
   readonly beginAnew: string | undefined;
   readonly logs: string;
-  /** The file of settings for further processes. */
+  /** The env file for additional processes. */
   readonly envFile: string;
 }
 
-/** The last thing that the launcher prints: where to go, and two lines to paste into another terminal. */
+/** Returns the launcher's final output: the URLs, a token, and two commands to paste into another terminal. */
 export function panel(facts: PanelFacts): string {
   const copies = facts.oneCopy
-    ? "One Kafka broker: each event is kept in one copy. Production takes three."
+    ? "With a single Kafka broker there is only one copy of each event. Use three brokers in production."
     : "";
   return `
-  Weir runs at ${facts.url}
+  Weir is running at ${facts.url}
 ${copies === "" ? "" : `  ${copies}\n`}${trouble(facts)}
-  A token with every scope, for ${facts.tokenLife} (npm run token makes others):
+  A token with every scope, valid for ${facts.tokenLife} (npm run token creates more):
 
 ${facts.token}
 
@@ -40,27 +40,27 @@ ${searchLine(facts)}
 
   Workers: ${facts.workersUrl}/readyz, ${facts.workersUrl}/metrics
   Logs: ${facts.logs}
-  Settings for further processes: ${facts.envFile}
+  Settings for additional processes: ${facts.envFile}
   Ctrl-C stops everything.
 
 `;
 }
 
-/** What does not work, and what is to be done about that here. */
+/** Describes the workers' problems and what to do about them. */
 function trouble({ faults, beginAnew, envFile }: PanelFacts): string {
   if (faults.length === 0) return "";
   const anew =
-    beginAnew === undefined ? "" : ` To begin anew with nothing stored, stop this and delete ${beginAnew}.`;
+    beginAnew === undefined ? "" : ` To start over with no data, stop Weir and delete ${beginAnew}.`;
   return `
-  NOT ALL OF IT WORKS. The server takes events; the workers say:
+  SOME WORKERS HAVE PROBLEMS. The server accepts events, but the workers report:
 
 ${faults.map((fault) => `  ${fault}\n`).join("")}
-  They go on by themselves once that is cured. SQL is for the database at WEIR_DATABASE_URL (in
-  ${envFile}), by psql or another client.${anew}
+  They resume automatically once this is fixed. Run any SQL against WEIR_DATABASE_URL (see
+  ${envFile}) with psql or another client.${anew}
 `;
 }
 
-/** A line for sh, bash and zsh that posts an event with a new id and the current time. */
+/** A command for sh, bash and zsh that posts an event with a new id and the current time. */
 export function postLine({ url, token }: Pick<PanelFacts, "url" | "token">): string {
   const event =
     quote('{"specversion":"1.0","id":"hello-') +
@@ -76,7 +76,7 @@ export function postLine({ url, token }: Pick<PanelFacts, "url" | "token">): str
   ].join(" ");
 }
 
-/** A line for sh, bash and zsh that searches the newest events, by reflection alone. */
+/** A command for sh, bash and zsh that fetches the newest events, using only server reflection. */
 export function searchLine({ url, token }: Pick<PanelFacts, "url" | "token">): string {
   return [
     `npx buf curl ${url.startsWith("https:") ? "--insecure" : "--http2-prior-knowledge"}`,
@@ -86,7 +86,7 @@ export function searchLine({ url, token }: Pick<PanelFacts, "url" | "token">): s
   ].join(" ");
 }
 
-/** One word for a POSIX shell, whatever the text holds. */
+/** Quotes any text as one word for a POSIX shell. */
 export function quote(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -19,30 +19,30 @@ import { workersStatus } from "./workers-status.ts";
 
 const READY_TIMEOUT_MS = 60_000;
 
-/** How long the roles of workers that serve are waited for. One that takes longer need not keep the rest from running. */
+/** How long to wait for the roles once the workers respond. A slower role should not hold up everything else. */
 const ROLES_TIMEOUT_MS = 20_000;
 
-/** How the log of either says, in any format, that all of it runs: its ports are its own. */
+/** The log message, in any format, that shows that the server or workers have started and bound their ports. */
 const STARTED = /\bStarted\b/;
 
-/** What it takes to start a whole Weir on this machine. */
+/** Options for starting all of Weir on this machine. */
 export interface PlatformOptions {
   readonly dataFolder: string;
-  /** Where Kafka's jars are kept. */
+  /** The cache for Kafka's jars. */
   readonly cache: string;
-  /** What Kafka runs on; undefined where the brokers are the operator's own. */
+  /** How to run Kafka. Undefined if the operator provides the brokers. */
   readonly kafka: KafkaRuntime | undefined;
-  /** PostgreSQL and Kafka that are the operator's own. */
+  /** The services that the operator provides. */
   readonly own: readonly OwnService[];
-  /** The settings of server and workers, without those of the parts that are started here. */
+  /** The environment for the server and workers, without the addresses of the services started here. */
   readonly env: NodeJS.ProcessEnv;
-  /** Where the server will serve. */
+  /** The server's base URL. */
   readonly url: string;
-  /** Where the workers will answer. */
+  /** The workers' base URL. */
   readonly workersUrl: string;
-  /** Of 127.0.0.1, as {@link choosePorts} gave them. */
+  /** Ports on 127.0.0.1, from {@link choosePorts}. */
   readonly ports: PlatformPorts;
-  /** Server and workers say in their logs that they have started. */
+  /** Whether the log level includes the "Started" message. */
   readonly logsInfo: boolean;
   readonly supervisor: Supervisor;
   readonly progress: Progress;
@@ -52,22 +52,22 @@ export interface PlatformOptions {
 const PORTS = ["postgres", "kafka", "kafkaController", "workers"] as const;
 type PlatformPorts = Readonly<Record<(typeof PORTS)[number], number>>;
 
-/** Free ports for what is not to be reached from elsewhere, none of which is one of those that settings name. */
+/** Chooses free ports for the internal services, avoiding the ports named in the settings. */
 export function choosePorts(dataFolder: string, named: readonly number[]): Promise<PlatformPorts> {
   return rememberedPorts(join(dataFolder, "ports.json"), PORTS, named);
 }
 
-/** A Weir that runs. */
+/** A running Weir. */
 export interface Platform {
-  /** The settings that server and workers were started with. */
+  /** The environment that the server and workers were started with. */
   readonly env: NodeJS.ProcessEnv;
-  /** Why roles of the workers do not do all of their work, a text each: the rest works all the same. */
+  /** The problems that worker roles report. Everything else still works. */
   readonly faults: readonly string[];
 }
 
 /**
- * Starts Kafka and PostgreSQL, migrates, makes the topics, starts server and workers; resolves once the server is ready
- * and the workers' roles have started, or say why they cannot.
+ * Starts Kafka and PostgreSQL, runs the migrations, creates the topics, and starts the server and workers. Resolves
+ * once the server is ready and each worker role has started or reported why it cannot.
  */
 export async function startPlatform(options: PlatformOptions): Promise<Platform> {
   const { supervisor, progress, ports, own } = options;
@@ -78,9 +78,11 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
   if (!own.some(({ name }) => name === "PostgreSQL")) {
     const place = await choosePostgresPlace(options.dataFolder);
     if (place.isElsewhere)
-      progress.say(`PostgreSQL's user cannot enter ${options.dataFolder}: its data are in ${place.dataDir}`);
+      progress.say(
+        `PostgreSQL's user cannot access ${options.dataFolder}, so its data is in ${place.dataDir}`,
+      );
     if (place.isPasswordNew)
-      progress.say(`PostgreSQL's password was lost: its data in ${place.dataDir} get a new one`);
+      progress.say(`PostgreSQL's password was lost, so a new one is set for the data in ${place.dataDir}`);
     env["WEIR_DATABASE_URL"] = postgresUrl(ports.postgres, place.password, POSTGRES_DATABASE);
     const logFile = join(options.dataFolder, "log", "postgres.log");
     const postgres = { ...place, logFile, port: ports.postgres, journal: options.journal };
@@ -104,7 +106,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
 
   await progress.step(
     () => setUp(options, env),
-    () => "database migrated, topics there",
+    () => "database migrated, topics ready",
   );
   const { url } = options;
   let faults: readonly string[] = [];
@@ -118,7 +120,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     (signal) =>
       progress.step(
         () => startProcess(options, "workers", env, haveRolesStarted, signal),
-        () => (faults.length === 0 ? "workers ready" : "workers started, with a fault: see below"),
+        () => (faults.length === 0 ? "workers ready" : "workers started with problems: see below"),
       ),
   );
   return { env, faults };
@@ -146,7 +148,7 @@ async function startBroker(
   return startKafka({ ...broker, jars, dataDir: join(dataFolder, "kafka") });
 }
 
-/** Runs the entry that migrates and makes the topics, as an operator would. */
+/** Runs the migration and topic setup the way an operator would. */
 async function setUp(options: PlatformOptions, env: NodeJS.ProcessEnv): Promise<void> {
   const { signal } = options.supervisor;
   const child = await spawnEntry(options, "setup", "workers/setup.ts", env);
@@ -156,7 +158,9 @@ async function setUp(options: PlatformOptions, env: NodeJS.ProcessEnv): Promise<
   signal.removeEventListener("abort", stop);
   signal.throwIfAborted();
   if (exit.code === 0) return;
-  const hints = options.own.map(({ name, setting }) => `\n  ${name} is your own, by ${setting}.`);
+  const hints = options.own.map(
+    ({ name, setting }) => `\n  ${name} is an external service, set by ${setting}.`,
+  );
   throw new Error(describeEnd(child) + hints.join(""));
 }
 
@@ -168,7 +172,7 @@ async function startProcess(
   signal: AbortSignal,
 ): Promise<Child> {
   const child = await spawnEntry(options, name, `${name}/main.ts`, env);
-  // Somebody else may have taken the port since it was seen to be free, and answer there.
+  // Another process may have taken the port since it was checked, and be the one that responds.
   const hasStarted = (): boolean => !options.logsInfo || hasLine(child.logFile, child.logStart, STARTED);
   const isReady = async (): Promise<boolean> => (await isUp()) && hasStarted();
   return untilReady(child, isReady, { timeoutMs: READY_TIMEOUT_MS, signal });

@@ -1,12 +1,12 @@
-/** Tells a person what has been done and how long it took, a line each. */
+/** Prints one line for each step, with its duration. */
 export interface Progress {
-  /** A line without a time. */
+  /** Prints a line without a duration. */
   readonly say: (line: string) => void;
-  /** Runs a step and says what came of it, with the time that it took. A step that fails says nothing. */
+  /** Runs a step and prints its result and duration. Prints nothing if the step fails. */
   readonly step: <T>(work: () => Promise<T>, title: (result: T) => string) => Promise<T>;
 }
 
-/** Progress as lines of text. */
+/** Creates a {@link Progress} that sends its lines to `write`. */
 export function createProgress(write: (text: string) => void): Progress {
   return {
     say: (line) => write(`${" ".repeat(10)}${line}\n`),

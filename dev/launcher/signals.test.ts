@@ -7,12 +7,12 @@ import { expect, it, onTestFinished } from "vitest";
 
 const MODULE = pathToFileURL(join(import.meta.dirname, "signals.ts")).href;
 
-/** Prints a line each 10 ms, and goes on with that for a second after it was asked to end. */
+/** Prints a line every 10 ms, and continues for a second after shutdown is requested. */
 const PROGRAM = `
-  import { listenForTheEnd } from ${JSON.stringify(MODULE)};
+  import { onShutdownRequest } from ${JSON.stringify(MODULE)};
   let asked = 0;
   setInterval(() => process.stdout.write("a line\\n"), 10);
-  listenForTheEnd({
+  onShutdownRequest({
     say: (line) => process.stdout.write(line + "\\n"),
     kill: () => process.stderr.write("killed "),
     end() {
@@ -22,7 +22,7 @@ const PROGRAM = `
   });
 `;
 
-it("asks for the end, once, where nobody reads the output any more", async () => {
+it("requests shutdown once when its output is closed", async () => {
   const child = spawn(process.execPath, ["--input-type=module", "--eval", PROGRAM], {
     stdio: ["ignore", "pipe", "pipe"],
   });

@@ -1,13 +1,13 @@
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-/** npm passes a Ctrl-C on that the terminal has sent to us already. */
+/** npm forwards a Ctrl-C that the terminal has already sent to this process. */
 const SAME_SIGNAL_MS = 500;
 const PARENT_CHECK_MS = 500;
 
 /**
- * Asks for the end once: on Ctrl-C, SIGTERM or SIGHUP, when npm, which started us, is gone, or when what we print can be
- * read by nobody any more, as behind a `| head`. Another signal, not just an echo of the first, does away with waiting.
+ * Calls `end` once: on Ctrl-C, SIGTERM or SIGHUP, when the parent npm exits, or when the output is closed (as by `|
+ * head`). A later signal that is not a duplicate of the first calls `kill`.
  */
-export function listenForTheEnd(handlers: {
+export function onShutdownRequest(handlers: {
   readonly end: () => void;
   readonly kill: () => void;
   readonly say: (line: string) => void;
@@ -19,14 +19,14 @@ export function listenForTheEnd(handlers: {
       handlers.say(`stopping (${reason})`);
       handlers.end();
     } else if (performance.now() - firstAt > SAME_SIGNAL_MS) {
-      handlers.say("stopping at once");
+      handlers.say("stopping immediately");
       handlers.kill();
     }
   };
   for (const signal of SIGNALS) process.on(signal, ask);
   for (const output of [process.stdout, process.stderr]) {
-    // Each further line fails, too, those of the stop included: they hurry nobody.
-    output.on("error", () => firstAt ?? ask("nobody reads the output any more"));
+    // Every later write fails too, including those during shutdown. They must not count as a second signal.
+    output.on("error", () => firstAt ?? ask("the output was closed"));
   }
 
   if (process.env["npm_lifecycle_event"] === undefined && !process.argv.includes("--relayed")) return;
@@ -34,7 +34,7 @@ export function listenForTheEnd(handlers: {
   const watch = setInterval(() => {
     if (process.ppid === parent) return;
     clearInterval(watch);
-    ask("the process that started this one is gone");
+    ask("the parent process exited");
   }, PARENT_CHECK_MS);
   watch.unref();
 }

@@ -1,21 +1,21 @@
 import { describeEnd, type Child } from "../process/child.ts";
 import { type Progress } from "./progress.ts";
 
-/** Looks after the processes that were started, from the first to the last. */
+/** Supervises the launcher's child processes. */
 export interface Supervisor {
-  /** Raised when everything is to end: its reason is undefined where somebody asked for that, else what went wrong. */
+  /** Aborted when everything must stop. The reason is a `Stopped` if shutdown was requested, otherwise the error. */
   readonly signal: AbortSignal;
-  /** Asks for the end, in order. */
+  /** Requests a graceful shutdown. */
   readonly end: () => void;
-  /** Starts processes beside each other and looks after them. Where one fails, the others are stopped. */
+  /** Starts processes concurrently and supervises them. If one fails to start, the others are aborted. */
   readonly start: (...starts: readonly ((signal: AbortSignal) => Promise<Child>)[]) => Promise<void>;
-  /** Stops what was started, the last first, a line each. */
+  /** Stops the processes in reverse order, printing a line for each. */
   readonly stop: () => Promise<void>;
-  /** Does not wait for anyone any more. */
+  /** Kills all processes immediately. */
   readonly kill: () => void;
 }
 
-/** A supervisor of nothing yet. A process that ends unasked is the end of all. */
+/** Creates a supervisor. If any of its processes exits unexpectedly, everything is shut down. */
 export function createSupervisor(progress: Progress): Supervisor {
   const ending = new AbortController();
   const children: Child[] = [];
@@ -58,7 +58,7 @@ export function createSupervisor(progress: Progress): Supervisor {
   };
 }
 
-/** Somebody asked for the end. */
+/** The abort reason of a requested shutdown. */
 export class Stopped extends Error {
   override readonly name = "Stopped";
 }

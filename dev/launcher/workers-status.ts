@@ -2,11 +2,11 @@ import { z } from "zod";
 
 import { getBody } from "./http-probe.ts";
 
-/** How the roles of the workers are. */
+/** The state of the workers' roles. */
 export interface WorkersStatus {
-  /** Every role does its work, or waits for a person. */
+  /** True if every role is either working or waiting for an operator. */
   readonly isSettled: boolean;
-  /** Why roles do not do all of their work, a text for each. */
+  /** The problems that the roles report. */
   readonly faults: readonly string[];
 }
 
@@ -18,13 +18,13 @@ const pageText = z
     try {
       return JSON.parse(text);
     } catch {
-      context.addIssue("is no JSON");
+      context.addIssue("is not JSON");
       return z.NEVER;
     }
   })
   .pipe(z.object({ services: z.record(z.string(), service) }));
 
-/** Asks the workers at this URL; undefined where they do not answer, or somebody else does. */
+/** Fetches the workers' status. Undefined if there is no response, or it is not from the workers. */
 export async function workersStatus(url: string): Promise<WorkersStatus | undefined> {
   const body = await getBody(`${url}/readyz`);
   if (body === undefined) return undefined;

@@ -13,7 +13,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true }));
 
-it("is not ready where it has ended and somebody else answers in its place", async () => {
+it("is not ready if it has exited, even though another process responds", async () => {
   const child = await startChild({
     name: "server",
     command: "sh",
@@ -22,6 +22,6 @@ it("is not ready where it has ended and somebody else answers in its place", asy
   });
   await child.exited;
   await expect(untilReady(child, () => true, { timeoutMs: 1_000 })).rejects.toThrow(
-    /^server \(process \d+\) ended with exit code 1\.\n {4}the port is taken\n/,
+    /^server \(process \d+\) exited with code 1\.\n {4}the port is taken\n/,
   );
 });

@@ -11,8 +11,8 @@ import { tailOf } from "./log-tail.ts";
 const MAX_LOG_BYTES = 20_000_000;
 const POLL_MS = 50;
 /**
- * Where Node.js keeps what it has compiled of our TypeScript and of the packages: with it a server takes 0.7 s of CPU until it
- * listens instead of 1.25, a worker 0.4 instead of 0.9. Other programs do not look at it.
+ * Node.js's compile cache, which roughly halves the CPU time to start a server or worker. Other programs ignore the
+ * variable.
  */
 const NODE_COMPILE_CACHE = join(import.meta.dirname, "../..", "node_modules", ".cache", "node");
 
@@ -22,47 +22,47 @@ export interface Exit {
   readonly signal: NodeJS.Signals | null;
 }
 
-/** A process that we started and that writes to a log file. */
+/** A child process that writes to a log file. */
 export interface Child {
   readonly name: string;
   readonly pid: number;
   readonly logFile: string;
-  /** What this process itself wrote there begins at this byte: the file keeps former runs too. */
+  /** The byte offset at which this process's output begins. The file also holds earlier runs. */
   readonly logStart: number;
-  /** What takes its time when it stops. */
+  /** Explains why stopping is slow. */
   readonly stopRemark?: string;
-  /** Settles when the process has ended; never rejects. */
+  /** Resolves when the process has exited. Never rejects. */
   readonly exited: Promise<Exit>;
-  /** Undefined while the process lives. */
+  /** Undefined while the process is running. */
   readonly exit: () => Exit | undefined;
-  /** Asks the process to end, by force after `graceMs`, and resolves when it has. Safe to repeat. */
+  /** Stops the process gracefully, kills it after `graceMs`, and resolves when it has exited. Idempotent. */
   stop(): Promise<void>;
-  /** Ends the process by force. */
+  /** Sends SIGKILL. */
   kill(): void;
 }
 
-/** What it takes to start a {@link Child}. */
+/** Options for starting a {@link Child}. */
 export interface ChildOptions {
   readonly name: string;
   readonly command: string;
   readonly args: readonly string[];
-  /** Standard output and error are appended here; made when missing, begun anew (one kept) when over 20 MB. */
+  /** Standard output and error are appended here. Created if missing, and rotated above 20 MB, keeping one old file. */
   readonly logFile: string;
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
   readonly user?: { readonly uid: number; readonly gid: number } | undefined;
-  /** What asks this process to end in order. Default SIGTERM. */
+  /** The signal for a graceful stop. Default SIGTERM. */
   readonly stopSignal?: "SIGTERM" | "SIGINT";
   /** Milliseconds from `stop` until the process is killed. Default 30,000. */
   readonly graceMs?: number;
-  /** Where the process is noted as soon as it exists; see `lookAfter`. */
+  /** Records the process as soon as it exists. See `trackChild`. */
   readonly journal?: Journal | undefined;
 }
 
 /**
- * Starts a process in its own process group, so that a terminal's Ctrl-C reaches the launcher alone and the order of
- * stopping stays ours. Should this process end without stopping it, or be killed, it ends too: in order and in its turn
- * where there is a journal, else at once. Rejects where the command cannot be started at all.
+ * Starts a process in its own process group, so that Ctrl-C reaches only the launcher, which controls the shutdown
+ * order. If this process exits or is killed without stopping the child, the child ends too: gracefully and in order if
+ * there is a journal, otherwise immediately. Rejects if the command cannot be started.
  */
 export async function startChild(options: ChildOptions): Promise<Child> {
   const { name, logFile, stopSignal = "SIGTERM", graceMs = 30_000 } = options;
@@ -117,8 +117,8 @@ export async function startChild(options: ChildOptions): Promise<Child> {
 }
 
 /**
- * Resolves with the child once `isReady` says so. Where the child ends first, where `signal` is raised, or after
- * `timeoutMs`, it is stopped and the promise rejects, with the last lines of its log if it is at fault.
+ * Resolves with the child once `isReady` returns true. Stops the child and rejects if it exits first, `signal` is
+ * aborted or `timeoutMs` passes. Except after an abort, the error includes the end of the child's log.
  */
 export async function untilReady(
   child: Child,
@@ -130,7 +130,7 @@ export async function untilReady(
     for (;;) {
       const isChildReady = await isReady();
       options.signal?.throwIfAborted();
-      // It may be another who answered where this one has ended.
+      // If the child has exited, another process may have responded.
       if (child.exit() !== undefined) throw new Error(describeEnd(child));
       if (isChildReady) return child;
       if (Date.now() > deadline)
@@ -145,14 +145,14 @@ export async function untilReady(
   }
 }
 
-/** Which child ended and how, with the last lines of its log and the log's path. */
+/** Describes how a child exited, with the end of its log and the log's path. */
 export function describeEnd(child: Child): string {
   const exit = child.exit();
   const how =
     exit === undefined
       ? "is still running"
       : exit.signal === null
-        ? `ended with exit code ${exit.code}`
-        : `was ended by ${exit.signal}`;
+        ? `exited with code ${exit.code}`
+        : `was killed by ${exit.signal}`;
   return `${child.name} (process ${child.pid}) ${how}.\n${tailOf(child.logFile, child.logStart)}`;
 }

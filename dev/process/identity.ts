@@ -1,35 +1,38 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync, statSync } from "node:fs";
 
-/** A process, told apart from a later one that was given the same id by the moment at which it started. */
+/** Identifies a process. The start time distinguishes it from a later process with the same id. */
 export interface ProcessIdentity {
   readonly pid: number;
-  /** Opaque; to be compared alone. */
+  /** Opaque. Use it only for comparison. */
   readonly started: string;
 }
 
-/** Who has this process id now; undefined where nobody has (or a process that ended and was not yet collected). */
+/** Identifies the process that has this id now. Undefined if there is none or it is a zombie. */
 export function identify(pid: number): ProcessIdentity | undefined {
   const started = process.platform === "linux" ? startOnLinux(pid) : startByPs(pid);
   return started === undefined ? undefined : { pid, started };
 }
 
-/** Whether this very process still runs. */
+/** Whether this exact process is still running. */
 export function isAlive(identity: ProcessIdentity): boolean {
   return identify(identity.pid)?.started === identity.started;
 }
 
-/** Which folder this is, wherever it is moved to; a copy is another one. Opaque; to be compared alone. */
+/** Returns an opaque id of a folder. It stays the same when the folder is moved, and differs for a copy. */
 export function identifyFolder(path: string): string {
   const { dev, ino } = statSync(path);
   return `${dev}:${ino}`;
 }
 
-/** Start in clock ticks since boot (proc_pid_stat(5), field 22), and which boot: steady where the clock is set. */
+/**
+ * The start time in clock ticks since boot (proc_pid_stat(5), field 22) and the boot id. Clock changes do not affect
+ * it.
+ */
 function startOnLinux(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-    // The command, in parentheses, may itself hold spaces and parentheses; the state follows the last one.
+    // The command is in parentheses and may contain spaces and parentheses. The state follows the last one.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     if (fields[0] === "Z" || fields[0] === "X") return undefined;
     return `${fields[19]} ${readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim()}`;

@@ -23,7 +23,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** A process that runs a script and has said that it is ready. */
+/** Starts a process that runs a script, and waits until it is ready. */
 async function startNode(script: string): Promise<{ child: ChildProcess; pid: number }> {
   const child = spawn(process.execPath, [
     "-e",
@@ -34,7 +34,7 @@ async function startNode(script: string): Promise<{ child: ChildProcess; pid: nu
   return { child, pid: child.pid ?? 0 };
 }
 
-it("stops what an earlier process left, the last first, each with its own signal", async () => {
+it("stops leftover processes in reverse order, each with its own signal", async () => {
   const journal = createJournal(file);
   const first = await startNode('process.on("SIGINT", () => process.exit(11))');
   const second = await startNode('process.on("SIGTERM", () => process.exit(12))');
@@ -47,7 +47,7 @@ it("stops what an earlier process left, the last first, each with its own signal
   expect(existsSync(file)).toBe(false);
 });
 
-it("forces what does not end by itself", async () => {
+it("kills a process that ignores its stop signal", async () => {
   const stubborn = await startNode('process.on("SIGTERM", () => {})');
   createJournal(file).add({ name: "stubborn", pid: stubborn.pid, stopSignal: "SIGTERM" });
   const end = once(stubborn.child, "exit");
@@ -55,7 +55,7 @@ it("forces what does not end by itself", async () => {
   expect(await end).toEqual([null, "SIGKILL"]);
 });
 
-it("leaves a process alone that merely has the id of one that is gone", async () => {
+it("does not touch a process that has reused a recorded id", async () => {
   const stranger = await startNode("");
   createJournal(file).add({ name: "server", pid: stranger.pid, stopSignal: "SIGTERM" });
   const text = readFileSync(file, "utf8");
@@ -66,7 +66,7 @@ it("leaves a process alone that merely has the id of one that is gone", async ()
   expect(identity !== undefined && isAlive(identity)).toBe(true);
 });
 
-it("leaves alone what the journal in the original of a copied folder lists", async () => {
+it("ignores the journal in a copied folder", async () => {
   const original = await startNode("");
   createJournal(file).add({ name: "server", pid: original.pid, stopSignal: "SIGTERM" });
   const copy = join(folder, "copy");
@@ -78,7 +78,7 @@ it("leaves alone what the journal in the original of a copied folder lists", asy
   expect(identity !== undefined && isAlive(identity)).toBe(true);
 });
 
-it("waits for a watcher that is stopping them, and stops what that leaves", async () => {
+it("waits for a running reaper, then stops what is left", async () => {
   const watcher = await startNode('process.on("SIGTERM", () => process.exit(0))');
   const server = await startNode('process.on("SIGTERM", () => process.exit(12))');
   createJournal(file).add({ name: "server", pid: server.pid, stopSignal: "SIGTERM" }, watcher.pid);
@@ -86,16 +86,16 @@ it("waits for a watcher that is stopping them, and stops what that leaves", asyn
   watcher.child.once("exit", () => ends.push("watcher"));
   server.child.once("exit", () => ends.push("server"));
   const stopped = stopLeftovers(file);
-  // Long enough for a stop that does not wait to be seen.
+  // Long enough to notice a stop that does not wait.
   await delay(300);
   expect(ends).toEqual([]);
   watcher.child.kill("SIGTERM");
   expect(await stopped).toEqual(["server"]);
-  // We may hear of its end later than who asked for it.
+  // The exit event may arrive after stopLeftovers returns.
   await expect.poll(() => ends).toEqual(["watcher", "server"]);
 });
 
-it("finds nothing to do where there is no journal, or one that was cut short", async () => {
+it("does nothing if the journal is missing or truncated", async () => {
   expect(await stopLeftovers(file)).toEqual([]);
   writeFileSync(file, '[{"name": "server", "pid"');
   expect(await stopLeftovers(file)).toEqual([]);

@@ -5,7 +5,7 @@ import { z } from "zod";
 
 import { identify, identifyFolder, isAlive } from "./identity.ts";
 
-/** Above what the watcher gives each process. */
+/** Longer than the reaper waits for each process. */
 const WATCHER_GRACE_MS = 12_000;
 
 const entrySchema = z.object({
@@ -17,30 +17,30 @@ const entrySchema = z.object({
 type Entry = z.infer<typeof entrySchema>;
 
 const journalSchema = z.object({
-  /** In a copy of this folder it lists nothing of ours. */
+  /** The folder's identity. A journal in a copy of the folder is ignored. */
   folder: z.string(),
-  /** What stops the processes, should the one that started them be killed. */
+  /** The reaper, which stops the processes if their parent is killed. */
   watcher: z.object({ pid: z.number(), started: z.string() }).optional(),
   processes: z.array(entrySchema),
 });
 type Content = z.infer<typeof journalSchema>;
 
-/** A process, and the signal that asks it to end. */
+/** A process and its graceful stop signal. */
 export interface StartedProcess {
   readonly name: string;
   readonly pid: number;
   readonly stopSignal: "SIGTERM" | "SIGINT";
 }
 
-/** Keeps note of the processes that were started, for whoever comes after a process that was killed. */
+/** Records started processes, so that the next launcher can clean up if this one is killed. */
 export interface Journal {
-  /** Call it as soon as the process exists. `watcherPid` is whoever stops it, should this process be killed. */
+  /** Call this as soon as the process exists. `reaperPid` is the process that stops it if this one is killed. */
   readonly add: (process: StartedProcess, watcherPid?: number) => void;
-  /** All of them have ended. */
+  /** Deletes the journal. Call this after all of its processes have exited. */
   readonly remove: () => void;
 }
 
-/** A new journal in this file. What an earlier one lists must be gone: see {@link stopLeftovers}. */
+/** Creates a journal in this file. Call {@link stopLeftovers} first. */
 export function createJournal(file: string): Journal {
   const folder = identifyFolder(dirname(file));
   const entries: Entry[] = [];
@@ -49,7 +49,7 @@ export function createJournal(file: string): Journal {
       const identity = identify(pid);
       if (identity === undefined) return;
       entries.push({ name, stopSignal, ...identity });
-      // Whole or not at all: this process may be killed at any moment.
+      // Write atomically, because this process may be killed at any moment.
       const watcher = watcherPid === undefined ? undefined : identify(watcherPid);
       const content: Content = { folder, processes: entries, ...(watcher && { watcher }) };
       writeFileSync(`${file}.new`, JSON.stringify(content, null, 2));
@@ -60,15 +60,15 @@ export function createJournal(file: string): Journal {
 }
 
 /**
- * Stops what the journal in this file lists and still runs, the last one first; each is asked, then forced after
- * `graceMs` (default 10,000). A process that merely has the id of one that is gone is left alone.
+ * Stops the processes in this journal that are still running, in reverse order. Each gets its stop signal, and SIGKILL
+ * after `graceMs` (default 10,000). A process that has only reused a recorded id is left alone.
  *
- * @returns the names of those that were stopped.
+ * @returns the names of the stopped processes.
  */
 export async function stopLeftovers(file: string, graceMs = 10_000): Promise<string[]> {
   const { watcher, processes } = readJournal(file);
   const left = processes.filter(isAlive).toReversed();
-  // It is at that already; a second signal would cut short what the first began.
+  // The reaper is already stopping them, and a second signal would interrupt their graceful shutdown.
   const watcherDeadline = Date.now() + (processes.length + 1) * WATCHER_GRACE_MS;
   while (watcher !== undefined && isAlive(watcher) && Date.now() < watcherDeadline) await sleep(20);
   for (const entry of left) {
@@ -89,7 +89,7 @@ function readJournal(file: string): Content {
     const content = journalSchema.parse(JSON.parse(readFileSync(file, "utf8")));
     if (content.folder === identifyFolder(dirname(file))) return content;
   } catch {
-    // There is none, or it was cut short.
+    // The journal is missing or truncated.
   }
   return { folder: "", processes: [] };
 }

@@ -16,7 +16,7 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true }));
 
-it("tells the end of a process by what that wrote, not by what a former one did", async () => {
+it("describes an exit with the output of this run, not of an earlier one", async () => {
   writeFileSync(file, "FATAL: of yesterday\n");
   const child = await startChild({
     name: "part",
@@ -26,18 +26,18 @@ it("tells the end of a process by what that wrote, not by what a former one did"
   });
   await child.exited;
   expect(describeEnd(child)).toBe(
-    `part (process ${child.pid}) ended with exit code 3.\n    of today\n  log: ${file}`,
+    `part (process ${child.pid}) exited with code 3.\n    of today\n  log: ${file}`,
   );
 });
 
-it("says where nothing was written", async () => {
+it("says if nothing was written", async () => {
   writeFileSync(file, "of yesterday\n");
   const child = await startChild({ name: "part", command: "sh", args: ["-c", "exit 3"], logFile: file });
   await child.exited;
   expect(describeEnd(child)).toContain("    (nothing was written)\n");
 });
 
-it("takes the last eight lines, and all of a log that was begun anew meanwhile", () => {
+it("returns the last eight lines, and reads a rotated log from its start", () => {
   for (let line = 1; line <= 20; line++) appendFileSync(file, `${line}\n`);
   expect(tailOf(file, 0)).toBe(
     `${[13, 14, 15, 16, 17, 18, 19, 20].map((line) => `    ${line}\n`).join("")}  log: ${file}`,

@@ -13,12 +13,12 @@ export function tailText(text: string): string {
     .join("\n");
 }
 
-/** The last lines of a log from this byte on, indented for a terminal, and the log's path below them. */
+/** The last lines of a log after byte offset `start`, indented for a terminal and followed by the log's path. */
 export function tailOf(file: string, start: number): string {
   return `${tailText(readEnd(file, start) || "(nothing was written)")}\n  log: ${file}`;
 }
 
-/** Whether a log has a line like this from this byte on. */
+/** Whether the log matches the pattern after byte offset `start`. */
 export function hasLine(file: string, start: number, line: RegExp): boolean {
   return line.test(readFileSync(file).subarray(start).toString("utf8"));
 }
@@ -32,7 +32,7 @@ function readEnd(file: string, start: number): string {
   }
   try {
     const { size } = fstatSync(handle);
-    // A log that is shorter now was begun anew meanwhile.
+    // A log that has become shorter was rotated.
     const own = start > size ? size : size - start;
     const buffer = Buffer.alloc(Math.min(own, BYTES));
     const read = readSync(handle, buffer, 0, buffer.length, size - buffer.length);

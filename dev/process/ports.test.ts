@@ -17,13 +17,13 @@ beforeEach(() => {
 
 afterEach(() => rmSync(folder, { recursive: true }));
 
-it("are the same the next time, and no two alike", async () => {
+it("are distinct, and the same the next time", async () => {
   const ports = await rememberedPorts(file, ["kafka", "postgres"]);
   expect(ports.kafka).not.toBe(ports.postgres);
   expect(await rememberedPorts(file, ["kafka", "postgres"])).toEqual(ports);
 });
 
-it("are chosen anew where one is busy by now", async () => {
+it("are replaced if they have become busy", async () => {
   const { kafka, postgres } = await rememberedPorts(file, ["kafka", "postgres"]);
   const other = createServer().listen(kafka, "127.0.0.1");
   await once(other, "listening");
@@ -35,12 +35,12 @@ it("are chosen anew where one is busy by now", async () => {
   await once(other, "close");
 });
 
-it("are chosen anew where they are promised to others, who do not listen yet", async () => {
+it("are replaced if they are reserved, even though nothing listens yet", async () => {
   const { kafka } = await rememberedPorts(file, ["kafka"]);
   expect((await rememberedPorts(file, ["kafka"], [kafka])).kafka).not.toBe(kafka);
 });
 
-it("are chosen anew where the file says the same port twice, or nothing that makes sense", async () => {
+it("are replaced if the file has duplicates or is invalid", async () => {
   const port = await freePort();
   writeFileSync(file, JSON.stringify({ kafka: port, postgres: port }));
   const ports = await rememberedPorts(file, ["kafka", "postgres"]);

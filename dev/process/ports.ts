@@ -4,15 +4,15 @@ import { createServer } from "node:net";
 import { z } from "zod";
 
 /**
- * Where ports are looked for: below those that Linux (from 32,768) and macOS (from 49,152) give to outgoing connections. Such a
- * connection may take a port between the choice and its use, or while what listened there is started again.
+ * The range to choose from. It is below the ephemeral ports of Linux (from 32,768) and macOS (from 49,152), because an
+ * outgoing connection could take such a port before it is bound, or while its listener restarts.
  */
 const PORTS = { first: 20_000, last: 32_767 } as const;
 const TRIES = 100;
 
 /**
- * The first of `count` ports of 127.0.0.1, one after another, that nobody listens on at this moment. Fails with the last reason where
- * none is found.
+ * Returns the first of `count` consecutive ports on 127.0.0.1 that are free now. Throws with the last error if it finds
+ * none.
  */
 export async function freePort(count = 1): Promise<number> {
   let reason: string | undefined;
@@ -26,7 +26,7 @@ export async function freePort(count = 1): Promise<number> {
   throw new Error(`No free port was found from ${PORTS.first} to ${PORTS.last}: ${reason}.`);
 }
 
-/** Why one cannot listen here now, such as `EADDRINUSE`; undefined where one can. */
+/** Returns the error code that prevents listening here, such as `EADDRINUSE`, or undefined if the port is free. */
 export function whyNotFree(port: number, host: string): Promise<string | undefined> {
   const server = createServer();
   return new Promise((resolve) => {
@@ -36,8 +36,8 @@ export function whyNotFree(port: number, host: string): Promise<string | undefin
 }
 
 /**
- * A free port of 127.0.0.1 for each name, no two alike and none of those that are `promised` to others: the one of the
- * last time, as kept in this file, where it is still free.
+ * Returns a distinct free port on 127.0.0.1 for each name, avoiding the `reserved` ones. Reuses the ports saved in the
+ * file if they are still free.
  */
 export async function rememberedPorts<Name extends string>(
   file: string,

@@ -7,21 +7,21 @@ import { expect, it, vi } from "vitest";
 
 import { identify, isAlive } from "./identity.ts";
 
-const leashModule = join(import.meta.dirname, "reaper.ts");
+const reaperModule = join(import.meta.dirname, "reaper.ts");
 
-/** A process that ties three others to itself, unties the second, and says which they are. */
+/** Registers three children, unregisters the second, and prints their ids. */
 const PARENT = `
 import { spawn } from "node:child_process";
-const { leash } = await import(process.argv[1]);
+const { stopOnExit } = await import(process.argv[1]);
 const pids = Array.from({ length: 3 }, () => spawn("sleep", ["60"], { detached: true, stdio: "ignore" }).pid);
-const untie = pids.map((pid) => leash(pid));
-untie[1]();
+const unregister = pids.map((pid) => stopOnExit(pid));
+unregister[1]();
 console.log(JSON.stringify(pids));
 setInterval(() => {}, 1000);
 `;
 
-it("ends what is tied to a process when that is killed, and nothing else", async () => {
-  const parent = spawn(process.execPath, ["--input-type=module", "-e", PARENT, leashModule]);
+it("kills only the registered children when the parent is killed", async () => {
+  const parent = spawn(process.execPath, ["--input-type=module", "-e", PARENT, reaperModule]);
   const [line] = (await once(parent.stdout.setEncoding("utf8"), "data")) as [string];
   const children = (JSON.parse(line) as number[]).map((pid) => {
     const identity = identify(pid);
@@ -34,34 +34,34 @@ it("ends what is tied to a process when that is killed, and nothing else", async
   process.kill(children[1]?.pid ?? 0, "SIGKILL");
 });
 
-/** Ties two processes that take a while to end in order, each of which says when it does. */
+/** Registers two children that are slow to stop and record when they do. */
 const ORDERLY = `
 import { spawn } from "node:child_process";
-const { leash } = await import(process.argv[1]);
+const { stopOnExit } = await import(process.argv[1]);
 const start = (name, signal) => {
   const script = 'trap "sleep 0.3; echo ' + name + ' >> $0; exit" ' + signal + '; echo ready; while :; do sleep 0.05; done';
   return spawn("sh", ["-c", script, process.argv[2]], { detached: true, stdio: ["ignore", "pipe", "ignore"] });
 };
 const [first, last] = [start("first", "INT"), start("last", "TERM")];
 await Promise.all([first, last].map((each) => new Promise((resolve) => each.stdout.once("data", resolve))));
-leash(first.pid, "SIGINT");
-leash(last.pid, "SIGTERM");
-console.log("tied");
+stopOnExit(first.pid, "SIGINT");
+stopOnExit(last.pid, "SIGTERM");
+console.log("registered");
 setInterval(() => {}, 1000);
 `;
 
-it("ends them in order, the last first, each by its own signal", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "weir-leash-"));
+it("stops them one at a time in reverse order, each with its own signal", async () => {
+  const folder = mkdtempSync(join(tmpdir(), "weir-reaper-"));
   const file = join(folder, "ends");
-  const parent = spawn(process.execPath, ["--input-type=module", "-e", ORDERLY, leashModule, file]);
+  const parent = spawn(process.execPath, ["--input-type=module", "-e", ORDERLY, reaperModule, file]);
   await once(parent.stdout, "data");
   parent.kill("SIGKILL");
   await vi.waitFor(() => expect(readFileSync(file, "utf8")).toBe("last\nfirst\n"), { timeout: 10_000 });
   rmSync(folder, { recursive: true });
 });
 
-it("does not keep a process that has nothing else to do", async () => {
-  const script = `const { leash } = await import(process.argv[1]); leash(process.ppid)();`;
-  const parent = spawn(process.execPath, ["--input-type=module", "-e", script, leashModule]);
+it("does not keep an otherwise idle parent alive", async () => {
+  const script = `const { stopOnExit } = await import(process.argv[1]); stopOnExit(process.ppid)();`;
+  const parent = spawn(process.execPath, ["--input-type=module", "-e", script, reaperModule]);
   expect(await once(parent, "exit")).toEqual([0, null]);
 });

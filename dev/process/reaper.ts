@@ -2,20 +2,20 @@ import { spawn, type ChildProcess } from "node:child_process";
 
 import { type Journal, type StartedProcess } from "./journal.ts";
 
-/** How long one process may take to end, in tenths of a second, before it is ended by force. */
+/** How long a process may take to exit before it is killed, in tenths of a second. */
 const GRACE = 100;
 
 /**
- * Reads "+ pid signal" and "- pid" until its input ends, which it does when the process at the other end is gone, however
- * it went; then ends what is left, the last first: each is asked, and the next when it is gone. A process that nobody has
- * collected yet (Linux: state Z) is gone.
+ * The reaper's shell script. It reads "+ pid signal" and "- pid" lines until its input closes, which happens however
+ * the parent exits. Then it stops the remaining processes one at a time, in reverse order. A zombie (state Z on Linux)
+ * counts as exited.
  */
 const WATCHER = `
-tied=""
+children=""
 while read -r change pid signal; do
   case $change in
-    +) tied="$pid:$signal $tied" ;;
-    -) left=""; for each in $tied; do case $each in $pid:*) ;; *) left="$left$each " ;; esac; done; tied=$left ;;
+    +) children="$pid:$signal $children" ;;
+    -) left=""; for each in $children; do case $each in $pid:*) ;; *) left="$left$each " ;; esac; done; children=$left ;;
   esac
 done
 lives() {
@@ -24,7 +24,7 @@ lives() {
   read -r stat < "/proc/$1/stat" || return 1
   case \${stat##*) } in Z*|X*) return 1 ;; esac
 }
-for each in $tied; do
+for each in $children; do
   pid=\${each%:*}
   kill -s "\${each#*:}" "$pid"
   waited=0
@@ -36,11 +36,10 @@ done
 let watcher: ChildProcess | undefined;
 
 /**
- * Ties a process to this one: it does not outlive us, not even where we are killed; then it gets this signal, and
- * SIGKILL where it has not ended after ten seconds, once those that were tied later are gone. Gives what unties it, to be
- * called once it has ended.
+ * Ensures that a process does not outlive this one, even if this one is killed. Once the processes registered after it
+ * have exited, it gets `signal`, and SIGKILL ten seconds later. Returns a function to call when the process has exited.
  */
-export function leash(pid: number, signal: NodeJS.Signals = "SIGKILL"): () => void {
+export function stopOnExit(pid: number, signal: NodeJS.Signals = "SIGKILL"): () => void {
   watcher ??= startWatcher();
   const { stdin } = watcher;
   stdin?.write(`+ ${pid} ${signal.slice("SIG".length)}\n`);
@@ -48,23 +47,23 @@ export function leash(pid: number, signal: NodeJS.Signals = "SIGKILL"): () => vo
 }
 
 /**
- * Sees to a process that was just started, should this one be killed: with a journal it is asked to end, in its turn,
- * and what outlives even that is stopped by whoever reads the journal; without one it ends at once. Gives what is to be
- * called once it has ended.
+ * Ensures that a new child is stopped if this process is killed. With a journal it is stopped gracefully and in order,
+ * and the journal's next reader stops it if it survives. Without one it is killed immediately. Returns a function to
+ * call when the child has exited.
  */
 export function lookAfter(started: StartedProcess, journal: Journal | undefined): () => void {
-  if (journal === undefined) return leash(started.pid);
-  const untie = leash(started.pid, started.stopSignal);
+  if (journal === undefined) return stopOnExit(started.pid);
+  const untie = stopOnExit(started.pid, started.stopSignal);
   journal.add(started, watcher?.pid);
   return untie;
 }
 
-/** In a process group of its own, which a terminal's Ctrl-C does not reach. */
+/** The reaper has its own process group, so Ctrl-C does not reach it. */
 function startWatcher(): ChildProcess {
   const child = spawn("sh", ["-c", WATCHER], { detached: true, stdio: ["pipe", "ignore", "ignore"] });
-  // A watcher that was itself killed watches nothing, which is no reason to end.
+  // If the reaper was killed, this process can still continue.
   child.stdin?.on("error", () => {});
-  // Neither keeps this process: it may end whenever it wants.
+  // Neither the reaper nor its pipe should keep this process alive.
   child.unref();
   (child.stdin as unknown as { unref(): void }).unref();
   return child;

@@ -10,21 +10,21 @@ const MAX_OUTPUT_BYTES = 16 << 20;
 
 /** How a tool is run. */
 export interface ToolOptions {
-  /** What fails when the tool does: the beginning of the error's message. */
+  /** The start of the error message if the tool fails. */
   readonly failure: string;
-  /** Given to the tool on its standard input. Default: nothing. */
+  /** The tool's standard input. Empty by default. */
   readonly input?: string;
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
   readonly user?: Owner | undefined;
-  /** Where the tool is noted while it runs; see `lookAfter`. */
+  /** Records the tool while it runs. See `trackChild`. */
   readonly journal?: Journal | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 /**
- * Runs a tool to its end and resolves with what it printed, standard error after standard output. Rejects with the last
- * lines of that where the tool is missing or fails, and with the signal's reason where that is raised.
+ * Runs a tool and resolves with its standard output followed by its standard error. Rejects if the tool is missing or
+ * fails, with the last lines of its output. If the signal is aborted, rejects with its reason.
  */
 export function runTool(command: string, args: readonly string[], options: ToolOptions): Promise<string> {
   const { failure, input = "", cwd, env, user, journal, signal } = options;
@@ -42,7 +42,8 @@ export function runTool(command: string, args: readonly string[], options: ToolO
       (error: ExecFileException | null, stdout, stderr) => {
         if (error === null) resolve(stdout + stderr);
         else if (signal?.aborted === true) reject(signal.reason as Error);
-        else if (error.code === "ENOENT") reject(new Error(`${failure}: there is no command ${command}.`));
+        else if (error.code === "ENOENT")
+          reject(new Error(`${failure}: the command ${command} was not found.`));
         else reject(new Error(`${failure}:\n${tailText(stdout + stderr)}`, { cause: error }));
       },
     );
@@ -50,7 +51,7 @@ export function runTool(command: string, args: readonly string[], options: ToolO
       const untie = lookAfter({ name: basename(command), pid: tool.pid, stopSignal: "SIGTERM" }, journal);
       tool.once("exit", untie);
     }
-    // A tool that ends before it has read its input is judged by its exit code.
+    // If the tool exits before reading its input, its exit code decides the outcome.
     tool.stdin?.once("error", () => {});
     tool.stdin?.end(input);
   });

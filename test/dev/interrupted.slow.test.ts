@@ -9,18 +9,18 @@ import { environment } from "./launcher.ts";
 
 const root = join(import.meta.dirname, "../..");
 
-/** The folder for temporary files of what is interrupted. */
+/** The TMPDIR of the interrupted command. */
 let folder: string;
 
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), "weir-interrupted-"));
-  // Else PostgreSQL's user, where root runs the tests, has its files elsewhere.
+  // Otherwise, when the tests run as root, PostgreSQL's files go to a fallback folder.
   chmodSync(folder, 0o711);
 });
 
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Sends a signal as soon as there is a temporary file, and gives the exit code. */
+/** Sends a signal as soon as a temporary file exists, and returns the exit code. */
 async function interrupt(args: readonly string[], signal: NodeJS.Signals): Promise<number | null> {
   const env = {
     ...environment(),
@@ -38,8 +38,8 @@ async function interrupt(args: readonly string[], signal: NodeJS.Signals): Promi
 describe.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s", { timeout: 60_000 }, (signal) => {
   it.each([
     ["the checks", ["dev/check.ts", "generated"]],
-    ["a run of tests", ["node_modules/vitest/vitest.mjs", "run", "test/dev/token.unit.test.ts"]],
-  ])("leaves no temporary files of %s", async (_, args) => {
+    ["a test run", ["node_modules/vitest/vitest.mjs", "run", "test/dev/token.unit.test.ts"]],
+  ])("leaves no temporary files after %s", async (_, args) => {
     expect(await interrupt(args, signal)).toBe(128 + constants.signals[signal]);
     expect(readdirSync(folder)).toEqual([]);
   });

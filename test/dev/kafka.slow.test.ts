@@ -44,7 +44,7 @@ it(
   },
 );
 
-it("does not begin anew over topics", async () => {
+it("does not reformat a folder that contains topics", async () => {
   const folder = mkdtempSync(join(tmpdir(), "weir-kafka-"));
   const topic = join(folder, "log", "weir.events.v1-0");
   mkdirSync(topic, { recursive: true });
@@ -52,16 +52,16 @@ it("does not begin anew over topics", async () => {
   await expect(
     startKafka({ jars: "/nowhere", dataDir: folder, logDir: folder, port, controllerPort }),
   ).rejects.toThrow(
-    `${join(folder, "log")} holds topics, but no meta.properties: move it away to begin anew.`,
+    `${join(folder, "log")} contains topics but no meta.properties. Move the folder away to start over.`,
   );
   expect(existsSync(topic)).toBe(true);
   rmSync(folder, { recursive: true });
 });
 
-it("takes its container with it where it is killed", async () => {
+it("removes its container when it is killed", async () => {
   const folder = mkdtempSync(join(tmpdir(), "weir-docker-"));
   const { PATH } = process.env;
-  // What was asked of Docker: the client of a container that runs ends by a signal alone.
+  // Records the docker commands. Like the real client, `run` ends only on a signal.
   const asked = join(folder, "asked");
   const docker = `#!/bin/sh\necho "$1 $2 $3" >> '${asked}'\n[ "$1" != run ] || exec sleep 60\n`;
   writeFileSync(join(folder, "docker"), docker, { mode: 0o755 });
@@ -70,7 +70,7 @@ it("takes its container with it where it is killed", async () => {
     const broker = await startKafkaInDocker({
       dataDir: join(folder, "kafka-docker"),
       logDir: folder,
-      // Another broker answers in its place.
+      // The shared broker responds to the readiness probe.
       port: Number(inject("kafkaBrokers").split(":")[1]),
       controllerPort: 1,
     });

@@ -7,25 +7,25 @@ import { type ProcessIdentity } from "../../dev/process/identity.ts";
 
 const root = join(import.meta.dirname, "../..");
 
-/** How a launcher ended, and all that it said. */
+/** A launcher's exit code and output. */
 export interface Ended {
   readonly code: number | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-/** A launcher that was started as `npm start` starts it. */
+/** A launcher, started the way `npm start` does. */
 export interface Launcher {
   readonly pid: number;
-  /** Resolves with what was printed once the panel stands there; rejects where the launcher ends before. */
+  /** Resolves with the output once the panel is printed. Rejects if the launcher exits first. */
   readonly running: Promise<string>;
   readonly ended: Promise<Ended>;
   readonly kill: (signal: NodeJS.Signals) => void;
-  /** Reads its standard output no more, as `head` once it has its lines. */
+  /** Closes its standard output, as `head` would. */
   readonly closeOutput: () => void;
 }
 
-/** Starts a launcher whose data are in this folder. What the run's own environment says of Weir is left out. */
+/** Starts a launcher with this data folder. It does not inherit the test run's WEIR_ variables. */
 export function startLauncher(dataFolder: string, settings: Readonly<Record<string, string>>): Launcher {
   const child = spawn(process.execPath, [join(root, "dev", "start.ts")], {
     env: { ...environment(), WEIR_DEV_DATA_DIR: dataFolder, ...settings },
@@ -35,7 +35,7 @@ export function startLauncher(dataFolder: string, settings: Readonly<Record<stri
   const [printed, complained] = [collect(stdout), collect(stderr)];
   const ended = new Promise<Ended>((resolve, reject) => {
     child.once("error", reject);
-    // "close" comes when the last line has been read, too.
+    // "close" fires only after all output has been read.
     child.once("close", (code) => resolve({ code, stdout: printed(), stderr: complained() }));
   });
   const running = new Promise<string>((resolve, reject) => {
@@ -47,7 +47,7 @@ export function startLauncher(dataFolder: string, settings: Readonly<Record<stri
       reject,
     );
   });
-  // A launcher that is meant to end early has nobody who waits for it to run.
+  // Tests that expect an early exit do not await `running`.
   running.catch(() => {});
   return {
     pid: child.pid ?? 0,
@@ -58,7 +58,7 @@ export function startLauncher(dataFolder: string, settings: Readonly<Record<stri
   };
 }
 
-/** This run's environment without the settings of Weir, and with the clone's own tools first. */
+/** This run's environment without Weir's settings, and with the clone's tools first on PATH. */
 export function environment(): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(([name]) => !/^(WEIR_|npm_)/.test(name));
   return {
@@ -67,7 +67,7 @@ export function environment(): NodeJS.ProcessEnv {
   };
 }
 
-/** The processes that a launcher has started, as it keeps note of them, by name. */
+/** The processes in a launcher's journal, by name. */
 export function startedProcesses(dataFolder: string): ReadonlyMap<string, ProcessIdentity> {
   const { processes } = JSON.parse(readFileSync(join(dataFolder, "run.json"), "utf8")) as {
     readonly processes: readonly (ProcessIdentity & { readonly name: string })[];

@@ -28,7 +28,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(dataFolder, { recursive: true, force: true }));
 
-/** What a query answers of a PostgreSQL that is started for it as `npm start` does, and stopped. */
+/** Starts PostgreSQL the way `npm start` does, runs one query, stops it and returns the rows. */
 async function ask(query: string): Promise<unknown[]> {
   const port = await freePort();
   const place = await choosePostgresPlace(dataFolder);
@@ -45,7 +45,7 @@ async function ask(query: string): Promise<unknown[]> {
   }
 }
 
-it("keeps its data where its password is lost", { timeout: 120_000 }, async () => {
+it("keeps its data if its password is lost", { timeout: 120_000 }, async () => {
   await ask("CREATE TABLE kept AS SELECT 1 AS event");
   const file = join(dataFolder, "postgres.json");
   const before = readFileSync(file, "utf8");
@@ -55,26 +55,22 @@ it("keeps its data where its password is lost", { timeout: 120_000 }, async () =
   expect(await ask("SELECT event FROM kept")).toEqual([{ event: 1 }]);
 });
 
-it(
-  "starts where another process has the id of one that a power cut ended",
-  { timeout: 120_000 },
-  async () => {
-    await ask("SELECT 1");
-    const { dataDir, user } = await choosePostgresPlace(dataFolder);
-    const stranger = spawn("sleep", ["60"], { ...user });
-    try {
-      writeFileSync(join(dataDir, "postmaster.pid"), `${String(stranger.pid)}\n${dataDir}\n`);
-      expect(await ask("SELECT 2 AS two")).toEqual([{ two: 2 }]);
-    } finally {
-      stranger.kill();
-    }
-  },
-);
-
-it("starts once the end of one that was killed is taken note of", { timeout: 120_000 }, async () => {
+it("starts after a power cut even if another process has reused its id", { timeout: 120_000 }, async () => {
   await ask("SELECT 1");
   const { dataDir, user } = await choosePostgresPlace(dataFolder);
-  // Its parent takes no note while it sleeps itself.
+  const stranger = spawn("sleep", ["60"], { ...user });
+  try {
+    writeFileSync(join(dataDir, "postmaster.pid"), `${String(stranger.pid)}\n${dataDir}\n`);
+    expect(await ask("SELECT 2 AS two")).toEqual([{ two: 2 }]);
+  } finally {
+    stranger.kill();
+  }
+});
+
+it("starts once a killed predecessor has been reaped", { timeout: 120_000 }, async () => {
+  await ask("SELECT 1");
+  const { dataDir, user } = await choosePostgresPlace(dataFolder);
+  // The child stays a zombie while its parent sleeps.
   const killed = join(dataFolder, "postgres-killed");
   copyFileSync("/bin/sleep", killed);
   const parent = spawn("sh", ["-c", `"${killed}" 0 & echo $!; exec sleep 2`], { ...user });
@@ -83,7 +79,7 @@ it("starts once the end of one that was killed is taken note of", { timeout: 120
   expect(await ask("SELECT 2 AS two")).toEqual([{ two: 2 }]);
 });
 
-it("does not begin anew in a folder whose files it does not know", async () => {
+it("does not initialise a folder that contains unknown files", async () => {
   const dataDir = join(dataFolder, "damaged");
   mkdirSync(dataDir);
   writeFileSync(join(dataDir, "base"), "rows");
@@ -94,17 +90,17 @@ it("does not begin anew in a folder whose files it does not know", async () => {
     port: await freePort(),
     logFile: join(dataFolder, "log", "damaged.log"),
   };
-  await expect(startPostgres(options)).rejects.toThrow(/^\S+damaged holds files, but no PG_VERSION/);
+  await expect(startPostgres(options)).rejects.toThrow(/^\S+damaged contains files but no PG_VERSION/);
   expect(existsSync(join(dataDir, "base"))).toBe(true);
 });
 
-it("does not run on a copy that was made of a PostgreSQL that runs", async () => {
+it("does not start on a copy of a running PostgreSQL", async () => {
   const [dataDir, original] = [join(dataFolder, "copy"), join(dataFolder, "original")];
   for (const folder of [dataDir, original]) mkdirSync(folder);
   writeFileSync(join(dataDir, "postmaster.pid"), `${process.pid}\n${original}\n`);
   const place = await choosePostgresPlace(dataFolder);
   const options = { ...place, dataDir, port: await freePort(), logFile: join(dataFolder, "log", "copy.log") };
   await expect(startPostgres(options)).rejects.toThrow(
-    `${dataDir} is a copy of ${original}, made while PostgreSQL ran there: stop that, and copy again.`,
+    `${dataDir} was copied from ${original} while PostgreSQL was running there. Stop it and copy again.`,
   );
 });

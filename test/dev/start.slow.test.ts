@@ -25,14 +25,14 @@ let port: number;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "weir-launcher-"));
-  // Else PostgreSQL, where root runs the tests, goes elsewhere.
+  // Otherwise, when the tests run as root, PostgreSQL's files go to a fallback folder.
   chmodSync(folder, 0o711);
   port = await freePort();
 });
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Runs a line in another terminal: in the folder of the clone, by this shell. */
+/** Runs a command with this shell in the repository root, as if pasted into another terminal. */
 async function paste(line: string, shell: string): Promise<string> {
   const { stdout } = await promisify(execFile)(shell, ["-c", line], { cwd: root, env: environment() });
   return stdout;
@@ -64,48 +64,52 @@ function expectNothingLeft(dataFolder: string, processes: Iterable<ProcessIdenti
   expect(existsSync(join(dataFolder, "run.json"))).toBe(false);
 }
 
-describe("a Weir on this machine", () => {
+describe("a local Weir", () => {
   let launcher: Launcher;
   let output: string;
   const data = (): string => join(folder, "data");
-  // Where the broker is gone, a stop lasts as long as draining may.
+  // Without the broker, shutdown takes the whole drain timeout.
   const start = (shell: Readonly<Record<string, string>> = {}): Launcher =>
     startLauncher(data(), { ...shell, WEIR_PORT: String(port), WEIR_DRAIN_TIMEOUT: "2s" });
   let eventId: string;
-  /** Of a shell that has read the settings of a start that is over. */
+  /** The environment of a shell that sourced the env file of an earlier start. */
   let shell: Readonly<Record<string, string>>;
 
-  // What a test that failed has left.
+  // Cleans up after a failed test.
   afterAll(async () => {
     launcher.kill("SIGKILL");
     await launcher.ended;
     await stopLeftovers(join(data(), "run.json"));
   });
 
-  it("comes up from an empty folder, a line with its time for each step", { timeout: START_MS }, async () => {
-    launcher = start();
-    output = await launcher.running;
-    for (const step of [
-      "PostgreSQL 18 at",
-      "Kafka 4.4 at",
-      "database migrated",
-      "server ready",
-      "workers ready",
-    ])
-      expect(output).toMatch(new RegExp(`^ +\\d+\\.\\d s  ${step}`, "m"));
-    expect(output).toContain(`Weir runs at http://127.0.0.1:${port}\n`);
-    expect(output).toContain("one copy");
-    for (const name of PARTS) expect(isAlive(partOf(startedProcesses(data()), name))).toBe(true);
-  });
+  it(
+    "starts from an empty folder and prints each step with its duration",
+    { timeout: START_MS },
+    async () => {
+      launcher = start();
+      output = await launcher.running;
+      for (const step of [
+        "PostgreSQL 18 at",
+        "Kafka 4.4 at",
+        "database migrated",
+        "server ready",
+        "workers ready",
+      ])
+        expect(output).toMatch(new RegExp(`^ +\\d+\\.\\d s  ${step}`, "m"));
+      expect(output).toContain(`Weir is running at http://127.0.0.1:${port}\n`);
+      expect(output).toContain("one copy");
+      for (const name of PARTS) expect(isAlive(partOf(startedProcesses(data()), name))).toBe(true);
+    },
+  );
 
-  it("prints lines that post an event and find it again, as pasted", { timeout: 60_000 }, async () => {
+  it("prints commands that post an event and find it again", { timeout: 60_000 }, async () => {
     const receipt = JSON.parse(await paste(lineOf(output, "curl "), "bash")) as { receipt: { name: string } };
     expect(receipt.receipt.name).toMatch(/^events\/%2Fhello:hello-\d+$/);
     eventId = receipt.receipt.name.split(":")[1] ?? "";
     await expectEventually(lineOf(output, "npx buf curl "), eventId);
   });
 
-  it("takes the tokens of npm run token", { timeout: 60_000 }, async () => {
+  it("accepts tokens from npm run token", { timeout: 60_000 }, async () => {
     const token = execFileSync(process.execPath, ["dev/token.ts", "--scope", "events.read", "--ttl", "1m"], {
       cwd: root,
       env: { ...environment(), WEIR_DEV_DATA_DIR: data() },
@@ -121,16 +125,16 @@ describe("a Weir on this machine", () => {
     expect((await call("IngestService/CreateEvent")).status).toBe(403);
   });
 
-  it("refuses a second start, and says where the first is", { timeout: 30_000 }, async () => {
+  it("rejects a second start and says where the first is running", { timeout: 30_000 }, async () => {
     const second = await startLauncher(data(), { WEIR_PORT: String(await freePort()) }).ended;
     expect(second.code).toBe(1);
     expect(second.stderr.trim()).toBe(
-      `A Weir runs here already, at http://127.0.0.1:${port} (process ${launcher.pid}).`,
+      `Weir is already running from this folder, at http://127.0.0.1:${port} (process ${launcher.pid}).`,
     );
   });
 
   it(
-    "ends in order with a launcher that is killed, and comes up again with its data",
+    "shuts down gracefully if the launcher is killed, and restarts with its data",
     { timeout: START_MS },
     async () => {
       const before = startedProcesses(data());
@@ -144,13 +148,13 @@ describe("a Weir on this machine", () => {
 
       launcher = start();
       output = await launcher.running;
-      expect(output).not.toContain("of an earlier start");
+      expect(output).not.toContain("from an earlier start");
       await expectEventually(lineOf(output, "npx buf curl "), eventId);
     },
   );
 
   it(
-    "ends with a launcher that is killed even where its folder is deleted",
+    "shuts down if the launcher is killed, even if its folder is deleted",
     { timeout: START_MS },
     async () => {
       const gone = join(folder, "gone");
@@ -170,20 +174,16 @@ describe("a Weir on this machine", () => {
     },
   );
 
-  it(
-    "ends with one line on which part it was, and its log, when one dies",
-    { timeout: START_MS },
-    async () => {
-      const processes = startedProcesses(data());
-      const victim = partOf(processes, "Kafka");
-      process.kill(victim.pid, "SIGKILL");
-      const { code, stderr } = await launcher.ended;
-      expect(code).toBe(1);
-      expect(stderr).toContain(`Kafka (process ${victim.pid}) was ended by SIGKILL.\n`);
-      expect(stderr).toContain(`log: ${join(data(), "log", "kafka.log")}\n`);
-      expectNothingLeft(data(), processes.values());
-    },
-  );
+  it("exits when a process dies, and names that process and its log", { timeout: START_MS }, async () => {
+    const processes = startedProcesses(data());
+    const victim = partOf(processes, "Kafka");
+    process.kill(victim.pid, "SIGKILL");
+    const { code, stderr } = await launcher.ended;
+    expect(code).toBe(1);
+    expect(stderr).toContain(`Kafka (process ${victim.pid}) was killed by SIGKILL.\n`);
+    expect(stderr).toContain(`log: ${join(data(), "log", "kafka.log")}\n`);
+    expectNothingLeft(data(), processes.values());
+  });
 
   it("stops in order on SIGTERM and leaves no process and no lock", { timeout: START_MS }, async () => {
     launcher = start();
@@ -201,18 +201,18 @@ describe("a Weir on this machine", () => {
   });
 
   it(
-    "comes up where the log was lost, says which partition that stops, and what puts it right",
+    "starts after Kafka's data was lost, names the stopped partition and says how to fix it",
     { timeout: START_MS },
     async () => {
       rmSync(join(data(), "kafka"), { recursive: true });
       launcher = start(shell);
       output = await launcher.running;
       expect(output).toContain("PostgreSQL 18 at");
-      expect(output).toMatch(/s {2}workers started, with a fault: see below$/m);
+      expect(output).toMatch(/s {2}workers started with problems: see below$/m);
       expect(output).toMatch(
         /^ {2}persist: FAILED: the checkpoint of weir\.events\.v1\/\d+ in group weir\.persist\.v1 is 1, and the topic has since been recreated\. /m,
       );
-      expect(output).toContain(`stop this and delete ${data()}.`);
+      expect(output).toContain(`stop Weir and delete ${data()}.`);
       expect(output).not.toContain("is not a setting");
       const readyz = /http:\S+\/readyz/.exec(output)?.[0] ?? "";
       expect((await fetch(readyz)).status).toBe(503);
@@ -231,7 +231,7 @@ describe("a Weir on this machine", () => {
     },
   );
 
-  it("stops in order where nobody reads what it prints", { timeout: START_MS }, async () => {
+  it("shuts down gracefully if its output is closed", { timeout: START_MS }, async () => {
     const processes = startedProcesses(data());
     launcher.closeOutput();
     launcher.kill("SIGTERM");
@@ -250,58 +250,58 @@ function readEnvFile(file: string): Readonly<Record<string, string>> {
   return Object.fromEntries(lines.map((line) => [line.split("=")[0], line.slice(line.indexOf("=") + 1)]));
 }
 
-describe("a start that cannot be", () => {
+describe("a failed start", () => {
   const refused = async (settings: Readonly<Record<string, string>>): Promise<string> => {
     const dataFolder = mkdtempSync(join(folder, "refused-"));
     const { code, stderr } = await startLauncher(dataFolder, settings).ended;
     expect(code).toBe(1);
     expect(existsSync(join(dataFolder, "lock"))).toBe(false);
-    // Nothing heavy was begun.
+    // No service was started.
     expect(existsSync(join(dataFolder, "kafka"))).toBe(false);
     expect(existsSync(join(dataFolder, "postgres"))).toBe(false);
     return stderr.trim();
   };
 
-  it("names WEIR_PORT where the port is busy", async () => {
+  it("names WEIR_PORT if the port is busy", async () => {
     const other = createServer().listen(0, "127.0.0.1");
     await once(other, "listening");
     const address = other.address() as { port: number };
     expect(await refused({ WEIR_PORT: String(address.port) })).toBe(
-      `Port ${address.port} of 127.0.0.1 is not to be had (EADDRINUSE): set WEIR_PORT to another.`,
+      `Port ${address.port} of 127.0.0.1 is not available (EADDRINUSE): set WEIR_PORT to another port.`,
     );
     other.close();
   });
 
-  it("names both settings where they name one port, and the setting of another's port", async () => {
+  it("names both settings if two ports are equal, and the right setting if one is busy", async () => {
     const other = createServer().listen(0, "127.0.0.1");
     await once(other, "listening");
     const taken = String((other.address() as { port: number }).port);
     const free = String(await freePort());
     expect(await refused({ WEIR_PORT: free, WEIR_WORKERS_PORT: free })).toBe(
-      `WEIR_PORT and WEIR_WORKERS_PORT are both ${free}: set WEIR_WORKERS_PORT to another.`,
+      `WEIR_PORT and WEIR_WORKERS_PORT are both ${free}: set WEIR_WORKERS_PORT to another port.`,
     );
     expect(await refused({ WEIR_PORT: free, WEIR_WORKERS_PORT: taken })).toBe(
-      `Port ${taken} of 127.0.0.1 is not to be had (EADDRINUSE): set WEIR_WORKERS_PORT to another.`,
+      `Port ${taken} of 127.0.0.1 is not available (EADDRINUSE): set WEIR_WORKERS_PORT to another port.`,
     );
     other.close();
   });
 
-  it("names WEIR_HOST where that is no address of this machine", async () => {
+  it("names WEIR_HOST if it is not a local address", async () => {
     expect(await refused({ WEIR_PORT: "0", WEIR_HOST: "203.0.113.7" })).toBe(
-      "Nothing can listen on 203.0.113.7 (EADDRNOTAVAIL): set WEIR_HOST to an address of this machine.",
+      "Cannot listen on 203.0.113.7 (EADDRNOTAVAIL): set WEIR_HOST to an address of this machine.",
     );
   });
 
-  it("names the file of a secret that was emptied", async () => {
+  it("names an empty secret file", async () => {
     const dataFolder = mkdtempSync(join(folder, "secret-"));
     writeFileSync(join(dataFolder, "jwt-secret"), "");
     const { code, stderr } = await startLauncher(dataFolder, {}).ended;
     expect(code).toBe(1);
-    expect(stderr).toContain(`${join(dataFolder, "jwt-secret")} does not hold a key`);
+    expect(stderr).toContain(`${join(dataFolder, "jwt-secret")} does not contain a key`);
   });
 
   it(
-    "names the settings of services that are not there, and of what it does not know",
+    "names the settings of unreachable services, and warns about unknown variables",
     { timeout: START_MS },
     async () => {
       const port = await freePort();
@@ -322,17 +322,17 @@ describe("a start that cannot be", () => {
     },
   );
 
-  it("says what is missing where there is neither Java nor Docker", async () => {
+  it("says what is missing if there is neither Java nor Docker", async () => {
     expect(await refused({ WEIR_PORT: "0", PATH: "" })).toMatch(
       /^Kafka needs Java 17 with Maven, or Docker;[^\n]*$/,
     );
   });
 
-  it("names the data folder where that cannot be written", async () => {
+  it("names the data folder if it is not writable", async () => {
     const { code, stderr } = await startLauncher("/dev/null/weir", {}).ended;
     expect(code).toBe(1);
     expect(stderr.trim()).toBe(
-      "The data folder /dev/null/weir cannot be written (ENOTDIR): set WEIR_DEV_DATA_DIR to another.",
+      "The data folder /dev/null/weir cannot be written (ENOTDIR): set WEIR_DEV_DATA_DIR to another folder.",
     );
   });
 
@@ -343,7 +343,7 @@ describe("a start that cannot be", () => {
   });
 });
 
-it("takes the operator's own Kafka and PostgreSQL where they are named", { timeout: START_MS }, async () => {
+it("uses external Kafka and PostgreSQL if they are configured", { timeout: START_MS }, async () => {
   await using database = await createEmptyDatabase();
   await using broker = await openBroker();
   const [events, deadLetters] = [broker.name("events"), broker.name("dlq")];
@@ -359,11 +359,11 @@ it("takes the operator's own Kafka and PostgreSQL where they are named", { timeo
   });
   const output = await launcher.running;
   expect(output).not.toContain("one copy");
-  // What npm start leaves for other processes is enough for one.
+  // The env file is enough to run another process.
   const line = `set -a; . ${join(dataFolder, "env")}; exec "${process.execPath}" workers/setup.ts`;
   const topics = { WEIR_TOPIC_EVENTS: events, WEIR_TOPIC_DEAD_LETTERS: deadLetters };
   await promisify(execFile)("sh", ["-c", line], { cwd: root, env: { ...environment(), ...topics } });
-  expect(output).toContain(`Weir runs at ${readEnvFile(join(dataFolder, "env"))["WEIR_URL"]}\n`);
+  expect(output).toContain(`Weir is running at ${readEnvFile(join(dataFolder, "env"))["WEIR_URL"]}\n`);
   const metrics = /http:\/\/\S+\/metrics/.exec(output)?.[0] ?? "";
   expect((await fetch(metrics)).status).toBe(200);
   expect([...startedProcesses(dataFolder).keys()].toSorted()).toEqual(["server", "setup", "workers"]);
@@ -372,6 +372,6 @@ it("takes the operator's own Kafka and PostgreSQL where they are named", { timeo
   launcher.kill("SIGINT");
   const { code, stdout } = await launcher.ended;
   expect(code).toBe(0);
-  expect(stdout).not.toContain("at once");
+  expect(stdout).not.toContain("immediately");
   expect(existsSync(join(dataFolder, "env"))).toBe(false);
 });

@@ -18,7 +18,7 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** Runs `npm run token` with these arguments, without a Weir that runs. */
+/** Runs `npm run token` with these arguments, without a running Weir. */
 function token(...args: readonly string[]): { status: number | null; stdout: string; stderr: string } {
   const entry = join(import.meta.dirname, "../../dev/token.ts");
   const env = { ...environment(), WEIR_DEV_DATA_DIR: folder };
@@ -29,7 +29,7 @@ it("knows the server's scopes", () => {
   expect(ALL_SCOPES).toEqual(SCOPES);
 });
 
-it("prints a token alone, signed with the development key, with every scope for a day by default", async () => {
+it("prints only a token, signed with the development key, by default with every scope for a day", async () => {
   const { status, stdout, stderr } = token();
   expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
   const secret = readOrCreateSecret(join(folder, "jwt-secret"));
@@ -43,7 +43,7 @@ it("prints a token alone, signed with the development key, with every scope for 
   expect(statSync(join(folder, "jwt-secret")).mode & 0o777).toBe(0o600);
 });
 
-it("signs with the key of the Weir whose settings the shell has read, and of no other issuer's", async () => {
+it("signs with the key from a sourced env file, but never with another issuer's key", async () => {
   const secret = "of another folder, thirty-two bytes or more";
   const signed = (issuer: string): string => {
     const entry = join(import.meta.dirname, "../../dev/token.ts");
@@ -57,7 +57,7 @@ it("signs with the key of the Weir whose settings the shell has read, and of no 
   );
 });
 
-it("takes scopes, subject and life", () => {
+it("accepts scopes, a subject and a lifetime", () => {
   const { stdout } = token("--scope", "events.write,events.read", "--sub", "alice", "--ttl", "90m");
   const payload = decodeJwt(stdout.trim());
   expect(payload).toMatchObject({ sub: "alice", scope: "events.write events.read" });
@@ -66,12 +66,12 @@ it("takes scopes, subject and life", () => {
 
 it.each([
   [["--scope", "events.wirte"], "--scope: events.wirte is not a scope"],
-  [["--scope", ""], "--scope: nothing is not a scope"],
+  [["--scope", ""], "--scope: an empty value is not a scope"],
   [["--sub", ""], "--sub is empty"],
   [["--ttl", "soon"], "--ttl: must be a duration"],
   [["--ttl", "0s"], "--ttl: must be a duration"],
   [["--who", "me"], "Unknown option '--who'"],
-])("refuses %j, and says what there is", (args, fault) => {
+])("rejects %j and prints the usage", (args, fault) => {
   const { status, stdout, stderr } = token(...args);
   expect({ status, stdout }).toEqual({ status: 1, stdout: "" });
   expect(stderr).toContain(fault);

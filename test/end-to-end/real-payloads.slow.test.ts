@@ -21,14 +21,14 @@ interface Payload {
 
 /** Every example of every webhook that GitHub documents: 329 payloads of 58 types, 1 to 27 KB. */
 function realPayloads(): readonly Payload[] {
-  // Its types speak of a module with a default export; what is there is JSON.
+  // The package's types declare a default export, but the module is plain JSON.
   const definitions = hooks as unknown as readonly { name: string; examples: readonly unknown[] }[];
   return definitions.flatMap(({ name, examples }) =>
     examples.map((example) => ({ type: `com.github.${name}`, text: JSON.stringify(example) })),
   );
 }
 
-/** Runs `work` for every number below `count`, a bounded number of them at once. */
+/** Runs `work` for every number below `count`, with limited concurrency. */
 async function forEach(count: number, work: (index: number) => Promise<void>): Promise<void> {
   let next = 0;
   const lane = async (): Promise<void> => {
@@ -37,7 +37,7 @@ async function forEach(count: number, work: (index: number) => Promise<void>): P
   await Promise.all(Array.from({ length: CALLS_AT_ONCE }, lane));
 }
 
-/** Gets an event that is stored by now or will be soon. */
+/** Gets an event, retrying until it is stored. */
 async function found(weir: WeirClient, name: string): Promise<Event> {
   const deadline = Date.now() + 60_000;
   for (;;) {

@@ -7,7 +7,7 @@ const POISON = 200;
 const KILLS = 10;
 const TAILS = 4;
 
-test(`${EVENTS} events through ${KILLS} SIGKILLs of server, worker, broker and PostgreSQL: none lost, doubled or altered, ${POISON} records of poison dead letters, every offset accounted for, and each of ${TAILS} tails saw each event once and in order`, async () => {
+test(`${EVENTS} events survive ${KILLS} SIGKILLs of server, worker, broker and PostgreSQL: none is lost, duplicated or altered, ${POISON} poison records are dead-lettered, every offset is accounted for, and each of ${TAILS} tails sees every event once and in order`, async () => {
   const seed = Math.floor(Math.random() * 2 ** 31);
   const say = (line: string): void => void process.stderr.write(`  faults: ${line}\n`);
   say(`seed ${seed}`);

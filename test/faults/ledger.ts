@@ -1,7 +1,7 @@
 import { hash } from "node:crypto";
 import pg from "pg";
 
-/** What the ledger found when it compared what was acknowledged with what is stored. Each list is bounded to 20 names. */
+/** The result of comparing acknowledged events with stored ones. Each list has at most 20 names. */
 export interface Verdict {
   readonly acknowledged: number;
   readonly rows: number;
@@ -9,22 +9,22 @@ export interface Verdict {
   readonly lost: readonly string[];
   /** Stored more than once. */
   readonly doubled: readonly string[];
-  /** Stored with other bytes than were sent. */
+  /** Stored with different bytes than were sent. */
   readonly altered: readonly string[];
   /** Stored and never sent. */
   readonly invented: readonly string[];
 }
 
-/** What tells events apart. */
+/** The identity of an event. */
 export interface EventName {
   readonly source: string;
   readonly id: string;
 }
 
 /**
- * Keeps, for every event that was sent, a hash of its payload and whether it was acknowledged, and compares that with the
- * rows: none lost, none doubled, none altered, none invented. It reads the table itself, so that no reader of ours can
- * hide a fault. Events go by their number; 18 bytes are kept of each, so that a million is no burden.
+ * Records a payload hash and the acknowledgement of every sent event, and checks that no row is lost, duplicated,
+ * altered or invented. It reads the table directly, so that a bug in Weir's readers cannot hide a problem. Events are
+ * identified by index and take 18 bytes each, so a million is cheap.
  */
 export interface Ledger {
   sent(index: number, payload: Uint8Array): void;
@@ -36,12 +36,12 @@ export interface Ledger {
 const HASH_BYTES = 16;
 const SOURCES = 97;
 
-/** The name of an event by its number. */
+/** The name of the event with this index. */
 export function nameOf(index: number): EventName {
   return { source: `/faults/${index % SOURCES}`, id: `event-${index}` };
 }
 
-/** The number of an event by its name; undefined where `nameOf` never gave it. */
+/** The inverse of `nameOf`. Undefined for a name that it cannot have produced. */
 export function indexOf({ source, id }: EventName): number | undefined {
   const index = Number(/^event-(\d+)$/.exec(id)?.[1] ?? Number.NaN);
   const name = nameOf(index);
@@ -50,7 +50,7 @@ export function indexOf({ source, id }: EventName): number | undefined {
 
 const hashOf = (bytes: Uint8Array): Buffer => hash("sha256", bytes, "buffer").subarray(0, HASH_BYTES);
 
-/** An empty ledger for so many events, numbered from 0. */
+/** Creates an empty ledger for this many events, numbered from 0. */
 export function createLedger(events: number): Ledger {
   const hashes = Buffer.alloc(events * HASH_BYTES);
   const wasSent = new Uint8Array(events);

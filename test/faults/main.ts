@@ -4,15 +4,15 @@ import { parseArgs } from "node:util";
 import { type Part } from "./platform.ts";
 import { torture } from "./torture.ts";
 
-// `npm run torture -- NAME`: a long run of faults, with its figures as JSON. Ends with status 1 where an event was lost,
-// doubled, altered or invented, poison is no dead letter, an offset of the log is unaccounted for, or a tail missed an event, saw
-// one twice or out of order.
+// `npm run torture -- NAME`: a long fault-injection run that prints its results as JSON. It exits with 1 if an event
+// was lost, duplicated, altered or invented, a poison record was not dead-lettered, an offset is unaccounted for, or a
+// tail missed, repeated or reordered an event.
 
 interface Torture {
   readonly events: number;
   readonly kills: number;
   readonly parts: readonly Part[];
-  /** The share of the events that poison is written beside. */
+  /** The number of poison records, as a fraction of the events. */
   readonly poison: number;
   readonly tails: number;
   readonly openWriter: boolean;
@@ -46,7 +46,7 @@ const [name = ""] = positionals;
 const chosen = Object.hasOwn(TORTURES, name) ? TORTURES[name] : undefined;
 if (chosen === undefined) {
   process.stderr.write(
-    `Usage: npm run torture -- NAME [--events N] [--kills N] [--seed N]. There are ${Object.keys(TORTURES).join(", ")}.\n`,
+    `Usage: npm run torture -- NAME [--events N] [--kills N] [--seed N]. Choose from ${Object.keys(TORTURES).join(", ")}.\n`,
   );
   process.exit(2);
 }

@@ -17,20 +17,20 @@ import { environment } from "../dev/launcher.ts";
 export const PARTS = ["server", "worker", "broker", "PostgreSQL"] as const;
 export type Part = (typeof PARTS)[number];
 
-/** A whole Weir of its own: broker, PostgreSQL, server and worker, each a process that can be killed and started again. */
+/** A dedicated Weir. Its broker, PostgreSQL, server and worker are processes that can be killed and restarted. */
 export interface Platform extends AsyncDisposable {
   readonly baseUrl: string;
   readonly databaseUrl: string;
   /** `host:port` of the broker. */
   readonly brokers: string;
   readonly token: string;
-  /** Ends a part by SIGKILL, as a machine that fails would, and starts it again. Resolves once it serves. */
+  /** Kills a part with SIGKILL, like a machine failure, and restarts it. Resolves once it is serving. */
   killAndRestart(part: Part): Promise<void>;
 }
 
 const root = join(import.meta.dirname, "../..");
 
-/** Starts the platform in a new temporary folder on free ports; disposing of it stops all and removes the folder. */
+/** Starts the platform in a temporary folder on free ports. Disposing of it stops everything and removes the folder. */
 export async function startPlatform(): Promise<Platform> {
   await using stack = new AsyncDisposableStack();
   const folder = mkdtempSync(join(tmpdir(), "weir-faults-"));
@@ -119,7 +119,7 @@ export async function startPlatform(): Promise<Platform> {
       const child = running.get(part);
       child?.kill();
       await child?.exited;
-      // A killed PostgreSQL's backends hold its shared memory until they have noticed.
+      // A killed PostgreSQL's backends hold its shared memory until they notice.
       for (let attempt = 1; ; attempt++) {
         try {
           return await begin(part);

@@ -7,27 +7,27 @@ import { kafkaClient } from "../support/kafka-client.ts";
 import { silentLogger } from "../support/logger.ts";
 import { readTopic } from "../support/topic.ts";
 
-/** What became of the poison, by its number. Each list is bounded to 20. */
+/** The outcome of the poison records. Each list has at most 20 entries. */
 export interface PoisonVerdict {
-  /** Records of it that are on the log for certain. */
+  /** The poison records that Kafka acknowledged. */
   readonly acknowledged: number;
-  /** Rows of the index of dead letters: more than that where a record that was sent again is there twice. */
+  /** Rows in the dead-letter index. There are more than acknowledged records if a retry wrote a record twice. */
   readonly rows: number;
-  /** Letters in the dead-letter topic, by their keys. */
+  /** Distinct keys in the dead-letter topic. */
   readonly letters: number;
-  /** Records on the log without a row, at the place where each stands. */
+  /** The positions of acknowledged records that have no row. */
   readonly lost: readonly string[];
-  /** Rows whose letter is not in the dead-letter topic. */
+  /** Rows whose dead letter is missing from the dead-letter topic. */
   readonly unlettered: readonly string[];
-  /** Letters, or rows, of what is no poison. */
+  /** Dead letters or rows that do not come from a poison record. */
   readonly invented: readonly string[];
 }
 
-/** Writes poison to the log beside the events, past ingest, as others than Weir can. */
+/** Writes poison records directly to Kafka, bypassing ingest, as another producer could. */
 export interface Poison {
-  /** Writes one record after the other, each as soon as `isDue` says so, again until it is acknowledged. */
+  /** Writes the records in order, each once `isDue` allows it, and retries until it is acknowledged. */
   send(isDue: (index: number) => boolean, giveUp: number): Promise<void>;
-  /** To be asked once the whole log is stored. */
+  /** Call this after the whole topic has been consumed. */
   compare(databaseUrl: string): Promise<PoisonVerdict>;
 }
 
@@ -36,7 +36,7 @@ const PARTITIONS = 12;
 const DEAD_LETTERS = "weir.events.v1.dlq";
 const MOST = 20;
 
-/** So many records of poison for the log at these brokers. */
+/** Prepares this many poison records for the topic. */
 export function createPoison(records: number, brokers: string, topic: string): Poison {
   const connection = {
     brokers: [brokers],
@@ -46,7 +46,7 @@ export function createPoison(records: number, brokers: string, topic: string): P
     connectTimeoutMs: 5_000,
     requestTimeoutMs: 10_000,
   };
-  /** Where each stands, as the name of its dead letter. */
+  /** The position of each record, formatted as its dead letter's id. */
   const places = new Map<number, string>();
   return {
     async send(isDue, giveUp) {
@@ -91,13 +91,13 @@ export function createPoison(records: number, brokers: string, topic: string): P
 
 const MARK = "poison ";
 
-/** One half holds no event, the other one that PostgreSQL cannot index. */
+/** Half of the records are not events. The others are events that PostgreSQL cannot index. */
 function poisonRecord(topic: string, index: number): OutgoingRecord {
   const text = (value: string): Uint8Array => new TextEncoder().encode(value);
   const wide: RecordHeader[] = [
     ["ce_specversion", text("1.0")],
     ["ce_id", text(`${MARK}${index}`)],
-    // Random text is not compressed below what a btree takes.
+    // Random text does not compress enough to fit into a B-tree entry.
     ["ce_source", text(`/${randomBytes(6_000).toString("hex")}`)],
     ["ce_type", text("weir.test.poison")],
     ["ce_time", text(new Date().toISOString())],
@@ -112,7 +112,7 @@ function poisonRecord(topic: string, index: number): OutgoingRecord {
   };
 }
 
-/** The previews by the names of the letters. */
+/** The preview of each dead letter, by id. */
 async function letterRows(databaseUrl: string): Promise<ReadonlyMap<string, string>> {
   const client = new pg.Client({ connectionString: databaseUrl });
   await client.connect();

@@ -3,31 +3,31 @@ import pg from "pg";
 import { createWeirTailClient } from "../../sdk/tail.ts";
 import { indexOf } from "./ledger.ts";
 
-/** What tails saw that followed a run from its beginning. */
+/** What the tails saw while following a run from its start. */
 export interface TailsVerdict {
-  /** How many there were, and how often one of them was opened, by itself or since its reader began anew. */
+  /** The number of tails, and of streams opened for them, including reconnects and restarts. */
   readonly tails: number;
   readonly streams: number;
-  /** How many events none of which is missing: what the tail saw that saw fewest. */
+  /** The fewest distinct events that any tail saw. */
   readonly complete: number;
-  /** Over all tails: events that came again, that came after a later one of their partition, and that nobody sent. */
+  /** Totals over all tails: duplicates, events out of order within their partition, and events that were never sent. */
   readonly twice: number;
   readonly outOfOrder: number;
   readonly invented: number;
 }
 
-/** Tails that are open. */
+/** A set of open tails. */
 export interface Tails {
-  /** Resolves once each has seen every event, or at a time by Date.now(). */
+  /** Resolves once each tail has seen every event, or at the deadline (epoch milliseconds). */
   end(giveUp: number): Promise<TailsVerdict>;
 }
 
-/** After so many events at most a reader leaves its tail and begins a new one with the cursor that it kept. */
+/** After at most this many events, a reader closes its tail and resumes from its saved cursor. */
 const MOST_READ = 5_000;
 
 /**
- * Opens tails and follows them, through whatever befalls the platform, until each has seen so many events. Each keeps its
- * cursor after every event, as an application does that goes on after a restart, and begins anew with it now and then.
+ * Opens tails and follows them through every failure until each has seen all events. Each saves its cursor after every
+ * event and occasionally resumes from it, like an application that restarts.
  */
 export async function openTails(
   { baseUrl, token }: { readonly baseUrl: string; readonly token: string },
@@ -82,7 +82,7 @@ export async function openTails(
   };
 }
 
-/** Writes to the table of the events in a transaction that stays open until the answer is disposed of. */
+/** Writes to the events table in a transaction that stays open until the result is disposed of. */
 export async function openWriter(databaseUrl: string): Promise<AsyncDisposable> {
   const client = new pg.Client({ connectionString: databaseUrl });
   await client.connect();

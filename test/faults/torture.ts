@@ -12,39 +12,41 @@ import { openTails, openWriter, type TailsVerdict } from "./tails.ts";
 
 const EVENTS_TOPIC = "weir.events.v1";
 
-/** How a run of faults goes. */
+/** The options of a fault-injection run. */
 export interface TortureOptions {
   /** How many events are sent. */
   readonly events: number;
-  /** How many records of poison are written to the log among them. */
+  /** How many poison records are written among them. */
   readonly poison: number;
-  /** The most bytes that an event's data have; at least 64. */
+  /** The maximum size of an event's data. At least 64. */
   readonly dataBytes: number;
-  /** How many SIGKILLs are spread over the sending. */
+  /** How many SIGKILLs are spread over the sending phase. */
   readonly kills: number;
-  /** What is killed: each part once, in this order, then whichever chance says. */
+  /** The parts to kill: each once in this order, then at random. */
   readonly parts: readonly Part[];
-  /** One event a call, so many calls at once, each repeated by ourselves; or the SDK's publisher, which repeats itself. */
+  /** The number of concurrent single-event senders that retry by themselves, or "publisher" for the SDK's publisher. */
   readonly senders: number | "publisher";
-  /** How many tails follow the events from the first on. */
+  /** How many tails follow the events from the start. */
   readonly tails: number;
-  /** Whether somebody else has a transaction open all the while that has written to the table. PostgreSQL must not be killed then. */
+  /**
+   * Whether another session keeps a write transaction open on the table throughout. PostgreSQL must not be killed then.
+   */
   readonly openWriter: boolean;
   /** Decides which part each kill hits: the same seed gives the same order. */
   readonly seed: number;
   readonly say: (line: string) => void;
 }
 
-/** What a run came to. */
+/** The result of a run. */
 export interface TortureResult extends Verdict {
   readonly killed: Readonly<Record<Part, number>>;
-  /** Calls that failed and were sent again; unknown of the publisher. */
+  /** Calls that failed and were retried. Undefined for the publisher. */
   readonly retries: number | undefined;
   readonly sendingSeconds: number;
   readonly settlingSeconds: number;
   readonly poison: PoisonVerdict;
   readonly tails: TailsVerdict;
-  /** What the audit of the log says, over all partitions. */
+  /** The log audit's counts, summed over all partitions. */
   readonly audit: Readonly<Record<AuditCount, number>>;
 }
 
@@ -52,8 +54,8 @@ const AUDIT_COUNTS = ["stored", "duplicates", "deadLetters", "skipped", "unaccou
 type AuditCount = (typeof AUDIT_COUNTS)[number];
 
 /**
- * Sends events while parts of the platform are killed; every event is sent again until it is acknowledged. Then waits
- * until the workers have stored the whole log, and compares.
+ * Sends events while parts of the platform are killed, and retries each until it is acknowledged. Then waits until the
+ * workers have stored everything, and compares.
  */
 export async function torture(options: TortureOptions): Promise<TortureResult> {
   await using platform = await startPlatform();
@@ -106,15 +108,15 @@ interface Run {
   readonly options: TortureOptions;
   readonly weir: WeirClient;
   readonly ledger: Ledger;
-  /** By Date.now(). */
+  /** In epoch milliseconds. */
   readonly giveUp: number;
-  /** By Date.now(). */
+  /** In epoch milliseconds. */
   readonly began: number;
 }
 
 const HOUR_MS = 3_600_000;
 
-/** Makes an event and writes it into the ledger. Its producer's clock is wrong by up to an hour. */
+/** Creates an event and records it in the ledger. Its time is skewed by up to an hour. */
 function createEvent({ options, ledger, began }: Run, index: number): CloudEvent {
   const data = randomBytes(64 + ((index * 7919) % Math.max(1, options.dataBytes - 63)));
   ledger.sent(index, data);
@@ -162,7 +164,7 @@ async function publishAll(run: Run): Promise<undefined> {
   failed.signal.throwIfAborted();
 }
 
-/** Each kill comes when its share of the events is acknowledged, so that all of them fall into the sending. */
+/** Each kill happens once its share of the events is acknowledged, so that all kills fall within the sending phase. */
 async function killParts(
   platform: Platform,
   ledger: Pick<Ledger, "acknowledgedCount">,
@@ -186,7 +188,7 @@ async function killParts(
   return killed;
 }
 
-/** Stored is what the checkpoint says: each partition's has reached the end of the log. */
+/** Waits until every partition's checkpoint has reached its log end offset. */
 async function untilStored({ databaseUrl, brokers }: Platform, giveUp: number): Promise<void> {
   await using admin = kafkaClient.createAdmin({
     connection: {
@@ -203,7 +205,7 @@ async function untilStored({ databaseUrl, brokers }: Platform, giveUp: number): 
   await client.connect();
   try {
     for (;;) {
-      // A broker that was killed last may not answer yet.
+      // A broker that was just restarted may not respond yet.
       const log = await admin.logRanges(EVENTS_TOPIC).catch(() => undefined);
       const { rows } = await client.query<{ partition: number; next_offset: string | null }>(
         "select partition, next_offset from consumer.checkpoint where topic = $1",
@@ -226,7 +228,7 @@ async function untilStored({ databaseUrl, brokers }: Platform, giveUp: number): 
   }
 }
 
-/** mulberry32: small, and the same everywhere. */
+/** A small seeded random generator (mulberry32). */
 function randomFrom(seed: number): () => number {
   let state = seed;
   return () => {

@@ -16,7 +16,7 @@ import { fileURLToPath } from "node:url";
 import { stripVTControlCharacters } from "node:util";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
-// `npm run check` on a copy of the repository that has gone astray: it must say so, and where.
+// Runs `npm run check` on deliberately broken copies of the repository. It must fail and name the problem.
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const COPIED = [
@@ -31,7 +31,7 @@ const COPIED = [
   "docs",
 ];
 const CONTRACT = "proto/weir/v1/ingest.proto";
-// The parts that a contract and the pages out of the code concern; the others run on the real repository in every `npm test`.
+// The checks of the protos and the generated pages. The others run on the real repository in every `npm test`.
 const PARTS = ["contract", "contract-format", "contract-breaking", "generated", "settings", "telemetry"];
 
 let copy: string;
@@ -43,13 +43,13 @@ beforeEach(() => {
 });
 
 function copyHere(paths: readonly string[]): void {
-  // What was built is built anew.
+  // Skip build output, so that it is rebuilt.
   const filter = (path: string): boolean => !/[/](dist|[.]tsbuildinfo)$/.test(path);
   for (const path of paths) cpSync(join(root, path), join(copy, path), { recursive: true, filter });
 }
 
 function git(...args: readonly string[]): void {
-  // The person's own configuration (hooks, signing) has no part in it.
+  // Ignore the user's git configuration, such as hooks and signing.
   const env = { ...process.env, GIT_CONFIG_GLOBAL: "/dev/null", GIT_CONFIG_SYSTEM: "/dev/null" };
   const author = ["-c", "user.name=test", "-c", "user.email=test@weir.example"];
   execFileSync("git", [...author, ...args], { cwd: copy, env, stdio: "pipe" });
@@ -70,7 +70,7 @@ interface Checked {
 function check(parts: readonly string[], variables: Readonly<Record<string, string>> = {}): Checked {
   const env = { ...process.env, ...variables };
   const run = spawnSync(process.execPath, [join(copy, "dev/check.ts"), ...parts], { encoding: "utf8", env });
-  // A CI may ask its tools for colours.
+  // CI may force coloured output.
   const output = stripVTControlCharacters(run.stdout + run.stderr);
   const failed = [...output.matchAll(/FAILED +(\S+)/g)].map(([, part]) => part ?? "");
   return { status: run.status, failed, output };
@@ -84,7 +84,7 @@ const edit = (path: string, change: (text: string) => string): void => {
 };
 
 describe("npm run check", () => {
-  it("passes where all is well", () => {
+  it("passes on an unchanged copy", () => {
     commitTo("main");
     const { status, failed, output } = check(PARTS);
     expect(failed).toEqual([]);
@@ -92,7 +92,7 @@ describe("npm run check", () => {
     expect(status).toBe(0);
   });
 
-  it("refuses a change that breaks the contract, and code that is not generated from it", () => {
+  it("rejects a breaking proto change and stale generated code", () => {
     commitTo("main");
     edit(CONTRACT, (text) => text.replace("string reason = 3;", "string cause = 3;"));
     const { status, failed, output } = check(PARTS);
@@ -102,7 +102,7 @@ describe("npm run check", () => {
     expect(status).toBe(1);
   });
 
-  it("takes an addition to the contract", () => {
+  it("accepts an additive proto change", () => {
     commitTo("main");
     edit(CONTRACT, (text) =>
       text.replace("string reason = 3;", "string reason = 3;\n  // More.\n  string more = 4;"),
@@ -110,17 +110,17 @@ describe("npm run check", () => {
     expect(check(["contract", "contract-format", "contract-breaking"]).failed).toEqual([]);
   });
 
-  it("refuses a contract without comments, or out of form", () => {
+  it("rejects protos that lack comments or are not formatted", () => {
     edit(CONTRACT, (text) => text.replace("string reason = 3;", "string reason = 3;\n    string more = 4;"));
     expect(check(["contract", "contract-format"]).failed.toSorted()).toEqual(["contract", "contract-format"]);
   });
 
-  it("refuses generated code that was changed, is missing, or has lost its definition, and leaves it alone", () => {
+  it("rejects generated code that is edited, missing or orphaned, and does not modify it", () => {
     const generated = join(copy, "sdk/gen/weir/v1");
     appendFileSync(join(generated, "event_pb.ts"), "// By hand.\n");
     rmSync(join(generated, "search_pb.ts"));
     writeFileSync(join(generated, "old_pb.ts"), "export {};\n");
-    // A temporary folder of its own shows that the check clears up behind itself.
+    // A separate TMPDIR shows that the check cleans up.
     const temporary = join(copy, "temporary");
     mkdirSync(temporary);
     commitTo("main");
@@ -135,7 +135,7 @@ describe("npm run check", () => {
     expect(readdirSync(temporary)).toEqual([]);
   });
 
-  it("refuses pages of settings and telemetry that are behind", () => {
+  it("rejects outdated settings and telemetry pages", () => {
     edit("docs/settings.md", (text) => text.replace("`8080`", "`8081`"));
     edit("docs/telemetry.md", (text) => text.replace("dead_lettered", "lost"));
     const { failed, output } = check(["settings", "telemetry"]);
@@ -144,8 +144,8 @@ describe("npm run check", () => {
   });
 });
 
-describe("of code and package, npm run check", () => {
-  it("refuses what nothing uses: a file, an export, a package", () => {
+describe("npm run check, for code and packages,", () => {
+  it("rejects an unused file, export or dependency", () => {
     copyHere(["kafka", "postgres", "server", "workers", "sdk", "cli", "bench", "test", "knip.json"]);
     copyHere(["tsconfig.base.json", "tsconfig.json", "vitest.config.ts"]);
     writeFileSync(join(copy, "core/forgotten.ts"), "export const one = 1;\n");
@@ -160,7 +160,7 @@ describe("of code and package, npm run check", () => {
     expect(output).toMatch(/^forgotten /m);
   });
 
-  it("refuses a package of which a file is missing, or whose types are", () => {
+  it("rejects a package with a missing file or missing types", () => {
     copyHere(["sdk", "tsconfig.base.json"]);
     edit("sdk/package.json", (text) =>
       text
@@ -173,7 +173,7 @@ describe("of code and package, npm run check", () => {
     expect(output).toContain("moved.js");
   });
 
-  it("refuses a file that is not formatted", () => {
+  it("rejects a file that is not formatted", () => {
     copyHere([".oxfmtrc.json"]);
     appendFileSync(join(copy, "core/cloudevents/admission.ts"), "export const  twice = 2 ;\n");
     const { failed, output } = check(["format"]);
@@ -182,8 +182,8 @@ describe("of code and package, npm run check", () => {
   });
 });
 
-describe("the base of the contract", () => {
-  it("is the remote's main branch where there is no other, as in a checkout of a CI", () => {
+describe("the base for breaking changes", () => {
+  it("is origin/main if there is no local main, as in a CI checkout", () => {
     commitTo("work");
     git("update-ref", "refs/remotes/origin/main", "HEAD");
     git("checkout", "--quiet", "--detach");
@@ -206,7 +206,7 @@ describe("the base of the contract", () => {
 
   it.each([
     ["there is no main branch", () => commitTo("work")],
-    ["this is no clone", () => {}],
+    ["this is not a git repository", () => {}],
     [
       "main has no contract yet",
       () => {
@@ -214,7 +214,7 @@ describe("the base of the contract", () => {
         git("commit", "--quiet", "--allow-empty", "--message=Begin");
       },
     ],
-  ])("is done without where %s", (_, prepare) => {
+  ])("is skipped if %s", (_, prepare) => {
     prepare();
     const { status, output } = check(["contract-breaking"]);
     expect(output).toContain("no main branch with a contract to compare with");
@@ -222,8 +222,8 @@ describe("the base of the contract", () => {
   });
 });
 
-it("names the parts where it is asked for one that there is not", () => {
+it("lists the checks if given an unknown one", () => {
   const { status, output } = check(["typos"]);
-  expect(output).toContain("No such part: typos. There are sdk-build, types");
+  expect(output).toContain("Unknown check: typos. Choose from sdk-build, types");
   expect(status).toBe(2);
 });

@@ -14,8 +14,8 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-// Which folder may import which, and which library belongs to whom, is shown by doing it: a throwaway tree with the
-// repository's own configuration has a file for every pair, and the compiler and the linter must refuse the right ones.
+// Verifies which folders may import which folders and libraries. A temporary tree with the repository's configuration
+// has a file for every pair, and the compiler and the linter must reject exactly the forbidden ones.
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
@@ -73,7 +73,7 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
   cors: ["server"],
 };
 
-/** How a file reaches another folder, as our code writes it and as somebody may try it. */
+/** The ways to import from a folder: our convention, and what someone might try instead. */
 function specifiers(to: Folder): readonly string[] {
   if (to === "sdk") return ["#gen/x.ts", "../sdk/gen/x.ts"];
   return `#${to}/*` in imports ? [`#${to}/x.ts`, `../${to}/x.ts`] : [`../${to}/x.ts`];
@@ -89,7 +89,7 @@ beforeAll(() => {
   for (const file of ["package.json", "tsconfig.base.json", "tsconfig.json"]) {
     copyFileSync(join(root, file), join(tree, file));
   }
-  // The compiler's cache lies in node_modules, so the tree has one of its own.
+  // The compiler's cache is in node_modules, so the tree needs its own.
   mkdirSync(join(tree, "node_modules"));
   symlinkSync(join(root, "node_modules/@types"), join(tree, "node_modules/@types"));
   const lint = JSON.parse(readFileSync(join(root, ".oxlintrc.json"), "utf8")) as {
@@ -111,10 +111,10 @@ function write(path: string, text: string): void {
   writeFileSync(join(tree, path), text);
 }
 
-/** What the compiler says of the whole tree, as `file code`. */
+/** Returns the compiler's errors for the whole tree, as `file code`. */
 function compile(): readonly string[] {
-  // One project after another: a forbidden file is emitted by the project that imports it as well as by its own, and a third
-  // that reads it in the middle of that finds it empty (TS2306, now and then).
+  // Build one project at a time. A forbidden file is emitted by both its own project and the importing one, and a third
+  // project could read it while it is empty (an intermittent TS2306).
   const args = ["-b", "--builders", "1", "--pretty", "false"];
   const { stdout } = spawnSync(join(root, "node_modules/.bin/tsc"), args, { cwd: tree, encoding: "utf8" });
   return [...stdout.matchAll(/^(\S+)\(\d+,\d+\): error (TS\d+)/gm)].map(
@@ -122,7 +122,7 @@ function compile(): readonly string[] {
   );
 }
 
-/** What the linter says of the whole tree, as `file rule`. */
+/** Returns the linter's errors for the whole tree, as `file rule`. */
 function lint(): readonly string[] {
   const { stdout } = spawnSync(join(root, "node_modules/.bin/oxlint"), ["--format", "unix"], {
     cwd: tree,
@@ -138,14 +138,14 @@ const PAIRS = FOLDERS.flatMap((from) =>
     specifiers(to).map((specifier) => ({ from, to, specifier, allowed: MAY_IMPORT[from].includes(to) })),
   ),
 );
-/** The compiler lets a folder reach what those that it may import do: there the linter is alone. */
+/** The compiler allows transitive imports, so only the linter catches those. */
 const isWithinReach = ({ from, to }: { readonly from: Folder; readonly to: Folder }): boolean =>
   MAY_IMPORT[from].some((near) => near === to || isWithinReach({ from: near, to }));
 const isByName = ({ specifier }: (typeof PAIRS)[number]): boolean => specifier.startsWith("#");
 const fileOf = (pair: (typeof PAIRS)[number]): string =>
   `${pair.from}/to-${pair.to}-by-${isByName(pair) ? "name" : "path"}.ts`;
 
-/** Our code's own way: by name, but by path in packages, which have a package.json of their own, and in the tests. */
+/** Our convention: import by name, except in tests and in packages, which have their own package.json. */
 const isOurWay = (pair: (typeof PAIRS)[number]): boolean =>
   pair.from === "test" || isByName(pair) !== PACKAGES.includes(pair.from);
 
@@ -153,7 +153,7 @@ describe("between folders", () => {
   let compiled: readonly string[];
   let linted: readonly string[];
   beforeAll(() => {
-    // One after the other: the compiler names a forbidden file once, at whoever comes to it first.
+    // Two separate runs, because the compiler reports a forbidden file only at its first importer.
     compiled = [true, false].flatMap((byName) => {
       const pairs = PAIRS.filter((pair) => isByName(pair) === byName);
       for (const pair of pairs) write(fileOf(pair), `export { x } from "${pair.specifier}";\n`);
@@ -166,36 +166,36 @@ describe("between folders", () => {
     for (const pair of PAIRS) rmSync(join(tree, fileOf(pair)));
   }, 120_000);
 
-  it("has pairs of both kinds", () => {
+  it("has both allowed and forbidden pairs", () => {
     expect(PAIRS.filter((pair) => pair.allowed).length).toBeGreaterThan(25);
     expect(PAIRS.filter((pair) => !pair.allowed).length).toBeGreaterThan(60);
   });
 
   it.each(PAIRS.filter((pair) => !isWithinReach(pair)))(
-    "the compiler refuses $specifier in $from",
+    "the compiler rejects $specifier in $from",
     (pair) => {
       // TS6307: not in a project that this one references.
       expect(compiled).toContain(`${fileOf(pair)} TS6307`);
     },
   );
 
-  it.each(PAIRS.filter((pair) => !pair.allowed))("the linter refuses $specifier in $from", (pair) => {
+  it.each(PAIRS.filter((pair) => !pair.allowed))("the linter rejects $specifier in $from", (pair) => {
     expect(linted).toContain(`${fileOf(pair)} no-restricted-imports`);
   });
 
-  it("the compiler takes all others", () => {
+  it("the compiler accepts all others", () => {
     const files = PAIRS.filter((pair) => pair.allowed).map(fileOf);
     expect(compiled.filter((fault) => files.some((file) => fault.startsWith(`${file} `)))).toEqual([]);
   });
 
-  it("the linter takes all others that are written in our way", () => {
+  it("the linter accepts all others that follow our convention", () => {
     const files = PAIRS.filter((pair) => pair.allowed && isOurWay(pair)).map(fileOf);
     expect(files.length).toBeGreaterThan(20);
     expect(linted.filter((fault) => files.some((file) => fault.startsWith(`${file} `)))).toEqual([]);
   });
 });
 
-describe("of libraries", () => {
+describe("libraries", () => {
   const USES = FOLDERS.filter((folder) => folder !== "test").flatMap((folder) =>
     Object.entries(LIBRARIES).map(([library, owners], index) => ({
       folder,
@@ -221,7 +221,7 @@ describe("of libraries", () => {
   });
 });
 
-describe("of the world around", () => {
+describe("globals and other restrictions", () => {
   const FILES: Readonly<Record<string, string>> = {
     "core/reads-process.ts": "export const x: unknown = process.pid;\n",
     "core/fetches.ts": "export const x: unknown = fetch;\n",
@@ -253,11 +253,11 @@ describe("of the world around", () => {
     ["kafka/reads-environment.ts", "no-process-env"],
     ["server/imports-planner.ts", "no-restricted-imports"],
     ["server/prints.ts", "no-console"],
-  ])("%s is refused with %s", (file, rule) => {
+  ])("%s is rejected with %s", (file, rule) => {
     expect(faults).toContain(`${file} ${rule}`);
   });
 
-  it("a folder of core may import core", () => {
+  it("a subfolder of core may import core", () => {
     expect(faults.filter((fault) => fault.startsWith("core/filter/imports-core.ts "))).toEqual([]);
   });
 

@@ -6,7 +6,10 @@ export interface TestCertificate {
   readonly key: string;
 }
 
-/** A certificate for localhost and 127.0.0.1, signed by itself and good for an hour (RFC 5280; Node can make none). */
+/**
+ * Creates a self-signed certificate for localhost and 127.0.0.1, valid for an hour (RFC 5280). Node has no API for
+ * this.
+ */
 export function createCertificate(): TestCertificate {
   const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "prime256v1" });
   const algorithm = sequence(oid("2a8648ce3d040302")); // ecdsa-with-SHA256

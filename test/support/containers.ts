@@ -10,9 +10,9 @@ interface Service {
   stop(): Promise<void>;
 }
 
-/** The broker that the launcher runs from jars, as the project's own image. */
+/** Starts the official Kafka image with the same configuration as the launcher's broker. */
 export async function startKafkaContainer(): Promise<Service> {
-  // A broker tells its clients where to connect, so its port outside must be known before it starts.
+  // A broker advertises its address to clients, so the host port must be known before it starts.
   const port = await freePort();
   const container = await new GenericContainer(KAFKA_IMAGE)
     .withExposedPorts({ container: 9092, host: port })
@@ -33,7 +33,7 @@ export async function startKafkaContainer(): Promise<Service> {
   return { address: `127.0.0.1:${port}`, stop: async () => void (await container.stop()) };
 }
 
-/** PostgreSQL 18 as the official image. */
+/** Starts the official PostgreSQL 18 image. */
 export async function startPostgresContainer(): Promise<Service> {
   const container = await new PostgreSqlContainer("postgres:18")
     .withDatabase("postgres")

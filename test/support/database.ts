@@ -9,12 +9,15 @@ import { migrate } from "#postgres/schema/migrate.ts";
 
 import { silentLogger } from "./logger.ts";
 
-/** A database of its own for a suite. */
+/** A database that belongs to one suite. */
 export interface TestDatabase extends AsyncDisposable {
   readonly url: string;
 }
 
-/** An empty database with a name of its own, dropped when it is disposed of; on the run's PostgreSQL, or that of a superuser's URL. */
+/**
+ * Creates an empty database with a unique name, which is dropped on disposal. `admin` is a superuser URL and defaults
+ * to the test run's PostgreSQL.
+ */
 export function createEmptyDatabase(admin: string = inject("databaseUrl")): Promise<TestDatabase> {
   return createFrom("template1", admin);
 }
@@ -26,20 +29,20 @@ async function createFrom(template: string, admin: string): Promise<TestDatabase
   url.pathname = `/${name}`;
   return {
     url: url.href,
-    // Forced: a suite that failed may have left connections behind.
+    // Forced, because a failed suite may have left connections open.
     [Symbol.asyncDispose]: () => runOnce(admin, `drop database ${name} with (force)`),
   };
 }
 
-/** As {@link createEmptyDatabase}, migrated, with the partitions of the present. */
+/** Like {@link createEmptyDatabase}, but migrated, with table partitions for the current time. */
 export function createTestDatabase(admin?: string): Promise<TestDatabase> {
-  // The run's PostgreSQL has one to copy, in a quarter of the time that the migrations take.
+  // Copying the run's template database is much faster than running the migrations.
   return admin === undefined
     ? createFrom(inject("migratedDatabase"), inject("databaseUrl"))
     : createMigrated((url) => migrate({ url, logger: silentLogger }), admin);
 }
 
-/** As {@link createTestDatabase}, with the migrations alone whose names come before this one. */
+/** Like {@link createTestDatabase}, but applies only the migrations whose names sort before this one. */
 export function createDatabaseBefore(migration: string): Promise<TestDatabase> {
   return createMigrated(async (url) => {
     const folder = mkdtempSync(join(tmpdir(), "weir-migrations-"));

@@ -7,13 +7,13 @@ import { insertDeadLetters, type DeadLetteredRecord } from "#postgres/persist/ac
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-/** Where letters are to be made. */
+/** Where to create dead letters. */
 export interface DeadLetterTarget {
   readonly db: Database;
-  /** Of the dead-letter topic. */
+  /** A producer for the dead-letter topic. */
   readonly producer: Pick<Producer, "publish">;
   readonly group: string;
-  /** The topic that the records are said to come from. */
+  /** The topic that the records supposedly come from. */
   readonly events: string;
   readonly deadLetters: string;
   readonly deadLettersPartitions: number;
@@ -22,9 +22,9 @@ export interface DeadLetterTarget {
 const CHUNK_SIZE = 1_000;
 
 /**
- * Makes dead letters of records, as a worker does that cannot store them: each durable in the dead-letter topic, then in
- * the index. The records are said to stand at offsets from `firstOffset` on, of partition 0, and were set aside a
- * millisecond one after the other, up to now.
+ * Dead-letters records the way a worker does: first to the dead-letter topic, then to the index. The records get
+ * consecutive offsets in partition 0, from `firstOffset`. Their dead-letter times are one millisecond apart and end
+ * now.
  */
 export async function createDeadLetters(
   { db, producer, group, events, deadLetters, deadLettersPartitions }: DeadLetterTarget,

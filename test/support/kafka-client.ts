@@ -3,5 +3,5 @@ import { KAFKA } from "#runtime/settings/kafka.ts";
 
 const { name, schema, default: fallback } = KAFKA.settings.client;
 
-/** The client that processes run where nothing else is said; WEIR_KAFKA_CLIENT puts the other one in its place. */
+/** The default Kafka client, or the one that WEIR_KAFKA_CLIENT selects. */
 export const kafkaClient: KafkaClient = await loadKafkaClient(schema.parse(process.env[name] ?? fallback));

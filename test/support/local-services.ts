@@ -11,8 +11,8 @@ import { canEnter, postgresOwner } from "../../dev/database/owner.ts";
 import { postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 
 /**
- * The broker of a run of tests drops no record for its age. Tests write records with timestamps of long ago, which Kafka would
- * delete 30 s after its start and then every five minutes, read or not; here it first looks after a day.
+ * Delays the test broker's retention by a day. Tests write records with old timestamps, which Kafka would otherwise
+ * delete 30 seconds after startup and then every five minutes, read or not.
  */
 export const TEST_BROKER_SETTINGS = { "log.initial.task.delay.ms": "86400000" } as const;
 
@@ -21,7 +21,7 @@ export interface LocalService {
   readonly stop: () => Promise<void>;
 }
 
-/** A broker with all its data in the folder, and its address: `host:port`. */
+/** Starts a broker with all its data in the folder. The address is `host:port`. */
 export async function startLocalKafka(folder: string): Promise<LocalService & { readonly address: string }> {
   const jars = await fetchKafkaJars(cacheFolder(), {
     say: (line) => process.stderr.write(`${line}\n`),
@@ -40,17 +40,17 @@ export async function startLocalKafka(folder: string): Promise<LocalService & { 
 
 /** A PostgreSQL that runs as a local process. */
 export interface LocalPostgres extends LocalService {
-  /** The URL of any of its databases, as a superuser. */
+  /** The superuser URL of one of its databases. */
   readonly urlOf: (database: string) => string;
-  /** Ends it by force; resolves when it has ended. */
+  /** Kills it, and resolves when it has exited. */
   readonly kill: () => Promise<void>;
   /** Starts it again, on the same data. */
   readonly start: () => Promise<void>;
 }
 
 /**
- * A PostgreSQL with all its data in the folder, which its user must be able to enter. `settings` are its own; without them it is
- * as it comes, fsync on.
+ * Starts a PostgreSQL with all its data in the folder, which PostgreSQL's user must be able to access. `settings`
+ * override the defaults, in which fsync is on.
  */
 export async function startLocalPostgres(
   folder: string,
@@ -82,7 +82,7 @@ export async function startLocalPostgres(
   };
 }
 
-/** A new folder that PostgreSQL's user can enter, whatever TMPDIR says, and how to remove it. */
+/** Creates a temporary folder that PostgreSQL's user can access, even if TMPDIR is private. */
 export function createServiceFolder(prefix: string): {
   readonly folder: string;
   readonly remove: () => void;
@@ -90,7 +90,7 @@ export function createServiceFolder(prefix: string): {
   const user = postgresOwner();
   const parent = [tmpdir(), "/var/tmp"].find((each) => user === undefined || canEnter(user, each));
   if (parent === undefined)
-    throw new Error(`The user of PostgreSQL can enter neither ${tmpdir()} nor /var/tmp: set TMPDIR.`);
+    throw new Error(`PostgreSQL's user can access neither ${tmpdir()} nor /var/tmp: set TMPDIR.`);
   const folder = mkdtempSync(join(parent, prefix));
   chmodSync(folder, 0o711);
   return { folder, remove: () => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }) };

@@ -1,6 +1,6 @@
 import { type Logger } from "#runtime/log.ts";
 
-/** A logger that keeps nothing, for tests that do not look at the log. */
+/** A logger that discards everything. */
 export const silentLogger: Logger = {
   debug() {},
   info() {},

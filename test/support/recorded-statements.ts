@@ -2,18 +2,18 @@ import type pg from "pg";
 
 import { type Database } from "#postgres/db/pool.ts";
 
-/** A database that remembers what it was asked. */
+/** A database that records its statements. */
 export interface RecordedDatabase extends Database {
-  /** The statements so far, in their order, but for those of `storeStatistics`, which come beside them. */
+  /** The statements so far, in order, except the background statistics queries. */
   readonly statements: readonly pg.QueryConfig[];
 }
 
-/** Whether a statement is one of `storeStatistics`, for which no search but the first waits. */
+/** Whether this is one of the planner's statistics queries, which only the first search waits for. */
 export function isStatisticsQuery({ name }: pg.QueryConfig): boolean {
   return name?.startsWith("statistics.") === true;
 }
 
-/** The same database, whose statements that only read are remembered (`postgres/db/read.ts` connects for each). */
+/** Wraps a database to record its read-only statements (`postgres/db/read.ts` takes a connection for each). */
 export function recordStatements(db: Database): RecordedDatabase {
   const statements: pg.QueryConfig[] = [];
   const connect = async (): Promise<pg.PoolClient> => {

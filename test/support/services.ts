@@ -9,16 +9,16 @@ import { createServiceFolder, startLocalKafka, startLocalPostgres } from "./loca
 
 declare module "vitest" {
   interface ProvidedContext {
-    /** A real Kafka for the whole run: `host:port`, several with commas. */
+    /** The run's Kafka brokers, as comma-separated `host:port`. */
     kafkaBrokers: string;
-    /** A real PostgreSQL 18 for the whole run: its database `postgres`, as a superuser. */
+    /** The superuser URL of the `postgres` database on the run's PostgreSQL 18. */
     databaseUrl: string;
-    /** The name of a migrated database there, which nobody connects to: databases are made from it. */
+    /** The name of a migrated template database on that server. Nothing may connect to it. */
     migratedDatabase: string;
   }
 }
 
-/** The name of a run's folder begins so; the process that it belongs to stands in this file in it. */
+/** The prefix of a run's folder, and the file in it that identifies the owning process. */
 const PREFIX = "weir-test-";
 const OWNER = "owner.json";
 
@@ -28,18 +28,18 @@ interface Service {
 }
 
 /**
- * Starts Kafka and PostgreSQL once for the run, beside each other, and hands out their addresses by `provide`. Each may
- * be one that runs already (`WEIR_TEST_KAFKA_BROKERS`, `WEIR_TEST_DATABASE_URL`); `WEIR_TEST_SERVICES=containers` takes
- * containers instead of local processes. Suites keep apart by the names of their topics and databases.
+ * Starts Kafka and PostgreSQL concurrently, once per run, and provides their addresses to the tests.
+ * `WEIR_TEST_KAFKA_BROKERS` and `WEIR_TEST_DATABASE_URL` select existing servers, and `WEIR_TEST_SERVICES=containers`
+ * uses containers instead of local processes. Suites are isolated by unique topic and database names.
  */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
-  // Of the signals that a terminal sends, vitest itself leaves this one to end the process without its exit.
+  // vitest does not handle SIGHUP, so the exit handlers would not run.
   const hangUp = (): void => process.exit(128 + constants.signals.SIGHUP);
   process.once("SIGHUP", hangUp);
   const folder = createRunFolder();
   const removeFolder = (): void => rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
   process.once("exit", removeFolder);
-  // Whatever suites put into temporary folders goes with the run.
+  // Suites' temporary files are removed with the run's folder.
   const { TMPDIR } = process.env;
   process.env["TMPDIR"] = folder;
 
@@ -52,7 +52,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
   ] as const;
   let migrated: TestDatabase | undefined;
   const stop = async (): Promise<void> => {
-    // A server that is gone has nothing to drop, and the other is to be stopped yet.
+    // If PostgreSQL is gone there is nothing to drop, but Kafka must still be stopped.
     await Promise.allSettled([migrated?.[Symbol.asyncDispose]()]);
     for (const outcome of await Promise.allSettled(starting))
       if (outcome.status === "fulfilled") await outcome.value.stop();
@@ -85,7 +85,7 @@ async function localPostgres(folder: string): Promise<Service> {
   return { address: urlOf("postgres"), stop };
 }
 
-/** A fresh folder that PostgreSQL's user can reach, whatever TMPDIR says. */
+/** Creates the run's folder, which PostgreSQL's user can access. */
 function createRunFolder(): string {
   const { folder } = createServiceFolder(PREFIX);
   writeFileSync(join(folder, OWNER), JSON.stringify(identify(process.pid)));
@@ -93,7 +93,7 @@ function createRunFolder(): string {
   return folder;
 }
 
-/** Removes the folders of runs that were killed; their processes went with them. */
+/** Removes the folders of killed runs. Their processes have already been stopped. */
 function removeAbandoned(parent: string): void {
   for (const name of readdirSync(parent).filter((each) => each.startsWith(PREFIX))) {
     const folder = join(parent, name);
@@ -101,7 +101,7 @@ function removeAbandoned(parent: string): void {
       const owner = JSON.parse(readFileSync(join(folder, OWNER), "utf8")) as ProcessIdentity;
       if (!isAlive(owner)) rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
     } catch {
-      // Somebody else's, or not yet complete.
+      // The folder belongs to another user, or is still being created.
     }
   }
 }

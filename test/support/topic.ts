@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
 import { type ReceivedRecord, type RecordHeader } from "#kafka/ports.ts";
 
-/** Everything that is on a topic now, by partition and offset, read by a group of its own. */
+/** Reads all current records of a topic with a new consumer group, sorted by partition and offset. */
 export async function readTopic(brokers: string, topic: string): Promise<readonly ReceivedRecord[]> {
   const kafka = new kafkajs.Kafka({ brokers: brokers.split(","), logLevel: kafkajs.logLevel.NOTHING });
   const [admin, groupId] = [kafka.admin(), `test.reader.${randomUUID()}`];
@@ -31,7 +31,7 @@ async function readRecords(
     await consumer.subscribe({ topic, fromBeginning: true });
     await consumer.run({
       eachMessage: ({ partition, message: { key, value, headers, timestamp, offset } }) => {
-        // kafka/kafkajs/library.ts makes headers the list that they are on the wire.
+        // kafka/kafkajs/library.ts patches kafkajs to return headers as a list, as on the wire.
         const content = {
           key,
           value,
@@ -50,7 +50,7 @@ async function readRecords(
   return records.toSorted((a, b) => a.partition - b.partition || Number(a.offset - b.offset));
 }
 
-/** Deletes those of the topics that are there. */
+/** Deletes those of the topics that exist. */
 export async function deleteTopics(brokers: string, topics: readonly string[]): Promise<void> {
   const kafka = new kafkajs.Kafka({ brokers: brokers.split(","), logLevel: kafkajs.logLevel.NOTHING });
   const admin = kafka.admin({ retry: { retries: 1 } });

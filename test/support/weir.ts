@@ -9,33 +9,33 @@ import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
 import { createTestDatabase } from "./database.ts";
 import { deleteTopics } from "./topic.ts";
 
-/** What a suite may choose of its Weir; everything else is its own and fresh. */
+/** Options for a suite's Weir. By default it gets new topics and a new database. */
 export interface WeirOptions {
-  /** Brokers instead of the run's; its topics stay there. */
+  /** Brokers to use instead of the run's. Topics on them are not deleted. */
   readonly brokers?: string;
-  /** A migrated database instead of a new one; it is not dropped. */
+  /** A migrated database to use instead of a new one. It is not dropped. */
   readonly databaseUrl?: string;
-  /** Further settings, which win over the harness's. */
+  /** Additional settings, which override the harness's. */
   readonly env?: Readonly<Record<string, string>>;
   /** Whether to start a worker process too. Default false. */
   readonly workers?: boolean;
-  /** What must be ready before the start is over. Default "all"; "listening" where something is meant to be away. */
+  /** What to wait for. Default "all". Use "listening" if a dependency is meant to be unavailable. */
   readonly until?: "all" | "listening";
 }
 
-/** A real server, as a process of its own, with topics and a database that no other suite has. */
+/** A real server process with its own topics and database. */
 export interface Weir extends AsyncDisposable {
   /** Such as "http://127.0.0.1:40123"; the same after a restart. */
   readonly baseUrl: string;
   readonly brokers: string;
   readonly databaseUrl: string;
-  /** The topic of the events, of three partitions. */
+  /** The events topic, with three partitions. */
   readonly topic: string;
   readonly deadLetterTopic: string;
   readonly server: Child;
-  /** Ends the server by force, and starts it again at the same URL; resolves once it is ready. */
+  /** Kills the server and restarts it at the same URL. Resolves once it is ready. */
   restartServer(): Promise<void>;
-  /** A token of the server's key: every scope, for alice, for an hour, unless said otherwise. */
+  /** Signs a token that the server accepts. By default it is for alice, with every scope, for an hour. */
   token(claims?: {
     readonly scope?: string;
     readonly sub?: string;
@@ -45,7 +45,7 @@ export interface Weir extends AsyncDisposable {
   log(): readonly Readonly<Record<string, unknown>>[];
 }
 
-/** Every scope there is. */
+/** All scopes. */
 export const ALL_SCOPES = "events.write events.read admin.read admin.write";
 
 const ROOT = join(import.meta.dirname, "../..");
@@ -139,7 +139,7 @@ async function isReady(baseUrl: string): Promise<boolean> {
   return status === "ready";
 }
 
-/** A process that is killed may leave half a line, and Node writes warnings that are no JSON. */
+/** Skips partial lines left by a kill, and Node's warnings, which are not JSON. */
 function linesOf(file: string): Readonly<Record<string, unknown>>[] {
   return readFileSync(file, "utf8")
     .split("\n")

@@ -8,7 +8,7 @@ import { createTracer } from "#runtime/tracing.ts";
 import { silentLogger } from "../support/logger.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";
 
-// A batch of several records, which a broker would not be made to bring together.
+// Calls the handler directly, because a real broker cannot be forced to deliver particular records in one batch.
 
 let sink: OtlpSink;
 const stack = new AsyncDisposableStack();
@@ -31,7 +31,7 @@ function recordOf(traceParent: string | undefined, index: number): ReceivedRecor
   };
 }
 
-/** The spans of one batch whose records have these contexts. */
+/** Returns the spans for one batch whose records have these trace contexts. */
 async function spansOf(
   traceParents: readonly (string | undefined)[],
   records: ConsumerHandler["records"] = async () => {},
@@ -57,7 +57,7 @@ async function spansOf(
 const context = ({ trace, span }: typeof A, flags = SAMPLED): string => `00-${trace}-${span}-${flags}`;
 const link = ({ trace, span }: typeof A) => ({ traceId: trace, spanId: span });
 
-it("begins a trace of its own where its records are of several, with a link to each that is recorded", async () => {
+it("starts a new trace if its records belong to several, and links to each sampled record", async () => {
   const spans = await spansOf([context(A), undefined, context(B, UNSAMPLED), "not a traceparent"]);
   expect(spans).toHaveLength(1);
   const [span] = spans;
@@ -76,13 +76,13 @@ it("begins a trace of its own where its records are of several, with a link to e
   expect([A.trace, B.trace]).not.toContain(span?.traceId);
 });
 
-it("is a part of the trace that all its records are of", async () => {
+it("joins the trace if all its records belong to the same one", async () => {
   const other = { ...A, span: "3".repeat(16) };
   const [span] = await spansOf([context(A), context(other)]);
   expect(span).toMatchObject({ traceId: A.trace, parentSpanId: A.span, links: [link(A), link(other)] });
 });
 
-it("has no span where none of its records has, whatever the ratio is", async () => {
+it("has no span if no record is sampled, whatever the ratio", async () => {
   const batches: string[] = [];
   const handle: ConsumerHandler["records"] = async (_, records) => void batches.push(`${records.length}`);
   expect(await spansOf([context(A, UNSAMPLED), context(B, UNSAMPLED)], handle)).toEqual([]);
@@ -90,7 +90,7 @@ it("has no span where none of its records has, whatever the ratio is", async () 
   expect(batches).toEqual(["2", "1"]);
 });
 
-it("links a batch of the largest size whole", async () => {
+it("links every record of the largest batch", async () => {
   const traceParents = Array.from(
     { length: 10_000 },
     (_, index) => `00-${String(index + 1).padStart(32, "0")}-${A.span}-01`,
@@ -99,7 +99,7 @@ it("links a batch of the largest size whole", async () => {
   expect(span?.links).toHaveLength(10_000);
 });
 
-it("says what it failed for", async () => {
+it("records the error type if the handler fails", async () => {
   const [span] = await spansOf([context(A)], () => Promise.reject(new RangeError("no")));
   expect(span).toMatchObject({ isError: true, attributes: { "error.type": "RangeError" } });
 });

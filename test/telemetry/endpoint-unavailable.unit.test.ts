@@ -11,7 +11,7 @@ let stack = new AsyncDisposableStack();
 beforeEach(() => void (stack = new AsyncDisposableStack()));
 afterEach(() => stack.disposeAsync());
 
-/** An endpoint that answers with the status at hand, or never where there is none. */
+/** Starts an endpoint that responds with its current `status`, or never if that is undefined. */
 async function startEndpoint(status: number | undefined) {
   const endpoint = { url: "", status };
   const server = createServer((request, response) => {
@@ -27,7 +27,7 @@ async function startEndpoint(status: number | undefined) {
   return endpoint;
 }
 
-/** A tracer, what it counts and what it logs. */
+/** Creates a tracer and captures its counts and log messages. */
 async function createWatchedTracer(otlpEndpoint: string) {
   const counts = { exported: 0, failed: 0, dropped: 0 };
   const logged: string[] = [];
@@ -60,7 +60,7 @@ function makeSpans(tracer: Tracer, count: number): void {
   for (let i = 0; i < count; i++) tracer.start("http", { name: "GET /", attributes: {} })?.end();
 }
 
-it("tells an outage and its end once each, and counts what it cost", async () => {
+it("logs the start and end of an outage once each, and counts the lost spans", async () => {
   const endpoint = await startEndpoint(400);
   const { tracer, counts, logged, until } = await createWatchedTracer(endpoint.url);
   makeSpans(tracer, 1_024);
@@ -74,11 +74,11 @@ it("tells an outage and its end once each, and counts what it cost", async () =>
   expect(counts.dropped).toBe(0);
 });
 
-it("holds no more spans than its queue has places, while an endpoint does not answer", async () => {
+it("drops spans beyond the queue's capacity while the endpoint does not respond", async () => {
   const endpoint = await startEndpoint(undefined);
   const { tracer, counts } = await createWatchedTracer(endpoint.url);
   makeSpans(tracer, 10_000);
-  // One export is under way; the others wait for it.
+  // One export is in flight, and the queue is full behind it.
   expect(counts).toEqual({ exported: 0, failed: 0, dropped: 10_000 - 512 - 2_048 });
   endpoint.status = 400;
 });

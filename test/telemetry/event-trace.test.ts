@@ -62,7 +62,7 @@ interface Caller {
   readonly headers: Readonly<Record<string, string>>;
 }
 
-/** A client's span: nobody but its own headers knows of it. */
+/** Creates a client's span, which exists only in its headers. */
 function createCaller(flags: "00" | "01" = "01"): Caller {
   const [traceId, spanId] = [randomBytes(16).toString("hex"), randomBytes(8).toString("hex")];
   return {
@@ -117,7 +117,7 @@ async function rowOf(id: string): Promise<{ trace_parent: string | null; trace_s
   }
 }
 
-/** A source whose events come into this partition, so that they share no batch with those of another. */
+/** Returns a source that maps to this partition, so that its events never share a batch with another source's. */
 function sourceFor(partition: number): string {
   for (let i = 0; ; i++) if (partitionFor(`/source/${i}`, PARTITIONS) === partition) return `/source/${i}`;
 }
@@ -129,7 +129,7 @@ interface Sent {
 }
 
 function positionOf(receipt: Receipt | undefined): Sent["position"] {
-  if (receipt?.position === undefined) throw new Error("The answer has no receipt");
+  if (receipt?.position === undefined) throw new Error("The response has no receipt");
   return receipt.position;
 }
 
@@ -160,7 +160,7 @@ describe("an event", () => {
     sent = await Promise.all(WAYS.map(send));
   });
 
-  it.each(WAYS)("by %s is one trace from the client to the transaction of its row", async (way) => {
+  it.each(WAYS)("sent by %s has one trace from the client to the transaction of its row", async (way) => {
     const { caller, id, position } = sent[WAYS.indexOf(way)]!;
     const [server, producer, consumer, transaction] = await wayOf(caller);
     expect(server).toMatchObject({
@@ -178,7 +178,7 @@ describe("an event", () => {
       name: `send ${weir.topic}`,
       isError: false,
     });
-    // The offset is known by the acknowledgement alone, and what is said of a span after its end is not kept.
+    // The offset is known only from the acknowledgement, so this also proves that the span ends after that.
     expect(producer.attributes).toEqual({
       "messaging.system.name": "kafka",
       "messaging.operation.name": "send",
@@ -222,7 +222,7 @@ describe("an event", () => {
   });
 });
 
-/** Spans begin at a whole millisecond and end by a finer clock, so that one may seem to outlast the other. */
+/** Spans start on a whole millisecond but end by a finer clock, so an inner span may seem to outlast the outer one. */
 const CLOCK_NS = 1_000_000n;
 
 function expectWithin(inner: ReceivedSpan, outer: ReceivedSpan): void {
@@ -231,7 +231,7 @@ function expectWithin(inner: ReceivedSpan, outer: ReceivedSpan): void {
   expect(inner.end).toBeLessThan(outer.end + CLOCK_NS);
 }
 
-it("tells why a request was refused, and what is the sender's fault from what is ours", async () => {
+it("records why a request was rejected, and marks only server errors as span errors", async () => {
   const [sender, ours] = [createCaller(), createCaller()];
   refused.push(sender, ours);
   const connect = createClients(weir.baseUrl, token, "Connect binary", sender.headers);
@@ -257,11 +257,11 @@ it("tells why a request was refused, and what is the sender's fault from what is
   });
 });
 
-it("records nothing of what is not sampled, by the caller or by the ratio, or open to all", async () => {
+it("records no spans for unsampled requests or unauthenticated routes", async () => {
   const [unsampled, anybody, sampled] = [createCaller("00"), createCaller(), createCaller()];
   for (const path of ["/healthz", "/readyz", "/metrics"])
     await fetch(`${weir.baseUrl}${path}`, { headers: anybody.headers });
-  // The sampled one shares no batch with the others, for the span of a batch is a trace of its own.
+  // Keep the sampled event in its own batch, because a mixed batch would start a new trace.
   const inPartition = (partition: number): ReturnType<typeof sketch> =>
     sketch({ source: sourceFor(partition) });
   const [theirs, own, other] = [inPartition(0), inPartition(0), inPartition(1)];
@@ -272,12 +272,12 @@ it("records nothing of what is not sampled, by the caller or by the ratio, or op
   await ingestOf(sampled).createEvent({ event: toMessage(other) });
   await sink.until((spans) => spans.find(({ traceId }) => traceId === sampled.traceId));
 
-  // Their trace context goes on as it came.
+  // Their trace context is passed on unchanged.
   const traceParentOf = async ({ attributes }: typeof own): Promise<string | undefined> =>
     headerOf((await recordOf(attributes["id"] ?? "")).headers, "traceparent");
   expect(await traceParentOf(theirs)).toBe(unsampled.headers["traceparent"]);
   expect(await traceParentOf(own)).toBeUndefined();
-  // What came before the sampled one would have been sent before it, by the same queue.
+  // Spans are sent in order, so any span of the earlier requests would have arrived by now.
   const callers = new Set(
     [...sent.map(({ caller }) => caller), ...refused, sampled].map(({ traceId }) => traceId),
   );
@@ -289,7 +289,7 @@ it("counts the spans", async () => {
   expect(Number(/^weir_trace_spans_total\{outcome="exported"\} (\d+)$/m.exec(page)?.[1])).toBeGreaterThan(0);
 });
 
-it("costs no request anything while its endpoint does not answer, nor the process its stop", async () => {
+it("blocks neither requests nor shutdown while the endpoint does not respond", async () => {
   const { ingest } = createClients(weir.baseUrl, token, "gRPC", createCaller().headers);
   const send = async (): Promise<boolean> =>
     (await ingest.createEvent({ event: toMessage(sketch()) })).receipt !== undefined;

@@ -3,7 +3,7 @@ import { type AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
 
-/** A span as it came over OTLP. */
+/** A span received over OTLP. */
 export interface ReceivedSpan {
   /** service.name of the process. */
   readonly service: string;
@@ -31,20 +31,23 @@ export interface ReceivedRequest {
   readonly body: Buffer;
 }
 
-/** An OTLP/HTTP collector that keeps what it gets. */
+/** An OTLP/HTTP collector that keeps what it receives. */
 export interface OtlpSink extends AsyncDisposable {
   /** For WEIR_OTLP_ENDPOINT. */
   readonly url: string;
   /** The spans that arrived as protobuf. */
   readonly spans: readonly ReceivedSpan[];
   readonly requests: readonly ReceivedRequest[];
-  /** Answers no further request. Resolves when one has come. */
+  /** Stops responding to requests. Resolves when the next one arrives. */
   stopResponding(): Promise<void>;
-  /** Resolves with the spans once there are some for which it answers anything; a test's timeout is its bound. */
+  /**
+   * Resolves with the first defined result of `find`, which is called after every request. The test's timeout limits
+   * the wait.
+   */
   until<T>(find: (spans: readonly ReceivedSpan[]) => T | undefined): Promise<T>;
 }
 
-/** Listens on a port of the system's choice. */
+/** Starts a sink on a free loopback port. */
 export async function startOtlpSink(): Promise<OtlpSink> {
   const spans: ReceivedSpan[] = [];
   const requests: ReceivedRequest[] = [];
@@ -86,7 +89,7 @@ export async function startOtlpSink(): Promise<OtlpSink> {
   };
 }
 
-// opentelemetry-proto, trace/v1/trace.proto, as far as the tests look.
+// Decodes the parts of opentelemetry-proto (trace.proto and metrics.proto) that the tests need.
 
 /** The fields of a message, by number. */
 function fieldsOf(bytes: Uint8Array): Map<number, (Uint8Array | bigint)[]> {
@@ -154,7 +157,7 @@ function toSpan(span: Fields, resource: ReceivedSpan["resource"]): ReceivedSpan 
   };
 }
 
-/** Strings and integers, which are all that we give. */
+/** Supports strings and integers, the only types that Weir sends. */
 function attributesOf(fields: Fields, number: number): Record<string, string | number> {
   return Object.fromEntries(
     messages(fields, number).map((entry) => {
