@@ -58,7 +58,7 @@ async function launch(): Promise<void> {
     const kafka = hasBrokers ? undefined : chooseKafkaRuntime(thisMachine(cache), dataFolder);
     const journal = createJournal(journalFile);
     try {
-      const { env, faults } = await progress.step(
+      const { env, problems } = await progress.step(
         () =>
           startPlatform({
             dataFolder,
@@ -90,8 +90,8 @@ async function launch(): Promise<void> {
           token,
           tokenLife: "24 hours",
           oneCopy: !hasBrokers,
-          faults,
-          beginAnew: own.length === 0 ? dataFolder : undefined,
+          problems,
+          resetFolder: own.length === 0 ? dataFolder : undefined,
           logs,
           envFile,
         }),

@@ -5,15 +5,15 @@ import { parentPort } from "node:worker_threads";
 import { createClients } from "../../test/server/clients.ts";
 import { sketch, toMessage } from "../../test/server/events.ts";
 
-// The other thread of bench/telemetry/run.ts: the clients, and two OTLP endpoints, one of which never answers.
+// The worker thread of run.ts. It runs the clients and two OTLP endpoints, one of which never responds.
 
 const CONCURRENCY = 32;
 const DATA = JSON.stringify({ text: "x".repeat(600) });
 
-async function listen(answers: boolean): Promise<string> {
+async function listen(responding: boolean): Promise<string> {
   const server = createServer((request, response) => {
     request.resume();
-    if (answers) request.once("end", () => response.writeHead(200).end());
+    if (responding) request.once("end", () => response.writeHead(200).end());
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -38,4 +38,4 @@ async function serve({ baseUrl, token, calls }: Order): Promise<void> {
 }
 
 parentPort?.on("message", (order: Order) => void serve(order).then(() => parentPort?.postMessage("done")));
-parentPort?.postMessage({ answers: await listen(true), silent: await listen(false) });
+parentPort?.postMessage({ responding: await listen(true), silent: await listen(false) });

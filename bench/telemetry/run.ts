@@ -24,15 +24,15 @@ const LIMITS = { ...DEFAULT_LIMITS, batchEvents: 256, batchBytes: 8 * 1024 * 102
 
 interface Mode {
   readonly name: string;
-  readonly tracing?: { readonly sampling: number; readonly endpoint: "answers" | "silent" };
+  readonly tracing?: { readonly sampling: number; readonly endpoint: "responding" | "silent" };
 }
 
 const OFF: Mode = { name: "off" };
 const MODES: readonly Mode[] = [
   OFF,
-  { name: "on, 0 % sampled", tracing: { sampling: 0, endpoint: "answers" } },
-  { name: "on, 1 % sampled", tracing: { sampling: 0.01, endpoint: "answers" } },
-  { name: "on, 100 % sampled", tracing: { sampling: 1, endpoint: "answers" } },
+  { name: "on, 0 % sampled", tracing: { sampling: 0, endpoint: "responding" } },
+  { name: "on, 1 % sampled", tracing: { sampling: 0.01, endpoint: "responding" } },
+  { name: "on, 100 % sampled", tracing: { sampling: 1, endpoint: "responding" } },
   { name: "on, 100 %, endpoint silent", tracing: { sampling: 1, endpoint: "silent" } },
 ];
 
@@ -45,7 +45,7 @@ export async function run(): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const load = new Worker(new URL("load-task.ts", import.meta.url));
   stack.defer(async () => void (await load.terminate()));
-  const [endpoints] = (await once(load, "message")) as [Record<"answers" | "silent", string>];
+  const [endpoints] = (await once(load, "message")) as [Record<"responding" | "silent", string>];
   const token = await createToken("events.write");
 
   const servers = new Map<Mode, RpcServer>();
@@ -95,7 +95,7 @@ interface Figures {
 
 async function startServer(
   { tracing }: Mode,
-  endpoints: Record<"answers" | "silent", string>,
+  endpoints: Record<"responding" | "silent", string>,
   stack: AsyncDisposableStack,
 ): Promise<RpcServer> {
   const telemetry = stack.use(createTelemetry(silentLogger));

@@ -63,13 +63,13 @@ describe("PostgreSQL's location", () => {
     chmodSync(dataFolder, 0o755);
     const place = await choose();
     expect(place.dataDir).toBe(join(dataFolder, "postgres", "data"));
-    expect(place.isElsewhere).toBe(false);
+    expect(place.isFallback).toBe(false);
     expectUsable(place);
   });
 
   it("is a fallback folder only if we are root and the data folder is private", async () => {
     const place = await choose();
-    expect(place.isElsewhere).toBe(isRoot);
+    expect(place.isFallback).toBe(isRoot);
     expect(place.dataDir.startsWith(dataFolder)).toBe(!isRoot);
     expectUsable(place);
   });

@@ -18,7 +18,7 @@ export interface PostgresPlace {
   readonly isPasswordNew: boolean;
   readonly user: Owner | undefined;
   /** True if the data is outside the data folder, because PostgreSQL's user cannot access that. */
-  readonly isElsewhere: boolean;
+  readonly isFallback: boolean;
 }
 
 /** `folder` is relative if it is inside the data folder, so that the two can be moved and copied together. */
@@ -44,15 +44,15 @@ export async function choosePostgresPlace(
   const folder =
     found ?? (user === undefined || canEnter(user, dataFolder) ? inside : createFolder(elsewhere));
   makeEnterable(folder);
-  const isElsewhere = folder !== inside;
-  if (isElsewhere) claimFolder(folder, dataFolder);
+  const isFallback = folder !== inside;
+  if (isFallback) claimFolder(folder, dataFolder);
   if (user !== undefined && !canEnter(user, folder))
     throw new Error(
       `PostgreSQL's data is in ${folder}, which its user (uid ${user.uid}) cannot access: ` +
         "run chmod o+x on the parent folders, or move the clone to an accessible folder.",
     );
   const password = state?.password ?? randomBytes(PASSWORD_BYTES).toString("hex");
-  const kept = isElsewhere ? folder : relative(dataFolder, folder);
+  const kept = isFallback ? folder : relative(dataFolder, folder);
   if (state?.folder !== kept || state.password !== password)
     writeFileSync(stateFile, `${JSON.stringify({ folder: kept, password })}\n`, { mode: 0o600 });
   return {
@@ -61,7 +61,7 @@ export async function choosePostgresPlace(
     password,
     isPasswordNew: found !== undefined && state === undefined,
     user,
-    isElsewhere,
+    isFallback,
   };
 }
 

@@ -32,11 +32,11 @@ export async function untilReached(
   const deadline = Date.now() + timeoutMs;
   if (service.addresses.length === 0) return;
   for (let isFirst = true; ; isFirst = false) {
-    const faults = await Promise.all(service.addresses.map(whyNotReached));
-    if (faults.includes(undefined)) return;
+    const problems = await Promise.all(service.addresses.map(whyNotReached));
+    if (problems.includes(undefined)) return;
     if (Date.now() > deadline)
       throw new Error(
-        `${what} was not reached within ${timeoutMs / 1000} s: ${[...new Set(faults)].join(", ")}.`,
+        `${what} was not reached within ${timeoutMs / 1000} s: ${[...new Set(problems)].join(", ")}.`,
       );
     if (isFirst) say(`waiting for ${what}`);
     await sleep(RETRY_MS, undefined, { ...(signal && { signal }) });

@@ -61,8 +61,8 @@ describe("the panel", () => {
     ...facts,
     workersUrl: "http://127.0.0.1:9",
     tokenLife: "24 hours",
-    faults: [],
-    beginAnew: "/clone/.weir",
+    problems: [],
+    resetFolder: "/clone/.weir",
     logs: "/clone/.weir/log",
     envFile: "/clone/.weir/env",
   };
@@ -79,11 +79,11 @@ describe("the panel", () => {
   });
 
   it("shows problems and what to do, only if there are any", () => {
-    const faults = ["persist: FAILED: the checkpoint …"];
-    const text = panel({ ...more, oneCopy: true, faults });
+    const problems = ["persist: FAILED: the checkpoint …"];
+    const text = panel({ ...more, oneCopy: true, problems });
     expect(text).toContain("\n  persist: FAILED: the checkpoint …\n");
     expect(text).toContain("stop Weir and delete /clone/.weir.");
-    expect(panel({ ...more, oneCopy: true, faults, beginAnew: undefined })).not.toContain("delete");
+    expect(panel({ ...more, oneCopy: true, problems, resetFolder: undefined })).not.toContain("delete");
     expect(panel({ ...more, oneCopy: true })).not.toContain("PROBLEMS");
   });
 

@@ -10,9 +10,9 @@ export interface PanelFacts {
   /** Whether there is a single broker, and so only one copy of each event. */
   readonly oneCopy: boolean;
   /** The problems that worker roles report. */
-  readonly faults: readonly string[];
+  readonly problems: readonly string[];
   /** The folder to delete in order to start over. Undefined if that would leave data in external services. */
-  readonly beginAnew: string | undefined;
+  readonly resetFolder: string | undefined;
   readonly logs: string;
   /** The env file for additional processes. */
   readonly envFile: string;
@@ -47,16 +47,16 @@ ${searchLine(facts)}
 }
 
 /** Describes the workers' problems and what to do about them. */
-function trouble({ faults, beginAnew, envFile }: PanelFacts): string {
-  if (faults.length === 0) return "";
-  const anew =
-    beginAnew === undefined ? "" : ` To start over with no data, stop Weir and delete ${beginAnew}.`;
+function trouble({ problems, resetFolder, envFile }: PanelFacts): string {
+  if (problems.length === 0) return "";
+  const reset =
+    resetFolder === undefined ? "" : ` To start over with no data, stop Weir and delete ${resetFolder}.`;
   return `
   SOME WORKERS HAVE PROBLEMS. The server accepts events, but the workers report:
 
-${faults.map((fault) => `  ${fault}\n`).join("")}
+${problems.map((problem) => `  ${problem}\n`).join("")}
   They resume automatically once this is fixed. Run any SQL against WEIR_DATABASE_URL (see
-  ${envFile}) with psql or another client.${anew}
+  ${envFile}) with psql or another client.${reset}
 `;
 }
 

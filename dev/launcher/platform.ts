@@ -62,7 +62,7 @@ export interface Platform {
   /** The environment that the server and workers were started with. */
   readonly env: NodeJS.ProcessEnv;
   /** The problems that worker roles report. Everything else still works. */
-  readonly faults: readonly string[];
+  readonly problems: readonly string[];
 }
 
 /**
@@ -77,7 +77,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
   const services: ((signal: AbortSignal) => Promise<Child>)[] = [];
   if (!own.some(({ name }) => name === "PostgreSQL")) {
     const place = await choosePostgresPlace(options.dataFolder);
-    if (place.isElsewhere)
+    if (place.isFallback)
       progress.say(
         `PostgreSQL's user cannot access ${options.dataFolder}, so its data is in ${place.dataDir}`,
       );
@@ -109,7 +109,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     () => "database migrated, topics ready",
   );
   const { url } = options;
-  let faults: readonly string[] = [];
+  let problems: readonly string[] = [];
   let servingSince: number | undefined;
   await supervisor.start(
     (signal) =>
@@ -120,16 +120,16 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     (signal) =>
       progress.step(
         () => startProcess(options, "workers", env, haveRolesStarted, signal),
-        () => (faults.length === 0 ? "workers ready" : "workers started with problems: see below"),
+        () => (problems.length === 0 ? "workers ready" : "workers started with problems: see below"),
       ),
   );
-  return { env, faults };
+  return { env, problems };
 
   async function haveRolesStarted(): Promise<boolean> {
     const status = await workersStatus(options.workersUrl);
     if (status === undefined) return false;
     servingSince ??= performance.now();
-    ({ faults } = status);
+    ({ problems } = status);
     return status.isSettled || performance.now() - servingSince > ROLES_TIMEOUT_MS;
   }
 }

@@ -7,7 +7,7 @@ export interface WorkersStatus {
   /** True if every role is either working or waiting for an operator. */
   readonly isSettled: boolean;
   /** The problems that the roles report. */
-  readonly faults: readonly string[];
+  readonly problems: readonly string[];
 }
 
 const service = z.object({ ready: z.boolean(), failed: z.boolean(), reasons: z.array(z.string()) });
@@ -33,6 +33,6 @@ export async function workersStatus(url: string): Promise<WorkersStatus | undefi
   const services = Object.entries(read.data.services);
   return {
     isSettled: services.every(([, { ready, failed }]) => ready || failed),
-    faults: services.flatMap(([name, { reasons }]) => reasons.map((reason) => `${name}: ${reason}`)),
+    problems: services.flatMap(([name, { reasons }]) => reasons.map((reason) => `${name}: ${reason}`)),
   };
 }

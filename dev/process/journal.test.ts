@@ -56,13 +56,13 @@ it("kills a process that ignores its stop signal", async () => {
 });
 
 it("does not touch a process that has reused a recorded id", async () => {
-  const stranger = await startNode("");
-  createJournal(file).add({ name: "server", pid: stranger.pid, stopSignal: "SIGTERM" });
+  const unrelated = await startNode("");
+  createJournal(file).add({ name: "server", pid: unrelated.pid, stopSignal: "SIGTERM" });
   const text = readFileSync(file, "utf8");
   writeFileSync(file, text.replaceAll(/"started": "[^"]*"/g, '"started": "another time"'));
 
   expect(await stopLeftovers(file)).toEqual([]);
-  const identity = identify(stranger.pid);
+  const identity = identify(unrelated.pid);
   expect(identity !== undefined && isAlive(identity)).toBe(true);
 });
 
@@ -79,20 +79,20 @@ it("ignores the journal in a copied folder", async () => {
 });
 
 it("waits for a running reaper, then stops what is left", async () => {
-  const watcher = await startNode('process.on("SIGTERM", () => process.exit(0))');
+  const reaper = await startNode('process.on("SIGTERM", () => process.exit(0))');
   const server = await startNode('process.on("SIGTERM", () => process.exit(12))');
-  createJournal(file).add({ name: "server", pid: server.pid, stopSignal: "SIGTERM" }, watcher.pid);
+  createJournal(file).add({ name: "server", pid: server.pid, stopSignal: "SIGTERM" }, reaper.pid);
   const ends: string[] = [];
-  watcher.child.once("exit", () => ends.push("watcher"));
+  reaper.child.once("exit", () => ends.push("reaper"));
   server.child.once("exit", () => ends.push("server"));
   const stopped = stopLeftovers(file);
   // Long enough to notice a stop that does not wait.
   await delay(300);
   expect(ends).toEqual([]);
-  watcher.child.kill("SIGTERM");
+  reaper.child.kill("SIGTERM");
   expect(await stopped).toEqual(["server"]);
   // The exit event may arrive after stopLeftovers returns.
-  await expect.poll(() => ends).toEqual(["watcher", "server"]);
+  await expect.poll(() => ends).toEqual(["reaper", "server"]);
 });
 
 it("does nothing if the journal is missing or truncated", async () => {

@@ -6,7 +6,7 @@ import { z } from "zod";
 import { identify, identifyFolder, isAlive } from "./identity.ts";
 
 /** Longer than the reaper waits for each process. */
-const WATCHER_GRACE_MS = 12_000;
+const REAPER_GRACE_MS = 12_000;
 
 const entrySchema = z.object({
   name: z.string(),
@@ -35,7 +35,7 @@ export interface StartedProcess {
 /** Records started processes, so that the next launcher can clean up if this one is killed. */
 export interface Journal {
   /** Call this as soon as the process exists. `reaperPid` is the process that stops it if this one is killed. */
-  readonly add: (process: StartedProcess, watcherPid?: number) => void;
+  readonly add: (process: StartedProcess, reaperPid?: number) => void;
   /** Deletes the journal. Call this after all of its processes have exited. */
   readonly remove: () => void;
 }
@@ -45,12 +45,12 @@ export function createJournal(file: string): Journal {
   const folder = identifyFolder(dirname(file));
   const entries: Entry[] = [];
   return {
-    add({ name, pid, stopSignal }, watcherPid) {
+    add({ name, pid, stopSignal }, reaperPid) {
       const identity = identify(pid);
       if (identity === undefined) return;
       entries.push({ name, stopSignal, ...identity });
       // Write atomically, because this process may be killed at any moment.
-      const watcher = watcherPid === undefined ? undefined : identify(watcherPid);
+      const watcher = reaperPid === undefined ? undefined : identify(reaperPid);
       const content: Content = { folder, processes: entries, ...(watcher && { watcher }) };
       writeFileSync(`${file}.new`, JSON.stringify(content, null, 2));
       renameSync(`${file}.new`, file);
@@ -69,8 +69,8 @@ export async function stopLeftovers(file: string, graceMs = 10_000): Promise<str
   const { watcher, processes } = readJournal(file);
   const left = processes.filter(isAlive).toReversed();
   // The reaper is already stopping them, and a second signal would interrupt their graceful shutdown.
-  const watcherDeadline = Date.now() + (processes.length + 1) * WATCHER_GRACE_MS;
-  while (watcher !== undefined && isAlive(watcher) && Date.now() < watcherDeadline) await sleep(20);
+  const reaperDeadline = Date.now() + (processes.length + 1) * REAPER_GRACE_MS;
+  while (watcher !== undefined && isAlive(watcher) && Date.now() < reaperDeadline) await sleep(20);
   for (const entry of left) {
     if (!isAlive(entry)) continue;
     process.kill(entry.pid, entry.stopSignal);

@@ -10,7 +10,7 @@ const GRACE = 100;
  * the parent exits. Then it stops the remaining processes one at a time, in reverse order. A zombie (state Z on Linux)
  * counts as exited.
  */
-const WATCHER = `
+const REAPER_SCRIPT = `
 children=""
 while read -r change pid signal; do
   case $change in
@@ -33,15 +33,15 @@ for each in $children; do
 done
 `;
 
-let watcher: ChildProcess | undefined;
+let reaper: ChildProcess | undefined;
 
 /**
  * Ensures that a process does not outlive this one, even if this one is killed. Once the processes registered after it
  * have exited, it gets `signal`, and SIGKILL ten seconds later. Returns a function to call when the process has exited.
  */
 export function stopOnExit(pid: number, signal: NodeJS.Signals = "SIGKILL"): () => void {
-  watcher ??= startWatcher();
-  const { stdin } = watcher;
+  reaper ??= startReaper();
+  const { stdin } = reaper;
   stdin?.write(`+ ${pid} ${signal.slice("SIG".length)}\n`);
   return () => stdin?.write(`- ${pid}\n`);
 }
@@ -54,13 +54,13 @@ export function stopOnExit(pid: number, signal: NodeJS.Signals = "SIGKILL"): () 
 export function lookAfter(started: StartedProcess, journal: Journal | undefined): () => void {
   if (journal === undefined) return stopOnExit(started.pid);
   const untie = stopOnExit(started.pid, started.stopSignal);
-  journal.add(started, watcher?.pid);
+  journal.add(started, reaper?.pid);
   return untie;
 }
 
 /** The reaper has its own process group, so Ctrl-C does not reach it. */
-function startWatcher(): ChildProcess {
-  const child = spawn("sh", ["-c", WATCHER], { detached: true, stdio: ["pipe", "ignore", "ignore"] });
+function startReaper(): ChildProcess {
+  const child = spawn("sh", ["-c", REAPER_SCRIPT], { detached: true, stdio: ["pipe", "ignore", "ignore"] });
   // If the reaper was killed, this process can still continue.
   child.stdin?.on("error", () => {});
   // Neither the reaper nor its pipe should keep this process alive.

@@ -38,7 +38,7 @@ async function interrupt(args: readonly string[], signal: NodeJS.Signals): Promi
 describe.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s", { timeout: 60_000 }, (signal) => {
   it.each([
     ["the checks", ["dev/check.ts", "generated"]],
-    ["a test run", ["node_modules/vitest/vitest.mjs", "run", "test/dev/token.unit.test.ts"]],
+    ["a test run", ["node_modules/vitest/vitest.mjs", "run", "test/postgres/schema/schema.test.ts"]],
   ])("leaves no temporary files after %s", async (_, args) => {
     expect(await interrupt(args, signal)).toBe(128 + constants.signals[signal]);
     expect(readdirSync(folder)).toEqual([]);

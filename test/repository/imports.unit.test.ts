@@ -139,14 +139,14 @@ const PAIRS = FOLDERS.flatMap((from) =>
   ),
 );
 /** The compiler allows transitive imports, so only the linter catches those. */
-const isWithinReach = ({ from, to }: { readonly from: Folder; readonly to: Folder }): boolean =>
-  MAY_IMPORT[from].some((near) => near === to || isWithinReach({ from: near, to }));
+const isReachable = ({ from, to }: { readonly from: Folder; readonly to: Folder }): boolean =>
+  MAY_IMPORT[from].some((near) => near === to || isReachable({ from: near, to }));
 const isByName = ({ specifier }: (typeof PAIRS)[number]): boolean => specifier.startsWith("#");
 const fileOf = (pair: (typeof PAIRS)[number]): string =>
   `${pair.from}/to-${pair.to}-by-${isByName(pair) ? "name" : "path"}.ts`;
 
 /** Our convention: import by name, except in tests and in packages, which have their own package.json. */
-const isOurWay = (pair: (typeof PAIRS)[number]): boolean =>
+const followsConvention = (pair: (typeof PAIRS)[number]): boolean =>
   pair.from === "test" || isByName(pair) !== PACKAGES.includes(pair.from);
 
 describe("between folders", () => {
@@ -157,9 +157,9 @@ describe("between folders", () => {
     compiled = [true, false].flatMap((byName) => {
       const pairs = PAIRS.filter((pair) => isByName(pair) === byName);
       for (const pair of pairs) write(fileOf(pair), `export { x } from "${pair.specifier}";\n`);
-      const faults = compile();
+      const errors = compile();
       for (const pair of pairs) rmSync(join(tree, fileOf(pair)));
-      return faults;
+      return errors;
     });
     for (const pair of PAIRS) write(fileOf(pair), `export { x } from "${pair.specifier}";\n`);
     linted = lint();
@@ -171,13 +171,10 @@ describe("between folders", () => {
     expect(PAIRS.filter((pair) => !pair.allowed).length).toBeGreaterThan(60);
   });
 
-  it.each(PAIRS.filter((pair) => !isWithinReach(pair)))(
-    "the compiler rejects $specifier in $from",
-    (pair) => {
-      // TS6307: not in a project that this one references.
-      expect(compiled).toContain(`${fileOf(pair)} TS6307`);
-    },
-  );
+  it.each(PAIRS.filter((pair) => !isReachable(pair)))("the compiler rejects $specifier in $from", (pair) => {
+    // TS6307: not in a project that this one references.
+    expect(compiled).toContain(`${fileOf(pair)} TS6307`);
+  });
 
   it.each(PAIRS.filter((pair) => !pair.allowed))("the linter rejects $specifier in $from", (pair) => {
     expect(linted).toContain(`${fileOf(pair)} no-restricted-imports`);
@@ -185,13 +182,13 @@ describe("between folders", () => {
 
   it("the compiler accepts all others", () => {
     const files = PAIRS.filter((pair) => pair.allowed).map(fileOf);
-    expect(compiled.filter((fault) => files.some((file) => fault.startsWith(`${file} `)))).toEqual([]);
+    expect(compiled.filter((error) => files.some((file) => error.startsWith(`${file} `)))).toEqual([]);
   });
 
   it("the linter accepts all others that follow our convention", () => {
-    const files = PAIRS.filter((pair) => pair.allowed && isOurWay(pair)).map(fileOf);
+    const files = PAIRS.filter((pair) => pair.allowed && followsConvention(pair)).map(fileOf);
     expect(files.length).toBeGreaterThan(20);
-    expect(linted.filter((fault) => files.some((file) => fault.startsWith(`${file} `)))).toEqual([]);
+    expect(linted.filter((error) => files.some((file) => error.startsWith(`${file} `)))).toEqual([]);
   });
 });
 
@@ -236,10 +233,10 @@ describe("globals and other restrictions", () => {
     "server/imports-planner.ts": 'export * from "#postgres/search/planner/plan.ts";\n',
     "server/prints.ts": 'console.log("x");\nexport {};\n',
   };
-  let faults: readonly string[];
+  let errors: readonly string[];
   beforeAll(() => {
     for (const [path, text] of Object.entries(FILES)) write(path, text);
-    faults = [...compile(), ...lint()];
+    errors = [...compile(), ...lint()];
   }, 60_000);
 
   it.each([
@@ -254,14 +251,14 @@ describe("globals and other restrictions", () => {
     ["server/imports-planner.ts", "no-restricted-imports"],
     ["server/prints.ts", "no-console"],
   ])("%s is rejected with %s", (file, rule) => {
-    expect(faults).toContain(`${file} ${rule}`);
+    expect(errors).toContain(`${file} ${rule}`);
   });
 
   it("a subfolder of core may import core", () => {
-    expect(faults.filter((fault) => fault.startsWith("core/filter/imports-core.ts "))).toEqual([]);
+    expect(errors.filter((error) => error.startsWith("core/filter/imports-core.ts "))).toEqual([]);
   });
 
   it("only runtime/config.ts reads the environment", () => {
-    expect(faults.filter((fault) => fault.startsWith("runtime/config.ts "))).toEqual([]);
+    expect(errors.filter((error) => error.startsWith("runtime/config.ts "))).toEqual([]);
   });
 });
