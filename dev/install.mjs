@@ -204,14 +204,14 @@ function linkLibraries() {
 /** Two concurrent installations would delete each other's node_modules. */
 async function withInstallLock(work) {
   const lock = join(root, ".weir", "install.lock");
-  let hasSaid = false;
+  let hasPrinted = false;
   while (!takeLock(lock)) {
     if (isAbandoned(lock)) {
       rmSync(lock, { force: true });
       continue;
     }
-    if (!hasSaid) process.stderr.write(`waiting for another installation, which holds ${lock}\n`);
-    hasSaid = true;
+    if (!hasPrinted) process.stderr.write(`waiting for another installation, which holds ${lock}\n`);
+    hasPrinted = true;
     await sleep(200);
   }
   const release = () => rmSync(lock, { force: true });

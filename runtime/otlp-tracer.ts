@@ -52,7 +52,7 @@ export function createOtlpTracer(target: TraceExport, options: TracerOptions): T
     autoDetectResources: false,
     // Unsampled work never reaches the SDK.
     sampler: new AlwaysOnSampler(),
-    idGenerator: { generateTraceId: () => newTraceId, generateSpanId: ids.generateSpanId },
+    idGenerator: { generateTraceId: () => newTraceId, generateSpanId: () => ids.generateSpanId() },
     spanLimits: { linkCountLimit: MAX_LINKS },
     spanProcessors: [createQueue(target, options)],
     // Without these, NodeSDK would export logs and metrics to localhost. Metrics have their own provider (telemetry.ts).

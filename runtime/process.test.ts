@@ -125,7 +125,7 @@ describe("a requested shutdown", () => {
 
   it("stops the services of a nested list concurrently", async () => {
     const process = run(`
-      const slow = service("slow", async (signal) => { await until(signal); say("slow is told"); await later(30); });
+      const slow = service("slow", async (signal) => { await until(signal); say("slow is stopping"); await later(30); });
       const quick = service("quick");
       await root(async () => [service("first"), [slow, quick], service("last")]);
     `);
@@ -134,7 +134,7 @@ describe("a requested shutdown", () => {
     const { status, said, log } = await process.end;
     expect(said.slice(4)).toEqual([
       "last stopped",
-      "slow is told",
+      "slow is stopping",
       "quick stopped",
       "slow stopped",
       "first stopped",

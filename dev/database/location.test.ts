@@ -23,7 +23,7 @@ let elsewhere: string;
 const made: string[] = [];
 
 beforeEach(() => {
-  dataFolder = mkdtempSync(join(tmpdir(), "weir-place-"));
+  dataFolder = mkdtempSync(join(tmpdir(), "weir-location-"));
   elsewhere = join(newFolder(), "elsewhere");
 });
 
@@ -45,7 +45,7 @@ function makeCluster({ dataDir }: PostgresPlace): void {
 
 /** Creates a folder that every user can access. */
 function newFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), "weir-place-"));
+  const folder = mkdtempSync(join(tmpdir(), "weir-location-"));
   chmodSync(folder, 0o755);
   made.push(folder);
   return folder;

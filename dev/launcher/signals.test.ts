@@ -10,14 +10,14 @@ const MODULE = pathToFileURL(join(import.meta.dirname, "signals.ts")).href;
 /** Prints a line every 10 ms, and continues for a second after shutdown is requested. */
 const PROGRAM = `
   import { onShutdownRequest } from ${JSON.stringify(MODULE)};
-  let asked = 0;
+  let requests = 0;
   setInterval(() => process.stdout.write("a line\\n"), 10);
   onShutdownRequest({
     say: (line) => process.stdout.write(line + "\\n"),
     kill: () => process.stderr.write("killed "),
     end() {
-      asked += 1;
-      setTimeout(() => process.stderr.write("asked " + asked, () => process.exit()), 1_000);
+      requests += 1;
+      setTimeout(() => process.stderr.write("requests " + requests, () => process.exit()), 1_000);
     },
   });
 `;
@@ -31,5 +31,5 @@ it("requests shutdown once when its output is closed", async () => {
   await once(child.stdout, "data");
   child.stdout.destroy();
   const [code] = (await once(child, "exit")) as [number | null];
-  expect({ code, complaints: await complaints }).toEqual({ code: 0, complaints: "asked 1" });
+  expect({ code, complaints: await complaints }).toEqual({ code: 0, complaints: "requests 1" });
 });
