@@ -30,12 +30,12 @@ function interrupt(signal: NodeJS.Signals): void {
 }
 
 /** A check resolves, optionally with a note, if it passes. Otherwise it rejects with the output to show. */
-type Part = () => Promise<string | undefined>;
+type Check = () => Promise<string | undefined>;
 
 const sdkBuild = once(async () => await tool("tsc", "-p", "sdk/tsconfig.build.json"));
 
 // Slowest first. The checks run concurrently, one per processor.
-const PARTS: Readonly<Record<string, Part>> = {
+const CHECKS: Readonly<Record<string, Check>> = {
   "sdk-build": sdkBuild,
   types: async () => await tool("tsc", "-b"),
   generated: checkGenerated,
@@ -169,7 +169,7 @@ function toolWith(env: NodeJS.ProcessEnv, command: string, ...args: readonly str
   return promise;
 }
 
-async function runParts(names: readonly string[]): Promise<readonly string[]> {
+async function runChecks(names: readonly string[]): Promise<readonly string[]> {
   const waiting = [...names];
   const failures: string[] = [];
   const say = (started: number, verdict: string, name: string, note: string | undefined): void => {
@@ -182,7 +182,7 @@ async function runParts(names: readonly string[]): Promise<readonly string[]> {
     for (let name = waiting.shift(); name !== undefined && !interruptedBy; name = waiting.shift()) {
       const started = performance.now();
       try {
-        say(started, "ok", name, await PARTS[name]?.());
+        say(started, "ok", name, await CHECKS[name]?.());
       } catch (error) {
         if (interruptedBy !== undefined) return;
         say(started, "FAILED", name, undefined);
@@ -194,15 +194,15 @@ async function runParts(names: readonly string[]): Promise<readonly string[]> {
   return failures;
 }
 
-const asked = process.argv.slice(2);
-const unknown = asked.filter((name) => !Object.hasOwn(PARTS, name));
+const requested = process.argv.slice(2);
+const unknown = requested.filter((name) => !Object.hasOwn(CHECKS, name));
 if (unknown.length > 0) {
   process.stderr.write(
-    `Unknown check: ${unknown.join(", ")}. Choose from ${Object.keys(PARTS).join(", ")}.\n`,
+    `Unknown check: ${unknown.join(", ")}. Choose from ${Object.keys(CHECKS).join(", ")}.\n`,
   );
   process.exit(2);
 }
-const failures = await runParts(asked.length > 0 ? asked : Object.keys(PARTS));
+const failures = await runChecks(requested.length > 0 ? requested : Object.keys(CHECKS));
 process.stdout.write(failures.join(""));
 if (interruptedBy === undefined) process.exitCode = failures.length === 0 ? 0 : 1;
 else process.exitCode = 128 + constants.signals[interruptedBy];

@@ -34,7 +34,7 @@ await launch().catch(report);
 async function launch(): Promise<void> {
   const dataFolder = openDataFolder();
   const secret = devSecret(dataFolder);
-  const { config, own, hasBrokers, variables } = readEnvironment(process.env, secret);
+  const { config, external, hasBrokers, variables } = readEnvironment(process.env, secret);
   for (const warning of unknownVariables()) progress.say(`warning: ${warning}`);
   const { http, process: listen } = config;
   const port = http.port === 0 ? await freePort() : http.port;
@@ -64,7 +64,7 @@ async function launch(): Promise<void> {
             dataFolder,
             cache,
             kafka,
-            own,
+            external,
             env: { ...variables, WEIR_PORT: String(port), WEIR_WORKERS_PORT: String(workersPort) },
             url,
             workersUrl,
@@ -81,7 +81,7 @@ async function launch(): Promise<void> {
       writeEnvFile(
         envFile,
         { ...env, WEIR_URL: url, WEIR_WORKERS_URL: workersUrl },
-        own.map(({ setting }) => setting),
+        external.map(({ setting }) => setting),
       );
       write(
         panel({
@@ -91,7 +91,7 @@ async function launch(): Promise<void> {
           tokenLife: "24 hours",
           oneCopy: !hasBrokers,
           problems,
-          resetFolder: own.length === 0 ? dataFolder : undefined,
+          resetFolder: external.length === 0 ? dataFolder : undefined,
           logs,
           envFile,
         }),

@@ -18,7 +18,7 @@ const USAGE = `Usage: npm run token -- [--scope SCOPES] [--sub NAME] [--ttl DURA
   --ttl    the lifetime, such as 30m, 12h or 7d; 24h by default, at most 365d
 `;
 
-const ttlForm = duration("1s", "365d");
+const ttlSchema = duration("1s", "365d");
 
 /** The HS256 secret of a local Weir. Created if missing. */
 export function devSecret(dataFolder: string): string {
@@ -26,7 +26,7 @@ export function devSecret(dataFolder: string): string {
 }
 
 /** The secret from a .weir/env that this shell has sourced, or else the secret of this clone's data folder. */
-function secretInForce(): string {
+function activeSecret(): string {
   const { WEIR_JWT_ISSUER: issuer, WEIR_JWT_SECRET: secret } = process.env;
   return issuer === DEV_ISSUER && secret ? secret : devSecret(openDataFolder());
 }
@@ -64,10 +64,10 @@ async function main(): Promise<void> {
     );
   // Weir rejects tokens without a subject, and "$USER" is empty in many containers.
   if (values.sub === "") throw new Error("--sub is empty. Give the name of a user or service.");
-  const ttl = ttlForm.safeParse(values.ttl);
+  const ttl = ttlSchema.safeParse(values.ttl);
   if (!ttl.success) throw new Error(`--ttl: ${ttl.error.issues[0]?.message}.`);
   const claims = { scopes, subject: values.sub, ttlMs: ttl.data };
-  process.stdout.write(`${await signDevToken(secretInForce(), claims)}\n`);
+  process.stdout.write(`${await signDevToken(activeSecret(), claims)}\n`);
 }
 
 if (import.meta.main) {

@@ -106,7 +106,7 @@ export function unknownVariables(env: Environment = process.env): readonly strin
     Object.values(group.settings).map((setting) => setting.name as string),
   );
   return Object.keys(env)
-    .filter((name) => name.startsWith(PREFIX) && !FOREIGN.test(name) && !known.includes(name))
+    .filter((name) => name.startsWith(PREFIX) && !NOT_SETTINGS.test(name) && !known.includes(name))
     .sort()
     .map((name) => {
       const own = name.slice(PREFIX.length);
@@ -126,7 +126,7 @@ const PREFIX = "WEIR_";
  * Variables that child processes inherit but that are not settings: those of the launcher, the tests, the CLI, the SDK
  * examples and docs/operations.md.
  */
-const FOREIGN = /^WEIR_(DEV_|TEST_|URL$|WORKERS_URL$|TOKEN$)/;
+const NOT_SETTINGS = /^WEIR_(DEV_|TEST_|URL$|WORKERS_URL$|TOKEN$)/;
 
 /** The Levenshtein distance. */
 function distance(a: string, b: string): number {

@@ -98,7 +98,7 @@ export interface Instrument<Labels> {
 const METHOD = "the full RPC method name or the route's path";
 const REASON = "a reason code from core/reason.ts";
 const TOPIC = "a topic's name";
-const EDGE = ["rpc", "http"] as const;
+const PROTOCOLS = ["rpc", "http"] as const;
 const STORED = ["stored", "fenced", "failed"] as const;
 const NONE = {} as const;
 
@@ -112,7 +112,7 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   "weir.ingest.events": {
     unit: "{event}",
     help: "Events sent to Weir, by outcome.",
-    labels: { protocol: EDGE, outcome: `accepted or ${REASON}` },
+    labels: { protocol: PROTOCOLS, outcome: `accepted or ${REASON}` },
   },
   "weir.publish.records": {
     unit: "{record}",
@@ -215,13 +215,13 @@ export const HISTOGRAMS: {
   "weir.ingest.event.size": {
     unit: "By",
     help: "The encoded size of accepted events.",
-    labels: { protocol: EDGE },
+    labels: { protocol: PROTOCOLS },
     buckets: BYTES,
   },
   "weir.ingest.batch.size": {
     unit: "{event}",
     help: "Events per batch request.",
-    labels: { protocol: EDGE },
+    labels: { protocol: PROTOCOLS },
     buckets: RECORDS,
   },
   "weir.ingest.wait.duration": {

@@ -33,7 +33,7 @@ export interface LogOptions {
 }
 
 /** In bytes. */
-const MAX_UNWRITTEN = 1_048_576;
+const MAX_BUFFERED_BYTES = 1_048_576;
 
 const SECRET_NAMES = ["authorization", "cookie", "password", "secret", "token"];
 const SECRET_PATHS = ["", "*.", "*.*."].flatMap((prefix) => SECRET_NAMES.map((name) => prefix + name));
@@ -58,7 +58,7 @@ export async function createLogger(options: LogOptions): Promise<Logger> {
       redact: { paths: SECRET_PATHS, censor: "[hidden]" },
       hooks: { streamWrite: (line) => line.replace(CREDENTIALS, "[hidden]") },
     },
-    pretty ? await prettied(out, terminal) : out,
+    pretty ? await prettyStream(out, terminal) : out,
   );
   return toLogger(logger, options.name, {});
 }
@@ -69,7 +69,7 @@ export async function createLogger(options: LogOptions): Promise<Logger> {
  */
 function standardOutput(): DestinationStream {
   const open = (): DestinationStream => {
-    const stream = destination({ dest: 1, sync: true, maxLength: MAX_UNWRITTEN });
+    const stream = destination({ dest: 1, sync: true, maxLength: MAX_BUFFERED_BYTES });
     stream.on("error", () => undefined);
     // Once its buffer is full, the stream never retries, so replace it.
     stream.on("drop", () => void (out = open()));
@@ -79,7 +79,7 @@ function standardOutput(): DestinationStream {
   return { write: (line) => out.write(line) };
 }
 
-async function prettied(out: DestinationStream, colorize: boolean): Promise<DestinationStream> {
+async function prettyStream(out: DestinationStream, colorize: boolean): Promise<DestinationStream> {
   // Imported lazily, because only the pretty format needs it.
   const { prettyFactory } = await import("pino-pretty");
   const format = prettyFactory({

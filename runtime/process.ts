@@ -33,8 +33,8 @@ export interface ProcessOptions<G extends keyof Config> {
 }
 
 /** The groups of settings that every process reads. */
-const OWN = ["process", "tracing"] as const;
-type Own = (typeof OWN)[number];
+const COMMON_GROUPS = ["process", "tracing"] as const;
+type CommonGroup = (typeof COMMON_GROUPS)[number];
 
 /**
  * Runs a process until it receives SIGTERM or SIGINT, or one of its services ends. Exits with 0 after a requested and
@@ -56,25 +56,25 @@ export async function runProcess<G extends keyof Config>(options: ProcessOptions
     if (stop.signal.aborted) return;
     stop.abort();
     setTimeout(() => {
-      endNow(log, "Shutdown took longer than WEIR_STOP_TIMEOUT. Exiting immediately.", { stopTimeoutMs });
+      exitNow(log, "Shutdown took longer than WEIR_STOP_TIMEOUT. Exiting immediately.", { stopTimeoutMs });
     }, stopTimeoutMs).unref();
   };
   process.on("uncaughtException", (error) =>
-    endNow(log, "Uncaught exception. Exiting immediately.", { error }),
+    exitNow(log, "Uncaught exception. Exiting immediately.", { error }),
   );
   process.on("unhandledRejection", (error) =>
-    endNow(log, "Unhandled rejection. Exiting immediately.", { error }),
+    exitNow(log, "Unhandled rejection. Exiting immediately.", { error }),
   );
   onStopSignal(log, beginStop);
 
-  const well = await runServices(options, config, log, stop.signal, beginStop);
+  const succeeded = await runServices(options, config, log, stop.signal, beginStop);
   // Exit explicitly, because a timer or socket that a library leaked would keep the process alive.
-  process.exit(well ? 0 : 1);
+  process.exit(succeeded ? 0 : 1);
 }
 
-function readConfig<G extends keyof Config>(needs: readonly G[]): Pick<Config, G | Own> {
+function readConfig<G extends keyof Config>(needs: readonly G[]): Pick<Config, G | CommonGroup> {
   try {
-    return loadConfig([...OWN, ...needs]);
+    return loadConfig([...COMMON_GROUPS, ...needs]);
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
     // There is no logger yet, and its own settings may be the invalid ones.
@@ -83,7 +83,7 @@ function readConfig<G extends keyof Config>(needs: readonly G[]): Pick<Config, G
   }
 }
 
-function endNow(log: Logger, message: string, fields: Readonly<Record<string, unknown>>): never {
+function exitNow(log: Logger, message: string, fields: Readonly<Record<string, unknown>>): never {
   log.error(message, fields);
   process.exit(1);
 }
@@ -103,7 +103,7 @@ function onStopSignal(log: Logger, beginStop: () => void): void {
         log.info("Stopping", { signal });
         beginStop();
       } else if (performance.now() - first > SAME_SIGNAL_MS) {
-        endNow(log, "Received a second signal. Exiting immediately.", { signal });
+        exitNow(log, "Received a second signal. Exiting immediately.", { signal });
       }
     });
   }
@@ -112,19 +112,19 @@ function onStopSignal(log: Logger, beginStop: () => void): void {
 /** Starts the services, waits for shutdown and stops them. Returns whether nothing failed. */
 async function runServices<G extends keyof Config>(
   options: ProcessOptions<G>,
-  config: Pick<Config, G | Own>,
+  config: Pick<Config, G | CommonGroup>,
   log: Logger,
   stopping: AbortSignal,
   beginStop: () => void,
 ): Promise<boolean> {
-  let well = true;
-  const told = new Set<unknown>();
+  let succeeded = true;
+  const logged = new Set<unknown>();
   const fail = (message: string, fields: Readonly<Record<string, unknown>>): void => {
-    well = false;
+    succeeded = false;
     // A service that cannot start reports the same error through both `ready` and `run`.
     const { error } = fields;
-    if (error === undefined || !told.has(error)) log.error(message, fields);
-    told.add(error);
+    if (error === undefined || !logged.has(error)) log.error(message, fields);
+    logged.add(error);
     beginStop();
   };
   const stopped = new Promise<void>((resolve) => stopping.addEventListener("abort", () => resolve()));
@@ -138,12 +138,12 @@ async function runServices<G extends keyof Config>(
       resources,
     );
     for (const each of await options.start({ config, log, telemetry, tracer, resources, stopping })) {
-      const together: Running[] = [];
-      running.push(together);
+      const stage: Running[] = [];
+      running.push(stage);
       for (const service of [each].flat()) {
         if (stopping.aborted) break;
         const started = run(service, fail);
-        together.push(started);
+        stage.push(started);
         await Promise.race([service.ready, started.done, stopped]);
       }
     }
@@ -151,12 +151,12 @@ async function runServices<G extends keyof Config>(
     await stopped;
   } catch (error) {
     // Being stopped during startup is not a failure.
-    if (stopping.aborted && well) log.info("Startup aborted", { error });
+    if (stopping.aborted && succeeded) log.info("Startup aborted", { error });
     else fail("The process could not start", { error });
   }
-  for (const together of running.reverse()) {
-    for (const { stop } of together) stop.abort();
-    for (const { name, done } of together) {
+  for (const stage of running.reverse()) {
+    for (const { stop } of stage) stop.abort();
+    for (const { name, done } of stage) {
       await done;
       log.debug("Service stopped", { service: name });
     }
@@ -166,8 +166,8 @@ async function runServices<G extends keyof Config>(
   } catch (error) {
     fail("Some resources could not be closed", { error });
   }
-  log.info("Stopped", { well });
-  return well;
+  log.info("Stopped", { well: succeeded });
+  return succeeded;
 }
 
 /** Starts metrics and tracing. An exporter's code is loaded only if that exporter is on. */

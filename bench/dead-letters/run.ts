@@ -38,7 +38,7 @@ const LISTS = 50;
 const MEBIBYTE = 1024 * 1024;
 
 /** The services and names that a run uses. */
-interface Bed {
+interface Fixture {
   readonly db: Database;
   readonly databaseUrl: string;
   readonly brokers: string;
@@ -54,14 +54,14 @@ export async function run(args: readonly string[]): Promise<void> {
   });
   const count = Number(values.letters);
   await using stack = new AsyncDisposableStack();
-  const bed = await makeBed(stack);
-  await makeLetters(bed, count);
-  await measureList(bed, count);
+  const fixture = await createFixture(stack);
+  await seedDeadLetters(fixture, count);
+  await measureList(fixture, count);
 
-  const worker = await startWorker(bed, "redrive", stack);
-  const { begun } = await startRedrive(bed.db, {
+  const worker = await startWorker(fixture, "redrive", stack);
+  const { begun } = await startRedrive(fixture.db, {
     id: randomUUID(),
-    group: bed.group,
+    group: fixture.group,
     filter: "",
     reason: undefined,
     maxPerSecond: 100_000,
@@ -75,7 +75,7 @@ export async function run(args: readonly string[]): Promise<void> {
   while (redrive?.state === "RUNNING") {
     await sleep(100);
     memory.push(await memoryOf(worker));
-    redrive = await getRedrive(bed.db, bed.group, begun.id);
+    redrive = await getRedrive(fixture.db, fixture.group, begun.id);
     if (redrive?.error !== undefined) throw new Error(redrive.error);
   }
   const replayed = redrive?.counts.REPLAYED ?? 0;
@@ -83,12 +83,12 @@ export async function run(args: readonly string[]): Promise<void> {
   const cpuMicros = (((cpuSeconds([pid]) ?? Number.NaN) - cpuBefore) / replayed) * 1e6;
   await worker.child.stop();
 
-  await startWorker(bed, "persist", stack);
+  await startWorker(fixture, "persist", stack);
   const deadline = performance.now() + 600_000;
   let rows = 0;
   while (rows < count && performance.now() < deadline) {
     await sleep(250);
-    rows = await countRows(bed.db);
+    rows = await countRows(fixture.db);
   }
   // A heap grows until it is collected, so memory counts as flat if the last third needs no more than the second.
   const third = Math.floor(memory.length / 3);
@@ -107,13 +107,13 @@ export async function run(args: readonly string[]): Promise<void> {
       `replayed ${replayed}, then stored ${rows} distinct rows`,
       `worker CPU: ${cpuMicros.toFixed(0)} µs per dead letter`,
       `worker peak resident memory: ${inMiddle} in the second third, ${atEnd} in the last`,
-      `machine speed: one processor parses and serialises ${jsonPace().toFixed(0)} JSON documents of 10 KB per second`,
+      `machine speed: one processor parses and serialises ${jsonRate().toFixed(0)} JSON documents of 10 KB per second`,
     ],
   });
 }
 
 /** Requests the first page over RPC, one call at a time. */
-async function measureList({ databaseUrl, brokers, group, topics }: Bed, count: number): Promise<void> {
+async function measureList({ databaseUrl, brokers, group, topics }: Fixture, count: number): Promise<void> {
   const broker = { address: brokers, [Symbol.asyncDispose]: async () => {} };
   const env = {
     WEIR_DATABASE_URL: databaseUrl,
@@ -144,7 +144,7 @@ async function measureList({ databaseUrl, brokers, group, topics }: Bed, count: 
   });
 }
 
-async function makeBed(stack: AsyncDisposableStack): Promise<Bed> {
+async function createFixture(stack: AsyncDisposableStack): Promise<Fixture> {
   const broker = stack.use(await openBroker());
   const { folder, remove } = createServiceFolder("weir-bench-");
   stack.defer(remove);
@@ -176,7 +176,7 @@ async function makeBed(stack: AsyncDisposableStack): Promise<Bed> {
   return { db, databaseUrl, brokers: broker.address, group: `bench.persist.${name}`, topics };
 }
 
-async function makeLetters({ db, brokers, group, topics }: Bed, count: number): Promise<void> {
+async function seedDeadLetters({ db, brokers, group, topics }: Fixture, count: number): Promise<void> {
   const client = await loadKafkaClient("platformatic");
   const connection = {
     brokers: brokers.split(","),
@@ -198,8 +198,8 @@ async function makeLetters({ db, brokers, group, topics }: Bed, count: number): 
   const records = Array.from({ length: count }, (_, index) =>
     encodeRecord(eventOf(index), events.name, events.partitions),
   );
-  const place = { db, producer, group, events: topics.events, deadLetters: letters.name };
-  await createDeadLetters({ ...place, deadLettersPartitions: letters.partitions }, records);
+  const target = { db, producer, group, events: topics.events, deadLetters: letters.name };
+  await createDeadLetters({ ...target, deadLettersPartitions: letters.partitions }, records);
 }
 
 function eventOf(index: number): AcceptedEvent {
@@ -227,7 +227,7 @@ interface Worker {
   readonly port: number;
 }
 
-async function startWorker(bed: Bed, role: string, stack: AsyncDisposableStack): Promise<Worker> {
+async function startWorker(fixture: Fixture, role: string, stack: AsyncDisposableStack): Promise<Worker> {
   const port = await freePort();
   const folder = mkdtempSync(join(tmpdir(), "weir-bench-"));
   stack.defer(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
@@ -240,11 +240,11 @@ async function startWorker(bed: Bed, role: string, stack: AsyncDisposableStack):
     env: {
       ...process.env,
       WEIR_LOG_FORMAT: "json",
-      WEIR_DATABASE_URL: bed.databaseUrl,
-      WEIR_KAFKA_BROKERS: bed.brokers,
-      WEIR_TOPIC_EVENTS: bed.topics.events,
-      WEIR_TOPIC_DEAD_LETTERS: bed.topics.deadLetters,
-      WEIR_PERSIST_GROUP: bed.group,
+      WEIR_DATABASE_URL: fixture.databaseUrl,
+      WEIR_KAFKA_BROKERS: fixture.brokers,
+      WEIR_TOPIC_EVENTS: fixture.topics.events,
+      WEIR_TOPIC_DEAD_LETTERS: fixture.topics.deadLetters,
+      WEIR_PERSIST_GROUP: fixture.group,
       WEIR_WORKER_ROLES: role,
       WEIR_WORKERS_PORT: String(port),
     },
@@ -267,7 +267,7 @@ async function memoryOf({ port }: Worker): Promise<number> {
 /**
  * JSON round trips per second. It calibrates the results, because speed varies between machines and from day to day.
  */
-function jsonPace(): number {
+function jsonRate(): number {
   const text = JSON.stringify(Array.from({ length: 100 }, (_, id) => ({ id, data: "x".repeat(80) })));
   const cpuBefore = process.cpuUsage().user;
   const documents = 20_000;

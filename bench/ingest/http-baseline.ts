@@ -5,7 +5,7 @@ import { fromBinary } from "@bufbuild/protobuf";
 
 import { CloudEventSchema } from "#gen/io/cloudevents/v1/cloudevents_pb.ts";
 
-import { answer } from "../support/child-task.ts";
+import { reply } from "../support/child-task.ts";
 import { RECEIPT_JSON } from "./receipt.ts";
 
 // The baseline for the HTTP binding: node:http decodes an event and returns a constant receipt, with no validation,
@@ -27,4 +27,4 @@ const server = createServer((request, response) => {
     response.end(RECEIPT_JSON);
   });
 });
-server.listen(0, "127.0.0.1", () => answer({ port: (server.address() as AddressInfo).port }));
+server.listen(0, "127.0.0.1", () => reply({ port: (server.address() as AddressInfo).port }));

@@ -1,5 +1,5 @@
 /** An HTTP/1.1 response. */
-export interface Answer {
+export interface HttpResponse {
   readonly status: number;
   /** The raw body. A chunked body still contains its chunk sizes. */
   readonly body: string;
@@ -12,7 +12,7 @@ const LAST_CHUNK = Buffer.from("0\r\n\r\n");
  * Splits one connection's bytes into responses, parsing as little as possible. Supports content-length, and chunked
  * encoding without trailers.
  */
-export function createAnswerReader(onAnswer: (answer: Answer) => void): (chunk: Buffer) => void {
+export function createResponseReader(onResponse: (response: HttpResponse) => void): (chunk: Buffer) => void {
   let rest: Buffer = Buffer.alloc(0);
   return (chunk) => {
     rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
@@ -25,7 +25,7 @@ export function createAnswerReader(onAnswer: (answer: Answer) => void): (chunk: 
       if (end === undefined) return;
       const body = rest.toString("utf8", bodyStart, end);
       rest = rest.subarray(end);
-      onAnswer({ status: Number(head.slice(9, 12)), body });
+      onResponse({ status: Number(head.slice(9, 12)), body });
     }
   };
 }

@@ -5,13 +5,13 @@ import { Kafka, logLevel } from "kafkajs";
 
 import { type KafkaClientName } from "#kafka/client.ts";
 
-import { answer, order } from "../support/child-task.ts";
+import { reply, taskOptions } from "../support/child-task.ts";
 
 // The baseline for publishing: a bare Kafka client, idempotent with acks=all, that sends one batch of 600-byte values
 // at a time, spread over the partitions.
 
 /** What to publish, and for how long. */
-export interface KafkaLimitOrder {
+export interface KafkaBaselineOptions {
   readonly client: KafkaClientName;
   /** `host:port`. */
   readonly broker: string;
@@ -24,7 +24,7 @@ export interface KafkaLimitOrder {
 }
 
 const { client, broker, topic, partitions, valueBytes, batch, warmupSeconds, seconds } =
-  await order<KafkaLimitOrder>();
+  await taskOptions<KafkaBaselineOptions>();
 
 interface Content {
   readonly key: Buffer;
@@ -67,6 +67,6 @@ async function sendFor(duration: number): Promise<number> {
 }
 
 await sendFor(warmupSeconds);
-answer({});
-answer({ perSecond: await sendFor(seconds) });
+reply({});
+reply({ perSecond: await sendFor(seconds) });
 process.exit(0);

@@ -1,14 +1,14 @@
 import * as net from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { answer, order } from "../support/child-task.ts";
-import { createAnswerReader } from "./http-responses.ts";
+import { reply, taskOptions } from "../support/child-task.ts";
+import { createResponseReader } from "./http-responses.ts";
 
 // The load generator process. It repeats the same HTTP/1.1 request over plain sockets, one at a time per connection. A
 // client library would use more CPU than the server under test.
 
 /** What to send, and where. */
-export interface LoadOrder {
+export interface LoadOptions {
   readonly port: number;
   /** The bytes of a whole request, in base64. */
   readonly request: string;
@@ -27,7 +27,7 @@ export interface LoadReport {
   readonly max: number;
 }
 
-const { port, request, connections, warmupSeconds, seconds, perSecond } = await order<LoadOrder>();
+const { port, request, connections, warmupSeconds, seconds, perSecond } = await taskOptions<LoadOptions>();
 const bytes = Buffer.from(request, "base64");
 const latencies: number[] = [];
 let isMeasuring = false;
@@ -36,19 +36,19 @@ let isOver = false;
 /** Opens a connection. The returned function sends a request and resolves when the response is complete. */
 async function connect(): Promise<() => Promise<void>> {
   const socket = net.connect({ port, host: "127.0.0.1", noDelay: true });
-  let answered = Promise.withResolvers<void>();
-  const read = createAnswerReader(({ status, body }) => {
-    if (status === 200) answered.resolve();
-    else answered.reject(new Error(`The server returned ${status}: ${body}`));
+  let responded = Promise.withResolvers<void>();
+  const read = createResponseReader(({ status, body }) => {
+    if (status === 200) responded.resolve();
+    else responded.reject(new Error(`The server returned ${status}: ${body}`));
   });
   socket.on("data", read);
-  socket.on("error", (error) => answered.reject(error));
-  socket.on("close", () => answered.reject(new Error("The server closed the connection")));
+  socket.on("error", (error) => responded.reject(error));
+  socket.on("close", () => responded.reject(new Error("The server closed the connection")));
   await new Promise<void>((resolve) => socket.once("connect", resolve));
   return () => {
-    answered = Promise.withResolvers();
+    responded = Promise.withResolvers();
     socket.write(bytes);
-    return answered.promise;
+    return responded.promise;
   };
 }
 
@@ -58,7 +58,7 @@ function note(due: number): void {
 
 const open = await Promise.all(Array.from({ length: connections }, connect));
 
-async function loadOneAfterTheOther(): Promise<void> {
+async function loadBackToBack(): Promise<void> {
   await Promise.all(
     open.map(async (send) => {
       while (!isOver) {
@@ -90,9 +90,9 @@ async function loadAtRate(rate: number): Promise<void> {
   await Promise.all(pending);
 }
 
-const loading = perSecond === undefined ? loadOneAfterTheOther() : loadAtRate(perSecond);
+const loading = perSecond === undefined ? loadBackToBack() : loadAtRate(perSecond);
 await Promise.race([loading, sleep(warmupSeconds * 1000)]);
-answer({});
+reply({});
 isMeasuring = true;
 const began = performance.now();
 await Promise.race([loading, sleep(seconds * 1000)]);
@@ -101,7 +101,7 @@ const took = (performance.now() - began) / 1000;
 latencies.sort((a, b) => a - b);
 const at = (share: number): number => latencies[Math.ceil(share * latencies.length) - 1] ?? Number.NaN;
 const report: LoadReport = { perSecond: latencies.length / took, p50: at(0.5), p99: at(0.99), max: at(1) };
-answer(report);
+reply(report);
 isOver = true;
 await loading;
 process.exit(0);

@@ -1,21 +1,21 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { createWeirClient } from "../../sdk/index.ts";
-import { answer, order } from "../support/child-task.ts";
+import { reply, taskOptions } from "../support/child-task.ts";
 import { sampleEvents } from "./requests.ts";
 
 // Runs the SDK's publisher in its own process, as an application would. It publishes as fast as its buffer allows and
 // counts receipts.
 
 /** Where to publish, and for how long. */
-export interface PublishOrder {
+export interface PublishOptions {
   readonly port: number;
   readonly token: string;
   readonly warmupSeconds: number;
   readonly seconds: number;
 }
 
-const { port, token, warmupSeconds, seconds } = await order<PublishOrder>();
+const { port, token, warmupSeconds, seconds } = await taskOptions<PublishOptions>();
 const publisher = createWeirClient({ baseUrl: `http://127.0.0.1:${port}`, token }).publisher();
 const events = sampleEvents(1_000);
 let receipts = 0;
@@ -35,10 +35,10 @@ async function publishAll(): Promise<void> {
 
 const publishing = publishAll();
 await sleep(warmupSeconds * 1_000);
-answer({});
+reply({});
 const [began, before] = [performance.now(), receipts];
 await sleep(seconds * 1_000);
-answer({ perSecond: ((receipts - before) * 1_000) / (performance.now() - began) });
+reply({ perSecond: ((receipts - before) * 1_000) / (performance.now() - began) });
 isOver = true;
 await publishing;
 await publisher.close();

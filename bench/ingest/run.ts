@@ -4,11 +4,11 @@ import { type KafkaClientName } from "#kafka/client.ts";
 import { KAFKA } from "#runtime/settings/kafka.ts";
 
 import { freePort } from "../../dev/process/ports.ts";
-import { type ServerTask, runClient, startServer as startLimit } from "../support/child-task.ts";
+import { type ServerTask, runClient, startServer as startBaseline } from "../support/child-task.ts";
 // Import only the types, because these files are programs.
-import type { KafkaLimitOrder } from "./kafka-baseline.ts";
-import type { LoadOrder, LoadReport } from "./load-task.ts";
-import type { PublishOrder } from "./publish-task.ts";
+import type { KafkaBaselineOptions } from "./kafka-baseline.ts";
+import type { LoadOptions, LoadReport } from "./load-task.ts";
+import type { PublishOptions } from "./publish-task.ts";
 import { describeLoad, describeRatio, describeSpread, printRow } from "../support/report.ts";
 import { batchRequest, EVENT_BYTES, jsonRequest, protobufRequest, unaryRequest } from "./requests.ts";
 import { spreadOf, spreadOfAll } from "../support/statistics.ts";
@@ -96,7 +96,7 @@ async function compareSingles(
   { what, limit: entry, target, request }: Comparison,
 ): Promise<void> {
   await using weir = await startServer(broker);
-  await using limit = await startLimit(entry);
+  await using limit = await startBaseline(entry);
   const bytes = request(weir.token);
   const rounds: { readonly limit: Load; readonly weir: Load }[] = [];
   for (let round = 0; round < plan.rounds; round++) {
@@ -115,7 +115,7 @@ async function compareSingles(
   printRow({
     what,
     measured: `${describeSpread(spreadOf(rounds.map((each) => each.weir.perSecond)))} events/s, p99 ${spreadOf(rounds.map((each) => each.weir.p99)).median.toFixed(1)} ms, ${micros("weir")}`,
-    limit: `${describeSpread(spreadOf(rounds.map((each) => each.limit.perSecond)))} requests/s, ${micros("limit")}`,
+    baseline: `${describeSpread(spreadOf(rounds.map((each) => each.limit.perSecond)))} requests/s, ${micros("limit")}`,
     ratio: describeRatio(ratio),
     target: `≥ ${target * 100} %`,
     isMet: ratio.median >= target,
@@ -131,10 +131,10 @@ interface Load extends LoadReport {
 
 async function load(
   { port, pid }: Pick<ServerTask | BenchServer, "port" | "pid">,
-  order: Omit<LoadOrder, "port" | "seconds" | "warmupSeconds">,
+  options: Omit<LoadOptions, "port" | "seconds" | "warmupSeconds">,
   { seconds }: Pick<Plan, "seconds">,
 ): Promise<Load> {
-  const whole: LoadOrder = { ...order, port, seconds, warmupSeconds: 1 };
+  const whole: LoadOptions = { ...options, port, seconds, warmupSeconds: 1 };
   const { result, watchedCpu } = await runClient<LoadReport>("ingest/load-task.ts", whole, [pid]);
   const requests = result.perSecond * seconds;
   return { ...result, microsEach: watchedCpu === undefined ? undefined : (watchedCpu * 1e6) / requests };
@@ -152,7 +152,7 @@ async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> 
     process.env["WEIR_KAFKA_CLIENT"] ?? KAFKA.settings.client.default,
   );
   const kafka = async (client: KafkaClientName, batch: number): Promise<number> => {
-    const order: KafkaLimitOrder = {
+    const options: KafkaBaselineOptions = {
       client,
       broker: broker.address,
       topic: weir.topic,
@@ -162,7 +162,7 @@ async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> 
       seconds: plan.seconds,
       warmupSeconds: 1,
     };
-    return (await runClient<{ readonly perSecond: number }>("ingest/kafka-baseline.ts", order)).result
+    return (await runClient<{ readonly perSecond: number }>("ingest/kafka-baseline.ts", options)).result
       .perSecond;
   };
   const best = async (client: KafkaClientName): Promise<number> => {
@@ -173,13 +173,13 @@ async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> 
   const rounds: { readonly weir: number; readonly limit: number; readonly kafkajs: number }[] = [];
   for (let round = 0; round < plan.rounds; round++) {
     const limit = await best(used);
-    const order: PublishOrder = {
+    const options: PublishOptions = {
       port: weir.port,
       token: weir.token,
       seconds: plan.seconds,
       warmupSeconds: 2,
     };
-    const { result } = await runClient<{ readonly perSecond: number }>("ingest/publish-task.ts", order);
+    const { result } = await runClient<{ readonly perSecond: number }>("ingest/publish-task.ts", options);
     rounds.push({
       limit,
       weir: result.perSecond,
@@ -191,7 +191,7 @@ async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> 
   printRow({
     what: `The SDK's publisher, one process, ${EVENT_BYTES} B events; baseline: ${used} alone, its best batch`,
     measured: `${describeSpread(spreadOf(rounds.map((each) => each.weir)))} events/s`,
-    limit: `${describeSpread(spreadOf(rounds.map((each) => each.limit)))} records/s; kafkajs ${describeSpread(spreadOf(rounds.map((each) => each.kafkajs)))}`,
+    baseline: `${describeSpread(spreadOf(rounds.map((each) => each.limit)))} records/s; kafkajs ${describeSpread(spreadOf(rounds.map((each) => each.kafkajs)))}`,
     ratio: `${describeRatio(ratio)}; to kafkajs ${describeRatio(toKafkajs)}`,
     target: "≥ 60 %, and ahead of kafkajs",
     isMet: ratio.median >= 0.6 && toKafkajs.median > 1,
@@ -237,7 +237,7 @@ async function compareProcesses(broker: BenchBroker, plan: Plan): Promise<void> 
   printRow({
     what: "Server processes 1 → 2, Connect unary; load generator and broker share the processors with them",
     measured: `${describeSpread(spreadOf(rounds.map((each) => each.two.perSecond)))} events/s with two`,
-    limit: `${describeSpread(spreadOf(rounds.map((each) => each.one.perSecond)))} events/s with one`,
+    baseline: `${describeSpread(spreadOf(rounds.map((each) => each.one.perSecond)))} events/s with one`,
     ratio: `${ratio.median.toFixed(2)} × (${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)})`,
     target: "≥ 1.6 ×",
     isMet: ratio.median >= 1.6,

@@ -28,7 +28,7 @@ import { spreadOf, spreadOfAll } from "../support/statistics.ts";
 interface Backlog {
   readonly events: readonly StoredEvent[];
   /** The batches of each Kafka partition. */
-  readonly lanes: readonly (readonly (readonly StoredEvent[])[])[];
+  readonly partitions: readonly (readonly (readonly StoredEvent[])[])[];
 }
 
 /** The result of a round. */
@@ -61,7 +61,7 @@ export async function run(args: readonly string[]): Promise<void> {
     `${rounds} rounds of ${count} events of 600 B (${terms.toFixed(1)} terms each) in batches of ${batch} over one connection; load ${describeLoad()}; Node.js ${process.version}\n\n`,
   );
   await using server = await startServer();
-  await compare(server, { events, lanes: lanesOf(events, batch) }, rounds);
+  await compare(server, { events, partitions: batchesByPartition(events, batch) }, rounds);
   if (growTo > 0) await grow(server, growTo, batch);
 }
 
@@ -80,7 +80,7 @@ async function compare(server: Server, backlog: Backlog, rounds: number): Promis
   let [bytes, drainSeconds]: [ReadonlyMap<string, number>, number] = [new Map(), 0];
   for (let round = 0; round < rounds; round++) {
     limits.push(await measure(bare, backlog, copyBatch));
-    bulks.push(await measure(bare, inOneLane(backlog), copyBatch));
+    bulks.push(await measure(bare, inOnePartition(backlog), copyBatch));
     ours.push(await measure(whole, backlog, await persistInto(whole), true));
     const began = performance.now();
     await using db = whole.open(1);
@@ -122,7 +122,7 @@ function report(
   printRow({
     what: "storing a backlog with every index, one connection",
     measured: rate(ours),
-    limit: `${rate(limits)}: binary COPY of the same batches, primary key only`,
+    baseline: `${rate(limits)}: binary COPY of the same batches, primary key only`,
     ratio: describeRatio(ratio),
     target: "≥ 60 %",
     isMet: ratio.median >= 0.6,
@@ -175,18 +175,18 @@ async function persistInto(store: Store): Promise<StoreBatch> {
 /** Runs one round on an empty table. Partitions run concurrently, and each partition's batches in order. */
 async function measure(
   store: Store,
-  { events, lanes }: Backlog,
+  { events, partitions }: Backlog,
   storeBatch: StoreBatch,
   isIndexed = false,
 ): Promise<Round> {
   await store.query("truncate events.event");
   await store.query("checkpoint");
-  return load(store, { events, lanes }, storeBatch, isIndexed);
+  return load(store, { events, partitions }, storeBatch, isIndexed);
 }
 
 async function load(
   store: Store,
-  { events, lanes }: Backlog,
+  { events, partitions }: Backlog,
   storeBatch: StoreBatch,
   isIndexed: boolean,
 ): Promise<Round> {
@@ -204,7 +204,7 @@ async function load(
   const cpu = process.cpuUsage();
   const began = performance.now();
   await Promise.all(
-    lanes.map(async (batches) => {
+    partitions.map(async (batches) => {
       for (const batch of batches) await storeBatch(db, batch);
     }),
   );
@@ -235,7 +235,12 @@ async function grow(server: Server, upTo: number, batch: number): Promise<void> 
   const rates: number[] = [];
   for (let first = 0; first < upTo; first += step) {
     const events = createEvents(first, step);
-    const round = await load(store, { events, lanes: lanesOf(events, batch) }, storeBatch, true);
+    const round = await load(
+      store,
+      { events, partitions: batchesByPartition(events, batch) },
+      storeBatch,
+      true,
+    );
     rates.push(round.perSecond);
     await using db = store.open(1);
     const growth = { rows: first + step, writer: round.writer, index: round.index, bytes: await bytesOf(db) };
@@ -248,22 +253,22 @@ async function grow(server: Server, upTo: number, batch: number): Promise<void> 
   printRow({
     what: `rate as the table grows: the last million of ${upTo.toLocaleString("en")} compared with the first`,
     measured: `${million(rates.length - 4).toFixed(0)} events/s`,
-    limit: `${million(0).toFixed(0)} events/s`,
+    baseline: `${million(0).toFixed(0)} events/s`,
     ratio: `${(ratio * 100).toFixed(1)} %`,
     target: "≥ 90 %",
     isMet: ratio >= 0.9,
   });
 }
 
-function lanesOf(events: readonly StoredEvent[], batch: number): Backlog["lanes"] {
-  return Array.from({ length: LOG_PARTITIONS }, (_, lane) => {
-    const mine = events.filter(({ position }) => position.partition === lane);
+function batchesByPartition(events: readonly StoredEvent[], batch: number): Backlog["partitions"] {
+  return Array.from({ length: LOG_PARTITIONS }, (_, partition) => {
+    const mine = events.filter(({ position }) => position.partition === partition);
     return batchesOf(mine, batch);
   });
 }
 
-function inOneLane({ events }: Backlog): Backlog {
-  return { events, lanes: [batchesOf(events, 10_000)] };
+function inOnePartition({ events }: Backlog): Backlog {
+  return { events, partitions: [batchesOf(events, 10_000)] };
 }
 
 function batchesOf(events: readonly StoredEvent[], batch: number): StoredEvent[][] {

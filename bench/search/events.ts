@@ -60,8 +60,8 @@ export const WAIVER_EVERY = 100_000;
 export const NEEDLE_EVERY = 250_000;
 
 /** The unique word of the event at this index, which must be a multiple of {@link NEEDLE_EVERY}. */
-export function needleWord(place: number): string {
-  return `zyx${VOCABULARY[Math.floor(place / NEEDLE_EVERY)]}xyz`;
+export function needleWord(eventIndex: number): string {
+  return `zyx${VOCABULARY[Math.floor(eventIndex / NEEDLE_EVERY)]}xyz`;
 }
 
 /** Picks an index by Zipf's law: the n-th is about n times rarer than the first. */
@@ -172,22 +172,22 @@ export function createChunk(chunk: number, total: number): readonly StoredEvent[
 /** Events per millisecond after {@link END}, roughly the rate of full ingest load. */
 const PER_MS = 4;
 
-function createEvent(source: Source, place: number, total: number): StoredEvent {
+function createEvent(source: Source, eventIndex: number, total: number): StoredEvent {
   const { random, pick, zipf: rank, words } = source;
   const acceptTime =
-    place < total
-      ? END - DAYS * DAY_MS + Math.floor((place * DAYS * DAY_MS) / total) + 50
-      : END + Math.floor((place - total) / PER_MS);
+    eventIndex < total
+      ? END - DAYS * DAY_MS + Math.floor((eventIndex * DAYS * DAY_MS) / total) + 50
+      : END + Math.floor((eventIndex - total) / PER_MS);
   // One event in a hundred arrives hours late. Events beyond `total` stay in their own monthly partitions, which are
   // truncated afterwards.
   const late = random(100) === 0 ? random(6 * 3_600_000) : random(2_000);
-  const time = Math.max(acceptTime - 20 - late, place < total ? END - DAYS * DAY_MS : END);
+  const time = Math.max(acceptTime - 20 - late, eventIndex < total ? END - DAYS * DAY_MS : END);
   const type = TYPES[rank(TYPES.length)]!;
   const customer = `c-${rank(200_000)}`;
   const payload = (SHAPES[type.split(".")[2]!] ?? SHAPES["customer"]!)(source, customer);
-  if (place % WAIVER_EVERY === WAIVER_EVERY - 1)
-    payload["audit"] = { waiver: `w-${place}`, level: random(10) };
-  payload["note"] = `${words(3)}${place % NEEDLE_EVERY === 0 ? ` ${needleWord(place)}` : ""}`;
+  if (eventIndex % WAIVER_EVERY === WAIVER_EVERY - 1)
+    payload["audit"] = { waiver: `w-${eventIndex}`, level: random(10) };
+  payload["note"] = `${words(3)}${eventIndex % NEEDLE_EVERY === 0 ? ` ${needleWord(eventIndex)}` : ""}`;
   const extensions: [string, string][] = [["region", pick(["eu-1", "eu-2", "us-1", "ap-1"])]];
   const severity = random(1_000);
   if (severity < 900) {
@@ -232,8 +232,8 @@ function createEvent(source: Source, place: number, total: number): StoredEvent 
     traceState: undefined,
     position: {
       topic: TOPIC,
-      partition: place % LOG_PARTITIONS,
-      offset: BigInt(Math.floor(place / LOG_PARTITIONS)),
+      partition: eventIndex % LOG_PARTITIONS,
+      offset: BigInt(Math.floor(eventIndex / LOG_PARTITIONS)),
     },
   };
 }

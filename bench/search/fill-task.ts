@@ -3,13 +3,13 @@ import { createDatabase } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { silentLogger } from "../../test/support/logger.ts";
-import { answer, order } from "../support/child-task.ts";
+import { reply, taskOptions } from "../support/child-task.ts";
 import { CHUNK, createChunk, LOG_PARTITIONS } from "./events.ts";
 
 // One of the processes that generate the events for the search benchmark.
 
 /** The options of this process. */
-export interface FillOrder {
+export interface FillOptions {
   readonly url: string;
   /** The application_name of its connection. */
   readonly applicationName: string;
@@ -25,8 +25,8 @@ export interface FillResult {
   readonly chunks: number;
 }
 
-const { url, applicationName, rows, index, of } = await order<FillOrder>();
-answer({});
+const { url, applicationName, rows, index, of } = await taskOptions<FillOptions>();
+reply({});
 await using db = createDatabase({
   url,
   poolSize: 1,
@@ -36,11 +36,11 @@ await using db = createDatabase({
   logger: silentLogger,
 });
 const chunks = Math.ceil(rows / CHUNK);
-const there = await storedChunks();
+const stored = await storedChunks();
 let copied: Promise<void> = Promise.resolve();
 let done = 0;
 for (let chunk = index; chunk < chunks; chunk += of) {
-  if (there.has(chunk)) continue;
+  if (stored.has(chunk)) continue;
   const encoded = encodeRows(createChunk(chunk, rows));
   // The next chunk is encoded while PostgreSQL stores this one.
   await copied;
@@ -48,19 +48,19 @@ for (let chunk = index; chunk < chunks; chunk += of) {
   done += 1;
 }
 await copied;
-answer({ chunks: done } satisfies FillResult);
+reply({ chunks: done } satisfies FillResult);
 
 /**
  * The chunks that an interrupted fill already stored. Each is one transaction, so checking its first event is enough.
  */
 async function storedChunks(): Promise<ReadonlySet<number>> {
-  const places = Array.from({ length: chunks }, (_, chunk) => chunk * CHUNK);
+  const firstIndexes = Array.from({ length: chunks }, (_, chunk) => chunk * CHUNK);
   const { rows: found } = await db.pool.query<{ chunk: number }>({
     text: `select chunk::int from unnest($1::int4[], $2::int8[]) with ordinality as first (partition, "offset", chunk)
       where exists (select from events.event where event.partition = first.partition and event."offset" = first."offset")`,
     values: [
-      places.map((place) => place % LOG_PARTITIONS),
-      places.map((place) => Math.floor(place / LOG_PARTITIONS)),
+      firstIndexes.map((eventIndex) => eventIndex % LOG_PARTITIONS),
+      firstIndexes.map((eventIndex) => Math.floor(eventIndex / LOG_PARTITIONS)),
     ],
   });
   return new Set(found.map(({ chunk }) => chunk - 1));

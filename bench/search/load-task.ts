@@ -7,13 +7,13 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 import { silentLogger } from "../../test/support/logger.ts";
 import { createIndexTerms } from "../../workers/search/index-role.ts";
 import { createRollUp } from "../../workers/rollups/roll-up.ts";
-import { answer, order } from "../support/child-task.ts";
+import { reply, taskOptions } from "../support/child-task.ts";
 import { CHUNK, createChunk, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./events.ts";
 
 // Stores events the way the persist role does until it is stopped, and runs the index and rollup work alongside.
 
 /** The options of this process. */
-export interface LoadOrder {
+export interface LoadOptions {
   readonly url: string;
   /** The number of events already stored. */
   readonly rows: number;
@@ -26,7 +26,7 @@ export interface LoadReport {
 }
 
 const BATCH = 500;
-const { url, rows } = await order<LoadOrder>();
+const { url, rows } = await taskOptions<LoadOptions>();
 const open = (): ReturnType<typeof createDatabase> =>
   createDatabase({
     url,
@@ -40,10 +40,10 @@ const telemetry = createTelemetry(silentLogger);
 const running = new AbortController();
 process.on("SIGTERM", () => running.abort());
 await using indexing = open();
-await using summing = open();
+await using rollupDb = open();
 const roles = [
   createIndexTerms({ db: indexing, telemetry, log: silentLogger }).run(running.signal),
-  createRollUp({ db: summing, telemetry, log: silentLogger, facetExtensions: FACET_EXTENSIONS }).run(
+  createRollUp({ db: rollupDb, telemetry, log: silentLogger, facetExtensions: FACET_EXTENSIONS }).run(
     running.signal,
   ),
 ];
@@ -53,19 +53,19 @@ for (let partition = 0; partition < LOG_PARTITIONS; partition++)
   claims.push(await takeOver(db, { group: GROUP, topic: TOPIC, partition, owner: "bench load" }));
 let stored = 0;
 for (let chunk = Math.ceil(rows / CHUNK); !running.signal.aborted; chunk += 1) {
-  const lanes = new Map<number, StoredEvent[]>();
+  const byPartition = new Map<number, StoredEvent[]>();
   for (const event of createChunk(chunk, rows)) {
-    const lane = lanes.get(event.position.partition);
-    if (lane === undefined) lanes.set(event.position.partition, [event]);
-    else lane.push(event);
+    const group = byPartition.get(event.position.partition);
+    if (group === undefined) byPartition.set(event.position.partition, [event]);
+    else group.push(event);
   }
-  for (const [partition, events] of lanes) {
+  for (const [partition, events] of byPartition) {
     for (let at = 0; at < events.length && !running.signal.aborted; at += BATCH) {
       const batch = events.slice(at, at + BATCH);
       const nextOffset = batch.at(-1)!.position.offset + 1n;
       await persistBatch(db, claims[partition]!, { events: batch, deadLetters: [], skips: [], nextOffset });
       stored += batch.length;
-      answer({ stored } satisfies LoadReport);
+      reply({ stored } satisfies LoadReport);
     }
   }
 }

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { type Database } from "#postgres/db/pool.ts";
 
-import type { LoadOrder, LoadReport } from "./load-task.ts";
+import type { LoadOptions, LoadReport } from "./load-task.ts";
 import { END, GROUP, LOG_PARTITIONS } from "./events.ts";
 import { type SearchStore } from "./store.ts";
 
@@ -33,7 +33,7 @@ export async function underLoad(
   const child = fork(join(import.meta.dirname, "load-task.ts"));
   const exited = once(child, "exit");
   try {
-    child.send({ url: store.url, rows } satisfies LoadOrder);
+    child.send({ url: store.url, rows } satisfies LoadOptions);
     let stored = 0;
     const going = new Promise<void>((resolve) =>
       child.on("message", (report: LoadReport) => {
@@ -66,10 +66,10 @@ async function removeLoad(db: Database, rows: number): Promise<void> {
       where inhparent = 'events.event'::regclass and relname >= $1 and relname ~ '^event_2'`,
     values: [`event_${new Date(END).toISOString().slice(0, 7).replace("-", "_")}`],
   });
-  const months = later.map(({ name }) => name);
-  await db.pool.query(`truncate ${months.join(", ")}`);
-  await db.pool.query("delete from pg_statistic where starelid = any($1::regclass[])", [months]);
-  await db.pool.query("select pg_stat_reset_single_table_counters(unnest($1::regclass[]))", [months]);
+  const partitions = later.map(({ name }) => name);
+  await db.pool.query(`truncate ${partitions.join(", ")}`);
+  await db.pool.query("delete from pg_statistic where starelid = any($1::regclass[])", [partitions]);
+  await db.pool.query("select pg_stat_reset_single_table_counters(unnest($1::regclass[]))", [partitions]);
   await db.pool.query("delete from events.rollup where hour >= $1", [new Date(END)]);
   await db.pool.query("delete from events.row_group where day >= $1", [new Date(END)]);
   for (let partition = 0; partition < LOG_PARTITIONS; partition++) {

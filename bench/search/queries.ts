@@ -21,14 +21,14 @@ import {
 } from "./events.ts";
 
 /** One kind of query and its latency target. */
-export interface Line {
+export interface Scenario {
   readonly what: string;
   /** The p95 target in milliseconds. Undefined if the latency is only reported. */
   readonly target: number | undefined;
   /** The maximum number of queries. */
-  readonly most?: number;
+  readonly maxQueries?: number;
   /** Generates a filter with random values. */
-  readonly filterAt: (chance: Chance) => string;
+  readonly filterAt: (inputs: RandomInputs) => string;
   /**
    * "page": the first 50 events; "later page": the 1,000th page; "summaries": facets, histogram and total concurrently;
    * "all": the first page and the summaries.
@@ -37,17 +37,17 @@ export interface Line {
 }
 
 /** A query and the cursor to start from. */
-export interface Asked {
+export interface PreparedQuery {
   readonly text: string;
-  readonly question: Question;
+  readonly query: Question;
   readonly after: Cursor | undefined;
 }
 
 /** The queries of each scenario. */
-export type Prepared = ReadonlyMap<Line, readonly Asked[]>;
+export type Prepared = ReadonlyMap<Scenario, readonly PreparedQuery[]>;
 
 /** Random inputs for generating filters. */
-export interface Chance {
+export interface RandomInputs {
   readonly random: (below: number) => number;
   readonly pick: <T>(from: readonly T[]) => T;
   /** A random stored event. */
@@ -59,7 +59,7 @@ export interface Chance {
 }
 
 /** Creates random inputs that are the same for the same row count and seed. */
-export function createChance(rows: number, seed: number): Chance {
+export function createRandomInputs(rows: number, seed: number): RandomInputs {
   const random = createRandom(seed);
   // Generating a chunk is slow, so use only a few from across the whole period.
   const chunks = Array.from({ length: 4 }, () => createChunk(random(Math.ceil(rows / CHUNK)), rows));
@@ -81,20 +81,20 @@ const wordsOfNote = (event: StoredEvent): readonly string[] =>
   (payloadOf(event) as { readonly note: string }).note.split(" ");
 
 /** A random time range of one hour to one week within the events' period. */
-function stretch({ random }: Chance): string {
+function timeRange({ random }: RandomInputs): string {
   const hours = 1 + random(7 * 24);
   const from = END - random((DAYS - 7) * 24) * 3_600_000 - hours * 3_600_000;
   return `time >= ${quote(new Date(from).toISOString())} time < ${quote(new Date(from + hours * 3_600_000).toISOString())}`;
 }
 
-const INDEXED: readonly ((chance: Chance) => string)[] = [
+const INDEXED: readonly ((inputs: RandomInputs) => string)[] = [
   ({ rank }) => `type = ${quote(TYPES[rank(TYPES.length)]!)}`,
   ({ rank }) => `source = ${quote(SOURCES[rank(SOURCES.length)]!)}`,
   ({ event }) => `subject = ${quote(event().event.subject!)}`,
   ({ event }) => `id = ${quote(event().event.id)}`,
   ({ pick }) => `severity >= ${pick(["WARN", "ERROR", "FATAL"])}`,
   ({ rank }) => `type = ${quote(TYPES[rank(TYPES.length)]!)} ext.tenant = "t${rank(TENANTS)}"`,
-  (chance) => `source = ${quote(SOURCES[chance.rank(SOURCES.length)]!)} ${stretch(chance)}`,
+  (inputs) => `source = ${quote(SOURCES[inputs.rank(SOURCES.length)]!)} ${timeRange(inputs)}`,
 ];
 
 /** Filters that match at least a thousand pages, even with only a million events. */
@@ -105,10 +105,10 @@ const FREQUENT: readonly string[] = [
   `ext.tenant = "t0"`,
 ];
 
-const EQUAL: readonly ((chance: Chance) => string)[] = [
-  (chance) => {
+const EQUAL: readonly ((inputs: RandomInputs) => string)[] = [
+  (inputs) => {
     for (;;) {
-      const { orderId } = payloadOf(chance.event());
+      const { orderId } = payloadOf(inputs.event());
       if (typeof orderId === "string") return `data.orderId = ${quote(orderId)}`;
     }
   },
@@ -120,15 +120,15 @@ const EQUAL: readonly ((chance: Chance) => string)[] = [
   ({ pick }) => `tags:${pick(["eu", "web", "audit", "review", "quarantine"])}`,
 ];
 
-const amount = ({ random }: Chance): string => (10 ** (1 + (3 * random(1_000)) / 1_000)).toFixed(2);
+const amount = ({ random }: RandomInputs): string => (10 ** (1 + (3 * random(1_000)) / 1_000)).toFixed(2);
 
 /** The scenarios, one per row of the results. */
-export const LINES: readonly Line[] = [
+export const SCENARIOS: readonly Scenario[] = [
   {
     what: "a page with an indexed condition, the first",
     target: 5,
     asks: "page",
-    filterAt: (chance) => chance.pick(INDEXED)(chance),
+    filterAt: (inputs) => inputs.pick(INDEXED)(inputs),
   },
   {
     what: "a page with an indexed condition, the 1,000th",
@@ -140,8 +140,8 @@ export const LINES: readonly Line[] = [
     what: "type or source glob + time range",
     target: 10,
     asks: "page",
-    filterAt(chance) {
-      const { pick, rank } = chance;
+    filterAt(inputs) {
+      const { pick, rank } = inputs;
       const [subject, verb] = TYPES[rank(TYPES.length)]!.split(".").slice(2);
       const city = SOURCES[rank(SOURCES.length)]!.split("/")[2];
       const glob = pick([
@@ -149,20 +149,20 @@ export const LINES: readonly Line[] = [
         `type = "com.acme.*.${verb}"`,
         `source = "/acme/${city}/*"`,
       ]);
-      return `${glob} ${stretch(chance)}`;
+      return `${glob} ${timeRange(inputs)}`;
     },
   },
   {
     what: "data.path = value, ext.name = value, tag",
     target: 10,
     asks: "page",
-    filterAt: (chance) => chance.pick(EQUAL)(chance),
+    filterAt: (inputs) => inputs.pick(EQUAL)(inputs),
   },
   {
     what: "data.amount > number in the last day",
     target: 20,
     asks: "page",
-    filterAt: (chance) => `data.amount > ${amount(chance)} time >= now-1d`,
+    filterAt: (inputs) => `data.amount > ${amount(inputs)} time >= now-1d`,
   },
   {
     what: "data.path > number in the last day, any path",
@@ -251,7 +251,7 @@ export const LINES: readonly Line[] = [
     what: "a rare field, or a part of a rare type or source, without a time bound",
     target: 100,
     asks: "page",
-    most: 50,
+    maxQueries: 50,
     filterAt: ({ pick, random }) =>
       pick([
         "data.audit.level:*",
@@ -268,13 +268,13 @@ export const LINES: readonly Line[] = [
     what: "a rare condition that no index serves, in the last day",
     target: undefined,
     asks: "page",
-    most: 3,
+    maxQueries: 3,
     filterAt: ({ event }) => `id = "${event().event.id.slice(0, 8)}*" time >= now-1d`,
   },
 ];
 
 /** Parses a filter, with `now` fixed at the end of the events' period. */
-export function questionOf(text: string): Question {
+export function queryOf(text: string): Question {
   const parsed = parseFilter(text);
   if (!parsed.ok)
     throw new Error(`${text}: ${parsed.violations.map(({ description }) => description).join(" ")}`);
@@ -295,18 +295,18 @@ const FIELDS: readonly FacetField[] = [
 ];
 
 /** Runs a query the way the server does. */
-export async function ask(
+export async function runQuery(
   db: Database,
-  { asks }: Pick<Line, "asks">,
-  question: Question,
+  { asks }: Pick<Scenario, "asks">,
+  query: Question,
   after: Cursor | undefined,
 ): Promise<void> {
   const page = (): Promise<unknown> =>
-    searchEvents(db, { ...question, order: "time desc", after, limit: LIMIT });
+    searchEvents(db, { ...query, order: "time desc", after, limit: LIMIT });
   const summaries = (): readonly Promise<unknown>[] => [
-    facetEvents(db, { ...question, fields: FIELDS, candidates: 50_000, sample: 3_000, values: 20 }),
-    histogramEvents(db, question),
-    countEvents(db, { ...question, limit: 10_001 }),
+    facetEvents(db, { ...query, fields: FIELDS, candidates: 50_000, sample: 3_000, values: 20 }),
+    histogramEvents(db, query),
+    countEvents(db, { ...query, limit: 10_001 }),
   ];
   await Promise.all([
     ...(asks === "summaries" ? [] : [page()]),
@@ -315,10 +315,10 @@ export async function ask(
 }
 
 /** Pages through the results and returns the cursor for page `n`, or for the last page if there are fewer. */
-export async function cursorOf(db: Database, question: Question, n: number): Promise<Cursor | undefined> {
+export async function cursorOf(db: Database, query: Question, n: number): Promise<Cursor | undefined> {
   let after: Cursor | undefined;
   for (let page = 1; page < n; page++) {
-    const found = await searchEvents(db, { ...question, order: "time desc", after, limit: LIMIT });
+    const found = await searchEvents(db, { ...query, order: "time desc", after, limit: LIMIT });
     const last = found.length > PAGE ? found[PAGE - 1] : undefined;
     if (last === undefined) break;
     const { seconds, nanos } = last.event.time!;
@@ -334,8 +334,8 @@ export async function cursorOf(db: Database, question: Question, n: number): Pro
 export const MEASURED_MS = 5_000;
 
 /** Yields all items, and repeats them in full rounds until `leastMs` have passed. */
-export function* inRounds<T>(questions: readonly T[], leastMs: number): Generator<T> {
+export function* inRounds<T>(queries: readonly T[], leastMs: number): Generator<T> {
   const until = performance.now() + leastMs;
-  do yield* questions;
+  do yield* queries;
   while (performance.now() < until);
 }

@@ -8,17 +8,17 @@ import { cpuSeconds } from "../support/child-task.ts";
 import { describeLoad, printRow } from "../support/report.ts";
 import { underLoad } from "./load.ts";
 import {
-  ask,
-  type Asked,
-  type Chance,
-  createChance,
+  runQuery,
+  type PreparedQuery,
+  type RandomInputs,
+  createRandomInputs,
   cursorOf,
   inRounds,
-  type Line,
-  LINES,
+  type Scenario,
+  SCENARIOS,
   MEASURED_MS,
   type Prepared,
-  questionOf,
+  queryOf,
 } from "./queries.ts";
 import { measureServer } from "./server.ts";
 import { openSearchStore, type SearchStore } from "./store.ts";
@@ -35,7 +35,7 @@ export interface Latency {
 }
 
 /** The number of concurrent users. Each sends the next query as soon as the previous one returns. */
-const CROWD = 8;
+const USERS = 8;
 const LATER_PAGE = 1_000;
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
@@ -56,71 +56,77 @@ export async function run(args: readonly string[]): Promise<void> {
     `${times} queries per scenario over ${rows.toLocaleString("en")} events, the newest 50 of each; load ${describeLoad()}; Node.js ${process.version}\n\n`,
   );
   await using db = openForSearch(store);
-  const lines = LINES.filter(({ what }) => what.includes(values.only));
-  const prepared = await prepare(db, lines, rows, times);
-  for (const [line, asked] of prepared) {
-    if (values.explain) await explain(db, line, asked);
-    else await report(db, line, asked);
+  const scenarios = SCENARIOS.filter(({ what }) => what.includes(values.only));
+  const prepared = await prepare(db, scenarios, rows, times);
+  for (const [scenario, queries] of prepared) {
+    if (values.explain) await explain(db, scenario, queries);
+    else await report(db, scenario, queries);
   }
   if (values.explain) return;
-  await measureCrowd(db, prepared);
+  await measureConcurrentUsers(db, prepared);
   await measureServer(store, prepared);
   if (values["under-load"]) await compareUnderLoad(store, db, prepared, rows);
 }
 
 function openForSearch(store: SearchStore): Database {
-  return store.open({ poolSize: CROWD, statementTimeoutMs: 120_000, settings: SEARCH_SETTINGS });
+  return store.open({ poolSize: USERS, statementTimeoutMs: 120_000, settings: SEARCH_SETTINGS });
 }
 
-async function prepare(db: Database, lines: readonly Line[], rows: number, times: number): Promise<Prepared> {
-  const chance = createChance(rows, 1);
-  const prepared = new Map<Line, readonly Asked[]>();
-  for (const line of lines) prepared.set(line, await questionsOf(db, line, chance, times));
+async function prepare(
+  db: Database,
+  scenarios: readonly Scenario[],
+  rows: number,
+  times: number,
+): Promise<Prepared> {
+  const inputs = createRandomInputs(rows, 1);
+  const prepared = new Map<Scenario, readonly PreparedQuery[]>();
+  for (const scenario of scenarios) prepared.set(scenario, await queriesOf(db, scenario, inputs, times));
   return prepared;
 }
 
-async function questionsOf(
+async function queriesOf(
   db: Database,
-  line: Line,
-  chance: Chance,
+  scenario: Scenario,
+  inputs: RandomInputs,
   times: number,
-): Promise<readonly Asked[]> {
+): Promise<readonly PreparedQuery[]> {
   const cursors = new Map<string, Cursor | undefined>();
-  const asked: Asked[] = [];
-  for (let each = 0; each < Math.min(times, line.most ?? times); each++) {
-    const text = line.filterAt(chance);
-    const question = questionOf(text);
-    if (line.asks === "later page" && !cursors.has(text))
-      cursors.set(text, await cursorOf(db, question, LATER_PAGE));
-    asked.push({ text, question, after: cursors.get(text) });
+  const queries: PreparedQuery[] = [];
+  for (let each = 0; each < Math.min(times, scenario.maxQueries ?? times); each++) {
+    const text = scenario.filterAt(inputs);
+    const query = queryOf(text);
+    if (scenario.asks === "later page" && !cursors.has(text))
+      cursors.set(text, await cursorOf(db, query, LATER_PAGE));
+    queries.push({ text, query, after: cursors.get(text) });
   }
-  return asked;
+  return queries;
 }
 
-async function report(db: Database, line: Line, asked: readonly Asked[]): Promise<void> {
-  const { latency, cpu, slowest } = await measure(db, line, asked);
+async function report(db: Database, scenario: Scenario, queries: readonly PreparedQuery[]): Promise<void> {
+  const { latency, cpu, slowest } = await measure(db, scenario, queries);
   printRow({
-    what: line.what,
+    what: scenario.what,
     measured: describe(latency),
-    ratio: line.target === undefined ? "–" : `${(latency.p95 / line.target).toFixed(2)} of the target`,
-    target: line.target === undefined ? "none" : `p95 < ${line.target} ms`,
-    isMet: line.target === undefined || latency.p95 < line.target,
+    ratio:
+      scenario.target === undefined ? "–" : `${(latency.p95 / scenario.target).toFixed(2)} of the target`,
+    target: scenario.target === undefined ? "none" : `p95 < ${scenario.target} ms`,
+    isMet: scenario.target === undefined || latency.p95 < scenario.target,
     notes: [`PostgreSQL CPU: ${cpu} ms per query`, `the slowest: ${slowest}`],
   });
 }
 
 async function measure(
   db: Database,
-  line: Line,
-  asked: readonly Asked[],
+  scenario: Scenario,
+  queries: readonly PreparedQuery[],
 ): Promise<{ readonly latency: Latency; readonly cpu: string; readonly slowest: string }> {
-  for (const { question, after } of asked) await ask(db, line, question, after);
+  for (const { query, after } of queries) await runQuery(db, scenario, query, after);
   const backends = await backendsOf(db);
   const before = cpuSeconds(backends);
   const took: { readonly text: string; readonly ms: number }[] = [];
-  for (const { text, question, after } of inRounds(asked, MEASURED_MS)) {
+  for (const { text, query, after } of inRounds(queries, MEASURED_MS)) {
     const began = performance.now();
-    await ask(db, line, question, after);
+    await runQuery(db, scenario, query, after);
     took.push({ text, ms: performance.now() - began });
   }
   const after = cpuSeconds(backends);
@@ -151,26 +157,26 @@ function describe({ p50, p95, max }: Latency): string {
 }
 
 /** Measures concurrent users who request first pages of every kind. */
-async function measureCrowd(db: Database, prepared: Prepared): Promise<void> {
+async function measureConcurrentUsers(db: Database, prepared: Prepared): Promise<void> {
   const pages = [...prepared].filter(([{ asks, target }]) => asks === "page" && target !== undefined);
-  const questions = pages.flatMap(([line, asked]) => asked.map((each) => ({ line, ...each })));
-  if (questions.length === 0) return;
+  const mixed = pages.flatMap(([scenario, queries]) => queries.map((each) => ({ line: scenario, ...each })));
+  if (mixed.length === 0) return;
   const took: number[] = [];
   const began = performance.now();
   await Promise.all(
-    Array.from({ length: CROWD }, async (_, person) => {
-      for (let at = person; at < questions.length; at += CROWD) {
+    Array.from({ length: USERS }, async (_, user) => {
+      for (let at = user; at < mixed.length; at += USERS) {
         // Shuffle, so that each user sends all kinds of queries.
-        const { line, question, after } = questions[(at * 7919) % questions.length]!;
-        const asking = performance.now();
-        await ask(db, line, question, after);
-        took.push(performance.now() - asking);
+        const { line: scenario, query, after } = mixed[(at * 7919) % mixed.length]!;
+        const startedAt = performance.now();
+        await runQuery(db, scenario, query, after);
+        took.push(performance.now() - startedAt);
       }
     }),
   );
   const seconds = (performance.now() - began) / 1_000;
   printRow({
-    what: `${CROWD} concurrent users, first pages of every kind above`,
+    what: `${USERS} concurrent users, first pages of every kind above`,
     measured: describe(latencyOf(took)),
     ratio: `${(took.length / seconds).toFixed(0)} pages/s`,
     target: "none",
@@ -179,11 +185,11 @@ async function measureCrowd(db: Database, prepared: Prepared): Promise<void> {
 }
 
 /** Prints the plans of a scenario's first queries. Plans differ only with how frequent the values are. */
-async function explain(db: Database, line: Line, asked: readonly Asked[]): Promise<void> {
-  process.stdout.write(`## ${line.what}\n`);
-  for (const { text, question, after } of asked.slice(0, 8)) {
+async function explain(db: Database, scenario: Scenario, queries: readonly PreparedQuery[]): Promise<void> {
+  process.stdout.write(`## ${scenario.what}\n`);
+  for (const { text, query, after } of queries.slice(0, 8)) {
     const recorded = recordStatements(db);
-    await ask(recorded, line, question, after);
+    await runQuery(recorded, scenario, query, after);
     for (const statement of recorded.statements) {
       const { rows } = await db.pool.query<{ "QUERY PLAN": string }>({
         text: `explain (analyze, buffers, summary) ${statement.text}`,
@@ -202,19 +208,20 @@ async function compareUnderLoad(
   prepared: Prepared,
   rows: number,
 ): Promise<void> {
-  const lines = [...prepared].filter(([{ target }]) => target !== undefined);
-  const quiet = new Map<Line, Latency>();
-  for (const [line, asked] of lines) quiet.set(line, (await measure(db, line, asked)).latency);
+  const scenarios = [...prepared].filter(([{ target }]) => target !== undefined);
+  const quiet = new Map<Scenario, Latency>();
+  for (const [scenario, queries] of scenarios)
+    quiet.set(scenario, (await measure(db, scenario, queries)).latency);
   await underLoad(store, rows, async (progress) => {
-    for (const [line, asked] of lines) {
-      const { latency, slowest } = await measure(db, line, asked);
-      const before = quiet.get(line)!;
-      const target = 2 * line.target!;
+    for (const [scenario, queries] of scenarios) {
+      const { latency, slowest } = await measure(db, scenario, queries);
+      const before = quiet.get(scenario)!;
+      const target = 2 * scenario.target!;
       const { stored, rate } = progress();
       printRow({
-        what: `under full ingest load: ${line.what}`,
+        what: `under full ingest load: ${scenario.what}`,
         measured: `${describe(latency)}, while storing ${rate.toFixed(0)} events/s, ${stored.toLocaleString("en")} so far`,
-        limit: describe(before),
+        baseline: describe(before),
         ratio: `${(latency.p50 / before.p50).toFixed(2)} of the idle p50, ${(latency.p95 / before.p95).toFixed(2)} of the idle p95`,
         target: `p95 < ${target} ms`,
         isMet: latency.p95 < target,

@@ -33,10 +33,10 @@ export async function measureServer(store: SearchStore, prepared: Prepared): Pro
       ],
     }),
   );
-  for (const [{ what, asks, target }, asked] of prepared) {
+  for (const [{ what, asks, target }, queries] of prepared) {
     if (asks === "later page" || asks === "summaries" || target === undefined) continue;
     // The server's `now` differs from the events' fixed `now`.
-    const filters = asked.map(({ text }) =>
+    const filters = queries.map(({ text }) =>
       text.replace("now-1d", JSON.stringify(new Date(END - 86_400_000).toISOString())),
     );
     const summaries = asks === "all" ? [] : [Summary.NONE];

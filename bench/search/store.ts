@@ -16,7 +16,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { cacheFolder } from "../../dev/broker/jars.ts";
 import { acquireLock } from "../../dev/launcher/lock.ts";
-import { choosePostgresPlace, type PostgresPlace } from "../../dev/database/location.ts";
+import { choosePostgresLocation, type PostgresLocation } from "../../dev/database/location.ts";
 import { POSTGRES_DATABASE, postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { silentLogger } from "../../test/support/logger.ts";
@@ -24,7 +24,7 @@ import { createIndexTerms } from "../../workers/search/index-role.ts";
 import { cpuSeconds, runClient } from "../support/child-task.ts";
 import { bytesOf, describeGrowth } from "../support/growth.ts";
 import { createChunk, DAYS, END, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./events.ts";
-import type { FillOrder, FillResult } from "./fill-task.ts";
+import type { FillOptions, FillResult } from "./fill-task.ts";
 
 /** A PostgreSQL with the benchmark's events. Disposing of it stops the server and keeps the data. */
 export interface SearchStore extends AsyncDisposable {
@@ -41,7 +41,7 @@ const INDEXER = "weir bench index";
 const STEP = 1_000_000;
 
 // Durability is off, because the data can be generated again after a crash.
-const WHILE_MADE = {
+const FILL_SETTINGS = {
   fsync: "off",
   full_page_writes: "off",
   synchronous_commit: "off",
@@ -55,7 +55,7 @@ const WHILE_MADE = {
 };
 
 // PostgreSQL defaults to 128 MB, and its documentation advises a quarter of the memory.
-const WHILE_ASKED = { shared_buffers: "4GB" };
+const QUERY_SETTINGS = { shared_buffers: "4GB" };
 
 /**
  * Starts a PostgreSQL with this many events and default settings, except for its buffers. The data is generated once
@@ -72,30 +72,30 @@ export async function openSearchStore(rows: number): Promise<SearchStore> {
     throw new Error(`Process ${lock.pid} is using the events in ${folder}. Wait for it to finish.`);
   await using stack = new AsyncDisposableStack();
   stack.defer(() => lock.release());
-  const place = await choosePostgresPlace(folder);
+  const location = await choosePostgresLocation(folder);
   const start = async (settings: Readonly<Record<string, string>>): Promise<Running> => {
     const port = await freePort();
     const child = await startPostgres({
-      ...place,
+      ...location,
       logFile: join(folder, "log", "postgres.log"),
       port,
       settings,
     });
-    return { url: postgresUrl(port, place.password, POSTGRES_DATABASE), stop: () => child.stop() };
+    return { url: postgresUrl(port, location.password, POSTGRES_DATABASE), stop: () => child.stop() };
   };
   const [made, begun] = [join(folder, "made"), join(folder, "begun")];
   const wanted = fingerprint(rows);
-  if (!(await isGood(made, wanted, start))) {
+  if (!(await isUpToDate(made, wanted, start))) {
     rmSync(made, { force: true });
     // An interrupted fill is resumed.
-    if (!hasText(begun, wanted)) rmSync(place.dataDir, { recursive: true, force: true });
+    if (!hasText(begun, wanted)) rmSync(location.dataDir, { recursive: true, force: true });
     writeFileSync(begun, wanted);
-    await make(place, start, rows);
+    await make(location, start, rows);
     renameSync(begun, made);
   }
-  const { url, stop } = await start(WHILE_ASKED);
+  const { url, stop } = await start(QUERY_SETTINGS);
   stack.defer(stop);
-  await keepUp(url);
+  await updateRollups(url);
   const owned = stack.move();
   return { url, open: (options) => open(url, options), [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }
@@ -115,7 +115,7 @@ function fingerprint(rows: number): string {
 }
 
 /** Whether the data is complete and matches this code. Applies any new migrations. */
-async function isGood(made: string, wanted: string, start: Start): Promise<boolean> {
+async function isUpToDate(made: string, wanted: string, start: Start): Promise<boolean> {
   if (!hasText(made, wanted)) return false;
   const { url, stop } = await start({});
   try {
@@ -145,14 +145,14 @@ function open(url: string, options: Partial<DatabaseOptions>): Database {
   });
 }
 
-async function make(place: PostgresPlace, start: Start, rows: number): Promise<void> {
+async function make(location: PostgresLocation, start: Start, rows: number): Promise<void> {
   const began = performance.now();
   const say = (line: string): void => {
     const seconds = ((performance.now() - began) / 1_000).toFixed(0);
     process.stdout.write(`${seconds.padStart(6)} s  ${line}\n`);
   };
-  say(`generating ${rows.toLocaleString("en")} events over ${DAYS} days, once, in ${place.dataDir}`);
-  const { url, stop } = await start(WHILE_MADE);
+  say(`generating ${rows.toLocaleString("en")} events over ${DAYS} days, once, in ${location.dataDir}`);
+  const { url, stop } = await start(FILL_SETTINGS);
   try {
     await migrate({ url, logger: silentLogger, now: new Date(END) });
     await fill(url, rows, say);
@@ -193,7 +193,7 @@ async function fill(url: string, rows: number, say: (line: string) => void): Pro
           rows,
           index,
           of: FILLERS,
-        } satisfies FillOrder),
+        } satisfies FillOptions),
       ),
     );
   } finally {
@@ -247,7 +247,7 @@ async function passCheckpoints(url: string, rows: number): Promise<void> {
 }
 
 /** Brings the rollups and row groups up to date, as the maintain role does. */
-async function keepUp(url: string): Promise<void> {
+async function updateRollups(url: string): Promise<void> {
   await using db = open(url, {});
   while (((await rollUp(db))?.lag ?? 0) > 0);
   while (((await groupRows(db, { extensions: FACET_EXTENSIONS }))?.lag ?? 0) > 0);

@@ -14,7 +14,7 @@ export interface ServerTask extends AsyncDisposable {
 /** Starts a server that reports its port. `entry` is relative to bench/. Disposing of the result stops it. */
 export async function startServer(entry: string): Promise<ServerTask> {
   const child = start(entry);
-  const { port } = (await answerOf(child, entry)) as { readonly port: number };
+  const { port } = (await replyFrom(child, entry)) as { readonly port: number };
   return {
     port,
     pid: child.pid ?? 0,
@@ -40,14 +40,14 @@ export interface TaskResult<T> {
  */
 export async function runClient<T>(
   entry: string,
-  order: unknown,
+  taskOptions: unknown,
   watch: readonly number[] = [],
 ): Promise<TaskResult<T>> {
   const child = start(entry);
-  child.send(order as object);
-  await answerOf(child, entry);
+  child.send(taskOptions as object);
+  await replyFrom(child, entry);
   const before = cpuSeconds(watch);
-  const result = (await answerOf(child, entry)) as T;
+  const result = (await replyFrom(child, entry)) as T;
   const after = cpuSeconds(watch);
   child.disconnect();
   await once(child, "exit");
@@ -63,12 +63,12 @@ function start(entry: string): ChildProcess {
   });
 }
 
-async function answerOf(child: ChildProcess, entry: string): Promise<unknown> {
+async function replyFrom(child: ChildProcess, entry: string): Promise<unknown> {
   const exited = once(child, "exit").then(([code]) => {
     throw new Error(`bench/${entry} ended with exit code ${String(code)}`);
   });
-  const [answer] = (await Promise.race([once(child, "message"), exited])) as [unknown];
-  return answer;
+  const [reply] = (await Promise.race([once(child, "message"), exited])) as [unknown];
+  return reply;
 }
 
 /** Linux counts in ticks of 10 ms (see USER_HZ and fields 14 and 15 of stat in proc(5)). */
@@ -90,12 +90,12 @@ export function cpuSeconds(pids: readonly number[]): number | undefined {
 }
 
 /** Receives this client process's options from its parent. */
-export async function order<T>(): Promise<T> {
+export async function taskOptions<T>(): Promise<T> {
   const [given] = (await once(process, "message")) as [T];
   return given;
 }
 
 /** Sends a message to the parent process. */
-export function answer(value: object): void {
+export function reply(value: object): void {
   process.send?.(value);
 }

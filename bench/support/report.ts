@@ -8,7 +8,7 @@ export interface Row {
   /** Weir's result, with its unit. */
   readonly measured: string;
   /** The baseline's result in the same run, if there is a baseline. */
-  readonly limit?: string | undefined;
+  readonly baseline?: string | undefined;
   /** The median ratio over the rounds, or the measurement itself if there is no baseline. */
   readonly ratio: string;
   readonly target: string;
@@ -35,7 +35,7 @@ export function printRow(row: Row): void {
   const lines = [
     `${row.isMet ? "met   " : "MISSED"}  ${row.what}`,
     `          Weir      ${row.measured}`,
-    ...(row.limit === undefined ? [] : [`          baseline  ${row.limit}`]),
+    ...(row.baseline === undefined ? [] : [`          baseline  ${row.baseline}`]),
     `          ratio     ${row.ratio}, target ${row.target}`,
     ...(row.notes ?? []).map((note) => `          ${note}`),
     `          load      ${describeLoad()}`,

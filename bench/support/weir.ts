@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { SignJWT } from "jose";
 
-import { type Child, describeEnd, startChild } from "../../dev/process/child.ts";
+import { type Child, describeExit, startChild } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { createServiceFolder, startLocalKafka } from "../../test/support/local-services.ts";
 import { deleteTopics } from "../../test/support/topic.ts";
@@ -93,7 +93,7 @@ export async function startServer(
 }
 
 function failed(server: Child): never {
-  throw new Error(describeEnd(server));
+  throw new Error(describeExit(server));
 }
 
 /** BENCH_PROFILE=<folder> writes a CPU profile of every server there, for a browser's developer tools. */
@@ -108,13 +108,13 @@ function profiling(): readonly string[] {
 export async function untilReady(port: number, service: string = INGEST): Promise<void> {
   const url = `http://127.0.0.1:${port}/readyz?service=${service}`;
   const deadline = Date.now() + 60_000;
-  while (!(await answersWell(url))) {
+  while (!(await respondsOk(url))) {
     if (Date.now() > deadline) throw new Error(`${url} did not report ready within a minute.`);
     await sleep(50);
   }
 }
 
-async function answersWell(url: string): Promise<boolean> {
+async function respondsOk(url: string): Promise<boolean> {
   return await fetch(url).then(
     ({ ok }) => ok,
     () => false,

@@ -19,13 +19,13 @@ async function listen(responding: boolean): Promise<string> {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }
 
-interface Order {
+interface LoadOptions {
   readonly baseUrl: string;
   readonly token: string;
   readonly calls: number;
 }
 
-async function serve({ baseUrl, token, calls }: Order): Promise<void> {
+async function serve({ baseUrl, token, calls }: LoadOptions): Promise<void> {
   const { ingest } = createClients(baseUrl, token);
   let left = calls;
   const client = async (): Promise<void> => {
@@ -37,5 +37,8 @@ async function serve({ baseUrl, token, calls }: Order): Promise<void> {
   await Promise.all(Array.from({ length: CONCURRENCY }, client));
 }
 
-parentPort?.on("message", (order: Order) => void serve(order).then(() => parentPort?.postMessage("done")));
+parentPort?.on(
+  "message",
+  (options: LoadOptions) => void serve(options).then(() => parentPort?.postMessage("done")),
+);
 parentPort?.postMessage({ responding: await listen(true), silent: await listen(false) });

@@ -103,7 +103,7 @@ async function startServer(
   const { traces } = resolveExportConfig(settings, {});
   const tracer = await createTracer(traces, { serviceName: "bench", telemetry, log: silentLogger });
   stack.use(tracer);
-  const producer = traceProducer(createInstantLog(), tracer);
+  const producer = traceProducer(createInstantProducer(), tracer);
   const admission = createAdmission({
     producer,
     limits: LIMITS,
@@ -116,14 +116,14 @@ async function startServer(
     admission,
     limits: LIMITS,
     // No call in this benchmark waits for a stage.
-    stored: { wait: async (places) => places.map(() => undefined), waiting: 0 },
+    stored: { wait: async (positions) => positions.map(() => undefined), waiting: 0 },
     stopping: new AbortController().signal,
   });
   return await startRpcServer({ routes: (router) => void router.service(IngestService, service), tracer });
 }
 
 /** A producer that acknowledges immediately, so that Kafka is not measured. */
-function createInstantLog(): Producer {
+function createInstantProducer(): Producer {
   let offset = 0n;
   const publish: Producer["publish"] = async ({ topic, partition }): Promise<PublishResult> => ({
     outcome: "acknowledged",

@@ -52,33 +52,33 @@ describe("the Kafka runtime", () => {
 });
 
 describe("existing data", () => {
-  const JAVAS = "kafka/log/meta.properties";
-  const DOCKERS = "kafka-docker/meta.properties";
-  const begin = (file: string): void => {
+  const JAVA_DATA = "kafka/log/meta.properties";
+  const DOCKER_DATA = "kafka-docker/meta.properties";
+  const createData = (file: string): void => {
     mkdirSync(dirname(join(dataFolder, file)), { recursive: true });
     writeFileSync(join(dataFolder, file), "");
   };
 
   it.each([
-    ["java", JAVAS],
-    ["docker", DOCKERS],
+    ["java", JAVA_DATA],
+    ["docker", DOCKER_DATA],
   ])("from %s keeps its runtime even if the other is available", (runtime, file) => {
-    begin(file);
+    createData(file);
     expect(chooseKafkaRuntime(withBoth, dataFolder)).toBe(runtime);
   });
 
   it.each<[string, string, Machine, string]>([
-    ["Java", JAVAS, withDocker, "Java is not installed: install Java 17 with Maven"],
-    ["Docker", DOCKERS, withJava, "Docker is not responding: start it"],
+    ["Java", JAVA_DATA, withDocker, "Java is not installed: install Java 17 with Maven"],
+    ["Docker", DOCKER_DATA, withJava, "Docker is not responding: start it"],
   ])("from %s causes an error if that runtime is gone", (_, file, machine, what) => {
-    begin(file);
+    createData(file);
     const choose = (): unknown => chooseKafkaRuntime(machine, dataFolder);
     expect(choose).toThrow(what);
     expect(choose).toThrow(/^[^\n]*delete the folder to start over\.$/);
   });
 
   it("from both runtimes does not affect the choice", () => {
-    for (const file of [JAVAS, DOCKERS]) begin(file);
+    for (const file of [JAVA_DATA, DOCKER_DATA]) createData(file);
     expect(chooseKafkaRuntime(withBoth, dataFolder)).toBe("java");
     expect(chooseKafkaRuntime(withDocker, dataFolder)).toBe("docker");
   });

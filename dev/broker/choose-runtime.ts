@@ -27,9 +27,9 @@ export interface Machine {
  * @throws Error with one line that says what is missing and what to do.
  */
 export function chooseKafkaRuntime(machine: Machine, dataFolder: string): KafkaRuntime {
-  const begun = begunOn(dataFolder);
+  const existing = runtimeOfExistingData(dataFolder);
   const missing = missingForJars(machine);
-  if (begun !== "docker" && missing === undefined) {
+  if (existing !== "docker" && missing === undefined) {
     // Kafka reads log.dirs as a comma-separated list.
     if (dataFolder.includes(","))
       throw new Error(
@@ -37,13 +37,13 @@ export function chooseKafkaRuntime(machine: Machine, dataFolder: string): KafkaR
       );
     return "java";
   }
-  if (begun !== "java" && machine.hasDocker()) return "docker";
-  if (begun === "docker")
+  if (existing !== "java" && machine.hasDocker()) return "docker";
+  if (existing === "docker")
     throw new Error(
       `Kafka's data in ${dataFolder} was created with Docker, but Docker is not responding: ` +
         "start it, or delete the folder to start over.",
     );
-  if (begun === "java")
+  if (existing === "java")
     throw new Error(
       `Kafka's data in ${dataFolder} was created with Java, but ${missing}: ` +
         `install Java ${OLDEST_JAVA} with Maven ${ON_DEBIAN}, or delete the folder to start over.`,
@@ -55,7 +55,7 @@ export function chooseKafkaRuntime(machine: Machine, dataFolder: string): KafkaR
 }
 
 /** The runtime that created the existing data. Undefined if there is no data, or data from both. */
-function begunOn(dataFolder: string): KafkaRuntime | undefined {
+function runtimeOfExistingData(dataFolder: string): KafkaRuntime | undefined {
   const onJava = existsSync(join(dataFolder, "kafka", "log", "meta.properties"));
   const onDocker = existsSync(join(dataFolder, "kafka-docker", "meta.properties"));
   if (onJava === onDocker) return undefined;

@@ -4,7 +4,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "n
 import { join } from "node:path";
 
 import { startChild, untilReady, type Child } from "../process/child.ts";
-import { answersMetadata } from "./probe.ts";
+import { servesMetadata } from "./probe.ts";
 import { imageEnvironment, KAFKA_IMAGE } from "./properties.ts";
 import { type KafkaOptions } from "./kafka.ts";
 
@@ -50,7 +50,7 @@ export async function startKafkaInDocker(options: Omit<KafkaOptions, "jars">): P
   void child.exited.then((exit) => {
     if (exit.signal === "SIGKILL") remove();
   });
-  return untilReady(child, () => answersMetadata(port), { timeoutMs: READY_TIMEOUT_MS, signal });
+  return untilReady(child, () => servesMetadata(port), { timeoutMs: READY_TIMEOUT_MS, signal });
 }
 
 function clusterId(dataDir: string): string {

@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 import { startChild, untilReady, type Child } from "../process/child.ts";
 import { type Journal } from "../process/journal.ts";
 import { UTF8_NAMES } from "./jars.ts";
-import { answersMetadata } from "./probe.ts";
+import { servesMetadata } from "./probe.ts";
 import { brokerProperties, propertiesFile } from "./properties.ts";
 import { runTool } from "../process/tool.ts";
 
@@ -41,8 +41,8 @@ export async function startKafka(options: KafkaOptions): Promise<Child> {
   const config = join(dataDir, "server.properties");
   const log4j = join(dataDir, "log4j2.properties");
   mkdirSync(dataDir, { recursive: true });
-  const place = { host: "127.0.0.1", port, advertised: `127.0.0.1:${port}`, controllerPort, logDirs };
-  const properties = { ...brokerProperties(place), ...options.settings };
+  const layout = { host: "127.0.0.1", port, advertised: `127.0.0.1:${port}`, controllerPort, logDirs };
+  const properties = { ...brokerProperties(layout), ...options.settings };
   writeFileSync(config, propertiesFile(properties));
   writeFileSync(log4j, propertiesFile(log4jProperties(logFile)));
 
@@ -104,7 +104,7 @@ export async function startKafka(options: KafkaOptions): Promise<Child> {
     if (endedBy === "SIGKILL") rmSync(recording);
     else renameSync(recording, archive);
   });
-  await untilReady(child, () => answersMetadata(port), { timeoutMs: READY_TIMEOUT_MS, signal });
+  await untilReady(child, () => servesMetadata(port), { timeoutMs: READY_TIMEOUT_MS, signal });
   return isRecorded ? child : { ...child, stopRemark: "wrote its class archive, once" };
 }
 

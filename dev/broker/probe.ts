@@ -9,10 +9,10 @@ const TIMEOUT_MS = 2000;
  * port is not enough, because the broker accepts connections before it serves them. Coordinators may take a moment
  * longer, but every client retries that.
  */
-export function answersMetadata(port: number): Promise<boolean> {
+export function servesMetadata(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(port, "127.0.0.1");
-    let answer = Buffer.alloc(0);
+    let response = Buffer.alloc(0);
     const settle = (isReady: boolean): void => {
       socket.destroy();
       resolve(isReady);
@@ -22,9 +22,9 @@ export function answersMetadata(port: number): Promise<boolean> {
     socket.once("close", () => settle(false));
     socket.once("connect", () => socket.write(metadataRequest()));
     socket.on("data", (chunk: Buffer) => {
-      answer = Buffer.concat([answer, chunk]);
+      response = Buffer.concat([response, chunk]);
       // length, correlation id, number of brokers (Kafka protocol guide, Metadata response version 1)
-      if (answer.length >= 12) settle(answer.readInt32BE(8) > 0);
+      if (response.length >= 12) settle(response.readInt32BE(8) > 0);
     });
   });
 }

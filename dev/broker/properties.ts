@@ -1,5 +1,5 @@
 /** The addresses and data folder of a single-node broker. */
-export interface BrokerPlace {
+export interface BrokerLayout {
   /** The address that both listeners bind to. */
   readonly host: string;
   readonly port: number;
@@ -13,18 +13,18 @@ export interface BrokerPlace {
  * The configuration of a single-node Kafka that is its own controller: no replication, no automatic topic creation, and
  * fast restarts.
  */
-export function brokerProperties(place: BrokerPlace): Record<string, string> {
+export function brokerProperties(layout: BrokerLayout): Record<string, string> {
   return {
     "process.roles": "broker,controller",
     "node.id": "1",
-    listeners: `PLAINTEXT://${place.host}:${place.port},CONTROLLER://127.0.0.1:${place.controllerPort}`,
-    "advertised.listeners": `PLAINTEXT://${place.advertised}`,
+    listeners: `PLAINTEXT://${layout.host}:${layout.port},CONTROLLER://127.0.0.1:${layout.controllerPort}`,
+    "advertised.listeners": `PLAINTEXT://${layout.advertised}`,
     "controller.listener.names": "CONTROLLER",
     "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
     "inter.broker.listener.name": "PLAINTEXT",
     // A static quorum keeps the controller's port out of the data, so the port can change later.
-    "controller.quorum.voters": `1@127.0.0.1:${place.controllerPort}`,
-    "log.dirs": place.logDirs,
+    "controller.quorum.voters": `1@127.0.0.1:${layout.controllerPort}`,
+    "log.dirs": layout.logDirs,
     "offsets.topic.replication.factor": "1",
     "offsets.topic.num.partitions": "4",
     "transaction.state.log.replication.factor": "1",
@@ -57,11 +57,11 @@ export function propertiesFile(properties: Readonly<Record<string, string>>): st
 
 /** The same configuration as environment variables for the `apache/kafka` image. `settings` override the defaults. */
 export function imageEnvironment(
-  place: BrokerPlace,
+  layout: BrokerLayout,
   settings: Readonly<Record<string, string>> = {},
 ): Record<string, string> {
   return Object.fromEntries(
-    Object.entries({ ...brokerProperties(place), ...settings }).map(([key, value]) => [
+    Object.entries({ ...brokerProperties(layout), ...settings }).map(([key, value]) => [
       `KAFKA_${key.toUpperCase().replaceAll(".", "_")}`,
       value,
     ]),

@@ -11,28 +11,28 @@ import {
 import { dirname, join } from "node:path";
 
 /** Where root keeps PostgreSQL's files if PostgreSQL's user cannot access the clone. */
-export const ELSEWHERE = "/var/lib/weir-dev";
+export const FALLBACK_ROOT = "/var/lib/weir-dev";
 
 /** The file in each fallback folder that names the data folder that it belongs to. */
 const CLAIM = "belongs-to";
 
 /** Creates a new fallback folder. */
-export function createFolder(elsewhere: string): string {
-  makeEnterable(elsewhere);
-  return mkdtempSync(join(elsewhere, "data-"));
+export function createFolder(fallbackRoot: string): string {
+  makeEnterable(fallbackRoot);
+  return mkdtempSync(join(fallbackRoot, "data-"));
 }
 
 /** Returns the newest fallback folder that belongs to this data folder and passes the check. */
 export function claimedFolder(
-  elsewhere: string,
+  fallbackRoot: string,
   dataFolder: string,
-  isGood: (folder: string) => boolean,
+  isUsable: (folder: string) => boolean,
 ): string | undefined {
-  if (!existsSync(elsewhere)) return undefined;
+  if (!existsSync(fallbackRoot)) return undefined;
   const since = (folder: string): number => statSync(join(folder, CLAIM)).mtimeMs;
-  return readdirSync(elsewhere)
-    .map((name) => join(elsewhere, name))
-    .filter((folder) => claimOf(folder) === dataFolder && isGood(folder))
+  return readdirSync(fallbackRoot)
+    .map((name) => join(fallbackRoot, name))
+    .filter((folder) => claimOf(folder) === dataFolder && isUsable(folder))
     .sort((one, other) => since(other) - since(one))[0];
 }
 

@@ -15,28 +15,28 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { canEnter } from "./owner.ts";
-import { choosePostgresPlace, type PostgresPlace } from "./location.ts";
+import { choosePostgresLocation, type PostgresLocation } from "./location.ts";
 
 const isRoot = process.getuid?.() === 0;
 let dataFolder: string;
-let elsewhere: string;
+let fallbackRoot: string;
 const made: string[] = [];
 
 beforeEach(() => {
   dataFolder = mkdtempSync(join(tmpdir(), "weir-location-"));
-  elsewhere = join(newFolder(), "elsewhere");
+  fallbackRoot = join(newFolder(), "elsewhere");
 });
 
 afterEach(() => {
   for (const folder of [dataFolder, ...made.splice(0)]) rmSync(folder, { recursive: true, force: true });
 });
 
-function choose(folder = dataFolder): Promise<PostgresPlace> {
-  return choosePostgresPlace(folder, elsewhere);
+function choose(folder = dataFolder): Promise<PostgresLocation> {
+  return choosePostgresLocation(folder, fallbackRoot);
 }
 
 /** Creates the files that exist once PostgreSQL has run. */
-function makeCluster({ dataDir }: PostgresPlace): void {
+function makeCluster({ dataDir }: PostgresLocation): void {
   mkdirSync(dataDir);
   writeFileSync(join(dataDir, "PG_VERSION"), "18\n");
   mkdirSync(join(dataFolder, "log"), { recursive: true });
@@ -52,7 +52,7 @@ function newFolder(): string {
 }
 
 /** Checks that PostgreSQL's user can run the binaries and access the parent of the data folder. */
-function expectUsable({ user, binaries, dataDir }: PostgresPlace): void {
+function expectUsable({ user, binaries, dataDir }: PostgresLocation): void {
   const asUser = { ...user, cwd: "/" };
   expect(spawnSync(join(binaries, "bin", "postgres"), ["--version"], asUser).status).toBe(0);
   expect(user === undefined || canEnter(user, dirname(dataDir))).toBe(true);
@@ -61,17 +61,17 @@ function expectUsable({ user, binaries, dataDir }: PostgresPlace): void {
 describe("PostgreSQL's location", () => {
   it("is inside a data folder that every user can access", async () => {
     chmodSync(dataFolder, 0o755);
-    const place = await choose();
-    expect(place.dataDir).toBe(join(dataFolder, "postgres", "data"));
-    expect(place.isFallback).toBe(false);
-    expectUsable(place);
+    const location = await choose();
+    expect(location.dataDir).toBe(join(dataFolder, "postgres", "data"));
+    expect(location.isFallback).toBe(false);
+    expectUsable(location);
   });
 
   it("is a fallback folder only if we are root and the data folder is private", async () => {
-    const place = await choose();
-    expect(place.isFallback).toBe(isRoot);
-    expect(place.dataDir.startsWith(dataFolder)).toBe(!isRoot);
-    expectUsable(place);
+    const location = await choose();
+    expect(location.isFallback).toBe(isRoot);
+    expect(location.dataDir.startsWith(dataFolder)).toBe(!isRoot);
+    expectUsable(location);
   });
 
   it("never runs PostgreSQL as root", async () => {
@@ -79,30 +79,30 @@ describe("PostgreSQL's location", () => {
   });
 
   it("is the same the next time, with the same password", async () => {
-    const place = await choose();
-    makeCluster(place);
+    const location = await choose();
+    makeCluster(location);
     expect(await choose()).toMatchObject({
-      dataDir: place.dataDir,
-      password: place.password,
+      dataDir: location.dataDir,
+      password: location.password,
       isPasswordNew: false,
     });
   });
 
   it("follows a moved data folder, and is separate in a copy", async () => {
     chmodSync(dataFolder, 0o755);
-    const place = await choose();
-    makeCluster(place);
+    const location = await choose();
+    makeCluster(location);
     const copy = join(newFolder(), "copy");
     cpSync(dataFolder, copy, { recursive: true });
     expect(await choose(copy)).toMatchObject({
       dataDir: join(copy, "postgres", "data"),
-      password: place.password,
+      password: location.password,
     });
     const moved = join(newFolder(), "moved");
     renameSync(dataFolder, moved);
     expect(await choose(moved)).toMatchObject({
       dataDir: join(moved, "postgres", "data"),
-      password: place.password,
+      password: location.password,
     });
     expect(existsSync(join(moved, "postgres", "data", "PG_VERSION"))).toBe(true);
   });
@@ -122,18 +122,18 @@ describe("PostgreSQL's location", () => {
     ["empty", ""],
     ["truncated", '{"folder": "po'],
     ["invalid", '{"folder": 1}'],
-  ])("keeps its data and gets a new password if postgres.json is %s", async (_, note) => {
+  ])("keeps its data and gets a new password if postgres.json is %s", async (_, content) => {
     for (const mode of [0o755, 0o700]) {
       chmodSync(dataFolder, mode);
-      const place = await choose();
-      makeCluster(place);
+      const location = await choose();
+      makeCluster(location);
       const file = join(dataFolder, "postgres.json");
-      if (note === undefined) rmSync(file);
-      else writeFileSync(file, note);
+      if (content === undefined) rmSync(file);
+      else writeFileSync(file, content);
       const again = await choose();
-      expect(again).toMatchObject({ dataDir: place.dataDir, isPasswordNew: true });
-      expect(again.password).not.toBe(place.password);
-      expect(existsSync(join(place.dataDir, "PG_VERSION"))).toBe(true);
+      expect(again).toMatchObject({ dataDir: location.dataDir, isPasswordNew: true });
+      expect(again.password).not.toBe(location.password);
+      expect(existsSync(join(location.dataDir, "PG_VERSION"))).toBe(true);
       expect(await choose()).toMatchObject({ password: again.password, isPasswordNew: false });
       rmSync(join(dataFolder, "postgres"), { recursive: true, force: true });
       rmSync(file);
@@ -142,20 +142,20 @@ describe("PostgreSQL's location", () => {
   });
 
   it("starts empty after the data folder is deleted, and leaves the old fallback folder alone", async () => {
-    const place = await choose();
-    makeCluster(place);
+    const location = await choose();
+    makeCluster(location);
     rmSync(dataFolder, { recursive: true });
     mkdirSync(dataFolder, { mode: 0o700 });
     const again = await choose();
     expect(again.isPasswordNew).toBe(false);
     expect(existsSync(join(again.dataDir, "PG_VERSION"))).toBe(false);
-    expect(existsSync(join(place.dataDir, "PG_VERSION"))).toBe(isRoot);
+    expect(existsSync(join(location.dataDir, "PG_VERSION"))).toBe(isRoot);
   });
 
   describe.runIf(isRoot)("in a fallback folder", () => {
     it("is denied to a copy while the original exists, and follows a moved data folder", async () => {
-      const place = await choose();
-      makeCluster(place);
+      const location = await choose();
+      makeCluster(location);
       const copy = join(newFolder(), "copy");
       cpSync(dataFolder, copy, { recursive: true });
       chmodSync(copy, 0o700);
@@ -165,7 +165,7 @@ describe("PostgreSQL's location", () => {
         ),
       );
       rmSync(dataFolder, { recursive: true });
-      expect(await choose(copy)).toMatchObject({ dataDir: place.dataDir, password: place.password });
+      expect(await choose(copy)).toMatchObject({ dataDir: location.dataDir, password: location.password });
     });
 
     it("reports data that was moved to where PostgreSQL's user cannot access it", async () => {

@@ -3,14 +3,14 @@ import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { isAbsolute, join, relative, resolve } from "node:path";
 import { z } from "zod";
 
-import { claimedFolder, claimFolder, createFolder, ELSEWHERE, makeEnterable } from "./fallback-folder.ts";
+import { claimedFolder, claimFolder, createFolder, FALLBACK_ROOT, makeEnterable } from "./fallback-folder.ts";
 import { postgresBinaries } from "./binaries.ts";
 import { canEnter, postgresOwner, type Owner } from "./owner.ts";
 
 const PASSWORD_BYTES = 24;
 
 /** Where PostgreSQL's files are, and which user it runs as. */
-export interface PostgresPlace {
+export interface PostgresLocation {
   readonly dataDir: string;
   readonly binaries: string;
   readonly password: string;
@@ -32,17 +32,17 @@ const stateSchema = z.object({ folder: z.string().min(1), password: z.string().m
  *
  * @throws Error with one line if the data belongs to another data folder, or PostgreSQL's user cannot access it.
  */
-export async function choosePostgresPlace(
+export async function choosePostgresLocation(
   dataFolder: string,
-  elsewhere: string = ELSEWHERE,
-): Promise<PostgresPlace> {
+  fallbackRoot: string = FALLBACK_ROOT,
+): Promise<PostgresLocation> {
   const inside = join(dataFolder, "postgres");
   const stateFile = join(dataFolder, "postgres.json");
   const state = readState(stateFile);
-  const found = findData(dataFolder, inside, state?.folder, elsewhere);
+  const found = findData(dataFolder, inside, state?.folder, fallbackRoot);
   const user = (found === undefined ? undefined : ownerOf(found)) ?? postgresOwner();
   const folder =
-    found ?? (user === undefined || canEnter(user, dataFolder) ? inside : createFolder(elsewhere));
+    found ?? (user === undefined || canEnter(user, dataFolder) ? inside : createFolder(fallbackRoot));
   makeEnterable(folder);
   const isFallback = folder !== inside;
   if (isFallback) claimFolder(folder, dataFolder);
@@ -52,12 +52,12 @@ export async function choosePostgresPlace(
         "run chmod o+x on the parent folders, or move the clone to an accessible folder.",
     );
   const password = state?.password ?? randomBytes(PASSWORD_BYTES).toString("hex");
-  const kept = isFallback ? folder : relative(dataFolder, folder);
-  if (state?.folder !== kept || state.password !== password)
-    writeFileSync(stateFile, `${JSON.stringify({ folder: kept, password })}\n`, { mode: 0o600 });
+  const saved = isFallback ? folder : relative(dataFolder, folder);
+  if (state?.folder !== saved || state.password !== password)
+    writeFileSync(stateFile, `${JSON.stringify({ folder: saved, password })}\n`, { mode: 0o600 });
   return {
     dataDir: join(folder, "data"),
-    binaries: await postgresBinaries(user, elsewhere),
+    binaries: await postgresBinaries(user, fallbackRoot),
     password,
     isPasswordNew: found !== undefined && state === undefined,
     user,
@@ -69,22 +69,22 @@ export async function choosePostgresPlace(
 function findData(
   dataFolder: string,
   inside: string,
-  kept: string | undefined,
-  elsewhere: string,
+  saved: string | undefined,
+  fallbackRoot: string,
 ): string | undefined {
   // Trust a saved absolute path only for a fallback folder. Data inside the data folder moves and is copied with it.
-  const named = kept === undefined ? undefined : resolve(dataFolder, kept);
-  if (named !== undefined && isAbsolute(kept ?? "") && isBelow(elsewhere, named) && hasCluster(named))
+  const named = saved === undefined ? undefined : resolve(dataFolder, saved);
+  if (named !== undefined && isAbsolute(saved ?? "") && isBelow(fallbackRoot, named) && hasCluster(named))
     return named;
   if (hasCluster(inside)) return inside;
   // Without a log, PostgreSQL has never run for this folder, so any fallback data belongs to a deleted folder.
   const hasRun = existsSync(join(dataFolder, "log", "postgres.log"));
-  return hasRun ? claimedFolder(elsewhere, dataFolder, hasCluster) : undefined;
+  return hasRun ? claimedFolder(fallbackRoot, dataFolder, hasCluster) : undefined;
 }
 
 function isBelow(parent: string, path: string): boolean {
-  const way = relative(parent, path);
-  return way !== "" && !way.startsWith("..") && !isAbsolute(way);
+  const relativePath = relative(parent, path);
+  return relativePath !== "" && !relativePath.startsWith("..") && !isAbsolute(relativePath);
 }
 
 function hasCluster(folder: string): boolean {

@@ -9,7 +9,7 @@ export interface Owner {
 const NAME = "postgres";
 
 /** Commands that create a system user, in the order in which they are tried: shadow, Debian, BusyBox. */
-const MAKERS: readonly (readonly [string, ...string[]])[] = [
+const ADD_USER_COMMANDS: readonly (readonly [string, ...string[]])[] = [
   ["useradd", "--system", "--user-group", "--no-create-home", NAME],
   ["adduser", "--system", "--group", "--no-create-home", NAME],
   ["adduser", "-S", "-D", "-H", NAME],
@@ -23,7 +23,7 @@ export function postgresOwner(): Owner | undefined {
   if (process.getuid?.() !== 0) return undefined;
   const found = lookUp(NAME) ?? lookUp(`_${NAME}`);
   if (found !== undefined) return found;
-  for (const [command, ...args] of MAKERS) {
+  for (const [command, ...args] of ADD_USER_COMMANDS) {
     if (spawnSync(command, args, { stdio: "ignore" }).status !== 0) continue;
     const made = lookUp(NAME);
     if (made !== undefined) return made;

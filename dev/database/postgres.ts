@@ -59,8 +59,8 @@ export function postgresUrl(port: number, password: string, database: string): s
  */
 export async function startPostgres(options: PostgresOptions): Promise<Child> {
   const { binaries, dataDir, logFile, port, user, signal } = options;
-  refuseLiveCopy(dataDir);
-  forgetStranger(dataDir);
+  rejectLiveCopy(dataDir);
+  removeStalePidFile(dataDir);
   if (!existsSync(join(dataDir, "PG_VERSION"))) await initialise(options);
   else if (options.isPasswordNew === true) await replacePassword(options);
   const settings = {
@@ -86,12 +86,12 @@ export async function startPostgres(options: PostgresOptions): Promise<Child> {
       const timeoutMs = Math.max(0, deadline - Date.now());
       return await untilReady(child, () => isReady(dataDir, child.pid), { timeoutMs, signal });
     } catch (error) {
-      const said = tailOf(logFile, child.logStart);
+      const output = tailOf(logFile, child.logStart);
       // After a kill, the old backends hold the shared memory until they notice, and the old process id exists until it
       // is reaped.
-      const isPassing =
-        said.includes("is still in use") || (said.includes("already exists") && !isHeld(dataDir));
-      if (!isPassing || Date.now() > deadline) throw error;
+      const isTransient =
+        output.includes("is still in use") || (output.includes("already exists") && !isHeld(dataDir));
+      if (!isTransient || Date.now() > deadline) throw error;
       await sleep(RETRY_MS, undefined, { ...(signal && { signal }) });
     }
   }
@@ -109,7 +109,7 @@ function isHeld(dataDir: string): boolean {
   return pid !== undefined && identify(Number(pid)) !== undefined;
 }
 
-function refuseLiveCopy(dataDir: string): void {
+function rejectLiveCopy(dataDir: string): void {
   const [pid, original = dataDir] = readLock(dataDir);
   if (original !== dataDir && existsSync(original) && identify(Number(pid)) !== undefined)
     throw new Error(
@@ -121,7 +121,7 @@ function refuseLiveCopy(dataDir: string): void {
  * After a power cut, another process may have the id in postmaster.pid, especially in containers, which reuse ids
  * quickly. PostgreSQL would mistake it for a running server.
  */
-function forgetStranger(dataDir: string): void {
+function removeStalePidFile(dataDir: string): void {
   const [pid] = readLock(dataDir);
   if (pid === undefined) return;
   try {

@@ -1,4 +1,4 @@
-import { whyNotFree } from "../process/ports.ts";
+import { listenError } from "../process/ports.ts";
 
 /** A port and the setting that it comes from. */
 export type NamedPort = readonly [setting: string, port: number];
@@ -20,7 +20,7 @@ export async function requireFree(host: string, ports: readonly NamedPort[]): Pr
     if (other !== undefined)
       throw new Error(`${other} and ${setting} are both ${port}: set ${setting} to another port.`);
     settings.set(port, setting);
-    const why = await whyNotFree(port, host);
+    const why = await listenError(port, host);
     if (why === undefined) continue;
     throw new Error(
       BAD_HOST.test(why)

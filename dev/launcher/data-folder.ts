@@ -51,11 +51,11 @@ function filesIn(folder: string): string[] {
 
 function unwritable(kind: string, path: string, error: unknown): Error {
   const owner = ownerOf(path);
-  const whose = owner === undefined || owner === process.getuid?.() ? "" : `; it belongs to uid ${owner}`;
-  const giveIt = whose === "" ? "" : "start as that user, take ownership (sudo chown -R), or ";
+  const ownerNote = owner === undefined || owner === process.getuid?.() ? "" : `; it belongs to uid ${owner}`;
+  const ownerAdvice = ownerNote === "" ? "" : "start as that user, take ownership (sudo chown -R), or ";
   return new Error(
-    `The ${kind} ${path} cannot be written (${(error as NodeJS.ErrnoException).code}${whose}): ` +
-      `${giveIt}set WEIR_DEV_DATA_DIR to another folder.`,
+    `The ${kind} ${path} cannot be written (${(error as NodeJS.ErrnoException).code}${ownerNote}): ` +
+      `${ownerAdvice}set WEIR_DEV_DATA_DIR to another folder.`,
     { cause: error },
   );
 }

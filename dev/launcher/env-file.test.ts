@@ -28,9 +28,9 @@ it("can be sourced by a shell, has only service and token settings, and is priva
   expect(read).toEqual({ ...env, WEIR_DEV_STARTED: "localhost:9092" });
   expect(statSync(file).mode & 0o777).toBe(0o600);
   // A later start in that shell must not mistake the launcher's services for external ones.
-  const ownOf = (more: NodeJS.ProcessEnv): readonly string[] =>
-    readEnvironment({ ...read, ...more }, "secret".repeat(8)).own.map(({ setting }) => setting);
-  expect(ownOf({})).toEqual(["WEIR_DATABASE_URL"]);
-  expect(ownOf({ WEIR_KAFKA_BROKERS: "elsewhere:9092" })).toContain("WEIR_KAFKA_BROKERS");
+  const externalOf = (more: NodeJS.ProcessEnv): readonly string[] =>
+    readEnvironment({ ...read, ...more }, "secret".repeat(8)).external.map(({ setting }) => setting);
+  expect(externalOf({})).toEqual(["WEIR_DATABASE_URL"]);
+  expect(externalOf({ WEIR_KAFKA_BROKERS: "elsewhere:9092" })).toContain("WEIR_KAFKA_BROKERS");
   rmSync(folder, { recursive: true });
 });

@@ -22,8 +22,8 @@ export const STARTED = "WEIR_DEV_STARTED";
  * Writes these settings to a private file that a shell can source (`set -a; . FILE`). Listening ports are omitted, so
  * that other processes choose their own. `external` names the settings that point to the operator's own services.
  */
-export function writeEnvFile(file: string, env: NodeJS.ProcessEnv, own: readonly string[]): void {
-  const started = ["WEIR_DATABASE_URL", "WEIR_KAFKA_BROKERS"].filter((name) => !own.includes(name));
+export function writeEnvFile(file: string, env: NodeJS.ProcessEnv, external: readonly string[]): void {
+  const started = ["WEIR_DATABASE_URL", "WEIR_KAFKA_BROKERS"].filter((name) => !external.includes(name));
   const lines = LOCAL.flatMap((name) => (env[name] === undefined ? [] : [`${name}=${quote(env[name])}\n`]));
   lines.push(`${STARTED}=${quote(started.map((name) => env[name]).join(" "))}\n`);
   // The mode applies only to a new file.

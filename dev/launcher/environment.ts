@@ -1,7 +1,7 @@
 import { type Config, loadConfig } from "#runtime/config.ts";
 import { SETTINGS } from "#runtime/settings.ts";
 import { STARTED } from "./env-file.ts";
-import { type OwnService, postgresAddress } from "./external-service.ts";
+import { type ExternalService, postgresAddress } from "./external-service.ts";
 import { DEV_ISSUER } from "../token.ts";
 
 /** These would conflict with the launcher's own key and tokens. */
@@ -11,7 +11,7 @@ const OTHER_KEYS = ["WEIR_JWT_PUBLIC_KEY", "WEIR_JWT_PUBLIC_KEY_FILE", "WEIR_JWK
 export interface LaunchEnvironment {
   readonly config: Config;
   /** The services that the operator provides. */
-  readonly own: readonly OwnService[];
+  readonly external: readonly ExternalService[];
   readonly hasBrokers: boolean;
   /** The environment for the server and workers, without the addresses of services that are yet to be started. */
   readonly variables: NodeJS.ProcessEnv;
@@ -25,9 +25,9 @@ export interface LaunchEnvironment {
  */
 export function readEnvironment(env: NodeJS.ProcessEnv, secret: string): LaunchEnvironment {
   const started = ["", ...(env[STARTED] ?? "").split(" ")];
-  const isOwn = (name: string): boolean => !started.includes((env[name] ?? "").trim());
-  const hasDatabase = isOwn("WEIR_DATABASE_URL");
-  const hasBrokers = isOwn("WEIR_KAFKA_BROKERS");
+  const isExternal = (name: string): boolean => !started.includes((env[name] ?? "").trim());
+  const hasDatabase = isExternal("WEIR_DATABASE_URL");
+  const hasBrokers = isExternal("WEIR_KAFKA_BROKERS");
   const variables: NodeJS.ProcessEnv = {
     ...env,
     ...Object.fromEntries(OTHER_KEYS.map((name) => [name, ""])),
@@ -41,16 +41,17 @@ export function readEnvironment(env: NodeJS.ProcessEnv, secret: string): LaunchE
     ...(!hasDatabase && { WEIR_DATABASE_URL: "postgres://to-be-started" }),
     ...(!hasBrokers && { WEIR_KAFKA_BROKERS: "to-be-started:9092" }),
   });
-  const own: OwnService[] = [];
+  const external: ExternalService[] = [];
   const address = hasDatabase ? postgresAddress(config.database.url) : undefined;
   if (hasDatabase)
-    own.push({
+    external.push({
       name: "PostgreSQL",
       setting: "WEIR_DATABASE_URL",
       addresses: address === undefined ? [] : [address],
     });
-  if (hasBrokers) own.push({ name: "Kafka", setting: "WEIR_KAFKA_BROKERS", addresses: config.kafka.brokers });
-  return { config, own, hasBrokers, variables };
+  if (hasBrokers)
+    external.push({ name: "Kafka", setting: "WEIR_KAFKA_BROKERS", addresses: config.kafka.brokers });
+  return { config, external, hasBrokers, variables };
 }
 
 /** Returns the URL host at which this machine reaches a listener on the given address. */

@@ -6,7 +6,7 @@ const CONNECT_MS = 3_000;
 const RETRY_MS = 250;
 
 /** A service that the operator provides. */
-export interface OwnService {
+export interface ExternalService {
   readonly name: "PostgreSQL" | "Kafka";
   /** The setting that holds its addresses. */
   readonly setting: string;
@@ -20,7 +20,7 @@ export interface OwnService {
  * @throws Error with one line that names the setting, after `timeoutMs` (default 20,000).
  */
 export async function untilReached(
-  service: OwnService,
+  service: ExternalService,
   options: {
     readonly say: (line: string) => void;
     readonly signal?: AbortSignal;
@@ -32,7 +32,7 @@ export async function untilReached(
   const deadline = Date.now() + timeoutMs;
   if (service.addresses.length === 0) return;
   for (let isFirst = true; ; isFirst = false) {
-    const problems = await Promise.all(service.addresses.map(whyNotReached));
+    const problems = await Promise.all(service.addresses.map(connectError));
     if (problems.includes(undefined)) return;
     if (Date.now() > deadline)
       throw new Error(
@@ -51,7 +51,7 @@ export function postgresAddress(url: string): string | undefined {
     : `${hostname}:${port === "" ? 5432 : port}`;
 }
 
-async function whyNotReached(address: string): Promise<string | undefined> {
+async function connectError(address: string): Promise<string | undefined> {
   const [, host = "", port = ""] = /^(.*):(\d+)$/.exec(address) ?? [];
   const socket = connect(Number(port), host.replace(/^\[(.*)\]$/, "$1"));
   try {

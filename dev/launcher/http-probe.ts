@@ -6,15 +6,15 @@ const TIMEOUT_MS = 5_000;
 
 /** Whether a GET of this URL returns 200. The certificate is not verified, because the server is our own child. */
 export async function isServing(url: string): Promise<boolean> {
-  return (await ask(url, async (response) => response.resume().statusCode === 200)) ?? false;
+  return (await getAndRead(url, async (response) => response.resume().statusCode === 200)) ?? false;
 }
 
 /** Returns the body of a GET of this URL, whatever the status, or undefined if there is no response. */
 export function getBody(url: string): Promise<string | undefined> {
-  return ask(url, text);
+  return getAndRead(url, text);
 }
 
-function ask<T>(url: string, read: (response: IncomingMessage) => Promise<T>): Promise<T | undefined> {
+function getAndRead<T>(url: string, read: (response: IncomingMessage) => Promise<T>): Promise<T | undefined> {
   const get = url.startsWith("https:") ? getHttps : getHttp;
   return new Promise((resolve) => {
     const end = (): void => resolve(undefined);

@@ -25,7 +25,7 @@ export function panel(facts: PanelFacts): string {
     : "";
   return `
   Weir is running at ${facts.url}
-${copies === "" ? "" : `  ${copies}\n`}${trouble(facts)}
+${copies === "" ? "" : `  ${copies}\n`}${describeProblems(facts)}
   A token with every scope, valid for ${facts.tokenLife} (npm run token creates more):
 
 ${facts.token}
@@ -47,7 +47,7 @@ ${searchLine(facts)}
 }
 
 /** Describes the workers' problems and what to do about them. */
-function trouble({ problems, resetFolder, envFile }: PanelFacts): string {
+function describeProblems({ problems, resetFolder, envFile }: PanelFacts): string {
   if (problems.length === 0) return "";
   const reset =
     resetFolder === undefined ? "" : ` To start over with no data, stop Weir and delete ${resetFolder}.`;

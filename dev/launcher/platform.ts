@@ -1,6 +1,6 @@
 import { join } from "node:path";
 
-import { describeEnd, startChild, untilReady, type Child } from "../process/child.ts";
+import { describeExit, startChild, untilReady, type Child } from "../process/child.ts";
 import { root } from "./data-folder.ts";
 import { isServing } from "./http-probe.ts";
 import { type Journal } from "../process/journal.ts";
@@ -9,10 +9,10 @@ import { fetchKafkaJars } from "../broker/jars.ts";
 import { type KafkaRuntime } from "../broker/choose-runtime.ts";
 import { startKafka } from "../broker/kafka.ts";
 import { rememberedPorts } from "../process/ports.ts";
-import { choosePostgresPlace } from "../database/location.ts";
+import { choosePostgresLocation } from "../database/location.ts";
 import { POSTGRES_DATABASE, postgresUrl, startPostgres } from "../database/postgres.ts";
 import { type Progress } from "./progress.ts";
-import { type OwnService, untilReached } from "./external-service.ts";
+import { type ExternalService, untilReached } from "./external-service.ts";
 import { type Supervisor } from "./supervisor.ts";
 import { hasLine } from "../process/log-tail.ts";
 import { workersStatus } from "./workers-status.ts";
@@ -33,7 +33,7 @@ export interface PlatformOptions {
   /** How to run Kafka. Undefined if the operator provides the brokers. */
   readonly kafka: KafkaRuntime | undefined;
   /** The services that the operator provides. */
-  readonly own: readonly OwnService[];
+  readonly external: readonly ExternalService[];
   /** The environment for the server and workers, without the addresses of the services started here. */
   readonly env: NodeJS.ProcessEnv;
   /** The server's base URL. */
@@ -70,22 +70,23 @@ export interface Platform {
  * once the server is ready and each worker role has started or reported why it cannot.
  */
 export async function startPlatform(options: PlatformOptions): Promise<Platform> {
-  const { supervisor, progress, ports, own } = options;
+  const { supervisor, progress, ports, external } = options;
   const env = { ...options.env };
-  for (const service of own) await untilReached(service, { say: progress.say, signal: supervisor.signal });
+  for (const service of external)
+    await untilReached(service, { say: progress.say, signal: supervisor.signal });
 
   const services: ((signal: AbortSignal) => Promise<Child>)[] = [];
-  if (!own.some(({ name }) => name === "PostgreSQL")) {
-    const place = await choosePostgresPlace(options.dataFolder);
-    if (place.isFallback)
+  if (!external.some(({ name }) => name === "PostgreSQL")) {
+    const location = await choosePostgresLocation(options.dataFolder);
+    if (location.isFallback)
       progress.say(
-        `PostgreSQL's user cannot access ${options.dataFolder}, so its data is in ${place.dataDir}`,
+        `PostgreSQL's user cannot access ${options.dataFolder}, so its data is in ${location.dataDir}`,
       );
-    if (place.isPasswordNew)
-      progress.say(`PostgreSQL's password was lost, so a new one is set for the data in ${place.dataDir}`);
-    env["WEIR_DATABASE_URL"] = postgresUrl(ports.postgres, place.password, POSTGRES_DATABASE);
+    if (location.isPasswordNew)
+      progress.say(`PostgreSQL's password was lost, so a new one is set for the data in ${location.dataDir}`);
+    env["WEIR_DATABASE_URL"] = postgresUrl(ports.postgres, location.password, POSTGRES_DATABASE);
     const logFile = join(options.dataFolder, "log", "postgres.log");
-    const postgres = { ...place, logFile, port: ports.postgres, journal: options.journal };
+    const postgres = { ...location, logFile, port: ports.postgres, journal: options.journal };
     services.push((signal) =>
       progress.step(
         () => startPostgres({ ...postgres, signal }),
@@ -158,10 +159,10 @@ async function setUp(options: PlatformOptions, env: NodeJS.ProcessEnv): Promise<
   signal.removeEventListener("abort", stop);
   signal.throwIfAborted();
   if (exit.code === 0) return;
-  const hints = options.own.map(
+  const hints = options.external.map(
     ({ name, setting }) => `\n  ${name} is an external service, set by ${setting}.`,
   );
-  throw new Error(describeEnd(child) + hints.join(""));
+  throw new Error(describeExit(child) + hints.join(""));
 }
 
 async function startProcess(

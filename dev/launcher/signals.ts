@@ -13,7 +13,7 @@ export function onShutdownRequest(handlers: {
   readonly say: (line: string) => void;
 }): void {
   let firstAt: number | undefined;
-  const ask = (reason: string): void => {
+  const requestStop = (reason: string): void => {
     if (firstAt === undefined) {
       firstAt = performance.now();
       handlers.say(`stopping (${reason})`);
@@ -23,10 +23,10 @@ export function onShutdownRequest(handlers: {
       handlers.kill();
     }
   };
-  for (const signal of SIGNALS) process.on(signal, ask);
+  for (const signal of SIGNALS) process.on(signal, requestStop);
   for (const output of [process.stdout, process.stderr]) {
     // Every later write fails too, including those during shutdown. They must not count as a second signal.
-    output.on("error", () => firstAt ?? ask("the output was closed"));
+    output.on("error", () => firstAt ?? requestStop("the output was closed"));
   }
 
   if (process.env["npm_lifecycle_event"] === undefined && !process.argv.includes("--relayed")) return;
@@ -34,7 +34,7 @@ export function onShutdownRequest(handlers: {
   const watch = setInterval(() => {
     if (process.ppid === parent) return;
     clearInterval(watch);
-    ask("the parent process exited");
+    requestStop("the parent process exited");
   }, PARENT_CHECK_MS);
   watch.unref();
 }

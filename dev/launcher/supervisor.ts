@@ -1,4 +1,4 @@
-import { describeEnd, type Child } from "../process/child.ts";
+import { describeExit, type Child } from "../process/child.ts";
 import { type Progress } from "./progress.ts";
 
 /** Supervises the launcher's child processes. */
@@ -22,7 +22,7 @@ export function createSupervisor(progress: Progress): Supervisor {
 
   const adopt = (child: Child): void => {
     children.push(child);
-    void child.exited.then(() => ending.abort(new Error(describeEnd(child))));
+    void child.exited.then(() => ending.abort(new Error(describeExit(child))));
   };
 
   return {

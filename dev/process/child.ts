@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Journal } from "./journal.ts";
-import { lookAfter } from "./reaper.ts";
+import { trackChild } from "./reaper.ts";
 import { tailOf } from "./log-tail.ts";
 
 const MAX_LOG_BYTES = 20_000_000;
@@ -84,13 +84,13 @@ export async function startChild(options: ChildOptions): Promise<Child> {
     const [error] = (await once(child, "error")) as [Error];
     throw new Error(`${name} could not be started: ${error.message}`, { cause: error });
   }
-  const untie = lookAfter({ name, pid, stopSignal }, options.journal);
+  const unregister = trackChild({ name, pid, stopSignal }, options.journal);
 
-  const askToEnd = (): void => void child.kill(stopSignal);
+  const requestStop = (): void => void child.kill(stopSignal);
   let exit: Exit | undefined;
   const exited = new Promise<Exit>((resolve) => {
     child.once("exit", (code, signal) => {
-      untie();
+      unregister();
       exit = { code, signal };
       resolve(exit);
     });
@@ -105,7 +105,7 @@ export async function startChild(options: ChildOptions): Promise<Child> {
     exit: () => exit,
     async stop() {
       if (exit !== undefined) return;
-      askToEnd();
+      requestStop();
       const timer = setTimeout(() => child.kill("SIGKILL"), graceMs);
       await exited;
       clearTimeout(timer);
@@ -131,7 +131,7 @@ export async function untilReady(
       const isChildReady = await isReady();
       options.signal?.throwIfAborted();
       // If the child has exited, another process may have responded.
-      if (child.exit() !== undefined) throw new Error(describeEnd(child));
+      if (child.exit() !== undefined) throw new Error(describeExit(child));
       if (isChildReady) return child;
       if (Date.now() > deadline)
         throw new Error(
@@ -146,7 +146,7 @@ export async function untilReady(
 }
 
 /** Describes how a child exited, with the end of its log and the log's path. */
-export function describeEnd(child: Child): string {
+export function describeExit(child: Child): string {
   const exit = child.exit();
   const how =
     exit === undefined

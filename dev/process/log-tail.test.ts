@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
-import { describeEnd, startChild } from "./child.ts";
+import { describeExit, startChild } from "./child.ts";
 import { tailOf } from "./log-tail.ts";
 
 let folder: string;
@@ -25,7 +25,7 @@ it("describes an exit with the output of this run, not of an earlier one", async
     logFile: file,
   });
   await child.exited;
-  expect(describeEnd(child)).toBe(
+  expect(describeExit(child)).toBe(
     `part (process ${child.pid}) exited with code 3.\n    of today\n  log: ${file}`,
   );
 });
@@ -34,7 +34,7 @@ it("says if nothing was written", async () => {
   writeFileSync(file, "of yesterday\n");
   const child = await startChild({ name: "part", command: "sh", args: ["-c", "exit 3"], logFile: file });
   await child.exited;
-  expect(describeEnd(child)).toContain("    (nothing was written)\n");
+  expect(describeExit(child)).toContain("    (nothing was written)\n");
 });
 
 it("returns the last eight lines, and reads a rotated log from its start", () => {

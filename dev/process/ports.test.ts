@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
-import { freePort, rememberedPorts, whyNotFree } from "./ports.ts";
+import { freePort, rememberedPorts, listenError } from "./ports.ts";
 
 let folder: string;
 let file: string;
@@ -27,7 +27,7 @@ it("are replaced if they have become busy", async () => {
   const { kafka, postgres } = await rememberedPorts(file, ["kafka", "postgres"]);
   const other = createServer().listen(kafka, "127.0.0.1");
   await once(other, "listening");
-  expect(await whyNotFree(kafka, "127.0.0.1")).toBe("EADDRINUSE");
+  expect(await listenError(kafka, "127.0.0.1")).toBe("EADDRINUSE");
   const again = await rememberedPorts(file, ["kafka", "postgres"]);
   expect(again.kafka).not.toBe(kafka);
   expect(again.postgres).toBe(postgres);

@@ -19,7 +19,7 @@ export async function freePort(count = 1): Promise<number> {
   for (let tries = 0; tries < TRIES; tries += 1) {
     const first = randomInt(PORTS.first, PORTS.last + 2 - count);
     const ports = Array.from({ length: count }, (_, index) => first + index);
-    const reasons = await Promise.all(ports.map((port) => whyNotFree(port, "127.0.0.1")));
+    const reasons = await Promise.all(ports.map((port) => listenError(port, "127.0.0.1")));
     reason = reasons.find((each) => each !== undefined);
     if (reason === undefined) return first;
   }
@@ -27,7 +27,7 @@ export async function freePort(count = 1): Promise<number> {
 }
 
 /** Returns the error code that prevents listening here, such as `EADDRINUSE`, or undefined if the port is free. */
-export function whyNotFree(port: number, host: string): Promise<string | undefined> {
+export function listenError(port: number, host: string): Promise<string | undefined> {
   const server = createServer();
   return new Promise((resolve) => {
     server.once("error", (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
@@ -42,14 +42,14 @@ export function whyNotFree(port: number, host: string): Promise<string | undefin
 export async function rememberedPorts<Name extends string>(
   file: string,
   names: readonly Name[],
-  promised: readonly number[] = [],
+  reserved: readonly number[] = [],
 ): Promise<Record<Name, number>> {
   const remembered = readPorts(file);
   const chosen = new Map<Name, number>();
   for (const name of names) {
     let port = remembered[name];
-    const isTaken = (candidate: number): boolean => [...promised, ...chosen.values()].includes(candidate);
-    if (port === undefined || isTaken(port) || (await whyNotFree(port, "127.0.0.1")) !== undefined) {
+    const isTaken = (candidate: number): boolean => [...reserved, ...chosen.values()].includes(candidate);
+    if (port === undefined || isTaken(port) || (await listenError(port, "127.0.0.1")) !== undefined) {
       do port = await freePort();
       while (isTaken(port));
     }

@@ -51,11 +51,11 @@ export function stopOnExit(pid: number, signal: NodeJS.Signals = "SIGKILL"): () 
  * and the journal's next reader stops it if it survives. Without one it is killed immediately. Returns a function to
  * call when the child has exited.
  */
-export function lookAfter(started: StartedProcess, journal: Journal | undefined): () => void {
+export function trackChild(started: StartedProcess, journal: Journal | undefined): () => void {
   if (journal === undefined) return stopOnExit(started.pid);
-  const untie = stopOnExit(started.pid, started.stopSignal);
+  const unregister = stopOnExit(started.pid, started.stopSignal);
   journal.add(started, reaper?.pid);
-  return untie;
+  return unregister;
 }
 
 /** The reaper has its own process group, so Ctrl-C does not reach it. */

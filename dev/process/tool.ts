@@ -2,7 +2,7 @@ import { execFile, type ExecFileException } from "node:child_process";
 import { basename } from "node:path";
 
 import { type Journal } from "./journal.ts";
-import { lookAfter } from "./reaper.ts";
+import { trackChild } from "./reaper.ts";
 import { type Owner } from "../database/owner.ts";
 import { tailText } from "./log-tail.ts";
 
@@ -48,8 +48,11 @@ export function runTool(command: string, args: readonly string[], options: ToolO
       },
     );
     if (tool.pid !== undefined) {
-      const untie = lookAfter({ name: basename(command), pid: tool.pid, stopSignal: "SIGTERM" }, journal);
-      tool.once("exit", untie);
+      const unregister = trackChild(
+        { name: basename(command), pid: tool.pid, stopSignal: "SIGTERM" },
+        journal,
+      );
+      tool.once("exit", unregister);
     }
     // If the tool exits before reading its input, its exit code decides the outcome.
     tool.stdin?.once("error", () => {});

@@ -1,4 +1,4 @@
-import { changingFile, duration, integer, listOf, origin, port, size } from "./schemas.ts";
+import { reloadableFile, duration, integer, listOf, origin, port, size } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 interface Values {
@@ -54,14 +54,14 @@ export const HTTP: Group<Values, HttpConfig> = {
     },
     tlsCertificate: {
       name: "WEIR_TLS_CERT_FILE",
-      schema: changingFile,
+      schema: reloadableFile,
       unit: "path",
       description:
         "The certificate chain in PEM. Together with WEIR_TLS_KEY_FILE it enables TLS (with ALPN) on WEIR_PORT. Renewed files are reloaded within a minute.",
     },
     tlsKey: {
       name: "WEIR_TLS_KEY_FILE",
-      schema: changingFile,
+      schema: reloadableFile,
       unit: "path",
       description: "The private key for WEIR_TLS_CERT_FILE, in PEM.",
     },

@@ -32,7 +32,7 @@ interface Values {
 }
 
 /** RFC 7518 section 3.2: the key must be at least as long as the hash output. */
-const LEAST_BYTES = { HS256: 32, HS384: 48, HS512: 64 } as const;
+const MIN_BYTES = { HS256: 32, HS384: 48, HS512: 64 } as const;
 
 /** The settings behind {@link JwtConfig}. */
 export const JWT: Group<Values, JwtConfig> = {
@@ -47,7 +47,7 @@ export const JWT: Group<Values, JwtConfig> = {
     },
     secret: {
       name: "WEIR_JWT_SECRET",
-      schema: text.refine((value) => Buffer.byteLength(value) >= LEAST_BYTES.HS256, {
+      schema: text.refine((value) => Buffer.byteLength(value) >= MIN_BYTES.HS256, {
         error: ({ input }) =>
           `must have at least 32 bytes, 48 for HS384, 64 for HS512; it has ${Buffer.byteLength(String(input))}`,
       }),
@@ -144,10 +144,11 @@ function keySource(algorithm: JwtAlgorithm, keys: Keys, report: Report): JwtKeyS
   const [name, key] = first;
   if (symmetric !== (key.kind === "secret"))
     report(name, `cannot be used with WEIR_JWT_ALGORITHM ${algorithm}`);
-  if (key.kind === "secret" && Object.hasOwn(LEAST_BYTES, algorithm)) {
-    const least = LEAST_BYTES[algorithm as keyof typeof LEAST_BYTES];
+  if (key.kind === "secret" && Object.hasOwn(MIN_BYTES, algorithm)) {
+    const minBytes = MIN_BYTES[algorithm as keyof typeof MIN_BYTES];
     const actual = Buffer.byteLength(key.secret);
-    if (actual < least) report(name, `must have at least ${least} bytes for ${algorithm}; it has ${actual}`);
+    if (actual < minBytes)
+      report(name, `must have at least ${minBytes} bytes for ${algorithm}; it has ${actual}`);
   }
   return key;
 }

@@ -42,7 +42,7 @@ export interface Period {
 }
 
 /** Whole months or days, such as 13mo or 400d, from the given minimum up to 100 years. */
-export function period(least: Period): Schema<Period> {
+export function period(minimum: Period): Schema<Period> {
   return z
     .string()
     .trim()
@@ -53,8 +53,8 @@ export function period(least: Period): Schema<Period> {
     })
     .refine(
       ({ months, days }) =>
-        months === 0 ? days >= least.days && days <= 36_525 : months >= least.months && months <= 1_200,
-      `must be whole months or days, such as 13mo or 400d, at least ${least.months}mo or ${least.days}d`,
+        months === 0 ? days >= minimum.days && days <= 36_525 : months >= minimum.months && months <= 1_200,
+      `must be whole months or days, such as 13mo or 400d, at least ${minimum.months}mo or ${minimum.days}d`,
     );
 }
 
@@ -73,12 +73,12 @@ function quantity(
     const [, digits, unit] = /^(\d{1,12})\s*([A-Za-z]+)$/.exec(value) ?? [];
     return Number(digits) * (units[unit ?? ""] ?? Number.NaN);
   };
-  const [least, most] = [read(min), read(max)];
+  const [minimum, maximum] = [read(min), read(max)];
   return z
     .string()
     .trim()
     .transform(read)
-    .refine((value) => value >= least && value <= most, `must be ${expected}, from ${min} to ${max}`);
+    .refine((value) => value >= minimum && value <= maximum, `must be ${expected}, from ${min} to ${max}`);
 }
 
 /** One of the given words. */
@@ -142,7 +142,7 @@ export const kafkaName: Schema<string> = z
   .regex(/^[A-Za-z0-9._-]{1,249}$/, "must be 1 to 249 of the characters A-Z a-z 0-9 . _ -");
 
 /** The path of a file that may change at run time, parsed into a function that returns its current content. */
-export const changingFile: Schema<() => string> = z.string().transform((path, context) => {
+export const reloadableFile: Schema<() => string> = z.string().transform((path, context) => {
   const read = (): string => readFileSync(path, "utf8");
   try {
     read();
@@ -155,7 +155,7 @@ export const changingFile: Schema<() => string> = z.string().transform((path, co
 });
 
 /** The path of a file, parsed into the file's content. */
-export const file: Schema<string> = changingFile.transform((read) => read());
+export const file: Schema<string> = reloadableFile.transform((read) => read());
 
 /** A public key in PEM. Line breaks may be written as \n, since some environments cannot hold them. */
 export const pem: Schema<string> = z

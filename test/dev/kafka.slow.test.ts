@@ -62,8 +62,8 @@ it("removes its container when it is killed", async () => {
   const folder = mkdtempSync(join(tmpdir(), "weir-docker-"));
   const { PATH } = process.env;
   // Records the docker commands. Like the real client, `run` ends only on a signal.
-  const asked = join(folder, "asked");
-  const docker = `#!/bin/sh\necho "$1 $2 $3" >> '${asked}'\n[ "$1" != run ] || exec sleep 60\n`;
+  const commandLog = join(folder, "asked");
+  const docker = `#!/bin/sh\necho "$1 $2 $3" >> '${commandLog}'\n[ "$1" != run ] || exec sleep 60\n`;
   writeFileSync(join(folder, "docker"), docker, { mode: 0o755 });
   process.env["PATH"] = `${folder}:${PATH}`;
   try {
@@ -74,7 +74,7 @@ it("removes its container when it is killed", async () => {
       port: Number(inject("kafkaBrokers").split(":")[1]),
       controllerPort: 1,
     });
-    const commands = (): string[] => readFileSync(asked, "utf8").trimEnd().split("\n");
+    const commands = (): string[] => readFileSync(commandLog, "utf8").trimEnd().split("\n");
     const removed = expect.stringMatching(/^rm --force weir-kafka-/) as string;
     const started = expect.stringMatching(/^run --rm --name=weir-kafka-/) as string;
     await expect.poll(commands).toEqual([removed, started]);

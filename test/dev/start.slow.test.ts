@@ -251,7 +251,7 @@ function readEnvFile(file: string): Readonly<Record<string, string>> {
 }
 
 describe("a failed start", () => {
-  const refused = async (settings: Readonly<Record<string, string>>): Promise<string> => {
+  const failedStart = async (settings: Readonly<Record<string, string>>): Promise<string> => {
     const dataFolder = mkdtempSync(join(folder, "refused-"));
     const { code, stderr } = await startLauncher(dataFolder, settings).ended;
     expect(code).toBe(1);
@@ -266,7 +266,7 @@ describe("a failed start", () => {
     const other = createServer().listen(0, "127.0.0.1");
     await once(other, "listening");
     const address = other.address() as { port: number };
-    expect(await refused({ WEIR_PORT: String(address.port) })).toBe(
+    expect(await failedStart({ WEIR_PORT: String(address.port) })).toBe(
       `Port ${address.port} of 127.0.0.1 is not available (EADDRINUSE): set WEIR_PORT to another port.`,
     );
     other.close();
@@ -277,17 +277,17 @@ describe("a failed start", () => {
     await once(other, "listening");
     const taken = String((other.address() as { port: number }).port);
     const free = String(await freePort());
-    expect(await refused({ WEIR_PORT: free, WEIR_WORKERS_PORT: free })).toBe(
+    expect(await failedStart({ WEIR_PORT: free, WEIR_WORKERS_PORT: free })).toBe(
       `WEIR_PORT and WEIR_WORKERS_PORT are both ${free}: set WEIR_WORKERS_PORT to another port.`,
     );
-    expect(await refused({ WEIR_PORT: free, WEIR_WORKERS_PORT: taken })).toBe(
+    expect(await failedStart({ WEIR_PORT: free, WEIR_WORKERS_PORT: taken })).toBe(
       `Port ${taken} of 127.0.0.1 is not available (EADDRINUSE): set WEIR_WORKERS_PORT to another port.`,
     );
     other.close();
   });
 
   it("names WEIR_HOST if it is not a local address", async () => {
-    expect(await refused({ WEIR_PORT: "0", WEIR_HOST: "203.0.113.7" })).toBe(
+    expect(await failedStart({ WEIR_PORT: "0", WEIR_HOST: "203.0.113.7" })).toBe(
       "Cannot listen on 203.0.113.7 (EADDRNOTAVAIL): set WEIR_HOST to an address of this machine.",
     );
   });
@@ -323,7 +323,7 @@ describe("a failed start", () => {
   );
 
   it("says what is missing if there is neither Java nor Docker", async () => {
-    expect(await refused({ WEIR_PORT: "0", PATH: "" })).toMatch(
+    expect(await failedStart({ WEIR_PORT: "0", PATH: "" })).toMatch(
       /^Kafka needs Java 17 with Maven, or Docker;[^\n]*$/,
     );
   });
@@ -337,7 +337,7 @@ describe("a failed start", () => {
   });
 
   it("names every bad setting at once", async () => {
-    const stderr = await refused({ WEIR_PORT: "many", WEIR_KAFKA_BROKERS: "no port" });
+    const stderr = await failedStart({ WEIR_PORT: "many", WEIR_KAFKA_BROKERS: "no port" });
     expect(stderr).toContain("WEIR_PORT ");
     expect(stderr).toContain("WEIR_KAFKA_BROKERS ");
   });

@@ -71,9 +71,9 @@ it.each([
   [["--ttl", "soon"], "--ttl: must be a duration"],
   [["--ttl", "0s"], "--ttl: must be a duration"],
   [["--who", "me"], "Unknown option '--who'"],
-])("rejects %j and prints the usage", (args, fault) => {
+])("rejects %j and prints the usage", (args, message) => {
   const { status, stdout, stderr } = token(...args);
   expect({ status, stdout }).toEqual({ status: 1, stdout: "" });
-  expect(stderr).toContain(fault);
+  expect(stderr).toContain(message);
   expect(stderr).toContain("Usage: npm run token");
 });

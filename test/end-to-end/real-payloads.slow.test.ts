@@ -31,10 +31,10 @@ function realPayloads(): readonly Payload[] {
 /** Runs `work` for every number below `count`, with limited concurrency. */
 async function forEach(count: number, work: (index: number) => Promise<void>): Promise<void> {
   let next = 0;
-  const lane = async (): Promise<void> => {
+  const worker = async (): Promise<void> => {
     for (let index = next++; index < count; index = next++) await work(index);
   };
-  await Promise.all(Array.from({ length: CALLS_AT_ONCE }, lane));
+  await Promise.all(Array.from({ length: CALLS_AT_ONCE }, worker));
 }
 
 /** Gets an event, retrying until it is stored. */

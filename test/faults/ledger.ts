@@ -76,8 +76,8 @@ export function createLedger(events: number): Ledger {
         altered: [],
         invented: [],
       };
-      const note = (fault: keyof typeof found, { source, id }: EventName): void => {
-        if (found[fault].length < MOST_NAMES) found[fault].push(`${source} ${id}`);
+      const note = (kind: keyof typeof found, { source, id }: EventName): void => {
+        if (found[kind].length < MAX_NAMES) found[kind].push(`${source} ${id}`);
       };
       let rows = 0;
       for await (const row of rowsOf(databaseUrl)) {
@@ -100,7 +100,7 @@ export function createLedger(events: number): Ledger {
   };
 }
 
-const MOST_NAMES = 20;
+const MAX_NAMES = 20;
 
 interface Row extends EventName {
   readonly data: Uint8Array | null;

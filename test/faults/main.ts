@@ -66,12 +66,12 @@ const result = await torture({
   say: (line) => void process.stderr.write(`${new Date().toISOString()} ${line}\n`),
 });
 const { poison, audit, tails } = result;
-const faults = [
+const problems = [
   [result.lost, result.doubled, result.altered, result.invented],
   [poison.lost, poison.unlettered, poison.invented],
 ].flat(2);
 const isWell =
-  faults.length === 0 &&
+  problems.length === 0 &&
   result.acknowledged === events &&
   result.rows === events &&
   poison.acknowledged === Math.round(events * chosen.poison) &&

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SignJWT } from "jose";
-import { describeEnd, startChild, untilReady, type Child } from "../../dev/process/child.ts";
+import { describeExit, startChild, untilReady, type Child } from "../../dev/process/child.ts";
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
 import { startKafka } from "../../dev/broker/kafka.ts";
 import { freePort } from "../../dev/process/ports.ts";
@@ -70,7 +70,7 @@ export async function startPlatform(): Promise<Platform> {
       logFile: join(folder, `${name}.log`),
     });
   const served = async (child: Child, at: number): Promise<Child> => {
-    await untilReady(child, () => answers(`http://127.0.0.1:${at}/healthz`), { timeoutMs: 120_000 });
+    await untilReady(child, () => respondsOk(`http://127.0.0.1:${at}/healthz`), { timeoutMs: 120_000 });
     return child;
   };
   const start: Record<Part, () => Promise<Child>> = {
@@ -101,7 +101,7 @@ export async function startPlatform(): Promise<Platform> {
   await Promise.all([begin("broker"), begin("PostgreSQL")]);
   const setup = await node("setup", "workers/setup.ts");
   const exit = await setup.exited;
-  if (exit.code !== 0) throw new Error(describeEnd(setup));
+  if (exit.code !== 0) throw new Error(describeExit(setup));
   await Promise.all([begin("server"), begin("worker")]);
 
   const owned = stack.move();
@@ -133,7 +133,7 @@ export async function startPlatform(): Promise<Platform> {
   };
 }
 
-async function answers(url: string): Promise<boolean> {
+async function respondsOk(url: string): Promise<boolean> {
   try {
     return (await fetch(url, { signal: AbortSignal.timeout(1_000) })).ok;
   } catch {

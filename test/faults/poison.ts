@@ -34,7 +34,7 @@ export interface Poison {
 const GROUP = "weir.persist.v1";
 const PARTITIONS = 12;
 const DEAD_LETTERS = "weir.events.v1.dlq";
-const MOST = 20;
+const MAX_LISTED = 20;
 
 /** Prepares this many poison records for the topic. */
 export function createPoison(records: number, brokers: string, topic: string): Poison {
@@ -47,7 +47,7 @@ export function createPoison(records: number, brokers: string, topic: string): P
     requestTimeoutMs: 10_000,
   };
   /** The position of each record, formatted as its dead letter's id. */
-  const places = new Map<number, string>();
+  const positions = new Map<number, string>();
   return {
     async send(isDue, giveUp) {
       await using producer = kafkaClient.createProducer({
@@ -64,7 +64,7 @@ export function createPoison(records: number, brokers: string, topic: string): P
             const result = await producer.publish(record);
             if (result.outcome === "acknowledged") {
               const { partition, offset } = result.position;
-              places.set(index, `${GROUP}/${topic}/${partition}/${offset}`);
+              positions.set(index, `${GROUP}/${topic}/${partition}/${offset}`);
               break;
             }
           }
@@ -73,17 +73,17 @@ export function createPoison(records: number, brokers: string, topic: string): P
       }
     },
     async compare(databaseUrl) {
-      const rows = await letterRows(databaseUrl);
+      const rows = await deadLetterRows(databaseUrl);
       const letters = new Set((await readTopic(brokers, DEAD_LETTERS)).map(({ key }) => String(key)));
       const invented = [...rows].filter(([, preview]) => !preview.startsWith(MARK)).map(([name]) => name);
       invented.push(...[...letters].filter((name) => !rows.has(name)));
       return {
-        acknowledged: places.size,
+        acknowledged: positions.size,
         rows: rows.size,
         letters: letters.size,
-        lost: [...places.values()].filter((name) => !rows.has(name)).slice(0, MOST),
-        unlettered: [...rows.keys()].filter((name) => !letters.has(name)).slice(0, MOST),
-        invented: invented.slice(0, MOST),
+        lost: [...positions.values()].filter((name) => !rows.has(name)).slice(0, MAX_LISTED),
+        unlettered: [...rows.keys()].filter((name) => !letters.has(name)).slice(0, MAX_LISTED),
+        invented: invented.slice(0, MAX_LISTED),
       };
     },
   };
@@ -113,7 +113,7 @@ function poisonRecord(topic: string, index: number): OutgoingRecord {
 }
 
 /** The preview of each dead letter, by id. */
-async function letterRows(databaseUrl: string): Promise<ReadonlyMap<string, string>> {
+async function deadLetterRows(databaseUrl: string): Promise<ReadonlyMap<string, string>> {
   const client = new pg.Client({ connectionString: databaseUrl });
   await client.connect();
   try {

@@ -23,7 +23,7 @@ export interface Tails {
 }
 
 /** After at most this many events, a reader closes its tail and resumes from its saved cursor. */
-const MOST_READ = 5_000;
+const MAX_EVENTS_PER_STREAM = 5_000;
 
 /**
  * Opens tails and follows them through every failure until each has seen all events. Each saves its cursor after every
@@ -51,7 +51,7 @@ export async function openTails(
     };
     while (count < events && !stop.signal.aborted) {
       const tail = client.tail({ cursor, filter: "type = weir.test.fault", signal: stop.signal, onOpen });
-      let left = Math.ceil(random() * MOST_READ);
+      let left = Math.ceil(random() * MAX_EVENTS_PER_STREAM);
       for await (const { cloudEvent, position } of tail) {
         ({ cursor } = tail);
         const { partition, offset } = position!;

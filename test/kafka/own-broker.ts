@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
-import { answersMetadata } from "../../dev/broker/probe.ts";
+import { servesMetadata } from "../../dev/broker/probe.ts";
 import { brokerProperties } from "../../dev/broker/properties.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { runTool } from "../../dev/process/tool.ts";
@@ -121,7 +121,7 @@ async function prepareNode(
         args: [...jvm, "kafka.Kafka", config],
         logFile: join(folder, "kafka.log"),
       });
-      await untilReady(child, () => answersMetadata(port), { timeoutMs: 60_000 });
+      await untilReady(child, () => servesMetadata(port), { timeoutMs: 60_000 });
       if (isDown) await proxy.up();
       isDown = false;
     },

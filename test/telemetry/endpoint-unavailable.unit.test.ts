@@ -36,11 +36,11 @@ async function createWatchedTracer(otlpEndpoint: string) {
     changed.resolve();
     changed = Promise.withResolvers();
   };
-  const hear = (message: string): void => void logged.push(message);
+  const capture = (message: string): void => void logged.push(message);
   const { traces } = resolveExportConfig({ otlpEndpoint, sampling: 1 }, {});
   const tracer = await createTracer(traces, {
     serviceName: "test",
-    log: { ...silentLogger, info: hear, warn: hear },
+    log: { ...silentLogger, info: capture, warn: capture },
     telemetry: {
       count(_name, labels, by = 1) {
         const { outcome } = labels as { readonly outcome: keyof typeof counts };

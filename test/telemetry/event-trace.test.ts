@@ -14,8 +14,8 @@ import { readTopic } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";
 
-const WAYS = ["Connect JSON", "Connect binary", "gRPC", "gRPC-Web", "HTTP"] as const;
-const PARTITIONS = WAYS.length;
+const PROTOCOLS = ["Connect JSON", "Connect binary", "gRPC", "gRPC-Web", "HTTP"] as const;
+const PARTITIONS = PROTOCOLS.length;
 const KINDS = ["SERVER", "PRODUCER", "CONSUMER", "CLIENT"];
 const CREATE_EVENT = "weir.v1.IngestService/CreateEvent";
 const CONNECT = { "rpc.system.name": "connectrpc", "rpc.method": CREATE_EVENT };
@@ -72,7 +72,7 @@ function createCaller(flags: "00" | "01" = "01"): Caller {
   };
 }
 
-type Way = readonly [
+type EventSpans = readonly [
   server: ReceivedSpan,
   producer: ReceivedSpan,
   consumer: ReceivedSpan,
@@ -80,7 +80,7 @@ type Way = readonly [
 ];
 
 /** The spans of an event that was alone in its batch. */
-async function wayOf({ traceId }: Caller): Promise<Way> {
+async function spansOf({ traceId }: Caller): Promise<EventSpans> {
   return await sink.until((spans) => {
     const mine = spans.filter((span) => span.traceId === traceId);
     const [server, producer, consumer, transaction, ...others] = KINDS.flatMap((kind) =>
@@ -134,10 +134,10 @@ function positionOf(receipt: Receipt | undefined): Sent["position"] {
 }
 
 /** Sends an event that is alone in its partition. */
-async function send(way: (typeof WAYS)[number]): Promise<Sent> {
-  const [caller, event] = [createCaller(), sketch({ source: sourceFor(WAYS.indexOf(way)) })];
+async function send(protocol: (typeof PROTOCOLS)[number]): Promise<Sent> {
+  const [caller, event] = [createCaller(), sketch({ source: sourceFor(PROTOCOLS.indexOf(protocol)) })];
   const { id = "" } = event.attributes;
-  if (way === "HTTP") {
+  if (protocol === "HTTP") {
     const { headers, body } = toStructured(event);
     const response = await fetch(`${weir.baseUrl}/v1/events`, {
       method: "POST",
@@ -147,79 +147,82 @@ async function send(way: (typeof WAYS)[number]): Promise<Sent> {
     const { receipt } = fromJson(CreateEventResponseSchema, (await response.json()) as JsonValue);
     return { caller, id, position: positionOf(receipt) };
   }
-  const { ingest } = createClients(weir.baseUrl, token, way, caller.headers);
+  const { ingest } = createClients(weir.baseUrl, token, protocol, caller.headers);
   const { receipt } = await ingest.createEvent({ event: toMessage(event) });
   return { caller, id, position: positionOf(receipt) };
 }
 
 let sent: readonly Sent[];
-const refused: Caller[] = [];
+const rejected: Caller[] = [];
 
 describe("an event", () => {
   beforeAll(async () => {
-    sent = await Promise.all(WAYS.map(send));
+    sent = await Promise.all(PROTOCOLS.map(send));
   });
 
-  it.each(WAYS)("sent by %s has one trace from the client to the transaction of its row", async (way) => {
-    const { caller, id, position } = sent[WAYS.indexOf(way)]!;
-    const [server, producer, consumer, transaction] = await wayOf(caller);
-    expect(server).toMatchObject({
-      service: "weir-server",
-      parentSpanId: caller.spanId,
-      traceState: "vendor=opaque",
-      name: way === "HTTP" ? "POST /v1/events" : CREATE_EVENT,
-      attributes: SERVER_ATTRIBUTES[way],
-      isError: false,
-    });
+  it.each(PROTOCOLS)(
+    "sent by %s has one trace from the client to the transaction of its row",
+    async (protocol) => {
+      const { caller, id, position } = sent[PROTOCOLS.indexOf(protocol)]!;
+      const [server, producer, consumer, transaction] = await spansOf(caller);
+      expect(server).toMatchObject({
+        service: "weir-server",
+        parentSpanId: caller.spanId,
+        traceState: "vendor=opaque",
+        name: protocol === "HTTP" ? "POST /v1/events" : CREATE_EVENT,
+        attributes: SERVER_ATTRIBUTES[protocol],
+        isError: false,
+      });
 
-    expect(producer).toMatchObject({
-      service: "weir-server",
-      parentSpanId: server.spanId,
-      name: `send ${weir.topic}`,
-      isError: false,
-    });
-    // The offset is known only from the acknowledgement, so this also proves that the span ends after that.
-    expect(producer.attributes).toEqual({
-      "messaging.system.name": "kafka",
-      "messaging.operation.name": "send",
-      "messaging.operation.type": "send",
-      "messaging.destination.name": weir.topic,
-      "messaging.destination.partition.id": String(position.partition),
-      "messaging.message.body.size": 0,
-      "kafka.offset": Number(position.offset),
-    });
+      expect(producer).toMatchObject({
+        service: "weir-server",
+        parentSpanId: server.spanId,
+        name: `send ${weir.topic}`,
+        isError: false,
+      });
+      // The offset is known only from the acknowledgement, so this also proves that the span ends after that.
+      expect(producer.attributes).toEqual({
+        "messaging.system.name": "kafka",
+        "messaging.operation.name": "send",
+        "messaging.operation.type": "send",
+        "messaging.destination.name": weir.topic,
+        "messaging.destination.partition.id": String(position.partition),
+        "messaging.message.body.size": 0,
+        "kafka.offset": Number(position.offset),
+      });
 
-    const traceParent = `00-${caller.traceId}-${producer.spanId}-01`;
-    const { headers } = await recordOf(id);
-    expect(headerOf(headers, "traceparent")).toBe(traceParent);
-    expect(headerOf(headers, "tracestate")).toBe("vendor=opaque");
+      const traceParent = `00-${caller.traceId}-${producer.spanId}-01`;
+      const { headers } = await recordOf(id);
+      expect(headerOf(headers, "traceparent")).toBe(traceParent);
+      expect(headerOf(headers, "tracestate")).toBe("vendor=opaque");
 
-    expect(consumer).toMatchObject({
-      service: "weir-workers",
-      parentSpanId: producer.spanId,
-      name: `process ${weir.topic}`,
-      links: [{ traceId: caller.traceId, spanId: producer.spanId }],
-      isError: false,
-    });
-    expect(consumer.attributes).toMatchObject({
-      "messaging.destination.partition.id": String(position.partition),
-      "messaging.batch.message_count": 1,
-      "kafka.offset": Number(position.offset),
-    });
+      expect(consumer).toMatchObject({
+        service: "weir-workers",
+        parentSpanId: producer.spanId,
+        name: `process ${weir.topic}`,
+        links: [{ traceId: caller.traceId, spanId: producer.spanId }],
+        isError: false,
+      });
+      expect(consumer.attributes).toMatchObject({
+        "messaging.destination.partition.id": String(position.partition),
+        "messaging.batch.message_count": 1,
+        "kafka.offset": Number(position.offset),
+      });
 
-    const database = new URL(weir.databaseUrl).pathname.slice(1);
-    expect(transaction).toMatchObject({
-      service: "weir-workers",
-      parentSpanId: consumer.spanId,
-      name: `TRANSACTION ${database}`,
-      attributes: { "db.system.name": "postgresql", "db.namespace": database },
-      isError: false,
-    });
-    expect(await rowOf(id)).toEqual({ trace_parent: traceParent, trace_state: "vendor=opaque" });
+      const database = new URL(weir.databaseUrl).pathname.slice(1);
+      expect(transaction).toMatchObject({
+        service: "weir-workers",
+        parentSpanId: consumer.spanId,
+        name: `TRANSACTION ${database}`,
+        attributes: { "db.system.name": "postgresql", "db.namespace": database },
+        isError: false,
+      });
+      expect(await rowOf(id)).toEqual({ trace_parent: traceParent, trace_state: "vendor=opaque" });
 
-    expectWithin(producer, server);
-    expectWithin(transaction, consumer);
-  });
+      expectWithin(producer, server);
+      expectWithin(transaction, consumer);
+    },
+  );
 });
 
 /** Spans start on a whole millisecond but end by a finer clock, so an inner span may seem to outlast the outer one. */
@@ -233,7 +236,7 @@ function expectWithin(inner: ReceivedSpan, outer: ReceivedSpan): void {
 
 it("records why a request was rejected, and marks only server errors as span errors", async () => {
   const [sender, ours] = [createCaller(), createCaller()];
-  refused.push(sender, ours);
+  rejected.push(sender, ours);
   const connect = createClients(weir.baseUrl, token, "Connect binary", sender.headers);
   await rejectionOf(connect.ingest.createEvent({ event: toMessage(sketch({ time: undefined })) }));
   const grpc = createClients(weir.baseUrl, token, "gRPC", ours.headers);
@@ -279,7 +282,7 @@ it("records no spans for unsampled requests or unauthenticated routes", async ()
   expect(await traceParentOf(own)).toBeUndefined();
   // Spans are sent in order, so any span of the earlier requests would have arrived by now.
   const callers = new Set(
-    [...sent.map(({ caller }) => caller), ...refused, sampled].map(({ traceId }) => traceId),
+    [...sent.map(({ caller }) => caller), ...rejected, sampled].map(({ traceId }) => traceId),
   );
   expect(sink.spans.filter(({ traceId }) => !callers.has(traceId))).toEqual([]);
 });
