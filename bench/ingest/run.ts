@@ -59,21 +59,21 @@ const ROWS: Readonly<Record<string, (broker: BenchBroker, plan: Plan) => Promise
   http: (broker, plan) =>
     compareSingles(broker, plan, {
       what: `HTTP binding, single, JSON, ${CONNECTIONS} connections; baseline: node:http with JSON.parse`,
-      limit: "ingest/http-baseline.ts",
+      baseline: "ingest/http-baseline.ts",
       target: 0.5,
       request: jsonRequest,
     }),
   "http-protobuf": (broker, plan) =>
     compareSingles(broker, plan, {
       what: `HTTP binding, single, protobuf, ${CONNECTIONS} connections; baseline: node:http with fromBinary`,
-      limit: "ingest/http-baseline.ts",
+      baseline: "ingest/http-baseline.ts",
       target: 0.5,
       request: protobufRequest,
     }),
   connect: (broker, plan) =>
     compareSingles(broker, plan, {
       what: `Connect unary, protobuf, ${CONNECTIONS} connections; baseline: a connect-node echo`,
-      limit: "ingest/connect-baseline.ts",
+      baseline: "ingest/connect-baseline.ts",
       target: 0.85,
       request: unaryRequest,
     }),
@@ -85,7 +85,7 @@ const ROWS: Readonly<Record<string, (broker: BenchBroker, plan: Plan) => Promise
 
 interface Comparison {
   readonly what: string;
-  readonly limit: string;
+  readonly baseline: string;
   readonly target: number;
   readonly request: (token: string) => string;
 }
@@ -93,29 +93,29 @@ interface Comparison {
 async function compareSingles(
   broker: BenchBroker,
   plan: Plan,
-  { what, limit: entry, target, request }: Comparison,
+  { what, baseline: entry, target, request }: Comparison,
 ): Promise<void> {
   await using weir = await startServer(broker);
-  await using limit = await startBaseline(entry);
+  await using baseline = await startBaseline(entry);
   const bytes = request(weir.token);
-  const rounds: { readonly limit: Load; readonly weir: Load }[] = [];
+  const rounds: { readonly baseline: Load; readonly weir: Load }[] = [];
   for (let round = 0; round < plan.rounds; round++) {
     rounds.push({
-      limit: await load(limit, { request: bytes, connections: CONNECTIONS }, plan),
+      baseline: await load(baseline, { request: bytes, connections: CONNECTIONS }, plan),
       weir: await load(weir, { request: bytes, connections: CONNECTIONS }, plan),
     });
   }
-  const ratio = spreadOf(rounds.map((each) => each.weir.perSecond / each.limit.perSecond));
-  const micros = (of: "limit" | "weir"): string => describeCpu(rounds.map((each) => each[of].microsEach));
+  const ratio = spreadOf(rounds.map((each) => each.weir.perSecond / each.baseline.perSecond));
+  const micros = (of: "baseline" | "weir"): string => describeCpu(rounds.map((each) => each[of].microsEach));
   const cpuRatio = spreadOfAll(
-    rounds.map(({ limit: { microsEach: least }, weir: { microsEach: own } }) =>
+    rounds.map(({ baseline: { microsEach: least }, weir: { microsEach: own } }) =>
       least === undefined || own === undefined ? undefined : least / own,
     ),
   );
   printRow({
     what,
     measured: `${describeSpread(spreadOf(rounds.map((each) => each.weir.perSecond)))} events/s, p99 ${spreadOf(rounds.map((each) => each.weir.p99)).median.toFixed(1)} ms, ${micros("weir")}`,
-    baseline: `${describeSpread(spreadOf(rounds.map((each) => each.limit.perSecond)))} requests/s, ${micros("limit")}`,
+    baseline: `${describeSpread(spreadOf(rounds.map((each) => each.baseline.perSecond)))} requests/s, ${micros("baseline")}`,
     ratio: describeRatio(ratio),
     target: `≥ ${target * 100} %`,
     isMet: ratio.median >= target,
@@ -170,9 +170,9 @@ async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> 
     for (const batch of [500, 2_000]) rates.push(await kafka(client, batch));
     return Math.max(...rates);
   };
-  const rounds: { readonly weir: number; readonly limit: number; readonly kafkajs: number }[] = [];
+  const rounds: { readonly weir: number; readonly baseline: number; readonly kafkajs: number }[] = [];
   for (let round = 0; round < plan.rounds; round++) {
-    const limit = await best(used);
+    const baseline = await best(used);
     const options: PublishOptions = {
       port: weir.port,
       token: weir.token,
@@ -181,17 +181,17 @@ async function comparePublisher(broker: BenchBroker, plan: Plan): Promise<void> 
     };
     const { result } = await runClient<{ readonly perSecond: number }>("ingest/publish-task.ts", options);
     rounds.push({
-      limit,
+      baseline,
       weir: result.perSecond,
-      kafkajs: used === "kafkajs" ? limit : await best("kafkajs"),
+      kafkajs: used === "kafkajs" ? baseline : await best("kafkajs"),
     });
   }
-  const ratio = spreadOf(rounds.map((each) => each.weir / each.limit));
+  const ratio = spreadOf(rounds.map((each) => each.weir / each.baseline));
   const toKafkajs = spreadOf(rounds.map((each) => each.weir / each.kafkajs));
   printRow({
     what: `The SDK's publisher, one process, ${EVENT_BYTES} B events; baseline: ${used} alone, its best batch`,
     measured: `${describeSpread(spreadOf(rounds.map((each) => each.weir)))} events/s`,
-    baseline: `${describeSpread(spreadOf(rounds.map((each) => each.limit)))} records/s; kafkajs ${describeSpread(spreadOf(rounds.map((each) => each.kafkajs)))}`,
+    baseline: `${describeSpread(spreadOf(rounds.map((each) => each.baseline)))} records/s; kafkajs ${describeSpread(spreadOf(rounds.map((each) => each.kafkajs)))}`,
     ratio: `${describeRatio(ratio)}; to kafkajs ${describeRatio(toKafkajs)}`,
     target: "≥ 60 %, and ahead of kafkajs",
     isMet: ratio.median >= 0.6 && toKafkajs.median > 1,

@@ -74,12 +74,12 @@ async function compare(server: Server, backlog: Backlog, rounds: number): Promis
   await bare.query(`drop index ${indexes.map(({ name }) => name).join(", ")}`);
   const whole = await server.createStore("whole", now);
 
-  const limits: Round[] = [];
+  const baselines: Round[] = [];
   const bulks: Round[] = [];
   const ours: Round[] = [];
   let [bytes, drainSeconds]: [ReadonlyMap<string, number>, number] = [new Map(), 0];
   for (let round = 0; round < rounds; round++) {
-    limits.push(await measure(bare, backlog, copyBatch));
+    baselines.push(await measure(bare, backlog, copyBatch));
     bulks.push(await measure(bare, inOnePartition(backlog), copyBatch));
     ours.push(await measure(whole, backlog, await persistInto(whole), true));
     const began = performance.now();
@@ -88,12 +88,12 @@ async function compare(server: Server, backlog: Backlog, rounds: number): Promis
     drainSeconds = (performance.now() - began) / 1_000;
     bytes = await sizesOf(db);
   }
-  report(backlog, { limits, bulks, ours }, bytes, drainSeconds);
+  report(backlog, { baselines, bulks, ours }, bytes, drainSeconds);
 }
 
 function report(
   { events }: Backlog,
-  { limits, bulks, ours }: Record<"limits" | "bulks" | "ours", readonly Round[]>,
+  { baselines, bulks, ours }: Record<"baselines" | "bulks" | "ours", readonly Round[]>,
   bytes: ReadonlyMap<string, number>,
   drainSeconds: number,
 ): void {
@@ -118,17 +118,17 @@ function report(
       )
     );
   };
-  const ratio = ratioTo(limits);
+  const ratio = ratioTo(baselines);
   printRow({
     what: "storing a backlog with every index, one connection",
     measured: rate(ours),
-    baseline: `${rate(limits)}: binary COPY of the same batches, primary key only`,
+    baseline: `${rate(baselines)}: binary COPY of the same batches, primary key only`,
     ratio: describeRatio(ratio),
     target: "≥ 60 %",
     isMet: ratio.median >= 0.6,
     notes: [
       `compared with COPY of 10,000 rows per transaction: ${describeRatio(ratioTo(bulks))} of ${rate(bulks)}`,
-      `CPU µs per event: ${cpu(ours)}; baseline: ${cpu(limits)}`,
+      `CPU µs per event: ${cpu(ours)}; baseline: ${cpu(baselines)}`,
       `merging the remaining terms took ${drainSeconds.toFixed(2)} s`,
     ],
   });

@@ -33,7 +33,7 @@ export interface Scenario {
    * "page": the first 50 events; "later page": the 1,000th page; "summaries": facets, histogram and total concurrently;
    * "all": the first page and the summaries.
    */
-  readonly asks: "page" | "later page" | "summaries" | "all";
+  readonly kind: "page" | "later page" | "summaries" | "all";
 }
 
 /** A query and the cursor to start from. */
@@ -127,19 +127,19 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     what: "a page with an indexed condition, the first",
     target: 5,
-    asks: "page",
+    kind: "page",
     filterAt: (inputs) => inputs.pick(INDEXED)(inputs),
   },
   {
     what: "a page with an indexed condition, the 1,000th",
     target: 5,
-    asks: "later page",
+    kind: "later page",
     filterAt: ({ pick }) => pick(FREQUENT),
   },
   {
     what: "type or source glob + time range",
     target: 10,
-    asks: "page",
+    kind: "page",
     filterAt(inputs) {
       const { pick, rank } = inputs;
       const [subject, verb] = TYPES[rank(TYPES.length)]!.split(".").slice(2);
@@ -155,19 +155,19 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     what: "data.path = value, ext.name = value, tag",
     target: 10,
-    asks: "page",
+    kind: "page",
     filterAt: (inputs) => inputs.pick(EQUAL)(inputs),
   },
   {
     what: "data.amount > number in the last day",
     target: 20,
-    asks: "page",
+    kind: "page",
     filterAt: (inputs) => `data.amount > ${amount(inputs)} time >= now-1d`,
   },
   {
     what: "data.path > number in the last day, any path",
     target: 200,
-    asks: "page",
+    kind: "page",
     filterAt: ({ pick, random }) =>
       pick([
         `data.weight > ${19_990 + random(20)} time >= now-1d`,
@@ -179,7 +179,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     what: "full text, two words, newest 50",
     target: 20,
-    asks: "page",
+    kind: "page",
     filterAt: ({ pick, rank, event }) => {
       const word = (): string => VOCABULARY[rank(VOCABULARY.length)]!;
       const [first, , third] = wordsOfNote(event());
@@ -189,13 +189,13 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     what: "a phrase of two words, newest 50",
     target: undefined,
-    asks: "page",
+    kind: "page",
     filterAt: ({ event }) => quote(wordsOfNote(event()).slice(0, 2).join(" ")),
   },
   {
     what: "facets + histogram + total of a day's filter",
     target: 50,
-    asks: "summaries",
+    kind: "summaries",
     filterAt: ({ pick, rank }) =>
       `${pick([
         `type = ${quote(TYPES[rank(TYPES.length)]!)}`,
@@ -209,7 +209,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     what: "facets + histogram + total of a whole day, no other condition",
     target: undefined,
-    asks: "summaries",
+    kind: "summaries",
     filterAt: ({ random }) => {
       const from = END - (1 + random(80)) * 86_400_000;
       return `time >= ${quote(new Date(from).toISOString())} time < ${quote(new Date(from + 86_400_000).toISOString())}`;
@@ -218,13 +218,13 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     what: "the unfiltered first page, everything",
     target: 50,
-    asks: "all",
+    kind: "all",
     filterAt: () => "",
   },
   {
     what: "a rare condition without a time bound",
     target: 100,
-    asks: "page",
+    kind: "page",
     filterAt: ({ pick, random, rows, event }) =>
       pick([
         needleWord(random(Math.ceil(rows / NEEDLE_EVERY)) * NEEDLE_EVERY),
@@ -237,7 +237,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     what: "a minute of receive_time, or a Kafka offset, without a time bound",
     target: 100,
-    asks: "page",
+    kind: "page",
     filterAt({ pick, event }) {
       const { acceptTime, position, event: own } = event();
       const [from, before] = [acceptTime, acceptTime + 60_000].map((each) =>
@@ -250,7 +250,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     what: "a rare field, or a part of a rare type or source, without a time bound",
     target: 100,
-    asks: "page",
+    kind: "page",
     maxQueries: 50,
     filterAt: ({ pick, random }) =>
       pick([
@@ -267,7 +267,7 @@ export const SCENARIOS: readonly Scenario[] = [
   {
     what: "a rare condition that no index serves, in the last day",
     target: undefined,
-    asks: "page",
+    kind: "page",
     maxQueries: 3,
     filterAt: ({ event }) => `id = "${event().event.id.slice(0, 8)}*" time >= now-1d`,
   },
@@ -297,7 +297,7 @@ const FIELDS: readonly FacetField[] = [
 /** Runs a query the way the server does. */
 export async function runQuery(
   db: Database,
-  { asks }: Pick<Scenario, "asks">,
+  { kind }: Pick<Scenario, "kind">,
   query: Question,
   after: Cursor | undefined,
 ): Promise<void> {
@@ -309,8 +309,8 @@ export async function runQuery(
     countEvents(db, { ...query, limit: 10_001 }),
   ];
   await Promise.all([
-    ...(asks === "summaries" ? [] : [page()]),
-    ...(asks === "summaries" || asks === "all" ? summaries() : []),
+    ...(kind === "summaries" ? [] : [page()]),
+    ...(kind === "summaries" || kind === "all" ? summaries() : []),
   ]);
 }
 

@@ -95,7 +95,7 @@ async function queriesOf(
   for (let each = 0; each < Math.min(times, scenario.maxQueries ?? times); each++) {
     const text = scenario.filterAt(inputs);
     const query = queryOf(text);
-    if (scenario.asks === "later page" && !cursors.has(text))
+    if (scenario.kind === "later page" && !cursors.has(text))
       cursors.set(text, await cursorOf(db, query, LATER_PAGE));
     queries.push({ text, query, after: cursors.get(text) });
   }
@@ -158,7 +158,7 @@ function describe({ p50, p95, max }: Latency): string {
 
 /** Measures concurrent users who request first pages of every kind. */
 async function measureConcurrentUsers(db: Database, prepared: Prepared): Promise<void> {
-  const pages = [...prepared].filter(([{ asks, target }]) => asks === "page" && target !== undefined);
+  const pages = [...prepared].filter(([{ kind, target }]) => kind === "page" && target !== undefined);
   const mixed = pages.flatMap(([scenario, queries]) => queries.map((each) => ({ line: scenario, ...each })));
   if (mixed.length === 0) return;
   const took: number[] = [];

@@ -33,13 +33,13 @@ export async function measureServer(store: SearchStore, prepared: Prepared): Pro
       ],
     }),
   );
-  for (const [{ what, asks, target }, queries] of prepared) {
-    if (asks === "later page" || asks === "summaries" || target === undefined) continue;
+  for (const [{ what, kind, target }, queries] of prepared) {
+    if (kind === "later page" || kind === "summaries" || target === undefined) continue;
     // The server's `now` differs from the events' fixed `now`.
     const filters = queries.map(({ text }) =>
       text.replace("now-1d", JSON.stringify(new Date(END - 86_400_000).toISOString())),
     );
-    const summaries = asks === "all" ? [] : [Summary.NONE];
+    const summaries = kind === "all" ? [] : [Summary.NONE];
     // A new process needs a few hundred calls to warm up.
     for (const filter of inRounds(filters, MEASURED_MS)) await client.searchEvents({ filter, summaries });
     const warm: number[] = [];
