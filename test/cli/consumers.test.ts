@@ -79,7 +79,7 @@ test("an action superseded while it waits exits with 1, and reports the new desi
   await other.stopConsumer({ name });
   const { code, stdout, stderr } = await started;
   expect({ code, stdout }).toEqual({ code: 1, stdout: "" });
-  expect(stderr).toContain("it is to be STOPPED, as bob said");
+  expect(stderr).toContain(`bob set the desired state of ${name} to STOPPED`);
   await other.startConsumer({ name });
 });
 
