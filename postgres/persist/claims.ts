@@ -80,15 +80,15 @@ export class OtherGroupError extends Error {
 // The row is reused because it records which log is read and since when. Setting the generation starts a new log
 // segment for the new group's rollups.
 const ADOPT_CLEARED = `
-with place as (
-  select * from unnest($2::text[], $3::int4[]) as place (topic, partition)
+with wanted as (
+  select * from unnest($2::text[], $3::int4[]) as wanted (topic, partition)
 ), cleared as (
   update consumer.checkpoint set group_id = $1, generation = 1, updated_at = now()
-  where group_id <> $1 and (topic, partition) in (table place) and owner = '' and next_offset is null
+  where group_id <> $1 and (topic, partition) in (table wanted) and owner = '' and next_offset is null
   returning topic, partition
 )
 select group_id, topic from consumer.checkpoint
-where group_id <> $1 and (topic, partition) in (table place) and (topic, partition) not in (table cleared) limit 1`;
+where group_id <> $1 and (topic, partition) in (table wanted) and (topic, partition) not in (table cleared) limit 1`;
 
 /**
  * Transfers to `group` the checkpoints of other groups that were cleared and have not been taken over since.
@@ -101,7 +101,7 @@ export async function adoptClearedCheckpoints(
   partitions: readonly Pick<Claim, "topic" | "partition">[],
 ): Promise<void> {
   const { rows } = await db.query<{ group_id: string; topic: string }>({
-    name: "claims.free-places",
+    name: "claims.adopt-cleared",
     text: ADOPT_CLEARED,
     values: [group, partitions.map(({ topic }) => topic), partitions.map(({ partition }) => partition)],
   });

@@ -14,19 +14,19 @@ export interface Duplicate {
   readonly differs: boolean;
 }
 
-const KEYS = `unnest($1::text[], $2::text[], $3::timestamptz[]) with ordinality as offered (source, id, occurred_at, place)`;
+const KEYS = `unnest($1::text[], $2::text[], $3::timestamptz[]) with ordinality as offered (source, id, occurred_at, ordinal)`;
 const JOIN = `join events.event as stored using (source, id, occurred_at)`;
 
 const STORED_POSITIONS = `
-select place, stored.topic, stored.partition, stored."offset" from ${KEYS} ${JOIN} where stored_at >= $4::timestamptz`;
+select ordinal, stored.topic, stored.partition, stored."offset" from ${KEYS} ${JOIN} where stored_at >= $4::timestamptz`;
 
 const COMPARE = `
-select place, stored.time_text,
+select ordinal, stored.time_text,
   (stored.type, stored.subject, stored.dataschema, stored.datacontenttype, stored.data_type_url, stored.extensions, stored.data)
     is distinct from (other.type, other.subject, other.dataschema, other.datacontenttype, other.data_type_url,
       other.extensions::jsonb, other.data) as differs
 from unnest($1::text[], $2::text[], $3::timestamptz[], $4::text[], $5::text[], $6::text[], $7::text[], $8::text[], $9::text[], $10::bytea[])
-  with ordinality as other (source, id, occurred_at, type, subject, dataschema, datacontenttype, data_type_url, extensions, data, place)
+  with ordinality as other (source, id, occurred_at, type, subject, dataschema, datacontenttype, data_type_url, extensions, data, ordinal)
 ${JOIN}`;
 
 /**
@@ -41,14 +41,14 @@ export async function classifyDuplicates(
   logSince: string,
 ): Promise<readonly Duplicate[]> {
   if (events.length === 0) return [];
-  const { rows } = await tx.query<{ place: string; topic: string; partition: number; offset: string }>({
-    name: "repeats.places",
+  const { rows } = await tx.query<{ ordinal: string; topic: string; partition: number; offset: string }>({
+    name: "duplicates.positions",
     text: STORED_POSITIONS,
     values: [...keysOf(events), logSince],
   });
   const same = new Set<StoredEvent>();
   for (const row of rows) {
-    const event = events[Number(row.place) - 1]!;
+    const event = events[Number(row.ordinal) - 1]!;
     const { topic, partition, offset } = event.position;
     if (row.topic === topic && row.partition === partition && BigInt(row.offset) === offset) same.add(event);
   }
@@ -67,8 +67,8 @@ async function findDiffering(tx: Tx, events: readonly StoredEvent[]): Promise<Re
         "text",
         part.map(({ event }) => valueOf(event)),
       );
-    const { rows } = await tx.query<{ place: string; time_text: string | null; differs: boolean }>({
-      name: "repeats.compare",
+    const { rows } = await tx.query<{ ordinal: string; time_text: string | null; differs: boolean }>({
+      name: "duplicates.compare",
       text: COMPARE,
       values: [
         ...keysOf(part),
@@ -85,7 +85,7 @@ async function findDiffering(tx: Tx, events: readonly StoredEvent[]): Promise<Re
       ],
     });
     for (const row of rows) {
-      const event = part[Number(row.place) - 1]!;
+      const event = part[Number(row.ordinal) - 1]!;
       if (row.differs || !isSameInstant(event.event.time, row.time_text)) differing.add(event);
     }
   }

@@ -173,7 +173,7 @@ function startWorker(
   });
   const parts: PersistOptions = {
     db,
-    setAside: createDeadLetterWriter({ producer, topic: letters, group }),
+    writeDeadLetter: createDeadLetterWriter({ producer, topic: letters, group }),
     group,
     owner: `test/${randomUUID()}`,
     telemetry,

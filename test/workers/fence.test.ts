@@ -16,10 +16,10 @@ const soon = { timeout: 20_000, interval: 50 };
 const noLetters = (): Promise<never> => Promise.reject(new Error("this test expects no dead letters"));
 
 /** A persist handler without a consumer, which the test calls directly. */
-function idleWorker({ db, group, broker }: Bench, setAside: DeadLetterWriter = noLetters): Persist {
+function idleWorker({ db, group, broker }: Bench, writeDeadLetter: DeadLetterWriter = noLetters): Persist {
   return createPersist({
     db,
-    setAside,
+    writeDeadLetter,
     group,
     owner: `test/${randomUUID()}`,
     telemetry: broker.telemetry,
@@ -65,11 +65,11 @@ test("each owner of a partition dead-letters a record once, and the index points
   const range = { start: 0n, end: 1n, stable: 1n, committed: undefined, topicId: undefined };
   const signal = new AbortController().signal;
   let letters = 0n;
-  const setAside: DeadLetterWriter = () => {
+  const writeDeadLetter: DeadLetterWriter = () => {
     const position = { topic: bench.deadLetters, partition: 0, offset: letters++ };
     return Promise.resolve({ position, time: Date.now(), attempt: 0 });
   };
-  const [one, other] = [idleWorker(bench, setAside), idleWorker(bench, setAside)];
+  const [one, other] = [idleWorker(bench, writeDeadLetter), idleWorker(bench, writeDeadLetter)];
   await bench.db.pool.query("alter table consumer.dead_letter add constraint closed check (false) not valid");
   for (const [worker, written] of [
     [one, 1n],

@@ -229,13 +229,15 @@ test("points a row at the latest copy of its dead letter, never an earlier one",
   const upToOne: Pick<Admin, "logRanges" | "readFrom"> = {
     logRanges: (topic) => bench.broker.admin.logRanges(topic),
     async readFrom(partition, offset, maxBytes) {
-      if (offset > 1n) throw new Error("away");
+      if (offset > 1n) throw new Error("unavailable");
       const fetched = await bench.broker.admin.readFrom(partition, offset, maxBytes);
       return { records: fetched!.records.filter((record) => record.offset === offset), next: offset + 1n };
     },
   };
   const halfway = reconciling(bench, upToOne);
-  await expect(halfway.reconcile(new Date(NOW.getTime() + 48 * 3_600_000), NEVER)).rejects.toThrow("away");
+  await expect(halfway.reconcile(new Date(NOW.getTime() + 48 * 3_600_000), NEVER)).rejects.toThrow(
+    "unavailable",
+  );
   expect(await offsets()).toEqual(["0", "3", "2"]);
   expect(await halfway.count("moved")).toBe(0);
   await reconcile(new Date(NOW.getTime() + 48 * 3_600_000), NEVER);
@@ -302,14 +304,14 @@ test("limits the fetches per round, and resumes after a failure", async () => {
     logRanges: (topic) => admin.logRanges(topic),
     async readFrom(partition, offset) {
       fetches += 1;
-      if (fetches === 4) throw new Error("away");
+      if (fetches === 4) throw new Error("unavailable");
       const fetched = await admin.readFrom(partition, offset, 1);
       const next = offset + 3n;
       return { records: fetched!.records.filter((record) => record.offset < next), next };
     },
   };
   const { reconcile } = reconciling(bench, slow);
-  await expect(reconcile(NOW, NEVER)).rejects.toThrow("away");
+  await expect(reconcile(NOW, NEVER)).rejects.toThrow("unavailable");
   expect(await index(bench)).toHaveLength(9);
   fetches = 100;
   await reconcile(NOW, NEVER);

@@ -130,7 +130,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
   }
 
   function describe(): MemberReport {
-    const { failure, unhealthyReason: fault, ...done } = work();
+    const { failure, unhealthyReason, ...done } = work();
     if (consumer !== undefined && watch.control?.desired === "RUNNING")
       move(failure !== undefined ? "FAILED" : consumer.isJoined ? "JOINED" : "LOST");
     return {
@@ -142,7 +142,9 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
       revision: watch.control?.revision ?? 0n,
       partitions: consumer?.assignment.map(({ partition }) => partition) ?? [],
       error:
-        watch.control?.desired === "RUNNING" ? (failure ?? fault ?? consumer?.unhealthyReason ?? "") : "",
+        watch.control?.desired === "RUNNING"
+          ? (failure ?? unhealthyReason ?? consumer?.unhealthyReason ?? "")
+          : "",
       startedAt,
     };
   }

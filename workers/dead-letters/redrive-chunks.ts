@@ -1,4 +1,4 @@
-import { setImmediate as turn } from "node:timers/promises";
+import { setImmediate as yieldToEventLoop } from "node:timers/promises";
 
 import { parseFilter } from "#core/filter/parse.ts";
 import {
@@ -125,7 +125,7 @@ export async function* chunksOf(
         bytes < CHUNK_BYTES &&
         (steps.length === 0 || performance.now() < until)
       ) {
-        if (at % YIELD_EVERY === 0) await turn();
+        if (at % YIELD_EVERY === 0) await yieldToEventLoop();
         const planned = await plan(taken[at]!);
         steps.push(planned.step);
         bytes += planned.bytes;

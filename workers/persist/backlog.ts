@@ -65,7 +65,7 @@ export function createBacklog(options: BacklogOptions): Backlog {
    * The next offset to store, by partition. Failed partitions are left out, because their checkpoint does not match the
    * log.
    */
-  function places(): ReadonlyMap<number, bigint> {
+  function nextOffsets(): ReadonlyMap<number, bigint> {
     const { progress } = persist;
     if (progress.length === 0) return unassigned?.asOf === persist.takeOvers ? unassigned.offsets : new Map();
     return new Map(
@@ -91,14 +91,14 @@ export function createBacklog(options: BacklogOptions): Backlog {
     const asOf = persist.takeOvers;
     const [checkpoints, members] = await Promise.all([listCheckpoints(db, group), listMembers(db, group)]);
     const live = members.filter(({ gone }) => !gone).map(({ worker }) => worker);
-    const places = Array.from(ranges, ([partition, range]) => {
+    const offsets = Array.from(ranges, ([partition, range]) => {
       const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
       const last = checkpoint?.owner ?? "";
       const isOwn = last === owner || (live[0] === owner && !live.includes(last));
       const next = isOwn ? resumeOffset(checkpoint, range, committed.get(partition)) : undefined;
       return next === undefined ? [] : [[partition, next] as const];
     });
-    return { offsets: new Map(places.flat()), asOf };
+    return { offsets: new Map(offsets.flat()), asOf };
   }
 
   async function measure(
@@ -118,7 +118,7 @@ export function createBacklog(options: BacklogOptions): Backlog {
   function* observe(
     valueOf: (found: PartitionLag, offset: bigint) => bigint | number | undefined,
   ): Generator<readonly [PartitionLabels, number]> {
-    for (const [partition, offset] of places()) {
+    for (const [partition, offset] of nextOffsets()) {
       const orUnknown = found.get(partition);
       const value = orUnknown && valueOf(orUnknown, offset);
       if (value !== undefined) yield [{ group, topic, partition }, Number(value)];
@@ -141,7 +141,7 @@ export function createBacklog(options: BacklogOptions): Backlog {
       const ranges = await orUnknown(admin.logRanges(topic));
       if (persist.progress.length === 0 && ranges !== undefined && committed !== undefined)
         unassigned = (await orUnknown(findUnassigned(ranges, committed))) ?? unassigned;
-      const lookups = Array.from(places(), async ([partition, offset]) => {
+      const lookups = Array.from(nextOffsets(), async ([partition, offset]) => {
         const end = ranges?.get(partition)?.end;
         return end === undefined
           ? []

@@ -23,7 +23,7 @@ import { FencedError } from "./fenced.ts";
 /** Options for {@link createBatchStore}. */
 export interface BatchStoreOptions {
   readonly db: Database;
-  readonly setAside: DeadLetterWriter;
+  readonly writeDeadLetter: DeadLetterWriter;
   /** Notified whenever a checkpoint advances. */
   readonly hints: ProgressHints;
   readonly telemetry: Telemetry;
@@ -85,7 +85,13 @@ export interface BatchStore {
 }
 
 /** See {@link BatchStore}. */
-export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchStoreOptions): BatchStore {
+export function createBatchStore({
+  db,
+  writeDeadLetter,
+  hints,
+  telemetry,
+  log,
+}: BatchStoreOptions): BatchStore {
   const writer = createBatchWriter(db);
   const pending = new Map<string, PendingDeadLetters>();
 
@@ -110,7 +116,7 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
     const { topic, partition, offset, timestamp, value } = record;
     let letter = letters.get(offset);
     if (letter?.reason !== reason) {
-      letter = { ...(await setAside(record, reason, detail, signal)), reason };
+      letter = { ...(await writeDeadLetter(record, reason, detail, signal)), reason };
       letters.set(offset, letter);
       telemetry.count("weir.dead_letters", { reason });
       log.warn("A record became a dead letter", { topic, partition, offset, reason, detail });
@@ -252,8 +258,13 @@ export function createBatchStore({ db, setAside, hints, telemetry, log }: BatchS
         const decoded = decodeRecord(record);
         if (decoded.ok) items.push({ record, event: decoded.value });
         else {
-          const { violations: faults } = decoded;
-          unreadable.push({ record, event: undefined, reason: reasonOf(faults), detail: detailOf(faults) });
+          const { violations } = decoded;
+          unreadable.push({
+            record,
+            event: undefined,
+            reason: reasonOf(violations),
+            detail: detailOf(violations),
+          });
         }
       }
       const deadLetters = await deadLetterAll(claim, unreadable, signal);
@@ -315,11 +326,11 @@ function ageOf(events: readonly StoredEvent[]): number {
 }
 
 /** The first violation reason that is valid for a dead letter. If there is none, the decoder has a bug. */
-function reasonOf(faults: readonly Violation[]): DeadLetterReason {
-  const reasons = faults.map(({ reason }) => DEAD_LETTER_REASONS.find((known) => known === reason));
+function reasonOf(violations: readonly Violation[]): DeadLetterReason {
+  const reasons = violations.map(({ reason }) => DEAD_LETTER_REASONS.find((known) => known === reason));
   return reasons.find((reason) => reason !== undefined) ?? "DECODER_FAULT";
 }
 
-function detailOf(faults: readonly Violation[]): string {
-  return faults.map(({ description }) => description).join(" ");
+function detailOf(violations: readonly Violation[]): string {
+  return violations.map(({ description }) => description).join(" ");
 }

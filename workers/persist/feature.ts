@@ -16,7 +16,7 @@ export function persistFeature(context: WorkerContext): Role {
   const log = context.log.scope("persist");
   const persist = createPersist({
     db,
-    setAside: createDeadLetterWriter({
+    writeDeadLetter: createDeadLetterWriter({
       producer: traceProducer(producer(), tracer),
       topic: deadLetters,
       group,

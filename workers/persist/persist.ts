@@ -15,7 +15,7 @@ import { createFindStart } from "./starting-offset.ts";
 /** Options for {@link createPersist}. */
 export interface PersistOptions {
   readonly db: Database;
-  readonly setAside: DeadLetterWriter;
+  readonly writeDeadLetter: DeadLetterWriter;
   /** The consumer group. */
   readonly group: string;
   /** This worker's id, recorded as the owner of the partitions it takes over. */

@@ -51,12 +51,16 @@ test.each<[string, bigint | undefined, bigint | undefined]>([
 });
 
 test("accepts a recreated topic if nothing was read from the old one", () => {
-  const anew: LogRange = { start: 0n, end: 9n, committed: 0n, stable: 9n, topicId: "new" };
+  const recreated: LogRange = { start: 0n, end: 9n, committed: 0n, stable: 9n, topicId: "new" };
   const unread = claim(undefined, { logId: "old" });
-  expect(createFindStart()(unread, anew)).toEqual({ outcome: "start", offset: 0n, gap: 0n });
+  expect(createFindStart()(unread, recreated)).toEqual({ outcome: "start", offset: 0n, gap: 0n });
   // An operator rewound the offset, but the high-water mark shows that the old topic was read.
   const rewound = claim(0n, { logId: "old", highWater: 5n });
-  expect(createFindStart()(rewound, anew)).toEqual({ outcome: "failed", offset: 0n, why: "ANOTHER_TOPIC" });
+  expect(createFindStart()(rewound, recreated)).toEqual({
+    outcome: "failed",
+    offset: 0n,
+    why: "ANOTHER_TOPIC",
+  });
 });
 
 test("continues if the log end was only reported late", () => {
@@ -84,8 +88,8 @@ test.each<[string, string | undefined, string | undefined]>([
 
 test("a rejected log stays failed until the checkpoint is reset, even if it grows past the checkpoint", () => {
   const findStart = createFindStart();
-  const refused = claim(201n, { logId: REJECTED_LOG });
+  const rejected = claim(201n, { logId: REJECTED_LOG });
   const grown = { ...LOG, end: 300n, topicId: "id" };
-  expect(findStart(refused, grown)).toEqual({ outcome: "failed", offset: 201n, why: "BEYOND_END" });
+  expect(findStart(rejected, grown)).toEqual({ outcome: "failed", offset: 201n, why: "BEYOND_END" });
   expect(findStart(claim(0n, { generation: 2n }), grown)).toMatchObject({ outcome: "start" });
 });

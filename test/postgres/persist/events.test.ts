@@ -113,7 +113,7 @@ test("new events take one statement; redelivered events take a failed COPY, an I
   };
   expect((await run()).map(({ name }) => name)).toEqual(["first copy"]);
   const again = await run();
-  const names = ["first copy", "rollback to savepoint copied", "events.insert", "repeats.places"];
+  const names = ["first copy", "rollback to savepoint copied", "events.insert", "duplicates.positions"];
   expect(again.map(({ name }) => name)).toEqual(names);
   // The lookup does not send payloads.
   expect(again.at(-1)!.size).toBeLessThan(20 * 200);

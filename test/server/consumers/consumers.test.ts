@@ -221,8 +221,7 @@ describe("a restart", () => {
     const before = await handled();
     const since = TIMES[7]! - 1;
     const time = { seconds: BigInt(Math.floor(since / 1_000)), nanos: (since % 1_000) * 1_000_000 };
-    const target: RestartTarget = { case: "time", value: time };
-    const { seeks } = await restart(target);
+    const { seeks } = await restart({ case: "time", value: time });
     // Everything in partition 1 is newer.
     expect(seeks).toMatchObject([{ to: 7n, repeated: 8n }, { to: 0n, repeated: 10n }, { to: 0n }]);
     await untilStored(25);
@@ -240,8 +239,7 @@ describe("a restart", () => {
     const { name } = cluster;
     await clients.consumers.pauseConsumer({ name, wait });
     await cluster.publish(0, 4);
-    const latest: RestartTarget = { case: "latest", value: {} };
-    const { seeks } = await restart(latest);
+    const { seeks } = await restart({ case: "latest", value: {} });
     expect(seeks).toMatchObject([{ from: 15n, to: 19n, skipped: 4n }, { skipped: 0n }, { skipped: 0n }]);
     await untilStored(25);
     expect(await auditClean(clients)).toEqual({ stored: 25n, skipped: 4n });
@@ -261,8 +259,7 @@ describe("a restart", () => {
     const [first] = (await get()).partitions;
     expect([first!.committed, first!.stored]).toEqual([undefined, 19n]);
     const before = await handled();
-    const stored: RestartTarget = { case: "stored", value: {} };
-    const { seeks } = await restart(stored);
+    const { seeks } = await restart({ case: "stored", value: {} });
     expect(seeks.map(({ to, skipped, repeated }) => [to, skipped, repeated])).toEqual([
       [19n, 0n, 0n],
       [10n, 0n, 0n],
@@ -396,8 +393,7 @@ test("a recreated topic can be restarted from its log start, but not from the ol
   const rejection = await rejectionOf(clients.consumers.restartConsumer({ name, target: stored }));
   expect(rejection).toMatchObject({ reason: "INVALID_TARGET" });
   expect(rejection.violations[0]!.description).toContain("does not match the log: the topic was recreated");
-  const earliest: RestartTarget = { case: "earliest", value: {} };
-  await restart(earliest);
+  await restart({ case: "earliest", value: {} });
   await untilStored(35);
   expect(await auditClean(clients)).toEqual({ stored: 2n, skipped: 0n });
 });
