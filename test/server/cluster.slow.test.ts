@@ -51,7 +51,7 @@ async function readiness(port: number): Promise<unknown> {
 }
 
 /** How many events each process has accepted. */
-async function taken({ ports }: Cluster): Promise<number[]> {
+async function acceptedCounts({ ports }: Cluster): Promise<number[]> {
   return await Promise.all(
     ports.map(async (port) => {
       const page = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
@@ -86,17 +86,17 @@ it("all processes serve the same port, over HTTP/1.1 and HTTP/2", async () => {
   const cluster = await startCluster();
   let sent = 0;
   for (const protocol of ["Connect binary", "gRPC"] as const) {
-    const before = await taken(cluster);
+    const before = await acceptedCounts(cluster);
     // The kernel decides which process gets a connection.
     const least = async (): Promise<number> => {
       await send(cluster, 4, protocol);
       sent += 4;
-      const now = await taken(cluster);
+      const now = await acceptedCounts(cluster);
       return Math.min(...now.map((count, index) => count - before[index]!));
     };
     await expect.poll(least, soon).toBeGreaterThan(0);
   }
-  const counts = await taken(cluster);
+  const counts = await acceptedCounts(cluster);
   expect(counts[0]! + counts[1]!).toBe(sent);
 });
 
@@ -112,11 +112,11 @@ it("replaces a killed process while the other keeps serving, and shuts down clea
   const [successor, same] = pids(cluster);
   expect(successor).not.toBe(victim);
   expect(same).toBe(other);
-  const takenBySuccessor = async (): Promise<number | undefined> => {
+  const acceptedBySuccessor = async (): Promise<number | undefined> => {
     await send(cluster, 4);
-    return (await taken(cluster))[0];
+    return (await acceptedCounts(cluster))[0];
   };
-  await expect.poll(takenBySuccessor, soon).toBeGreaterThan(0);
+  await expect.poll(acceptedBySuccessor, soon).toBeGreaterThan(0);
 
   await weir.server.stop();
   expect(weir.server.exit()).toEqual({ code: 0, signal: null });

@@ -71,7 +71,7 @@ export function openStream({ streamEvents }: Client<typeof IngestService>): Even
       const results: StreamEventsResponse[] = [];
       while (results.length < count) {
         const message = await stream.next();
-        if (message === undefined) throw new Error(`The stream ended after ${results.length} answers.`);
+        if (message === undefined) throw new Error(`The stream ended after ${results.length} responses.`);
         if (message.sequence > 0n) results.push(message);
       }
       return results;

@@ -204,9 +204,9 @@ test("a batch without a token or without the scope is rejected", async () => {
 });
 
 test("without a broker a batch gets 503 and Retry-After, even if some events are invalid", async () => {
-  await using alone = await startWeir({ brokers: `127.0.0.1:${await freePort()}`, until: "listening" });
-  token = await alone.token();
-  const response = await post(toJsonBatch([sketch({ id: "" }), sketch()]), undefined, alone);
+  await using brokerless = await startWeir({ brokers: `127.0.0.1:${await freePort()}`, until: "listening" });
+  token = await brokerless.token();
+  const response = await post(toJsonBatch([sketch({ id: "" }), sketch()]), undefined, brokerless);
   expect(response.headers.get("retry-after")).toBe("1");
   expect(response.status).toBe(503);
   expect(await response.json()).toMatchObject({

@@ -32,7 +32,7 @@ async function logOf(server: Weir): Promise<{ byKey: Map<string, string[]>; coun
 }
 
 function receiptOf({ outcome }: EventResult): Receipt {
-  if (outcome.case !== "receipt") throw new Error(`Refused: ${JSON.stringify(outcome.value?.message)}`);
+  if (outcome.case !== "receipt") throw new Error(`Rejected: ${JSON.stringify(outcome.value?.message)}`);
   return outcome.value;
 }
 

@@ -126,7 +126,7 @@ describe("a stream", () => {
     const { ingest } = createClients(weir.baseUrl, await weir.token());
     const bad = toMessage(sketch({ id: "", source: "a b" }));
     stream.send({ sequence: 5n, event: bad });
-    stream.send({ sequence: 9n, event: toMessage(sketch({ id: "good", source: "/refusing" })) });
+    stream.send({ sequence: 9n, event: toMessage(sketch({ id: "good", source: "/rejecting" })) });
     stream.send({ sequence: 10n });
     stream.end();
     const results = await stream.results(3);
@@ -138,7 +138,7 @@ describe("a stream", () => {
     expect(statusRejectionOf(rejected.value)).toEqual(await rejectionOf(ingest.createEvent({ event: bad })));
     expect(statusRejectionOf(missing.value)).toEqual(await rejectionOf(ingest.createEvent({})));
     expect(at(9n)?.case).toBe("receipt");
-    expect(await idsOnLog(weir, "/refusing")).toEqual(["good"]);
+    expect(await idsOnLog(weir, "/rejecting")).toEqual(["good"]);
   });
 
   test.each([[["0"]], [["-1"]], [["1", "1"]], [["7", "3"]]])(

@@ -19,12 +19,12 @@ beforeAll(async () => {
   // Makes PostgreSQL reject these events as it would an unstorable one.
   await sql(
     weir,
-    `create function refuse() returns trigger language plpgsql as $$ begin
-       if new.type = 'refused' then raise exception 'not this one' using errcode = '22023'; end if; return new; end $$`,
+    `create function reject_event() returns trigger language plpgsql as $$ begin
+       if new.type = 'rejected' then raise exception 'not this one' using errcode = '22023'; end if; return new; end $$`,
   );
   await sql(
     weir,
-    "create trigger refusing before insert on events.event for each row execute function refuse()",
+    "create trigger rejecting before insert on events.event for each row execute function reject_event()",
   );
   // The first event waits for the worker to join its group.
   await create(sketch(), 60_000);
@@ -73,7 +73,7 @@ describe("a receipt that waits until the event is stored", () => {
   });
 
   test("names the dead letter if the event became one", async () => {
-    const receipt = await create(sketch({ type: "refused" }));
+    const receipt = await create(sketch({ type: "rejected" }));
     expect(receipt?.stage).toBe(Stage.DEAD_LETTERED);
     const { deadLetters } = createWeirAdminClient({ baseUrl: weir.baseUrl, token });
     const { deadLetter } = await deadLetters.getDeadLetter({ name: receipt!.deadLetter });
@@ -85,7 +85,7 @@ describe("a receipt that waits until the event is stored", () => {
   });
 
   test("reports the outcome of each event in a batch", async () => {
-    const events = [sketch(), sketch({ type: "refused" }), sketch({ id: "" }), sketch()].map(toMessage);
+    const events = [sketch(), sketch({ type: "rejected" }), sketch({ id: "" }), sketch()].map(toMessage);
     const { results } = await clients.ingest.batchCreateEvents({ events, waitFor: Stage.STORED });
     const stages = results.map(({ outcome }) =>
       outcome.case === "receipt" ? outcome.value.stage : outcome.case,

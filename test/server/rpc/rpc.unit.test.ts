@@ -66,7 +66,7 @@ async function rejectionOf(
   call: Promise<unknown>,
 ): Promise<{ code: string; reason: string; error: ConnectError }> {
   const error = await call.then(
-    (response) => expect.fail(`answered ${JSON.stringify(response)}`),
+    (response) => expect.fail(`succeeded with ${JSON.stringify(response)}`),
     (reason: unknown) => ConnectError.from(reason),
   );
   return { code: Code[error.code], reason: error.findDetails(ErrorInfoSchema)[0]?.reason ?? "none", error };
