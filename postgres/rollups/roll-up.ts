@@ -23,7 +23,8 @@ export const MAX_VALUES = 500;
 const MAX_BYTES = 1_024;
 
 // A value that is tracked in an hour stays tracked, so its count is always complete. New values are tracked while the
-// hour has room, most frequent first.
+// hour has room, most frequent first. `offset 0` keeps the check for known values an index lookup per value;
+// otherwise PostgreSQL may hash the whole table.
 const ADD = `
 with ${RANGES}, found as materialized (
   select era, stored.* from offset_range cross join lateral (
@@ -40,6 +41,7 @@ with ${RANGES}, found as materialized (
 ), named as materialized (
   select kind, hour, value, sum(n) as n, exists (
     select from events.rollup as existing where existing.kind = delta.kind and existing.hour = delta.hour and existing.value = delta.value
+    offset 0
   ) as known
   from delta where value <> '' group by kind, hour, value
 ), room as (
@@ -78,6 +80,9 @@ export async function rollUp(db: Database): Promise<RollUpResult | undefined> {
     });
     if (!lock.rows[0]!.locked) return undefined;
     const ranges = await lockPendingRanges(tx, "next_offset", STEP_OFFSETS);
+    // The connection caches the plan. One made while events.rollup was small would scan the table once per hour in the
+    // batch, and keep doing so as a backlog fills it.
+    await tx.query({ text: "set local enable_seqscan = off" });
     const { rows } = await tx.query<{ rows: number; lag: string }>({
       name: "roll-up.add",
       text: ADD,

@@ -66,9 +66,13 @@ export async function rollUpAll(db: Database): Promise<number[]> {
   }
 }
 
-const ROWS = `select kind, date_trunc(unit, occurred_at, 'UTC') as hour, value,
-  case when severity is null then 0 else ceil(severity / 4.0)::int end as severity, count(*) as count
-  from events.event cross join lateral (values (0, 'hour', ''), (1, 'hour', type), (2, 'hour', source), (3, 'day', ''), (4, 'day', type), (5, 'day', source)) as one (kind, unit, value) group by 1, 2, 3, 4`;
+const ROWS = `select kind, hour, value, case when severity is null then 0 else ceil(severity / 4.0)::int end as severity, count(*) as count
+  from (
+    select date_trunc('hour', occurred_at, 'UTC') as its_hour, date_trunc('day', occurred_at, 'UTC') as its_day, type, source, severity
+    from events.event offset 0
+  ) as event cross join lateral (
+    values (0, its_hour, ''), (1, its_hour, type), (2, its_hour, source), (3, its_day, ''), (4, its_day, type), (5, its_day, source)
+  ) as one (kind, hour, value) group by 1, 2, 3, 4`;
 // Daily rollups appear as kinds 3 to 5.
 const ROLLUPS = `select kind, hour, value, severity, count from events.rollup
   union all select kind + 3, day, value, severity, count from events.rollup_day`;
@@ -76,7 +80,8 @@ const ROLLUPS = `select kind, hour, value, severity, count from events.rollup
 /** Up to ten differences between the rollups and a direct count of the events. */
 export async function differences(db: Database): Promise<unknown[]> {
   const { rows } = await db.pool.query(
-    `(${ROWS} except (${ROLLUPS})) union all ((${ROLLUPS}) except ${ROWS}) order by 1 limit 10`,
+    `with counted as materialized (${ROWS}), rollups as (${ROLLUPS})
+     (table counted except table rollups) union all (table rollups except table counted) order by 1 limit 10`,
   );
   return rows;
 }

@@ -153,8 +153,10 @@ async function fill(db: Database, partition: number, rows: number, first = 0): P
 
 test("a backlog is rolled up in limited steps by several workers while rows arrive", async () => {
   const { url, db } = await openRollupDatabase();
-  await fill(db, 0, 70_000);
-  await fill(db, 1, 5_000);
+  // Loading and checking the whole backlog take far longer than any step, which must fit the usual timeout.
+  await using bulk = openDatabase(url, { statementTimeoutMs: 50_000 });
+  await fill(bulk, 0, 70_000);
+  await fill(bulk, 1, 5_000);
   const first = (await rollUp(db))!;
   // The small partition is done. The large one gets half of the step's offsets, and every third offset has a row.
   expect(first.rows).toBe(5_000 + Math.ceil(50_000 / 3));
@@ -162,8 +164,8 @@ test("a backlog is rolled up in limited steps by several workers while rows arri
   await using another = openDatabase(url);
   const claimed = await claim(db, 2);
   let done = false;
-  const roll = async (own: Database): Promise<void> => {
-    while (!done) if ((await rollUp(own))?.lag === 0) await sleep(1);
+  const roll = async (pool: Database): Promise<void> => {
+    while (!done) if (((await rollUp(pool))?.lag ?? 0) === 0) await sleep(1);
   };
   const workers = [roll(db), roll(another), roll(another)];
   for (let from = 0; from < 1_000; from += 50) {
@@ -177,9 +179,33 @@ test("a backlog is rolled up in limited steps by several workers while rows arri
   done = true;
   await Promise.all(workers);
   await rollUpAll(db);
-  expect(await differences(db)).toEqual([]);
+  expect(await differences(bulk)).toEqual([]);
   expect(await countRolledUp(db)).toBe(76_000);
-}, 60_000);
+}, 120_000);
+
+test("a step does not scan the rollups, even with a plan cached while they were few", async () => {
+  const { url } = await openRollupDatabase();
+  await using db = openDatabase(url, { poolSize: 1, settings: { plan_cache_mode: "force_generic_plan" } });
+  const rollupRowsRead = async (): Promise<number> => {
+    await db.pool.query("select pg_stat_force_next_flush()");
+    const { rows } = await db.pool.query<{ count: number }>(
+      `select (pg_stat_get_tuples_returned('events.rollup'::regclass) + pg_stat_get_tuples_returned('events.rollup_pkey'::regclass))::int as count`,
+    );
+    return rows[0]!.count;
+  };
+  await db.pool.query("alter table events.rollup set (autovacuum_enabled = off)");
+  await fill(db, 0, 10);
+  await rollUpAll(db);
+  await db.pool.query("vacuum analyze events.rollup");
+  await fill(db, 0, 3_000, 10);
+  await rollUpAll(db);
+
+  // Ten more hours, beside some 2,400 rollup rows.
+  await fill(db, 0, 600, 3_010);
+  const before = await rollupRowsRead();
+  expect(await rollUpAll(db)).toEqual([600]);
+  expect((await rollupRowsRead()) - before).toBeLessThan(500);
+});
 
 test("rows stored at lower offsets after repeated rewinds are each counted once", async () => {
   const { db } = await openRollupDatabase();
