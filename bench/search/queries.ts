@@ -2,7 +2,7 @@ import { parseFilter } from "#core/filter/parse.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type FacetField, facetEvents } from "#postgres/search/facets.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Cursor, type Question, searchEvents } from "#postgres/search/search.ts";
+import { type Cursor, type SearchQuery, searchEvents } from "#postgres/search/search.ts";
 import { countEvents, histogramEvents } from "#postgres/search/summaries.ts";
 
 import { createRandom } from "../support/random.ts";
@@ -39,7 +39,7 @@ export interface Scenario {
 /** A query and the cursor to start from. */
 export interface PreparedQuery {
   readonly text: string;
-  readonly query: Question;
+  readonly query: SearchQuery;
   readonly after: Cursor | undefined;
 }
 
@@ -274,7 +274,7 @@ export const SCENARIOS: readonly Scenario[] = [
 ];
 
 /** Parses a filter, with `now` fixed at the end of the events' period. */
-export function queryOf(text: string): Question {
+export function queryOf(text: string): SearchQuery {
   const parsed = parseFilter(text);
   if (!parsed.ok)
     throw new Error(`${text}: ${parsed.violations.map(({ description }) => description).join(" ")}`);
@@ -298,7 +298,7 @@ const FIELDS: readonly FacetField[] = [
 export async function runQuery(
   db: Database,
   { kind }: Pick<Scenario, "kind">,
-  query: Question,
+  query: SearchQuery,
   after: Cursor | undefined,
 ): Promise<void> {
   const page = (): Promise<unknown> =>
@@ -315,7 +315,7 @@ export async function runQuery(
 }
 
 /** Pages through the results and returns the cursor for page `n`, or for the last page if there are fewer. */
-export async function cursorOf(db: Database, query: Question, n: number): Promise<Cursor | undefined> {
+export async function cursorOf(db: Database, query: SearchQuery, n: number): Promise<Cursor | undefined> {
   let after: Cursor | undefined;
   for (let page = 1; page < n; page++) {
     const found = await searchEvents(db, { ...query, order: "time desc", after, limit: LIMIT });

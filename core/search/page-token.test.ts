@@ -12,11 +12,11 @@ const cursors: fc.Arbitrary<Cursor> = fc.record(
     topic: fc.string({ minLength: 1, maxLength: 249 }),
     partition: fc.nat(2 ** 31 - 1),
     offset: int64,
-    askedAt: fc.integer({ min: 0, max: 8_640_000_000_000_000 }),
+    requestedAt: fc.integer({ min: 0, max: 8_640_000_000_000_000 }),
   },
   { requiredKeys: ["time", "partition", "offset"] },
 );
-const questions = fc.record({
+const queries = fc.record({
   filter: fc.string({ unit: "grapheme" }),
   order: fc.constantFrom("time desc", "time"),
 });
@@ -27,7 +27,7 @@ const REJECTED = { ok: false, violations: [{ field: "page_token", reason: "INVAL
 describe("a page token", () => {
   test("round-trips its cursor and is URL-safe", () => {
     fc.assert(
-      fc.property(cursors, questions, (cursor, query) => {
+      fc.property(cursors, queries, (cursor, query) => {
         const token = encodePageToken(cursor, query);
         expect(token).toMatch(/^[\w-]+$/);
         expect(decodePageToken(token, query)).toEqual({ ok: true, value: cursor });
@@ -65,8 +65,10 @@ describe("a page token", () => {
 
   test.each([1.5, 1e300, Infinity])(
     "is rejected if its request time is %d, as in a forged token",
-    (askedAt) => {
-      expect(decodePageToken(encodePageToken({ ...CURSOR, askedAt }, QUERY), QUERY)).toMatchObject(REJECTED);
+    (requestedAt) => {
+      expect(decodePageToken(encodePageToken({ ...CURSOR, requestedAt }, QUERY), QUERY)).toMatchObject(
+        REJECTED,
+      );
     },
   );
 

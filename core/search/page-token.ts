@@ -16,7 +16,7 @@ export interface Cursor {
    * When the first page was requested, in milliseconds since 1970. Later pages use it as the filter's `now`. Absent if
    * nothing depends on it.
    */
-  readonly askedAt?: number;
+  readonly requestedAt?: number;
 }
 
 /** The query that a page token belongs to. The token is rejected with any other. */
@@ -42,7 +42,7 @@ export function encodePageToken(cursor: Cursor, query: PageTokenQuery): string {
   view.setBigInt64(1, cursor.time);
   view.setInt32(9, cursor.partition);
   view.setBigInt64(13, cursor.offset);
-  view.setFloat64(21, cursor.askedAt ?? Number.NaN);
+  view.setFloat64(21, cursor.requestedAt ?? Number.NaN);
   const position = concatBytes([bytes, encodeUtf8(cursor.topic ?? "")]);
   const checksum = new Uint8Array(CHECKSUM_BYTES);
   new DataView(checksum.buffer).setInt32(0, checksumOf(position, query));
@@ -62,7 +62,7 @@ export function decodePageToken(token: string, query: PageTokenQuery): Result<Cu
   if (topic === undefined || view.getInt32(end) !== checksumOf(bytes.subarray(0, end), query)) {
     return invalidToken("The page token belongs to a different filter or order, or was altered.");
   }
-  const askedAt = askedAtOf(bytes);
+  const requestedAt = requestedAtOf(bytes);
   return {
     ok: true,
     value: {
@@ -70,7 +70,7 @@ export function decodePageToken(token: string, query: PageTokenQuery): Result<Cu
       partition: view.getInt32(9),
       offset: view.getBigInt64(13),
       ...(topic !== "" && { topic }),
-      ...(!Number.isNaN(askedAt) && { askedAt }),
+      ...(!Number.isNaN(requestedAt) && { requestedAt }),
     },
   };
 }
@@ -90,9 +90,10 @@ function bytesOf(token: string): Uint8Array | undefined {
   if (bytes === undefined || bytes.length < CURSOR_BYTES + CHECKSUM_BYTES || bytes[0] !== VERSION)
     return undefined;
   // A forged token can hold any number here, which would break later date arithmetic.
-  const askedAt = askedAtOf(bytes);
+  const requestedAt = requestedAtOf(bytes);
   const time = Number(new DataView(bytes.buffer, bytes.byteOffset).getBigInt64(1) / 1_000n);
-  const areTimes = isTime(time) && (Number.isNaN(askedAt) || (Number.isInteger(askedAt) && isTime(askedAt)));
+  const areTimes =
+    isTime(time) && (Number.isNaN(requestedAt) || (Number.isInteger(requestedAt) && isTime(requestedAt)));
   return areTimes ? bytes : undefined;
 }
 
@@ -102,7 +103,7 @@ function isTime(millis: number): boolean {
 }
 
 /** NaN if the token has none. */
-function askedAtOf({ buffer, byteOffset, length }: Uint8Array): number {
+function requestedAtOf({ buffer, byteOffset, length }: Uint8Array): number {
   return new DataView(buffer, byteOffset, length).getFloat64(21);
 }
 

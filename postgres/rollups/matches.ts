@@ -113,18 +113,18 @@ export function matchedRollups(
   const parts = Object.entries(by);
   return `${countedRows(range, rollups)},
 edge (hour, value, severity) as materialized (${edges.length === 0 ? `select ${columns} from events.event where false` : edges.join(" union all ")}),
-summed as materialized (
+totals as materialized (
   select ${parts.map(([name, part]) => `${part} as ${name}, `).join("")}sum(n) filter (where ${matches}) as n,
     bool_or(${kind === "all" ? "false" : `${kind} = ''`}) as has_untracked
   from (select hour, value, severity, n from counted union all select hour, value, severity, 1 from edge) as one (hour, ${column}, severity, n)
   where ${kind === "all" ? matches : `(${matches} or ${kind} = '')${within}`}
   group by ${parts.length === 0 ? "()" : parts.map((_, index) => index + 1).join(", ")}
 ), matched as (
-  select * from summed where n > 0
+  select * from totals where n > 0
 ), at_least as (
   select sum(n) as n from (${rollups}) as one (kind, hour, ${column}, severity, n) where ${matches}${kind === "all" ? "" : ` and ${kind} <> ''${within}`}
 ), accuracy as (
-  select offsets <= ${MAX_TAIL} and exists (select from events.rollup_era) and not exists (select from summed where has_untracked)
+  select offsets <= ${MAX_TAIL} and exists (select from events.rollup_era) and not exists (select from totals where has_untracked)
     and not exists (select from edge offset ${MAX_PARTIAL_HOUR_EVENTS}) as is_exact from lag
 )`;
 }

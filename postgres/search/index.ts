@@ -2,6 +2,6 @@
 
 export { type Facet, type FacetField, facetEvents } from "./facets.ts";
 export { type Cursor, type EventOrder } from "./planner/plan.ts";
-export { requiredTerms as termNeeds } from "./planner/required-terms.ts";
+export { requiredTerms } from "./planner/required-terms.ts";
 export { type EventKey, exportEvents, getEvent, SEARCH_SETTINGS, searchEvents } from "./search.ts";
 export { countEvents, type Histogram, histogramEvents, MAX_BUCKETS } from "./summaries.ts";

@@ -20,12 +20,7 @@ import { type PageQuery, planSearch } from "./planner/plan.ts";
 import { orderBy, selectEvents, selectStatement } from "./sql.ts";
 import { storeStatistics } from "./planner/statistics.ts";
 
-export {
-  type Cursor,
-  type EventOrder,
-  type SearchQuery as Question,
-  type PageQuery as Selection,
-} from "./planner/plan.ts";
+export { type Cursor, type EventOrder, type SearchQuery } from "./planner/plan.ts";
 
 /** The input of {@link getEvent}. */
 export interface EventKey {
@@ -100,7 +95,7 @@ export async function* exportEvents(
     const selected = selectEvents("*", query, plan, parameters);
     const order = orderBy(request.order);
     const withTotals = `select *, sum(data_size::int8) over (order by ${order}) as total from (${selected}) as selected`;
-    const text = `select ${EVENT_COLUMNS}, total from (${withTotals}) as summed where total - data_size < ${parameters.bind(EXPORT_BYTES, "int8")} order by ${order}`;
+    const text = `select ${EVENT_COLUMNS}, total from (${withTotals}) as running where total - data_size < ${parameters.bind(EXPORT_BYTES, "int8")} order by ${order}`;
     const rows = await read<EventRow & { readonly total: string }>(db, parameters.statement(text), signal);
     const events = rows.map(toStoredEvent);
     if (events.length > 0) yield events;

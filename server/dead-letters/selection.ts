@@ -46,7 +46,7 @@ export function readSelection({
   const after = parsed.ok && pageToken !== "" ? decodePageToken(pageToken, query) : undefined;
   if (after?.ok === false) violations.push(...after.violations);
   const token = after?.ok ? after.value : undefined;
-  const now = token?.askedAt ?? Date.now();
+  const now = token?.requestedAt ?? Date.now();
   const cursor: DeadLetterCursor | undefined = token && { ...token, topic: token.topic ?? "" };
   const value = {
     order,
@@ -56,7 +56,7 @@ export function readSelection({
     after: cursor,
   };
   const tokenAfter = (letter: DeadLetterCursor | undefined): string =>
-    letter === undefined ? "" : encodePageToken({ ...letter, askedAt: now }, query);
+    letter === undefined ? "" : encodePageToken({ ...letter, requestedAt: now }, query);
   return { value, canonical, tokenAfter, violations };
 }
 

@@ -1,6 +1,6 @@
 import { type Filter } from "#core/filter/tree.ts";
 import { timeBounds } from "#core/filter/time-bounds.ts";
-import { termNeeds } from "#postgres/search/index.ts";
+import { requiredTerms } from "#postgres/search/index.ts";
 
 /** Suggests how to narrow a filter whose query timed out. Only mentions what the filter lacks. */
 export function adviceFor({
@@ -16,7 +16,7 @@ export function adviceFor({
     (timeBounds(filter, now).from ?? timeBounds(filter, now, "receive_time").from) === undefined
   )
     advice.push("add a time range, such as time >= now-1d");
-  if (filter === undefined || termNeeds(filter) === undefined) {
+  if (filter === undefined || requiredTerms(filter) === undefined) {
     advice.push(
       "add an indexed condition (= on type, source, subject, severity, ext.NAME or data.PATH, data.PATH > NUMBER, tags:VALUE, or a word)",
     );

@@ -57,7 +57,7 @@ export function readQuery(fields: QueryFields): Result<SearchQuery> {
   const pages = { filter: parsed.value.canonical, order };
   const cursor = pageToken === "" ? undefined : decodePageToken(pageToken, pages);
   if (cursor?.ok === false) return cursor;
-  const now = cursor?.value.askedAt ?? Date.now();
+  const now = cursor?.value.requestedAt ?? Date.now();
   const value: SearchQuery = {
     filter: parsed.value.filter,
     now,
@@ -65,7 +65,7 @@ export function readQuery(fields: QueryFields): Result<SearchQuery> {
     after: cursor && { ...cursor.value, occurredAt: cursor.value.time },
     tokenAfter(event) {
       const { partition, offset } = event.position;
-      return encodePageToken({ time: occurredAt(event), partition, offset, askedAt: now }, pages);
+      return encodePageToken({ time: occurredAt(event), partition, offset, requestedAt: now }, pages);
     },
   };
   return { ok: true, value };

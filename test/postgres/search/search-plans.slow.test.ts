@@ -8,7 +8,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import {
   exportEvents,
   getEvent,
-  type Question,
+  type SearchQuery,
   SEARCH_SETTINGS,
   searchEvents,
 } from "#postgres/search/search.ts";
@@ -127,7 +127,7 @@ function scannedMonths(nodes: readonly PlanNode[]): readonly string[] {
   return monthsOf().filter((month) => names.includes(`event_${month}`));
 }
 
-function queryOf(filter: string): Question {
+function queryOf(filter: string): SearchQuery {
   const parsed = parseFilter(filter);
   if (!parsed.ok) throw new Error(JSON.stringify(parsed.violations));
   return { filter: parsed.value, now: NOW };
