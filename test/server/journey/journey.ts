@@ -56,7 +56,7 @@ export const headersOf = (attributes: Record<string, string>): RecordHeader[] =>
   ]);
 
 /** Runs `work` while the checkpoints are locked, so that the workers cannot store anything. */
-async function whileBlocked<T>(databaseUrl: string, work: () => Promise<T>): Promise<T> {
+export async function whileBlocked<T>(databaseUrl: string, work: () => Promise<T>): Promise<T> {
   const holder = new pg.Client({ connectionString: databaseUrl });
   await holder.connect();
   try {
