@@ -62,7 +62,7 @@ describe("startup", () => {
       (error: unknown) => String(error),
     );
     expect(failure).toContain(line);
-    expect(failure).toContain("ended with exit code 1");
+    expect(failure).toContain("exited with code 1");
   });
 
   it("fails if a port is in use, and names it", async () => {
