@@ -34,7 +34,7 @@ describe("npm run config", () => {
       WEIR_JWT_ALGORITHM: "ES256",
     });
     expect(stdout + stderr).not.toContain("hunter2");
-    expect(stderr).toContain("  WEIR_JWKS_URL must not hold a user name or password");
+    expect(stderr).toContain("  WEIR_JWKS_URL must not contain a user name or password");
   });
 
   it("lists every setting with its value, unit, default and description", () => {
