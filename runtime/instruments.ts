@@ -1,5 +1,13 @@
 import { type Reason } from "#core/reason.ts";
 
+import {
+  DELIVERY_GAUGES,
+  DELIVERY_HISTOGRAMS,
+  type DeliveryGauges,
+  type DeliveryHistograms,
+} from "./instruments/deliveries.ts";
+import { type Instrument, SECONDS, type Unlabelled } from "./instruments/instrument.ts";
+
 // Names and labels are closed types, so a typo does not compile and request data cannot become a label. A label of type
 // string holds a name that Weir controls: a method, a topic or a consumer group.
 
@@ -38,7 +46,7 @@ export interface Counters {
 }
 
 /** The histograms and their labels. */
-export interface Histograms {
+export interface Histograms extends DeliveryHistograms {
   "weir.request.duration": { readonly method: string; readonly code: string };
   "weir.ingest.event.size": { readonly protocol: "rpc" | "http" };
   "weir.ingest.batch.size": { readonly protocol: "rpc" | "http" };
@@ -55,7 +63,7 @@ export interface Histograms {
 }
 
 /** The gauges and their labels. They are read at collection time. */
-export interface Gauges {
+export interface Gauges extends DeliveryGauges {
   "weir.connections.active": { readonly protocol: "http/1.1" | "h2" };
   "weir.streams.active": Unlabelled;
   "weir.request.bodies.size": Unlabelled;
@@ -81,18 +89,6 @@ export interface Gauges {
   "process.memory.usage": Unlabelled;
   "process.cpu.time": { readonly mode: "user" | "system" };
   "nodejs.eventloop.delay": { readonly statistic: "p50" | "p99" | "max" };
-}
-
-type Unlabelled = Readonly<Record<never, never>>;
-
-/** The documentation of an instrument. */
-export interface Instrument<Labels> {
-  /** A UCUM unit, following OpenTelemetry's conventions: s, By, {event}. */
-  readonly unit: string;
-  /** A description for operators. */
-  readonly help: string;
-  /** The values of each label, or a description of them. */
-  readonly labels: { readonly [L in keyof Labels]: readonly Labels[L][] | string };
 }
 
 const METHOD = "the full RPC method name or the route's path";
@@ -197,7 +193,6 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
   },
 };
 
-const SECONDS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 const AGES = [0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1_800, 3_600, 21_600, 86_400];
 const BYTES = [256, 1024, 4096, 16_384, 65_536, 262_144, 1_048_576];
 const RECORDS = [1, 2, 5, 10, 25, 50, 100, 250, 500, 1_000];
@@ -271,6 +266,7 @@ export const HISTOGRAMS: {
     },
     buckets: SECONDS,
   },
+  ...DELIVERY_HISTOGRAMS,
 };
 
 /** Every gauge. */
@@ -361,4 +357,5 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
     help: "Event loop delay since the previous scrape or export.",
     labels: { statistic: ["p50", "p99", "max"] },
   },
+  ...DELIVERY_GAUGES,
 };

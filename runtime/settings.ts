@@ -1,5 +1,6 @@
 import { ADMIN } from "./settings/admin.ts";
 import { DATABASE } from "./settings/database.ts";
+import { DELIVERY } from "./settings/delivery.ts";
 import { FACETS } from "./settings/facets.ts";
 import { HTTP } from "./settings/http.ts";
 import { JWT } from "./settings/jwt.ts";
@@ -13,6 +14,7 @@ import { SEARCH } from "./settings/search.ts";
 import { TAIL } from "./settings/tail.ts";
 import { TOPICS } from "./settings/topics.ts";
 import { TRACING } from "./settings/tracing.ts";
+import { WEBHOOKS } from "./settings/webhooks.ts";
 import { WORKERS } from "./settings/workers.ts";
 
 /**
@@ -36,6 +38,8 @@ export const SETTINGS: {
   readonly admin: typeof ADMIN;
   readonly workers: typeof WORKERS;
   readonly maintenance: typeof MAINTENANCE;
+  readonly webhooks: typeof WEBHOOKS;
+  readonly delivery: typeof DELIVERY;
 } = {
   process: PROCESS,
   tracing: TRACING,
@@ -53,4 +57,6 @@ export const SETTINGS: {
   admin: ADMIN,
   workers: WORKERS,
   maintenance: MAINTENANCE,
+  webhooks: WEBHOOKS,
+  delivery: DELIVERY,
 };

@@ -1,4 +1,5 @@
-import { COUNTERS, GAUGES, HISTOGRAMS, type Instrument } from "./instruments.ts";
+import { COUNTERS, GAUGES, HISTOGRAMS } from "./instruments.ts";
+import { type Instrument } from "./instruments/instrument.ts";
 import { type SpanKindOf, SPANS } from "./spans.ts";
 
 type AnyInstrument = Instrument<Readonly<Record<string, string | number>>>;

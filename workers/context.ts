@@ -17,6 +17,8 @@ export const SETTINGS = [
   "producer",
   "workers",
   "maintenance",
+  "webhooks",
+  "delivery",
 ] as const;
 
 /** The configuration, logger and telemetry of a worker process. */

@@ -5,6 +5,7 @@ import { type Service } from "#runtime/service.ts";
 
 import { createWorkerContext, SETTINGS, type WorkerContext, type WorkerProcess } from "./context.ts";
 import { redriveFeature } from "./dead-letters/feature.ts";
+import { deliverFeature } from "./deliveries/feature.ts";
 import { maintainFeature } from "./maintain/feature.ts";
 import { persistFeature } from "./persist/feature.ts";
 import { type Role } from "./role.ts";
@@ -20,6 +21,7 @@ const FEATURES: Readonly<Record<RoleName, (context: WorkerContext) => Role>> = {
   index: indexFeature,
   redrive: redriveFeature,
   maintain: maintainFeature,
+  deliver: deliverFeature,
 };
 
 /**

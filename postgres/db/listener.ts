@@ -10,8 +10,8 @@ export interface ChannelListenerOptions {
   readonly channel: string;
   /** Shown in pg_stat_activity. */
   readonly applicationName: string;
-  /** Called for every notification, and after every connect because notifications may have been missed. */
-  readonly onNotify: () => void;
+  /** Called for every notification, and without a payload after every connect because notifications may have been missed. */
+  readonly onNotify: (payload?: string) => void;
   readonly log: Logger;
 }
 
@@ -56,7 +56,8 @@ export function createChannelListener({
       hasWarned = true;
       retry = setTimeout(() => void connect(), RETRY_MS).unref();
     };
-    connection.on("error", onLost).on("end", onLost).on("notification", onNotify);
+    connection.on("error", onLost).on("end", onLost);
+    connection.on("notification", ({ payload }) => onNotify(payload));
     try {
       await connection.connect();
       await connection.query(`listen ${channel}`);

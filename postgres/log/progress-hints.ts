@@ -1,6 +1,5 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import { type Logger } from "#runtime/log.ts";
+import { createNotifier } from "../db/notifier.ts";
 import { type Database } from "../db/pool.ts";
 
 /** The PostgreSQL NOTIFY channel that announces checkpoint progress. */
@@ -12,39 +11,12 @@ export interface ProgressHints {
   passed(partition: number, nextOffset: bigint): void;
 }
 
-/** The minimum time between NOTIFY statements. */
-const INTERVAL_MS = 25;
-
-// Sent after the batch's transaction, because NOTIFY holds a server-wide lock until commit. A lost hint costs at most
-// one poll interval, so the commit need not wait for the disk.
-const NOTIFY = `select set_config('synchronous_commit', 'off', true), pg_notify('${PROGRESS_CHANNEL}', hint) from unnest($1::text[]) as hint`;
-
-/**
- * Sends `partition:offset` hints on the probe connection: the first immediately, then coalesced every 25 ms. Hints that
- * fail are dropped, because listeners also poll.
- */
+/** Sends `partition:offset` hints on the probe connection. Hints that fail are dropped, because listeners also poll. */
 export function createProgressHints(db: Pick<Database, "probes">, log: Pick<Logger, "debug">): ProgressHints {
-  const pending = new Map<number, bigint>();
-  let isSending = false;
-
-  async function send(): Promise<void> {
-    isSending = true;
-    while (pending.size > 0) {
-      const hints = Array.from(pending, ([partition, offset]) => `${String(partition)}:${String(offset)}`);
-      pending.clear();
-      const interval = sleep(INTERVAL_MS, undefined, { ref: false });
-      await db.probes
-        .query({ name: "progress.notify", text: NOTIFY, values: [hints] })
-        .catch((error: unknown) => log.debug("Failed to send a progress hint", { error }));
-      await interval;
-    }
-    isSending = false;
-  }
-
+  const notifier = createNotifier(db.probes, PROGRESS_CHANNEL, (error) =>
+    log.debug("Failed to send a progress hint", { error }),
+  );
   return {
-    passed(partition, nextOffset) {
-      pending.set(partition, nextOffset);
-      if (!isSending) void send();
-    },
+    passed: (partition, nextOffset) => notifier.send(`${partition}:${nextOffset}`, String(partition)),
   };
 }

@@ -4,6 +4,8 @@ import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type TransactionSource, type Tx } from "../db/tx.ts";
+import { fanOut } from "../deliveries/fan-out.ts";
+import { wakeQueues } from "../deliveries/wakeups.ts";
 import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./accounting.ts";
 import { type Claim } from "./claims.ts";
 import { classifyDuplicates } from "./duplicates.ts";
@@ -53,14 +55,14 @@ export interface StoredCounts {
 const ADVANCE = `
 update consumer.checkpoint as held
 set next_offset = greatest(held.next_offset, batch.next_offset), high_water = greatest(held.high_water, batch.next_offset),
-  records = held.records + batch.records, updated_at = now()
+  records = held.records + batch.records, batches = held.batches + 1, updated_at = now()
 from unnest($3::int4[], $4::int8[], $5::int8[], $6::int8[], $7::int8[], $8::int8[])
   as batch (partition, epoch, generation, next_offset, records, least)
 where held.group_id = $1 and held.topic = $2 and held.partition = batch.partition and held.epoch = batch.epoch
   and held.generation = batch.generation and (batch.least is null or held.next_offset >= batch.least)`;
 
 /**
- * Stores batches and advances their checkpoints in one transaction, and returns one result per batch. The batches must be from
+ * Stores batches, creates their deliveries and advances their checkpoints in one transaction, and returns one result per batch. The batches must be from
  * different partitions of one topic and group. It is safe to retry a batch, whole or in parts, after any error, including a
  * lost COMMIT.
  *
@@ -74,7 +76,8 @@ export async function commitBatches(
 ): Promise<readonly PersistResult[]> {
   const events = batches.flatMap(({ batch }) => batch.events);
   const encoded = encodeEvents(events);
-  return transaction(db, async (tx) => {
+  let queues: Iterable<number> = [];
+  const committed = await transaction(db, async (tx): Promise<readonly PersistResult[]> => {
     if (lockTimeoutMs !== undefined) await tx.query({ text: `set local lock_timeout = ${lockTimeoutMs}` });
     if (!(await advanceCheckpoints(tx, batches))) {
       if (batches.length === 1) return [{ outcome: "fenced" }];
@@ -92,8 +95,11 @@ export async function commitBatches(
       const existing = inserted.length === events.length ? [] : notInserted(each.batch.events, inserted);
       results.push({ outcome: "stored", ...(await accountForRest(tx, each, existing)) });
     }
+    queues = await fanOut(tx, inserted);
     return results;
   });
+  wakeQueues(db, queues);
+  return committed;
 }
 
 /** {@link commitBatches} for a single batch. */

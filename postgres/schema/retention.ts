@@ -121,6 +121,13 @@ async function retire(
     values: [loggedSince],
   });
   if (needed.rowCount === 1) return "needed";
+  // Any delivery that is still recorded can be retried, unless its subscription was deleted.
+  const deliveries = await tx.query({
+    text: `select from delivery.delivery join delivery.subscription on key = subscription
+      where occurred_at >= $1 and occurred_at < $2 and deleted_at is null limit 1`,
+    values: [startOf(name), new Date(endOf(name))],
+  });
+  if (deliveries.rowCount === 1) return "needed";
   await raiseFloor(tx, name);
   await tx.query({ text: `alter table events.event detach partition events.${name}` });
   // Rollups and row groups must match the table. Any transaction that was adding to this month's has released the

@@ -21,6 +21,8 @@ export const checkpoints = consumer.table(
     epoch: int8().notNull(),
     generation: int8().notNull().default(1n),
     records: int8().notNull().default(0n),
+    /** Workers that cannot fan out do not increment it, and are rejected while subscriptions exist. */
+    batches: int8().notNull().default(0n),
     logId: text("log_id"),
     logSince: timestampMicros("log_since")
       .notNull()

@@ -1,0 +1,81 @@
+import { type RetryPolicy } from "../subscriptions/subscription.ts";
+
+export const DELIVERY_STATES = [
+  "PENDING",
+  "RETRYING",
+  "DELIVERED",
+  "FAILED",
+  "CANCELLED",
+  "COALESCED",
+] as const;
+
+export type DeliveryState = (typeof DELIVERY_STATES)[number];
+
+/** Why a delivery failed or was cancelled. */
+export type FailureReason =
+  | "REJECTED"
+  | "RETRIES_EXHAUSTED"
+  | "EXPIRED"
+  | "EVENT_REMOVED"
+  | "CANCELLED"
+  | "SUBSCRIPTION_DELETED";
+
+/** See AttemptOutcome in proto/weir/v1/delivery.proto. */
+export type AttemptOutcome = "SUCCEEDED" | "RETRYABLE" | "REJECTED" | "THROTTLED" | "GONE";
+
+/** One webhook request or pull lease, after it ended. */
+export interface Attempt {
+  /** When it began, in microseconds since 1970. It identifies the attempt within its delivery. */
+  readonly time: bigint;
+  readonly durationMs: number;
+  readonly outcome: AttemptOutcome;
+  readonly httpStatus?: number | undefined;
+  readonly responsePreview?: string | undefined;
+  readonly error?: string | undefined;
+  /** It was sent to test an open circuit. */
+  readonly probe: boolean;
+}
+
+/** The parts of an unfinished delivery that decide what follows an attempt. */
+export interface DeliveryProgress {
+  readonly state: DeliveryState;
+  readonly attemptCount: number;
+  /** The attempt count when the delivery was last queued. A manual retry starts the schedule again. */
+  readonly scheduleStart: number;
+}
+
+/** The next state of a delivery. */
+export interface Transition {
+  readonly state: DeliveryState;
+  readonly attemptCount: number;
+  readonly failureReason?: FailureReason | undefined;
+  /** The time until the next attempt. Absent if the delivery is finished. */
+  readonly delayMs?: number | undefined;
+}
+
+const JITTER = 0.1;
+
+/**
+ * Decides what follows an attempt. Throttled attempts, a 410 and failed probes say something about the endpoint rather
+ * than the event, so they use up no attempt.
+ *
+ * @param delayMs replaces the schedule's delay: a Retry-After header, or the delay of a nack.
+ * @param random returns a number in [0, 1), for jitter.
+ */
+export function afterAttempt(
+  { state, attemptCount: used, scheduleStart }: DeliveryProgress,
+  { outcome, probe }: Pick<Attempt, "outcome" | "probe">,
+  { delaysMs }: Pick<RetryPolicy, "delaysMs">,
+  delayMs?: number,
+  random: () => number = Math.random,
+): Transition {
+  const attemptCount = used + 1;
+  if (outcome === "SUCCEEDED") return { state: "DELIVERED", attemptCount };
+  if (outcome === "REJECTED") return { state: "FAILED", attemptCount, failureReason: "REJECTED" };
+  if (outcome === "THROTTLED") return { state: "RETRYING", attemptCount: used, delayMs: delayMs ?? 0 };
+  if (outcome === "GONE" || probe) return { state, attemptCount: used, delayMs: 0 };
+  const scheduled = delaysMs[used - scheduleStart];
+  if (scheduled === undefined) return { state: "FAILED", attemptCount, failureReason: "RETRIES_EXHAUSTED" };
+  const jittered = Math.round(scheduled * (1 + JITTER * (2 * random() - 1)));
+  return { state: "RETRYING", attemptCount, delayMs: delayMs ?? jittered };
+}

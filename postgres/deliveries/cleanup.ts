@@ -1,0 +1,146 @@
+import { and, eq, exists, inArray, isNotNull, isNull, lt, notExists, or, type SQL, sql } from "drizzle-orm";
+
+import { type DeliveryState } from "#core/deliveries/delivery.ts";
+
+import { orm } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { attempts, deliveries, deliveryWorkers, queues, subscriptions } from "../schema/tables/deliveries.ts";
+import { expireLeases, IS_LEASE_EXPIRED } from "./pull.ts";
+import { type LockedQueue, withQueue } from "./queue.ts";
+import { finish, QUEUED_DELIVERY } from "./transitions.ts";
+import { wakeQueues } from "./wakeups.ts";
+
+/** How long deliveries are kept, in milliseconds. */
+export interface DeliveryRetention {
+  /** An unfinished delivery fails as EXPIRED after this long. */
+  readonly expiryMs: number;
+  /** Also applies to coalesced deliveries. */
+  readonly deliveredMs: number;
+  /** Also applies to cancelled deliveries. */
+  readonly failedMs: number;
+}
+
+const BATCH = 1_000;
+
+/** SQL: an unfinished delivery, in the form that delivery_state_idx serves. */
+export const IS_UNFINISHED: SQL = inArray(deliveries.state, ["PENDING", "RETRYING"]);
+
+/** Records expired pull leases, even if nobody pulls any more. */
+export async function expirePullLeases(db: Database, signal: AbortSignal): Promise<void> {
+  const found = await orm(db.pool)
+    .selectDistinct({ key: deliveries.subscription })
+    .from(deliveries)
+    .where(IS_LEASE_EXPIRED);
+  await drain(db, found, expireLeases, signal);
+}
+
+/** Cancels the unfinished deliveries of deleted subscriptions. */
+export async function cancelDeleted(db: Database, signal: AbortSignal): Promise<void> {
+  const found = await subscriptionsWith(db, IS_UNFINISHED, isNotNull(subscriptions.deletedAt));
+  await drain(db, found, cancelBatch, signal);
+}
+
+async function cancelBatch(locked: LockedQueue): Promise<number> {
+  const unfinished = await selectBatch(locked, IS_UNFINISHED);
+  return finish(locked, unfinished, { state: "CANCELLED", failureReason: "SUBSCRIPTION_DELETED" });
+}
+
+/** Fails deliveries that have waited too long, and removes old finished ones, deleted subscriptions and dead workers. */
+export async function applyRetention(
+  db: Database,
+  retention: DeliveryRetention,
+  signal: AbortSignal,
+): Promise<void> {
+  const isExpired = and(
+    olderThan(["PENDING", "RETRYING"], deliveries.queuedAt, retention.expiryMs),
+    isNull(deliveries.leasedAt),
+  )!;
+  const expire = async (locked: LockedQueue): Promise<number> =>
+    finish(locked, await selectBatch(locked, isExpired), { state: "FAILED", failureReason: "EXPIRED" });
+  await drain(db, await subscriptionsWith(db, isExpired), expire, signal);
+
+  for (const isOld of [
+    olderThan(["DELIVERED", "COALESCED"], deliveries.finishedAt, retention.deliveredMs),
+    olderThan(["FAILED", "CANCELLED"], deliveries.finishedAt, retention.failedMs),
+  ])
+    await drain(db, await subscriptionsWith(db, isOld), (locked) => purge(locked, isOld), signal);
+
+  const unused = await orm(db.pool)
+    .select({ key: subscriptions.key })
+    .from(subscriptions)
+    .where(and(isNotNull(subscriptions.deletedAt), notExists(deliveriesOfSubscription(db))));
+  await drain(db, unused, removeSubscription, signal);
+  await orm(db.pool)
+    .delete(deliveryWorkers)
+    .where(lt(deliveryWorkers.aliveUntil, sql`now()`));
+}
+
+/** No time of a delivery is before its creation, so the condition on created_at changes nothing but lets the index serve. */
+function olderThan(
+  states: DeliveryState[],
+  time: typeof deliveries.finishedAt | typeof deliveries.queuedAt,
+  ms: number,
+): SQL {
+  const cutoff = sql`now() - ${ms} * interval '1 ms'`;
+  return and(inArray(deliveries.state, states), lt(deliveries.createdAt, cutoff), lt(time, cutoff))!;
+}
+
+function deliveriesOfSubscription(db: Database, condition?: SQL) {
+  // OFFSET keeps the planner from turning the lookup for each subscription into a join that reads every delivery.
+  return sql`(${orm(db.pool)
+    .select({ id: deliveries.id })
+    .from(deliveries)
+    .where(and(eq(deliveries.subscription, subscriptions.key), condition))} offset 0)`;
+}
+
+function subscriptionsWith(db: Database, delivery: SQL, subscription?: SQL) {
+  return orm(db.pool)
+    .select({ key: subscriptions.key })
+    .from(subscriptions)
+    .where(and(subscription, exists(deliveriesOfSubscription(db, delivery))));
+}
+
+function selectBatch({ tx, subscription }: LockedQueue, condition: SQL) {
+  return orm(tx)
+    .select({ ...QUEUED_DELIVERY, storedAt: deliveries.storedAt })
+    .from(deliveries)
+    .where(and(eq(deliveries.subscription, subscription.key), condition))
+    .limit(BATCH);
+}
+
+/** Runs one transaction for each subscription in turn, until each has less than a batch of work left. */
+async function drain(
+  db: Database,
+  found: readonly { readonly key: number }[],
+  step: (locked: LockedQueue) => Promise<number>,
+  signal: AbortSignal,
+): Promise<void> {
+  const keys = found.map(({ key }) => key);
+  for (let key = keys.shift(); key !== undefined && !signal.aborted; key = keys.shift()) {
+    if ((await withQueue(db, key, step)) === BATCH) keys.push(key);
+    wakeQueues(db, [key]);
+  }
+}
+
+async function purge(locked: LockedQueue, isOld: SQL): Promise<number> {
+  const old = await selectBatch(locked, isOld);
+  if (old.length === 0) return 0;
+  const ids = old.map(({ id }) => id);
+  const newest = old.reduce((latest, { storedAt }) => (storedAt > latest ? storedAt : latest), 0n);
+  const db = orm(locked.tx);
+  await db.delete(attempts).where(inArray(attempts.delivery, ids));
+  await db.delete(deliveries).where(inArray(deliveries.id, ids));
+  await db
+    .update(queues)
+    .set({ purgedUntil: newest })
+    .where(
+      and(eq(queues.id, locked.queue.id), or(isNull(queues.purgedUntil), lt(queues.purgedUntil, newest))),
+    );
+  return old.length;
+}
+
+async function removeSubscription({ tx, subscription: { key } }: LockedQueue): Promise<number> {
+  await orm(tx).delete(queues).where(eq(queues.id, key));
+  await orm(tx).delete(subscriptions).where(eq(subscriptions.key, key));
+  return 1;
+}

@@ -1,0 +1,23 @@
+import { hash } from "node:crypto";
+
+import { type CloudEvent } from "#core/event.ts";
+import { partitionKey } from "#core/partition-key.ts";
+
+/** The value of `event_hash` for an event's name, as 32 hex digits. */
+export function eventHash({ source, id }: Pick<CloudEvent, "source" | "id">): string {
+  return digest(source, id);
+}
+
+/** The value of `order_key`. A collision only makes two keys wait for each other. */
+export function orderKey(event: CloudEvent): bigint {
+  return hash("sha256", partitionKey(event), "buffer").readBigInt64BE();
+}
+
+/** The value of `coalesce_key`; undefined for an event without a subject. */
+export function coalesceKey({ source, subject }: CloudEvent): string | undefined {
+  return subject === undefined ? undefined : digest(source, subject);
+}
+
+function digest(source: string, name: string): string {
+  return hash("sha256", `${source}\0${name}`, "hex").slice(0, 32);
+}

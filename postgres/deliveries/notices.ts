@@ -1,0 +1,21 @@
+import { randomUUID } from "node:crypto";
+
+import { type DeliveryChange, type SubscriptionEvent } from "#core/deliveries/change.ts";
+
+import { orm } from "../db/orm.ts";
+import { type Tx } from "../db/tx.ts";
+import { notices } from "../schema/tables/deliveries.ts";
+
+/** Queues changes for the delivery topics. One row holds all the changes of a statement. */
+export async function addChanges(tx: Tx, changes: readonly DeliveryChange[]): Promise<void> {
+  if (changes.length > 0)
+    await orm(tx)
+      .insert(notices)
+      .values({ kind: "changes", body: JSON.stringify(changes) });
+}
+
+/** Queues a `weir.subscription.*` event for the events topic. */
+export async function addSubscriptionEvent(tx: Tx, event: Omit<SubscriptionEvent, "id">): Promise<void> {
+  const body = JSON.stringify({ id: randomUUID(), ...event } satisfies SubscriptionEvent);
+  await orm(tx).insert(notices).values({ kind: "event", body });
+}

@@ -1,0 +1,143 @@
+import { and, eq, inArray, isNotNull, lte, type SQL, sql } from "drizzle-orm";
+
+import { afterAttempt, type Attempt } from "#core/deliveries/delivery.ts";
+
+import { fromNow } from "../db/lease.ts";
+import { orm } from "../db/orm.ts";
+import { deliveries } from "../schema/tables/deliveries.ts";
+import { coalesce } from "./coalescing.ts";
+import { clearObstacles, type DueDelivery, hasObstacles, readDue } from "./due.ts";
+import { type LockedQueue } from "./queue.ts";
+import { applyUpdates, QUEUED_DELIVERY } from "./transitions.ts";
+
+/** One lease of one delivery. The next lease of the same delivery has another `leasedAt`. */
+export interface PullLease {
+  readonly id: bigint;
+  /** Microseconds since 1970. */
+  readonly leasedAt: bigint;
+}
+
+export interface Pulled {
+  readonly leased: readonly (DueDelivery & PullLease)[];
+  /** The time until more may be due, if anything is scheduled. 0 means that the queue was not read to its end. */
+  readonly nextDueMs: number | undefined;
+}
+
+/** Limits how long one pull holds the queue lock while it parks and coalesces. */
+const MAX_ROUNDS = 10;
+const MAX_EXPIRED_AT_ONCE = 1_000;
+
+/** Leases up to `maxCount` due deliveries. The subscription must be an active pull subscription. */
+export async function pull(locked: LockedQueue, maxCount: number, leaseMs: number): Promise<Pulled> {
+  const { tx, subscription } = locked;
+  await expireLeases(locked);
+  for (let round = 1; ; round += 1) {
+    const batch = await readDue(tx, subscription.key, maxCount);
+    await clearObstacles(locked, batch);
+    const ready = await coalesce(locked, batch.ready);
+    const hasChanged = hasObstacles(batch) || ready.length < batch.ready.length;
+    if (hasChanged && round < MAX_ROUNDS) continue;
+    if (ready.length === 0) return { leased: [], nextDueMs: hasChanged ? 0 : batch.nextDueMs };
+    const [row] = await orm(tx)
+      .update(deliveries)
+      .set({ leasedAt: sql`statement_timestamp()`, dueAt: fromNow(leaseMs) })
+      .where(withIds(ready))
+      .returning({ leasedAt: deliveries.leasedAt });
+    const leasedAt = row!.leasedAt!;
+    return { leased: ready.map((delivery) => ({ ...delivery, leasedAt })), nextDueMs: batch.nextDueMs };
+  }
+}
+
+/** How a client ended its leases. */
+export interface Settlement extends Pick<Attempt, "error"> {
+  readonly outcome: "SUCCEEDED" | "RETRYABLE";
+  /** Replaces the schedule's delay. */
+  readonly delayMs?: number | undefined;
+}
+
+/**
+ * Records an attempt for each lease that is still held, and returns those. A lease that has run out counts as held until
+ * its expiry is recorded: until then nobody else has the delivery, and the client's word is the better information.
+ */
+export async function settle(
+  locked: LockedQueue,
+  leases: readonly PullLease[],
+  settlement: Settlement,
+): Promise<readonly PullLease[]> {
+  const held = await findHeld(locked, leases);
+  await endLeases(locked, held, settlement);
+  return held;
+}
+
+/** Makes each lease that is still held end `leaseMs` from now, and returns those. */
+export async function extend(
+  locked: LockedQueue,
+  leases: readonly PullLease[],
+  leaseMs: number,
+): Promise<readonly PullLease[]> {
+  const held = await findHeld(locked, leases);
+  await orm(locked.tx)
+    .update(deliveries)
+    .set({ dueAt: fromNow(leaseMs) })
+    .where(withIds(held));
+  return held;
+}
+
+/** SQL: a pull lease that has run out. */
+export const IS_LEASE_EXPIRED: SQL = and(
+  isNotNull(deliveries.leasedAt),
+  lte(deliveries.dueAt, sql`statement_timestamp()`),
+)!;
+
+/** Records a failed attempt for a batch of expired leases, and returns how many. */
+export async function expireLeases(locked: LockedQueue): Promise<number> {
+  const expired = await selectLeased(locked, IS_LEASE_EXPIRED).limit(MAX_EXPIRED_AT_ONCE);
+  await endLeases(locked, expired, {
+    outcome: "RETRYABLE",
+    error: "The lease expired without an acknowledgement.",
+  });
+  return expired.length;
+}
+
+type Leased = Awaited<ReturnType<typeof selectLeased>>[number];
+
+function selectLeased({ tx, subscription }: LockedQueue, condition: SQL) {
+  const { leasedAt, dueAt } = deliveries;
+  return orm(tx)
+    .select({
+      ...QUEUED_DELIVERY,
+      leasedAt: sql`${leasedAt}`.mapWith(leasedAt) as SQL<bigint>,
+      heldMs: sql<number>`date_part('epoch', least(${dueAt}, clock_timestamp()) - ${leasedAt}) * 1000`,
+    })
+    .from(deliveries)
+    .where(and(eq(deliveries.subscription, subscription.key), isNotNull(leasedAt), condition));
+}
+
+async function findHeld(locked: LockedQueue, leases: readonly PullLease[]): Promise<readonly Leased[]> {
+  const given = new Set(leases.map(({ id, leasedAt }) => `${id} ${leasedAt}`));
+  const current = await selectLeased(locked, withIds(leases));
+  return current.filter(({ id, leasedAt }) => given.has(`${id} ${leasedAt}`));
+}
+
+async function endLeases(
+  locked: LockedQueue,
+  leased: readonly Leased[],
+  { outcome, error, delayMs }: Settlement,
+): Promise<void> {
+  const updates = leased.map((delivery) => {
+    const attempt = { time: delivery.leasedAt, durationMs: delivery.heldMs, outcome, error, probe: false };
+    return {
+      delivery,
+      attempt,
+      transition: afterAttempt(delivery, attempt, locked.subscription.retry, delayMs),
+    };
+  });
+  await applyUpdates(locked, updates);
+}
+
+function withIds(rows: readonly { readonly id: bigint }[]): SQL {
+  return inArray(
+    deliveries.id,
+    rows.map(({ id }) => id),
+  );
+}

@@ -1,0 +1,48 @@
+import { eq } from "drizzle-orm";
+
+import { orm } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { transaction, type Tx } from "../db/tx.ts";
+import { queues, subscriptions } from "../schema/tables/deliveries.ts";
+
+/**
+ * Planner settings for pools that work on queues. A backlog grows faster than statistics are refreshed, and a plan that
+ * sorts or scans it to find its first rows would slow down with every waiting delivery.
+ */
+export const QUEUE_SETTINGS: Readonly<Record<string, string>> = {
+  enable_seqscan: "off",
+  enable_bitmapscan: "off",
+  enable_sort: "off",
+  jit: "off",
+};
+
+/** A row of the subscription table. */
+export type SubscriptionRow = typeof subscriptions.$inferSelect;
+
+/** A transaction that holds a subscription's queue lock, which every change to its existing deliveries needs. */
+export interface LockedQueue {
+  readonly tx: Tx;
+  /** As of the lock. It may be deleted. */
+  readonly subscription: SubscriptionRow;
+  readonly queue: typeof queues.$inferSelect;
+}
+
+/** Takes the queue lock until `tx` ends. Returns undefined if the subscription's rows have been removed. */
+export async function lockQueue(tx: Tx, key: number): Promise<LockedQueue | undefined> {
+  const [queue] = await orm(tx).select().from(queues).where(eq(queues.id, key)).for("no key update");
+  // A separate statement, because a join would return the subscription as it was before the wait for the lock.
+  const [subscription] = await orm(tx).select().from(subscriptions).where(eq(subscriptions.key, key));
+  return queue && subscription && { tx, subscription, queue };
+}
+
+/** Runs `work` in a transaction with the queue lock. Returns undefined if the subscription's rows have been removed. */
+export function withQueue<T>(
+  db: Database,
+  key: number,
+  work: (locked: LockedQueue) => Promise<T>,
+): Promise<T | undefined> {
+  return transaction(db, async (tx) => {
+    const locked = await lockQueue(tx, key);
+    return locked && work(locked);
+  });
+}

@@ -1,0 +1,135 @@
+import { and, desc, eq, inArray, isNull, type SQL, sql } from "drizzle-orm";
+
+import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliveries/delivery.ts";
+import { type EventIdentity } from "#core/event-name.ts";
+import { type ChildName } from "#core/subscriptions/name.ts";
+
+import { ormRead } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { attempts, deliveries, subscriptions } from "../schema/tables/deliveries.ts";
+import { eventHash } from "./keys.ts";
+
+/** A delivery, with the names of its subscription. */
+export type DeliveryView = typeof deliveries.$inferSelect & {
+  readonly subscriptionId: string;
+  readonly subscriptionUid: string;
+};
+
+/** Which deliveries to list. */
+export interface DeliveryQuery {
+  /** The key of a subscription. Default: all, including deleted ones if `event` is given. */
+  readonly subscription?: number | undefined;
+  readonly state?: DeliveryState | undefined;
+  readonly event?: EventIdentity | undefined;
+  /** The last delivery of the previous page. */
+  readonly before?: Pick<DeliveryView, "createdAt" | "id"> | undefined;
+  readonly limit: number;
+}
+
+const MAX_ATTEMPTS_SHOWN = 100;
+
+/** Lists deliveries, newest first. */
+export async function listDeliveries(
+  db: Database,
+  query: DeliveryQuery,
+  signal?: AbortSignal,
+): Promise<readonly DeliveryView[]> {
+  const { subscription, state, event, before, limit } = query;
+  const isOlder =
+    before &&
+    sql`(${deliveries.createdAt}, ${deliveries.id}) < (${sql.param(before.createdAt, deliveries.createdAt)}, ${before.id})`;
+  const ofSubscription = subscription === undefined ? undefined : eq(subscriptions.key, subscription);
+  if (event !== undefined) {
+    const shownState = sql`case when ${subscriptions.deletedAt} is not null and ${deliveries.finishedAt} is null
+      then 'CANCELLED' else ${deliveries.state} end`;
+    const condition = and(
+      eq(deliveries.eventHash, eventHash(event)),
+      ofSubscription,
+      state && eq(shownState, state),
+      isOlder,
+    );
+    return selectViews(db, condition!, limit, signal);
+  }
+  // The index orders the deliveries of one subscription and state, so the page is merged from the newest of each.
+  const newest = sql`array(
+    select newest.id from ${subscriptions}, unnest(${sql.param(state ? [state] : DELIVERY_STATES)}::text[]) as wanted, lateral (
+      select id, created_at from ${deliveries} where ${and(sql`subscription = key and state = wanted`, isOlder)}
+      order by created_at desc, id desc limit ${limit}
+    ) as newest
+    where ${and(isNull(subscriptions.deletedAt), ofSubscription)}
+    order by newest.created_at desc, newest.id desc limit ${limit})`;
+  return selectViews(db, sql`${deliveries.id} = any(${newest})`, limit, signal);
+}
+
+/** Returns one delivery, even if its subscription was deleted. */
+export async function getDelivery(
+  db: Database,
+  name: ChildName,
+  signal?: AbortSignal,
+): Promise<DeliveryView | undefined> {
+  const [view] = await selectViews(
+    db,
+    and(eq(deliveries.id, name.id), eq(subscriptions.id, name.subscription))!,
+    1,
+    signal,
+  );
+  return view;
+}
+
+/** Returns the latest attempts of each delivery, oldest first. A delivery without attempts has no entry. */
+export async function readAttempts(
+  db: Database,
+  ids: readonly bigint[],
+  { limit = MAX_ATTEMPTS_SHOWN, signal }: { readonly limit?: number; readonly signal?: AbortSignal } = {},
+): Promise<ReadonlyMap<bigint, readonly Attempt[]>> {
+  const reader = ormRead(db, signal);
+  const latest = reader
+    .select()
+    .from(attempts)
+    .where(eq(attempts.delivery, deliveries.id))
+    .orderBy(desc(attempts.time))
+    .limit(limit)
+    .as("latest");
+  const rows = await reader
+    .select({ attempt: latest._.selectedFields })
+    .from(deliveries)
+    .crossJoinLateral(latest)
+    .where(inArray(deliveries.id, [...ids]))
+    .orderBy(latest.time);
+  const found = rows.map(({ attempt }) => ({
+    ...attempt,
+    httpStatus: attempt.httpStatus ?? undefined,
+    responsePreview: attempt.responsePreview ?? undefined,
+    error: attempt.error ?? undefined,
+  }));
+  return Map.groupBy(found, ({ delivery }) => delivery);
+}
+
+async function selectViews(
+  db: Database,
+  condition: SQL,
+  limit: number,
+  signal: AbortSignal | undefined,
+): Promise<readonly DeliveryView[]> {
+  const { id: subscriptionId, uid: subscriptionUid, deletedAt } = subscriptions;
+  const rows = await ormRead(db, signal)
+    .select({ delivery: deliveries, subscriptionId, subscriptionUid, deletedAt })
+    .from(deliveries)
+    .innerJoin(subscriptions, eq(subscriptions.key, deliveries.subscription))
+    .where(condition)
+    .orderBy(desc(deliveries.createdAt), desc(deliveries.id))
+    .limit(limit);
+  return rows.map(({ delivery, deletedAt: finishedAt, ...names }) => ({
+    ...delivery,
+    ...names,
+    // Workers cancel a deleted subscription's deliveries in batches. Until then they are shown as they will be.
+    ...(finishedAt !== null &&
+      delivery.finishedAt === null && {
+        state: "CANCELLED" as const,
+        failureReason: "SUBSCRIPTION_DELETED" as const,
+        finishedAt,
+        dueAt: null,
+        leasedAt: null,
+      }),
+  }));
+}

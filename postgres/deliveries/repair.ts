@@ -1,0 +1,32 @@
+import { and, eq, isNotNull, isNull, sql } from "drizzle-orm";
+
+import { orm } from "../db/orm.ts";
+import { deliveries } from "../schema/tables/deliveries.ts";
+import { type LockedQueue } from "./queue.ts";
+import { finish, QUEUED_DELIVERY, requeue } from "./transitions.ts";
+
+/** Queues a finished delivery again, or makes a waiting one due now. */
+export async function retryDelivery(locked: LockedQueue, id: bigint): Promise<void> {
+  if ((await requeue(locked, [id])) === 1) return;
+  const { subscription, dueAt, leasedAt } = deliveries;
+  await orm(locked.tx)
+    .update(deliveries)
+    .set({ dueAt: sql`least(${dueAt}, now())` })
+    .where(
+      and(
+        eq(deliveries.id, id),
+        eq(subscription, locked.subscription.key),
+        isNotNull(dueAt),
+        isNull(leasedAt),
+      ),
+    );
+}
+
+/** Cancels a delivery, unless it is finished. */
+export async function cancelDelivery(locked: LockedQueue, id: bigint): Promise<void> {
+  const found = await orm(locked.tx)
+    .select(QUEUED_DELIVERY)
+    .from(deliveries)
+    .where(and(eq(deliveries.id, id), eq(deliveries.subscription, locked.subscription.key)));
+  await finish(locked, found, { state: "CANCELLED", failureReason: "CANCELLED" });
+}

@@ -1,0 +1,121 @@
+import { sql } from "drizzle-orm";
+import {
+  boolean,
+  doublePrecision,
+  integer,
+  jsonb,
+  pgSchema,
+  primaryKey,
+  smallint,
+  text,
+  uuid,
+} from "drizzle-orm/pg-core";
+
+import { type Circuit } from "#core/deliveries/circuit.ts";
+import { type AttemptOutcome, type DeliveryState, type FailureReason } from "#core/deliveries/delivery.ts";
+import { type Lane } from "#core/deliveries/lane.ts";
+import { type SubscriptionSpec, type SubscriptionState } from "#core/subscriptions/subscription.ts";
+
+import { bytea, int8, timestampMicros } from "../../db/columns.ts";
+import { leaseColumns } from "../../db/lease.ts";
+
+// migrations/0038_subscriptions.sql describes the columns.
+
+const schema = pgSchema("delivery");
+const defaultNow = (name: string) =>
+  timestampMicros(name)
+    .notNull()
+    .default(sql`now()`);
+
+export const subscriptions = schema.table("subscription", {
+  key: integer().primaryKey().generatedAlwaysAsIdentity(),
+  uid: uuid().notNull().defaultRandom(),
+  id: text().notNull(),
+  revision: integer().notNull().default(1),
+  description: text().notNull(),
+  filter: text().notNull(),
+  ordered: boolean().notNull(),
+  retry: jsonb().$type<SubscriptionSpec["retry"]>().notNull(),
+  destination: jsonb().$type<SubscriptionSpec["destination"]>().notNull(),
+  secrets: bytea(),
+  state: text().$type<SubscriptionState>().notNull().default("ACTIVE"),
+  disabledReason: text("disabled_reason"),
+  disabledAt: timestampMicros("disabled_at"),
+  createdAt: defaultNow("created_at"),
+  updatedAt: defaultNow("updated_at"),
+  deletedAt: timestampMicros("deleted_at"),
+});
+
+export const subscriptionList = schema.table("subscription_list", {
+  singleton: boolean().primaryKey().default(true),
+  version: uuid().notNull().defaultRandom(),
+});
+
+/** One row per subscription: its lease and health. */
+export const queues = schema.table("queue", {
+  id: integer("subscription").primaryKey(),
+  ...leaseColumns(),
+  /** Null means closed. */
+  circuit: jsonb().$type<Circuit>(),
+  lane: text().$type<Lane>().notNull().default("FAST"),
+  failingSince: timestampMicros("failing_since"),
+  lastSuccessAt: timestampMicros("last_success_at"),
+  purgedUntil: timestampMicros("purged_until"),
+});
+
+export const deliveries = schema.table("delivery", {
+  id: int8().primaryKey().generatedAlwaysAsIdentity(),
+  position: int8()
+    .notNull()
+    .default(sql`nextval('delivery.position')`),
+  subscription: integer().notNull(),
+  source: text().notNull(),
+  eventId: text("event_id").notNull(),
+  occurredAt: timestampMicros("occurred_at").notNull(),
+  eventHash: uuid("event_hash").notNull(),
+  dataSize: integer("data_size").notNull(),
+  orderKey: int8("order_key"),
+  coalesceKey: uuid("coalesce_key"),
+  state: text().$type<DeliveryState>().notNull().default("PENDING"),
+  failureReason: text("failure_reason").$type<FailureReason>(),
+  attemptCount: integer("attempt_count").notNull().default(0),
+  scheduleStart: integer("schedule_start").notNull().default(0),
+  storedAt: defaultNow("stored_at"),
+  createdAt: defaultNow("created_at"),
+  queuedAt: defaultNow("queued_at"),
+  dueAt: timestampMicros("due_at").default(sql`now()`),
+  leasedAt: timestampMicros("leased_at"),
+  finishedAt: timestampMicros("finished_at"),
+});
+
+export const attempts = schema.table(
+  "attempt",
+  {
+    delivery: int8().notNull(),
+    time: timestampMicros().notNull(),
+    durationMs: doublePrecision("duration_ms").notNull(),
+    outcome: text().$type<AttemptOutcome>().notNull(),
+    httpStatus: smallint("http_status"),
+    responsePreview: text("response_preview"),
+    error: text(),
+    probe: boolean().notNull(),
+  },
+  (table) => [primaryKey({ columns: [table.delivery, table.time] })],
+);
+
+/** An outbox for Kafka. See postgres/deliveries/notices.ts for the bodies. */
+export const notices = schema.table(
+  "notice",
+  {
+    kind: text().$type<"changes" | "event">().notNull(),
+    id: int8().notNull().generatedAlwaysAsIdentity(),
+    createdAt: defaultNow("created_at"),
+    body: text().notNull(),
+  },
+  (table) => [primaryKey({ columns: [table.kind, table.id] })],
+);
+
+export const deliveryWorkers = schema.table("worker", {
+  name: text().primaryKey(),
+  aliveUntil: timestampMicros("alive_until").notNull(),
+});

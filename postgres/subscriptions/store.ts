@@ -1,0 +1,147 @@
+import { and, count, eq, isNull, sql } from "drizzle-orm";
+import { type PgUpdateSetSource } from "drizzle-orm/pg-core";
+
+import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+
+import { orm } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { transaction, type Tx } from "../db/tx.ts";
+import { addSubscriptionEvent } from "../deliveries/notices.ts";
+import { type LockedQueue, lockQueue, type SubscriptionRow } from "../deliveries/queue.ts";
+import { announceSubscriptionChange } from "../deliveries/wakeups.ts";
+import { queues, subscriptionList, subscriptions } from "../schema/tables/deliveries.ts";
+import { type SubscriptionView } from "./read.ts";
+
+/** Every storing transaction may create a delivery for each subscription, so their number has a limit. */
+export const MAX_SUBSCRIPTIONS = 5_000;
+
+/** Storing queues up behind a change that waits for the subscription list, so the change gives up quickly. */
+const LIST_LOCK_TIMEOUT = "2s";
+
+/** The parts of a subscription that a user can write. */
+export interface SubscriptionValues extends SubscriptionSpec {
+  readonly secrets: Uint8Array | null;
+}
+
+/**
+ * Creates a subscription. Every event stored after this resolves is fanned out to it.
+ *
+ * @returns "exists" if the id is in use, and "limit" if there are {@link MAX_SUBSCRIPTIONS} already.
+ */
+export async function createSubscription(
+  db: Database,
+  id: string,
+  values: SubscriptionValues,
+): Promise<SubscriptionView | "exists" | "limit"> {
+  const result = await transaction(db, async (tx) => {
+    await changeList(tx);
+    if ((await findKey(tx, id)) !== undefined) return "exists";
+    const [live] = await orm(tx)
+      .select({ count: count() })
+      .from(subscriptions)
+      .where(isNull(subscriptions.deletedAt));
+    if (live!.count >= MAX_SUBSCRIPTIONS) return "limit";
+    const [row] = await orm(tx)
+      .insert(subscriptions)
+      // Not now(): the transaction may have waited for the lock, and events stored meanwhile were not fanned out to it.
+      .values({ ...values, id, createdAt: sql`statement_timestamp()`, updatedAt: sql`statement_timestamp()` })
+      .returning();
+    const [queue] = await orm(tx).insert(queues).values({ id: row!.key }).returning();
+    return { subscription: row!, queue: queue!, worker: null, backlog: 0, oldestPending: null };
+  });
+  announceSubscriptionChange(db);
+  return result;
+}
+
+/** Takes the queue lock of the subscription with this id. Returns undefined if there is none. */
+export async function lockSubscription(tx: Tx, id: string): Promise<LockedQueue | undefined> {
+  const key = await findKey(tx, id);
+  const locked = key === undefined ? undefined : await lockQueue(tx, key);
+  return locked?.subscription.deletedAt === null ? locked : undefined;
+}
+
+/** Runs `change` on a locked subscription, commits and tells the workers. Returns undefined if there is none. */
+export async function changeSubscription<T>(
+  db: Database,
+  id: string,
+  change: (locked: LockedQueue) => Promise<T>,
+): Promise<T | undefined> {
+  const result = await transaction(db, async (tx) => {
+    const locked = await lockSubscription(tx, id);
+    return locked && change(locked);
+  });
+  announceSubscriptionChange(db);
+  return result;
+}
+
+/** Writes new values. `ordered`, `coalesce` and the kind of destination must stay, because deliveries depend on them. */
+export async function updateSubscription(
+  locked: LockedQueue,
+  values: Partial<SubscriptionValues>,
+): Promise<SubscriptionRow> {
+  const { destination, filter } = locked.subscription;
+  const next = values.destination ?? destination;
+  if (destination.kind === "webhook" && next.kind === "webhook" && destination.url !== next.url)
+    await resetHealth(locked);
+  if (values.filter !== undefined && values.filter !== filter) await changeList(locked.tx);
+  return write(locked, values);
+}
+
+/** Pauses an active subscription. A disabled one stays disabled, with its reason. */
+export async function pauseSubscription(locked: LockedQueue): Promise<SubscriptionRow> {
+  return locked.subscription.state === "ACTIVE" ? write(locked, { state: "PAUSED" }) : locked.subscription;
+}
+
+/** Makes a subscription active and closes its circuit. */
+export async function resumeSubscription(locked: LockedQueue): Promise<SubscriptionRow> {
+  await resetHealth(locked);
+  return write(locked, { state: "ACTIVE", disabledReason: null, disabledAt: null });
+}
+
+/** Disables a subscription and queues the event that says so. */
+export async function disableSubscription(locked: LockedQueue, reason: string): Promise<void> {
+  await write(locked, { state: "DISABLED", disabledReason: reason, disabledAt: sql`now()` });
+  await addSubscriptionEvent(locked.tx, { kind: "disabled", subscription: locked.subscription.id, reason });
+}
+
+/**
+ * Deletes a subscription and erases its secrets. Its unfinished deliveries count as cancelled from now on; workers write
+ * that to their rows in batches.
+ */
+export async function deleteSubscription(locked: LockedQueue): Promise<SubscriptionRow> {
+  await changeList(locked.tx);
+  return write(locked, { deletedAt: sql`now()`, secrets: null });
+}
+
+async function findKey(tx: Tx, id: string): Promise<number | undefined> {
+  const [row] = await orm(tx)
+    .select({ key: subscriptions.key })
+    .from(subscriptions)
+    .where(and(eq(subscriptions.id, id), isNull(subscriptions.deletedAt)));
+  return row?.key;
+}
+
+/** Waits for the fan-outs in progress and holds back new ones until `tx` ends. Take any queue lock before this. */
+async function changeList(tx: Tx): Promise<void> {
+  await tx.query({ text: `set local lock_timeout = '${LIST_LOCK_TIMEOUT}'` });
+  await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.subscriptions'))" });
+  await orm(tx)
+    .update(subscriptionList)
+    .set({ version: sql`gen_random_uuid()` });
+}
+
+async function resetHealth({ tx, queue }: LockedQueue): Promise<void> {
+  await orm(tx).update(queues).set({ circuit: null, lane: "FAST" }).where(eq(queues.id, queue.id));
+}
+
+async function write(
+  { tx, subscription }: LockedQueue,
+  values: PgUpdateSetSource<typeof subscriptions>,
+): Promise<SubscriptionRow> {
+  const [row] = await orm(tx)
+    .update(subscriptions)
+    .set({ ...values, revision: subscription.revision + 1, updatedAt: sql`now()` })
+    .where(eq(subscriptions.key, subscription.key))
+    .returning();
+  return row!;
+}

@@ -1,0 +1,115 @@
+import { duration, integer } from "./schemas.ts";
+import { type Group } from "./setting.ts";
+
+/** The settings of the deliver role. Times are in milliseconds. */
+export interface DeliveryConfig {
+  readonly poolSize: number;
+  readonly leaseMs: number;
+  readonly fastSlots: number;
+  readonly slowSlots: number;
+  readonly slowRequestMs: number;
+  readonly slowPerSecond: number;
+  readonly probeDelayMs: number;
+  readonly maxProbeDelayMs: number;
+  readonly disableAfterMs: number;
+  readonly expiryMs: number;
+  readonly deliveredMs: number;
+  readonly failedMs: number;
+}
+
+/** The settings behind {@link DeliveryConfig}. */
+export const DELIVERY: Group<DeliveryConfig> = {
+  title: "Workers: delivery",
+  settings: {
+    poolSize: {
+      name: "WEIR_DELIVERY_DATABASE_POOL",
+      schema: integer(2, 1_000),
+      default: "6",
+      unit: "connections",
+      description:
+        "The most connections of the deliver role. They are separate, so delivery cannot delay storing.",
+    },
+    leaseMs: {
+      name: "WEIR_DELIVERY_LEASE",
+      schema: duration("2s", "5m"),
+      default: "15s",
+      unit: "duration",
+      description: "How long after a worker dies another one takes over its webhooks.",
+    },
+    fastSlots: {
+      name: "WEIR_DELIVERY_FAST_LANE",
+      schema: integer(1, 100_000),
+      default: "2000",
+      unit: "requests",
+      description:
+        "The most requests that a worker has in flight in the fast lane. Each webhook can always have four. A request counts once for each 256 KiB of payload.",
+    },
+    slowSlots: {
+      name: "WEIR_DELIVERY_SLOW_LANE",
+      schema: integer(1, 100_000),
+      default: "200",
+      unit: "requests",
+      description: "The most requests that a worker has in flight in the slow lane.",
+    },
+    slowRequestMs: {
+      name: "WEIR_DELIVERY_SLOW_AFTER",
+      schema: duration("50ms", "60s"),
+      default: "5s",
+      unit: "duration",
+      description:
+        "A webhook moves to the slow lane if its slots are full and no request finishes within this time. Three quicker responses in a row move it back.",
+    },
+    slowPerSecond: {
+      name: "WEIR_DELIVERY_SLOW_RATE",
+      schema: integer(1, 100_000),
+      default: "5",
+      unit: "requests per second",
+      description: "The rate limit of each webhook in the slow lane.",
+    },
+    probeDelayMs: {
+      name: "WEIR_CIRCUIT_PROBE_DELAY",
+      schema: duration("10ms", "24h"),
+      default: "30s",
+      unit: "duration",
+      description:
+        "How long an open circuit waits before its first probe. The wait doubles after each failed probe.",
+    },
+    maxProbeDelayMs: {
+      name: "WEIR_CIRCUIT_MAX_PROBE_DELAY",
+      schema: duration("10ms", "24h"),
+      default: "5m",
+      unit: "duration",
+      description: "The longest wait between two probes.",
+    },
+    disableAfterMs: {
+      name: "WEIR_CIRCUIT_DISABLE_AFTER",
+      schema: duration("100ms", "365d"),
+      default: "5d",
+      unit: "duration",
+      description:
+        "A subscription is disabled once its circuit has been open, or every response has been Retry-After, for this long.",
+    },
+    expiryMs: {
+      name: "WEIR_DELIVERY_EXPIRY",
+      schema: duration("1s", "3650d"),
+      default: "30d",
+      unit: "duration",
+      description: "A delivery that has waited this long fails as EXPIRED.",
+    },
+    deliveredMs: {
+      name: "WEIR_DELIVERY_RETENTION",
+      schema: duration("1s", "3650d"),
+      default: "7d",
+      unit: "duration",
+      description: "How long delivered and coalesced deliveries are kept, with their attempts.",
+    },
+    failedMs: {
+      name: "WEIR_DELIVERY_RETENTION_FAILED",
+      schema: duration("1s", "3650d"),
+      default: "30d",
+      unit: "duration",
+      description: "How long failed and cancelled deliveries are kept, and so how long they can be retried.",
+    },
+  },
+  build: (values) => values,
+};

@@ -1,0 +1,62 @@
+import { isIP } from "node:net";
+
+import { listOf, text, url } from "./schemas.ts";
+import { type Group } from "./setting.ts";
+
+/** How servers and workers reach webhooks and protect their secrets. */
+export interface WebhooksConfig {
+  readonly secretKeys: readonly string[] | undefined;
+  readonly allowedNetworks: readonly string[] | undefined;
+  readonly proxyUrl: string | undefined;
+  readonly origin: string;
+}
+
+function isCidr(value: string): boolean {
+  const [, address = "", bits = ""] = /^([^/%]+)\/(\d{1,3})$/.exec(value) ?? [];
+  return isIP(address) !== 0 && Number(bits) <= (isIP(address) === 4 ? 32 : 128);
+}
+
+/** The settings behind {@link WebhooksConfig}. */
+export const WEBHOOKS: Group<WebhooksConfig> = {
+  title: "Webhooks",
+  settings: {
+    secretKeys: {
+      name: "WEIR_SECRET_KEYS",
+      schema: listOf(text).refine(
+        (keys) => keys.every((key) => /^[\w+/-]{43}=?$/.test(key)),
+        "must be keys of 32 bytes in base64, such as the output of: openssl rand -base64 32",
+      ),
+      secret: true,
+      unit: "list of keys",
+      description:
+        "The keys that encrypt webhook secrets and header values, the same on every server and worker. The first encrypts and all decrypt. Workers re-encrypt with the first within a minute. Unset: webhooks cannot be created.",
+    },
+    allowedNetworks: {
+      name: "WEIR_WEBHOOK_ALLOWED_NETWORKS",
+      schema: listOf(text.refine(isCidr, "must be networks in CIDR notation, such as 10.1.0.0/16")),
+      unit: "list of CIDRs",
+      description:
+        "Private or special networks that webhooks may reach, over http too. Unset: only public addresses, over https.",
+    },
+    proxyUrl: {
+      name: "WEIR_WEBHOOK_PROXY",
+      schema: url("http:", "https:"),
+      secret: true,
+      unit: "URL",
+      description:
+        "An egress proxy for webhook requests. It resolves host names, so it must block private addresses itself.",
+    },
+    origin: {
+      name: "WEIR_WEBHOOK_ORIGIN",
+      schema: text.refine(
+        (name) => /^[a-z\d.-]{1,253}$/i.test(name),
+        "must be a DNS name, such as events.example.com",
+      ),
+      default: "weir.localhost",
+      unit: "DNS name",
+      description:
+        "The name of this installation in the CloudEvents webhook handshake (WebHook-Request-Origin).",
+    },
+  },
+  build: (values) => values,
+};

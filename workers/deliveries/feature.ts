@@ -1,0 +1,50 @@
+import { createDatabase } from "#postgres/db/pool.ts";
+import { QUEUE_SETTINGS } from "#postgres/deliveries/queue.ts";
+import { createWebhooks } from "#webhooks/index.ts";
+
+import { type WorkerContext } from "../context.ts";
+import { type Role } from "../role.ts";
+import { createHousekeeping } from "./housekeeping.ts";
+import { createDeliverRole } from "./role.ts";
+import { createScheduler } from "./scheduler.ts";
+import { createSlotPool } from "./slots.ts";
+
+/** Slots that every webhook in the fast lane can have, so that it keeps going before stuck ones are moved out. */
+const RESERVED_SLOTS = 4;
+
+/** The deliver role: sends webhooks, and looks after the deliveries of all subscriptions. */
+export function deliverFeature({ config, resources, telemetry, workerId, ...context }: WorkerContext): Role {
+  const settings = config.delivery;
+  const log = context.log.scope("deliver");
+  const db = resources.use(
+    createDatabase({
+      ...config.database,
+      poolSize: settings.poolSize,
+      // Also ends the transaction of a frozen worker, whose queue locks would otherwise outlast its leases.
+      statementTimeoutMs: Math.min(config.database.statementTimeoutMs, settings.leaseMs),
+      settings: QUEUE_SETTINGS,
+      applicationName: "weir workers deliver",
+      logger: log,
+    }),
+  );
+  const webhooks = resources.use(createWebhooks(config.webhooks));
+  const lanes = {
+    FAST: createSlotPool(settings.fastSlots, RESERVED_SLOTS),
+    SLOW: createSlotPool(settings.slowSlots, 0),
+  };
+  resources.use(
+    telemetry.observe("weir.webhook.slots", () => [
+      [{ lane: "fast" }, lanes.FAST.used],
+      [{ lane: "slow" }, lanes.SLOW.used],
+    ]),
+  );
+  const { leaseMs } = settings;
+  return createDeliverRole({
+    scheduler: createScheduler({ db, webhooks, lanes, settings, workerId, leaseMs, telemetry, log }),
+    tasks: createHousekeeping(db, settings, webhooks.keyring, log),
+    databaseUrl: config.database.url,
+    pollMs: Math.min(1_000, leaseMs / 5),
+    drainMs: config.process.drainTimeoutMs,
+    log,
+  });
+}

@@ -1,0 +1,51 @@
+import { type Database } from "#postgres/db/pool.ts";
+import {
+  applyRetention,
+  cancelDeleted,
+  type DeliveryRetention,
+  expirePullLeases,
+} from "#postgres/deliveries/cleanup.ts";
+import { reencryptSecrets } from "#postgres/subscriptions/reencrypt.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Keyring } from "#webhooks/keyring.ts";
+
+import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
+
+const MINUTE_MS = 60_000;
+
+/** The background tasks that keep the delivery tables correct and small. Any number of workers can run them. */
+export function createHousekeeping(
+  db: Database,
+  retention: DeliveryRetention,
+  keyring: Keyring,
+  log: Logger,
+): readonly PeriodicTask[] {
+  const retentionIntervalMs = Math.min(
+    MINUTE_MS,
+    retention.expiryMs,
+    retention.deliveredMs,
+    retention.failedMs,
+  );
+
+  function reencrypt(secrets: Uint8Array, subscription: string): Uint8Array | undefined {
+    try {
+      return keyring.encrypt(keyring.decrypt(secrets, subscription), subscription);
+    } catch (error) {
+      log.warn("The secrets of a subscription cannot be re-encrypted", { subscription, error });
+      return undefined;
+    }
+  }
+
+  return [
+    createPeriodicTask("Expiring pull leases", 1_000, log, (signal) => expirePullLeases(db, signal)),
+    createPeriodicTask("Cancelling the deliveries of deleted subscriptions", 2_000, log, (signal) =>
+      cancelDeleted(db, signal),
+    ),
+    createPeriodicTask("Delivery retention", retentionIntervalMs, log, (signal) =>
+      applyRetention(db, retention, signal),
+    ),
+    createPeriodicTask("Re-encrypting secrets", MINUTE_MS, log, async () => {
+      if (keyring.currentKeyId !== undefined) await reencryptSecrets(db, keyring.currentKeyId, reencrypt);
+    }),
+  ];
+}

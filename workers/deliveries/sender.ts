@@ -1,0 +1,163 @@
+import { afterAttempt } from "#core/deliveries/delivery.ts";
+import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
+import { createPacer } from "#core/deliveries/pacer.ts";
+import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import { type DispatchReport, type DispatchState } from "#postgres/deliveries/dispatch.ts";
+import { type DueDelivery } from "#postgres/deliveries/due.ts";
+import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
+import { occurredAt } from "#postgres/persist/event-values.ts";
+import { type Telemetry } from "#runtime/telemetry.ts";
+import { createEndpoint, type Sending } from "#webhooks/endpoint.ts";
+import { type Webhooks } from "#webhooks/index.ts";
+import { webhookId } from "#webhooks/signing.ts";
+
+import { createEndpointHealth, type HealthSettings } from "./endpoint-health.ts";
+import { type SlotPool, slotsFor } from "./slots.ts";
+
+export interface SenderSettings extends HealthSettings {
+  /** A request is slow if it takes at least this long. */
+  readonly slowRequestMs: number;
+  readonly slowPerSecond: number;
+}
+
+/** What all senders of a worker share. */
+export interface SenderOptions {
+  readonly webhooks: Webhooks;
+  readonly lanes: Readonly<Record<Lane, SlotPool>>;
+  readonly settings: SenderSettings;
+  readonly telemetry: Telemetry;
+}
+
+/** Sends one webhook's requests within its limits: slots, rate, lane and circuit. It does not use the database. */
+export interface Sender {
+  /**
+   * Switches to another revision of the subscription. Requests in flight finish under the old one.
+   *
+   * @throws SecretKeyError if its secrets cannot be decrypted.
+   */
+  configure(state: DispatchState): void;
+  /** How long the next request must wait: 0 if it may start now, Infinity until `onChange`. */
+  waitMs(): number;
+  /** Starts a request. Call it only if `waitMs` is 0. */
+  send(delivery: DueDelivery): void;
+  /** Notes that nothing is due. */
+  idle(): void;
+  /** Aborts the requests in flight. They produce no update, so their deliveries are sent again. */
+  abort(): void;
+  readonly inFlight: number;
+  /** The state to store with the next updates. */
+  report(): Omit<DispatchReport, "updates">;
+}
+
+export interface SenderEvents {
+  /** An attempt has ended. */
+  readonly onUpdate: (update: DeliveryUpdate) => void;
+  /** A slot may have become free. */
+  readonly onChange: () => void;
+}
+
+/** @throws SecretKeyError if the subscription's secrets cannot be decrypted. */
+export function createSender(options: SenderOptions, initial: DispatchState, events: SenderEvents): Sender {
+  const { lanes, settings, telemetry } = options;
+  const { client, keyring, origin } = options.webhooks;
+  const inFlight = new Set<Sending>();
+  const held: Record<Lane, number> = { FAST: 0, SLOW: 0 };
+  const pacer = createPacer();
+  let current = prepare(initial);
+
+  function prepare({ subscription, circuit, lane }: DispatchState) {
+    const destination = subscription.destination as WebhookDestination;
+    const secrets = keyring.decrypt(subscription.secrets!, subscription.id);
+    return {
+      subscription,
+      maxInFlight: destination.maxInFlight,
+      perSecond: Math.min(
+        destination.maxPerSecond ?? Infinity,
+        (destination.allowedPerMinute ?? Infinity) / 60,
+      ),
+      post: createEndpoint({
+        client,
+        destination,
+        secrets,
+        retryStatuses: subscription.retry.statuses,
+        origin,
+      }),
+      health: createEndpointHealth(circuit, settings),
+      tracker: createLaneTracker(lane, settings.slowRequestMs),
+    };
+  }
+
+  async function send(delivery: DueDelivery): Promise<void> {
+    const { subscription, post, health, tracker, perSecond } = current;
+    const { stored } = delivery;
+    const now = performance.now();
+    const lane = tracker.lane(now);
+    const slots = slotsFor(stored.event.data?.bytes.byteLength ?? 0);
+    const probe = health.circuit.state !== "CLOSED";
+    pacer.started(now, lane === "SLOW" ? Math.min(perSecond, settings.slowPerSecond) : perSecond);
+    lanes[lane].acquire(slots);
+    held[lane] += slots;
+    const sending = post(
+      webhookId(subscription.uid, delivery.source, delivery.eventId, occurredAt(stored)),
+      stored,
+    );
+    inFlight.add(sending);
+
+    const sent = await sending.sent;
+    held[lane] -= slots;
+    if (inFlight.delete(sending)) {
+      const attempt = { ...sent.attempt, probe };
+      health.observe(delivery, attempt, sent.retryAfterMs);
+      tracker.finished(attempt.durationMs);
+      telemetry.record("weir.webhook.duration", { outcome: attempt.outcome }, attempt.durationMs / 1_000);
+      const transition = afterAttempt(delivery, attempt, subscription.retry, sent.retryAfterMs);
+      // Without the event, so that its payload is not kept until the update is recorded.
+      const { stored: _, ...queued } = delivery;
+      events.onUpdate({ delivery: queued, attempt, transition });
+    }
+    lanes[lane].release(slots);
+    events.onChange();
+  }
+
+  return {
+    configure(state) {
+      current = prepare(state);
+    },
+    waitMs() {
+      const { health, tracker, maxInFlight } = current;
+      const { state, holdUntil = 0 } = health.circuit;
+      if (health.disable !== undefined) return Infinity;
+      const holdMs = holdUntil - Date.now();
+      if (holdMs > 0) return holdMs;
+      if (state !== "CLOSED" && inFlight.size > 0) return Infinity;
+      const now = performance.now();
+      const lane = tracker.lane(now);
+      if (inFlight.size < maxInFlight && lanes[lane].isAvailable(held[lane], events.onChange))
+        return pacer.waitMs(now);
+      tracker.full(now);
+      return Infinity;
+    },
+    send: (delivery) => void send(delivery),
+    idle() {
+      if (inFlight.size === 0) current.tracker.idle();
+    },
+    abort() {
+      for (const sending of inFlight) sending.abort("The worker stopped sending.");
+      inFlight.clear();
+    },
+    get inFlight() {
+      return inFlight.size;
+    },
+    report() {
+      const { subscription, health, tracker } = current;
+      const { circuit, failure, disable } = health;
+      return {
+        revision: subscription.revision,
+        circuit,
+        lane: tracker.lane(performance.now()),
+        failure,
+        disable,
+      };
+    },
+  };
+}

@@ -1,0 +1,48 @@
+import { type Logger } from "#runtime/log.ts";
+import { createWakeup } from "#runtime/wakeup.ts";
+
+/** A step that runs again and again, and survives its own failures. */
+export interface PeriodicTask {
+  /** Runs until the signal is aborted. Never rejects. */
+  run(signal: AbortSignal): Promise<void>;
+  /** Starts the next step without waiting for the interval. */
+  readonly wake: () => void;
+  /** Why the last step failed, if it did. */
+  readonly error: string | undefined;
+}
+
+/**
+ * @param name what the step does, to start a log message: "Expiring pull leases".
+ * @param step returns true if it has more to do at once.
+ */
+export function createPeriodicTask(
+  name: string,
+  intervalMs: number,
+  log: Logger,
+  step: (signal: AbortSignal) => Promise<boolean | void>,
+): PeriodicTask {
+  const wakeup = createWakeup();
+  let lastError: string | undefined;
+  return {
+    wake: wakeup.notify,
+    get error() {
+      return lastError;
+    },
+    async run(signal) {
+      while (!signal.aborted) {
+        try {
+          const hasMore = await step(signal);
+          if (lastError !== undefined) log.info(`${name} works again`);
+          lastError = undefined;
+          if (hasMore === true) continue;
+        } catch (error) {
+          if (signal.aborted) return;
+          const message = `${name} failed: ${error instanceof Error ? error.message : String(error)}`;
+          if (message !== lastError) log.warn(`${name} failed and will be retried`, { error });
+          lastError = message;
+        }
+        await wakeup.wait(intervalMs, signal);
+      }
+    },
+  };
+}
