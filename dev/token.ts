@@ -9,7 +9,15 @@ import { openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
 export const DEV_ISSUER = "weir-dev";
 
 /** Every scope that a token can carry. */
-export const ALL_SCOPES = ["events.write", "events.read", "admin.read", "admin.write"] as const;
+export const ALL_SCOPES = [
+  "events.write",
+  "events.read",
+  "admin.read",
+  "admin.write",
+  "subscriptions.read",
+  "subscriptions.write",
+  "deliveries.pull",
+] as const;
 
 const USAGE = `Usage: npm run token -- [--scope SCOPES] [--sub NAME] [--ttl DURATION]
 

@@ -27,6 +27,7 @@ export const SETTINGS = [
   "producer",
   "progress",
   "workers",
+  "webhooks",
 ] as const;
 
 /** The settings, logger, telemetry and lifecycle of the server process. */

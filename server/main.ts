@@ -6,10 +6,12 @@ import { createCluster } from "./cluster.ts";
 import { consumersFeature } from "./consumers/feature.ts";
 import { SETTINGS } from "./context.ts";
 import { deadLettersFeature } from "./dead-letters/feature.ts";
+import { deliveriesFeature } from "./deliveries/feature.ts";
 import { type Feature } from "./feature.ts";
 import { ingestFeature } from "./ingest/feature.ts";
 import { searchFeature } from "./search/feature.ts";
 import { createServer } from "./server.ts";
+import { subscriptionsFeature } from "./subscriptions/feature.ts";
 import { tailFeature } from "./tail/feature.ts";
 
 const FEATURES: readonly Feature[] = [
@@ -20,6 +22,8 @@ const FEATURES: readonly Feature[] = [
   auditFeature,
   consumersFeature,
   deadLettersFeature,
+  subscriptionsFeature,
+  deliveriesFeature,
 ];
 
 await runProcess({

@@ -1,4 +1,5 @@
 import {
+  clone,
   type DescMethod,
   getOption,
   hasOption,
@@ -6,6 +7,7 @@ import {
   type Message,
   toJson,
 } from "@bufbuild/protobuf";
+import { reflect, type ReflectMessage } from "@bufbuild/protobuf/reflect";
 import {
   Code,
   ConnectError,
@@ -15,6 +17,7 @@ import {
   type HandlerContext,
 } from "@connectrpc/connect";
 import { type Reason } from "#core/reason.ts";
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
 import { endEntry, startEntry } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
@@ -37,7 +40,7 @@ export interface AuditNote {
   result?: Reason;
 }
 
-/** The context key of the call's {@link AuditNote}. Set only for methods with the scope admin.write. */
+/** The context key of the call's {@link AuditNote}. Set only for audited methods. */
 export const auditKey: ContextKey<AuditNote | undefined> = createContextKey<AuditNote | undefined>(undefined);
 
 /** Options for {@link auditWrites}. */
@@ -46,23 +49,23 @@ export interface AuditOptions {
   readonly log: Logger;
 }
 
-const AUDITED: Scope = "admin.write";
+const AUDITED: readonly string[] = ["admin.write", "subscriptions.write"] satisfies Scope[];
 const MAX_REQUEST_CHARACTERS = 64 * 1024;
 const SHOWN_CHARACTERS = 4 * 1024;
 
 type Handler = (request: Message, context: HandlerContext) => unknown;
 
 /**
- * Wraps a router so that every call to an admin.write method gets an audit entry. The entry is written before the
+ * Wraps a router so that every call with the scope admin.write or subscriptions.write gets an audit entry. The entry is written before the
  * handler runs and is updated with the result. If it cannot be written, the handler does not run. A request's `dry_run`
- * field defaults to true. The entry's resource is the request's `name`, or `names` if that has a single element.
+ * field defaults to true. Fields marked `debug_redact` are left out.
  */
 export function auditWrites(router: ConnectRouter, options: AuditOptions): ConnectRouter {
   return {
     handlers: router.handlers,
     rpc(method, ...rest: readonly unknown[]) {
       if (isAudited(method))
-        throw new Error("Register admin.write methods with router.service(), so that they are audited.");
+        throw new Error("Register audited methods with router.service(), so that they are audited.");
       (router.rpc as (...args: readonly unknown[]) => unknown)(method, ...rest);
       return this;
     },
@@ -87,7 +90,7 @@ export function entryName(id: bigint): string {
 }
 
 function isAudited(method: DescMethod): boolean {
-  return hasOption(method, scopeOption) && getOption(method, scopeOption) === AUDITED;
+  return hasOption(method, scopeOption) && AUDITED.includes(getOption(method, scopeOption));
 }
 
 function audit(method: DescMethod, handler: Handler, { database, log }: AuditOptions): Handler {
@@ -134,19 +137,43 @@ function describe(
   method: DescMethod,
   request: Message,
 ): { readonly resource: string; readonly dryRun: boolean; readonly detail: Record<string, JsonValue> } {
-  const { name, names, dryRun } = request as { name?: unknown; names?: unknown; dryRun?: unknown };
-  const named: readonly unknown[] = Array.isArray(names) ? names : [name];
-  const [only] = named.length === 1 ? named : [];
-  const json = toReadable(method, request);
+  const fields = request as CommonFields;
+  const redacted = clone(method.input, request);
+  redact(reflect(method.input, redacted));
+  const json = toReadable(method, redacted);
   const text = JSON.stringify(json);
   return {
-    resource: typeof only === "string" ? only : "",
-    dryRun: method.input.field["dryRun"] !== undefined && dryRun !== false,
+    resource: resourceOf(fields),
+    dryRun:
+      fields.validateOnly === true || (method.input.field["dryRun"] !== undefined && fields.dryRun !== false),
     detail:
       text.length <= MAX_REQUEST_CHARACTERS
         ? { request: json }
         : { requestBegins: text.slice(0, SHOWN_CHARACTERS), requestCharacters: text.length },
   };
+}
+
+interface CommonFields extends Message {
+  readonly name?: string;
+  readonly names?: readonly string[];
+  readonly parent?: string;
+  readonly subscription?: string | { readonly name: string };
+  readonly subscriptionId?: string;
+  readonly dryRun?: boolean;
+  readonly validateOnly?: boolean;
+}
+
+function resourceOf({ name, names, parent, subscription, subscriptionId }: CommonFields): string {
+  if (names?.length === 1) return names[0]!;
+  if (subscriptionId !== undefined) return formatSubscriptionName(subscriptionId);
+  return name ?? parent ?? (typeof subscription === "object" ? subscription.name : subscription) ?? "";
+}
+
+function redact(message: ReflectMessage): void {
+  for (const field of message.fields.filter((each) => message.isSet(each))) {
+    if (field.proto.options?.debugRedact === true) message.clear(field);
+    else if (field.fieldKind === "message") redact(message.get(field));
+  }
 }
 
 function toReadable(method: DescMethod, request: Message): JsonValue {

@@ -1,7 +1,7 @@
 import { hash } from "node:crypto";
-import { Code, type ContextKey, createContextKey } from "@connectrpc/connect";
+import { Code, type ContextKey, createContextKey, type HandlerContext } from "@connectrpc/connect";
 import { errors, jwtVerify } from "jose";
-import { type Failure } from "../rpc/errors.ts";
+import { type Failure, toConnectError } from "../rpc/errors.ts";
 import { includesScope, type Scope } from "./scopes.ts";
 import { KeysUnavailableError, type TokenKeys } from "./token-keys.ts";
 
@@ -17,6 +17,19 @@ export interface Caller {
 
 /** The context key of the token's subject in an RPC call. The value is "" for open methods. */
 export const principalKey: ContextKey<string> = createContextKey("");
+
+/** The context key of the token's scopes in an RPC call. */
+export const scopesKey: ContextKey<ReadonlySet<string>> = createContextKey<ReadonlySet<string>>(new Set());
+
+/** Whether the caller has a scope besides the method's own. */
+export function hasScope({ values }: Pick<HandlerContext, "values">, scope: Scope): boolean {
+  return includesScope(values.get(scopesKey), scope);
+}
+
+/** Throws SCOPE_MISSING unless the caller has a scope that the method needs besides its own. */
+export function requireScope(context: Pick<HandlerContext, "values">, scope: Scope): void {
+  if (!hasScope(context, scope)) throw toConnectError(scopeMissing(scope));
+}
 
 /** The caller, or the reason for rejecting the request. */
 export type Authorization =

@@ -2,10 +2,23 @@ import { type DescMethod, getOption, hasOption } from "@bufbuild/protobuf";
 import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
 
 /** Every scope that a token can carry. */
-export const SCOPES = ["events.write", "events.read", "admin.read", "admin.write"] as const;
+export const SCOPES = [
+  "events.write",
+  "events.read",
+  "admin.read",
+  "admin.write",
+  "subscriptions.read",
+  "subscriptions.write",
+  "deliveries.pull",
+] as const;
 
 /** One of SCOPES. */
 export type Scope = (typeof SCOPES)[number];
+
+const INCLUDED_IN: Readonly<Partial<Record<Scope, Scope>>> = {
+  "admin.read": "admin.write",
+  "subscriptions.read": "subscriptions.write",
+};
 
 /** What a method or route requires: a token with this scope, or no token ("open"). */
 export type Access = Scope | "open";
@@ -72,7 +85,7 @@ export function routeAccess<R extends ScopedRoute>(routes: Iterable<R>): Readonl
 
 /** Whether a token's scopes include the needed one. admin.write implies admin.read. */
 export function includesScope(held: ReadonlySet<string>, needed: Scope): boolean {
-  return held.has(needed) || (needed === "admin.read" && held.has("admin.write"));
+  return held.has(needed) || (INCLUDED_IN[needed] !== undefined && held.has(INCLUDED_IN[needed]));
 }
 
 interface Listed<T> {

@@ -16,11 +16,15 @@ const RETRY_AFTER_MS = 1_000;
 export type AdminLimiter = <T>(signal: AbortSignal, work: () => Promise<T>) => Promise<T>;
 
 /** Creates the concurrency limiter that all admin services share. */
-export function createAdminLimiter(semaphore: Semaphore, schema: Pick<SchemaWatch, "behind">): AdminLimiter {
+export function createAdminLimiter(
+  semaphore: Semaphore,
+  schema: Pick<SchemaWatch, "behind">,
+  noPermit: () => Error = capacityReached,
+): AdminLimiter {
   return async (signal, work) => {
     try {
       using permit = await semaphore.acquire(signal);
-      if (permit === undefined) throw capacityReached();
+      if (permit === undefined) throw noPermit();
       return await work();
     } catch (error) {
       if (signal.aborted) throw abortErrorOf(signal);

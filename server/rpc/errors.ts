@@ -8,7 +8,7 @@ import {
 import { anyPack } from "@bufbuild/protobuf/wkt";
 import { Code, ConnectError } from "@connectrpc/connect";
 import { codeToHttpStatus, errorToJsonBytes } from "@connectrpc/connect/protocol-connect";
-import { type Violation, type Reason, REASONS } from "#core/reason.ts";
+import { type Violation, type Reason, REASONS, type Result } from "#core/reason.ts";
 import { BadRequestSchema, ErrorInfoSchema, RetryInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { type Status, StatusSchema } from "#gen/google/rpc/status_pb.ts";
 import { type HttpResponse } from "../http/exchange.ts";
@@ -93,6 +93,12 @@ export function failureOf(
 /** Throws a ConnectError that lists the violations, if there are any. Their fields must be full paths. */
 export function throwIfInvalid([violation, ...further]: readonly Violation[]): void {
   if (violation !== undefined) throw toConnectError(failureOf([violation, ...further]));
+}
+
+/** Returns the value of a result, or throws a ConnectError that lists its violations. */
+export function valueOf<T>(result: Result<T>): T {
+  if (!result.ok) throw toConnectError(failureOf(result.violations));
+  return result.value;
 }
 
 /** Converts a failure to the error that RPC handlers and HTTP routes throw. */

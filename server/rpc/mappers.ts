@@ -231,6 +231,11 @@ export function fromMicros(micros: bigint): TimestampMessage {
 }
 
 /** Converts epoch milliseconds to a timestamp. */
+/** As {@link fromMicros}, for a nullable column. */
+export function fromOptionalMicros(micros: bigint | null): TimestampMessage | undefined {
+  return micros === null ? undefined : fromMicros(micros);
+}
+
 export function fromMillis(millis: number): TimestampMessage {
   const seconds = Math.floor(millis / 1_000);
   return {

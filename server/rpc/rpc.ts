@@ -7,7 +7,7 @@ import {
 } from "@connectrpc/connect";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Tracer } from "#runtime/tracing.ts";
-import { type Authorize, principalKey } from "../auth/auth.ts";
+import { type Authorize, principalKey, scopesKey } from "../auth/auth.ts";
 import { type BodyBudget, createBodyBudget } from "../http/body-budget.ts";
 import { createCallDeadlines } from "./call-deadlines.ts";
 import { COMPRESSIONS } from "./compressions.ts";
@@ -100,7 +100,7 @@ export function createRpc(options: RpcOptions): Rpc {
         const header = context.requestHeader.get("authorization");
         const authorization = await abortable(options.authorize(header, needed), signal);
         if (!authorization.ok) throw toConnectError(authorization.failure);
-        values.set(principalKey, authorization.caller.principal);
+        values.set(principalKey, authorization.caller.principal).set(scopesKey, authorization.caller.scopes);
         expiresAt = authorization.caller.expiresAt;
       }
       if (context.requestMethod === "GET") {

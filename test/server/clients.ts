@@ -12,9 +12,11 @@ import { AccountingService } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
 import { ConsumerAdminService } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
+import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
 
 import { type WeirError, weirErrorOf } from "../../sdk/rpc/error.ts";
@@ -31,6 +33,8 @@ export interface Clients {
   readonly ingest: Client<typeof IngestService>;
   readonly search: Client<typeof SearchService>;
   readonly tail: Client<typeof TailService>;
+  readonly subscriptions: Client<typeof SubscriptionService>;
+  readonly deliveries: Client<typeof DeliveryService>;
   readonly overview: Client<typeof OverviewService>;
   readonly deadLetters: Client<typeof DeadLetterAdminService>;
   readonly audit: Client<typeof AuditService>;
@@ -55,6 +59,8 @@ export function createClients(
     ingest: createClient(IngestService, transport),
     search: createClient(SearchService, transport),
     tail: createClient(TailService, transport),
+    subscriptions: createClient(SubscriptionService, transport),
+    deliveries: createClient(DeliveryService, transport),
     overview: createClient(OverviewService, transport),
     deadLetters: createClient(DeadLetterAdminService, transport),
     audit: createClient(AuditService, transport),

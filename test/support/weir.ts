@@ -33,6 +33,8 @@ export interface Weir extends AsyncDisposable {
   readonly topic: string;
   readonly deadLetterTopic: string;
   readonly server: Child;
+  /** Starts another worker process, which is stopped with the rest. `env` overrides the suite's settings. */
+  startWorker(env?: Readonly<Record<string, string>>): Promise<Child>;
   /** Kills the server and restarts it at the same URL. Resolves once it is ready. */
   restartServer(): Promise<void>;
   /** Signs a token that the server accepts. By default it is for alice, with every scope, for an hour. */
@@ -46,7 +48,8 @@ export interface Weir extends AsyncDisposable {
 }
 
 /** All scopes. */
-export const ALL_SCOPES = "events.write events.read admin.read admin.write";
+export const ALL_SCOPES =
+  "events.write events.read admin.read admin.write subscriptions.read subscriptions.write deliveries.pull";
 
 const ROOT = join(import.meta.dirname, "../..");
 const START_TIMEOUT_MS = 30_000;
@@ -79,14 +82,18 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
     WEIR_STOP_DELAY: "0s",
     ...options.env,
   };
-  const run = (name: "server" | "workers", own: Readonly<Record<string, string>>): Promise<Child> =>
+  const run = (
+    name: "server" | "workers",
+    own: Readonly<Record<string, string>>,
+    logName: string = name,
+  ): Promise<Child> =>
     startChild({
       name,
       command: process.execPath,
       args: ["--disable-warning=TimeoutNegativeWarning", `${name}/main.ts`],
       cwd: ROOT,
       env: { ...env, ...own },
-      logFile: join(folder, `${name}.log`),
+      logFile: join(folder, `${logName}.log`),
       graceMs: 10_000,
     });
 
@@ -100,10 +107,15 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
   const untilServing = (): Promise<Child> =>
     untilReady(server, () => isReady(baseUrl).catch(() => false), { timeoutMs: START_TIMEOUT_MS });
   if (until === "all") await untilServing();
-  if (options.workers === true) {
-    const workers = await run("workers", {});
-    stack.defer(() => workers.stop());
-  }
+  const workers: Child[] = [];
+  stack.defer(async () => void (await Promise.all(workers.map((worker) => worker.stop()))));
+  let started = 0;
+  const startWorker: Weir["startWorker"] = async (own = {}) => {
+    const worker = await run("workers", own, started++ === 0 ? "workers" : `workers-${started}`);
+    workers.push(worker);
+    return worker;
+  };
+  if (options.workers === true) await startWorker();
 
   const owned = stack.move();
   return {
@@ -121,6 +133,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
       server = await run("server", { WEIR_PORT: new URL(baseUrl).port });
       await untilServing();
     },
+    startWorker,
     log,
     token: ({ scope = ALL_SCOPES, sub = "alice", lifetime = "1h" } = {}) =>
       new SignJWT({ scope })

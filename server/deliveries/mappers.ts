@@ -1,0 +1,45 @@
+import { create } from "@bufbuild/protobuf";
+import { type Attempt } from "#core/deliveries/delivery.ts";
+import { formatEventName } from "#core/event-name.ts";
+import { formatChildName } from "#core/subscriptions/name.ts";
+import {
+  type Attempt as AttemptMessage,
+  AttemptOutcome,
+  AttemptSchema,
+  type Delivery,
+  DeliverySchema,
+  DeliveryState,
+} from "#gen/weir/v1/delivery_pb.ts";
+import { type DeliveryView } from "#postgres/deliveries/read.ts";
+import { webhookId } from "#webhooks/signing.ts";
+import { fromMicros, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
+
+export function toDeliveryMessage(delivery: DeliveryView, attempts: readonly Attempt[] = []): Delivery {
+  const { source, eventId, occurredAt } = delivery;
+  return create(DeliverySchema, {
+    name: formatChildName("deliveries", delivery.subscriptionId, delivery.id),
+    event: formatEventName(source, eventId),
+    state: DeliveryState[delivery.state],
+    failureReason: delivery.failureReason ?? "",
+    attemptCount: delivery.attemptCount,
+    nextAttemptTime: fromOptionalMicros(delivery.dueAt),
+    attempts: attempts.map(toAttemptMessage),
+    eventTime: fromMicros(occurredAt),
+    createTime: fromMicros(delivery.createdAt),
+    endTime: fromOptionalMicros(delivery.finishedAt),
+    webhookId: webhookId(delivery.subscriptionUid, source, eventId, occurredAt),
+    leased: delivery.leasedAt !== null,
+  });
+}
+
+export function toAttemptMessage(attempt: Attempt): AttemptMessage {
+  return create(AttemptSchema, {
+    time: fromMicros(attempt.time),
+    duration: toDuration(attempt.durationMs),
+    outcome: AttemptOutcome[attempt.outcome],
+    httpStatus: attempt.httpStatus ?? 0,
+    responsePreview: attempt.responsePreview ?? "",
+    error: attempt.error ?? "",
+    probe: attempt.probe,
+  });
+}

@@ -1,0 +1,57 @@
+import { createChannelListener } from "#postgres/db/listener.ts";
+import { DELIVERIES_CHANNEL } from "#postgres/deliveries/wakeups.ts";
+import { type Logger } from "#runtime/log.ts";
+import { createWakeup, type Wakeup } from "#runtime/wakeup.ts";
+
+/** The pulls that wait for deliveries. Only the first of each subscription is woken, and it wakes the next as it leaves. */
+export interface PullWaiters extends Disposable {
+  /** Joins before the first read, so that no notification is missed. Returns undefined if too many pulls wait. */
+  join(subscription: number): (Pick<Wakeup, "wait"> & Disposable) | undefined;
+}
+
+export const MAX_WAITING_PULLS = 5_000;
+/** Covers lost notifications. */
+const POLL_MS = 1_000;
+
+/** Connects to PostgreSQL only when the first pull waits. */
+export function createPullWaiters(databaseUrl: string, log: Logger): PullWaiters {
+  const queues = new Map<number, Set<Wakeup>>();
+  let waiting = 0;
+  const wakeFirst = (key: number): void => queues.get(key)?.values().next().value?.notify();
+  const wakeAll = (): void => {
+    for (const key of queues.keys()) wakeFirst(key);
+  };
+  const poll = setInterval(wakeAll, POLL_MS).unref();
+  const listener = createChannelListener({
+    url: databaseUrl,
+    channel: DELIVERIES_CHANNEL,
+    applicationName: "weir server pull listener",
+    onNotify: (payload) => (payload ? wakeFirst(Number(payload)) : wakeAll()),
+    log,
+  });
+
+  return {
+    join(key) {
+      if (waiting >= MAX_WAITING_PULLS) return undefined;
+      listener.open();
+      const wakeup = createWakeup();
+      const queue = queues.get(key) ?? new Set();
+      queues.set(key, queue.add(wakeup));
+      waiting += 1;
+      return {
+        wait: (ms, signal) => wakeup.wait(ms, signal),
+        [Symbol.dispose]() {
+          const wasFirst = queue.values().next().value === wakeup;
+          waiting -= 1;
+          queue.delete(wakeup);
+          if (queue.size === 0) queues.delete(key);
+          else if (wasFirst) wakeFirst(key);
+        },
+      };
+    },
+    [Symbol.dispose]() {
+      clearInterval(poll);
+      listener.close();
+    },
+  };
+}

@@ -1,0 +1,191 @@
+import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { formatChildName, parseSubscriptionName } from "#core/subscriptions/name.ts";
+import { type PullDestination } from "#core/subscriptions/subscription.ts";
+import { createViolationCollector, type ViolationCollector } from "#core/violations.ts";
+import { type DeliveryService } from "#gen/weir/v1/delivery_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { extend, pull, type Pulled, type PullLease, settle } from "#postgres/deliveries/pull.ts";
+import { type LockedQueue } from "#postgres/deliveries/queue.ts";
+import { wakeQueues } from "#postgres/deliveries/wakeups.ts";
+import { lockSubscription } from "#postgres/subscriptions/store.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { readDuration } from "../rpc/durations.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { toDuration, toEventMessage, viewOf } from "../rpc/mappers.ts";
+import { wantsJson } from "../search/service.ts";
+import { found, wrongDestination } from "../subscriptions/errors.ts";
+import { LEASE_RANGE, RETRY_DELAY_RANGE } from "../subscriptions/validation.ts";
+import { type PullWaiters } from "./pull-waiters.ts";
+
+export interface PullOptions {
+  readonly database: Database;
+  readonly withPermit: AdminLimiter;
+  readonly waiters: PullWaiters;
+  /** Ends the waits when the server stops. */
+  readonly stopping: AbortSignal;
+}
+
+type Methods = "pullDeliveries" | "ackDeliveries" | "nackDeliveries" | "extendLeases";
+
+const MAX_COUNT = 500;
+const DEFAULT_COUNT = 10;
+const MAX_WAIT_MS = 30_000;
+/** A wait ends this long before the call's deadline, so that leased deliveries still reach the client. */
+const DEADLINE_MARGIN_MS = 500;
+/** How long a pull that does not wait may spend on parking and coalescing before it finds something. */
+const MAX_CLEARING_MS = 2_000;
+
+/** The error for a pull or acknowledgement that gets no permit. */
+export function pullCapacityReached(): ConnectError {
+  const message = "Too many concurrent pulls. Retry later.";
+  return toConnectError({ code: Code.Unavailable, reason: "PULL_CAPACITY", message, retryAfterMs: 1_000 });
+}
+
+/** The methods of DeliveryService for pull clients. */
+export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
+  const { database, withPermit, waiters, stopping } = options;
+
+  function withPullQueue<T>(
+    id: string,
+    signal: AbortSignal,
+    work: (locked: LockedQueue, destination: PullDestination) => Promise<T>,
+  ): Promise<T> {
+    return withPermit(signal, () =>
+      transaction(database, async (tx) => {
+        const locked = found(await lockSubscription(tx, id), id);
+        const { destination } = locked.subscription;
+        if (destination.kind !== "pull") throw wrongDestination(id, "pull");
+        return work(locked, destination);
+      }),
+    );
+  }
+
+  function pullOnce(
+    id: string,
+    count: number,
+    signal: AbortSignal,
+  ): Promise<Pulled & { key: number; leaseMs: number }> {
+    return withPullQueue(id, signal, async (locked, { leaseMs }) => {
+      const { key, state } = locked.subscription;
+      const pulled =
+        state === "ACTIVE" ? await pull(locked, count, leaseMs) : { leased: [], nextDueMs: undefined };
+      // A lease that reaches nobody would cost the delivery an attempt.
+      signal.throwIfAborted();
+      return { ...pulled, key, leaseMs };
+    });
+  }
+
+  async function pullOrWait(id: string, count: number, waitMs: number, context: HandlerContext) {
+    const { signal } = context;
+    const started = performance.now();
+    const limitMs = (context.timeoutMs() ?? Infinity) - DEADLINE_MARGIN_MS;
+    const remaining = (ms: number): number => started + Math.min(ms, limitMs) - performance.now();
+    const pullUntilClear = async () => {
+      for (;;) {
+        const pulled = await pullOnce(id, count, signal);
+        if (
+          pulled.leased.length > 0 ||
+          pulled.nextDueMs !== 0 ||
+          remaining(Math.max(waitMs, MAX_CLEARING_MS)) <= 0
+        )
+          return pulled;
+      }
+    };
+    const first = await pullUntilClear();
+    if (first.leased.length > 0 || remaining(waitMs) <= 0) return first;
+
+    using waiter = waiters.join(first.key);
+    if (waiter === undefined) throw pullCapacityReached();
+    const ended = AbortSignal.any([signal, stopping]);
+    for (;;) {
+      const pulled = await pullUntilClear();
+      if (pulled.leased.length > 0 || remaining(waitMs) <= 0) return pulled;
+      await waiter.wait(Math.min(remaining(waitMs), pulled.nextDueMs ?? Infinity), ended);
+      if (stopping.aborted) return pulled;
+    }
+  }
+
+  /** Applies `work` to the leases of a request, and reports those that were no longer held. */
+  async function withLeases(
+    request: { readonly subscription: string; readonly ackIds: readonly string[] },
+    violations: ViolationCollector,
+    { signal }: HandlerContext,
+    work: (
+      locked: LockedQueue,
+      leases: readonly PullLease[],
+      leaseMs: number,
+    ) => Promise<readonly PullLease[]>,
+  ): Promise<{ expiredAckIds: string[] }> {
+    const id = valueOf(parseSubscriptionName(request.subscription, "subscription"));
+    const leases = readAckIds(request.ackIds, violations);
+    valueOf(violations.result(() => leases));
+    const { key, held } = await withPullQueue(id, signal, async (locked, { leaseMs }) => ({
+      key: locked.subscription.key,
+      held: new Set((await work(locked, leases, leaseMs)).map(formatAckId)),
+    }));
+    wakeQueues(database, [key]);
+    return { expiredAckIds: request.ackIds.filter((ackId) => !held.has(ackId)) };
+  }
+
+  return {
+    async pullDeliveries({ subscription, maxCount, wait }, context) {
+      const id = valueOf(parseSubscriptionName(subscription, "subscription"));
+      const violations = createViolationCollector();
+      if (maxCount < 0)
+        violations.add("max_count", "INVALID_REQUEST", `Use 1 to ${MAX_COUNT}, or 0 for ${DEFAULT_COUNT}.`);
+      const waitMs = readDuration(wait, "wait", { min: 0, max: MAX_WAIT_MS }, violations) ?? 0;
+      const count = valueOf(violations.result(() => Math.min(maxCount || DEFAULT_COUNT, MAX_COUNT)));
+      const { leased, leaseMs } = await pullOrWait(id, count, waitMs, context);
+      return {
+        lease: toDuration(leaseMs),
+        deliveries: leased.map((delivery) => ({
+          name: formatChildName("deliveries", id, delivery.id),
+          ackId: formatAckId(delivery),
+          event: toEventMessage(viewOf(delivery.stored), wantsJson(context)),
+          attempt: delivery.attemptCount + 1,
+        })),
+      };
+    },
+
+    ackDeliveries: (request, context) =>
+      withLeases(request, createViolationCollector(), context, (locked, leases) =>
+        settle(locked, leases, { outcome: "SUCCEEDED" }),
+      ),
+
+    nackDeliveries(request, context) {
+      const violations = createViolationCollector();
+      const delayMs = readDuration(request.delay, "delay", RETRY_DELAY_RANGE, violations);
+      return withLeases(request, violations, context, (locked, leases) =>
+        settle(locked, leases, { outcome: "RETRYABLE", error: request.error, delayMs }),
+      );
+    },
+
+    extendLeases(request, context) {
+      const violations = createViolationCollector();
+      const requestedMs = readDuration(request.lease, "lease", LEASE_RANGE, violations);
+      return withLeases(request, violations, context, (locked, leases, leaseMs) =>
+        extend(locked, leases, requestedMs ?? leaseMs),
+      );
+    },
+  };
+}
+
+function formatAckId({ id, leasedAt }: PullLease): string {
+  return `${id}-${leasedAt}`;
+}
+
+function readAckIds(ackIds: readonly string[], violations: ViolationCollector): readonly PullLease[] {
+  if (ackIds.length > MAX_COUNT)
+    violations.add("ack_ids", "INVALID_REQUEST", `Send at most ${MAX_COUNT} ack ids at once.`);
+  return ackIds.slice(0, MAX_COUNT).flatMap((ackId, index) => {
+    const [, id, leasedAt] = /^([1-9]\d{0,17})-([1-9]\d{0,17})$/.exec(ackId) ?? [];
+    if (id !== undefined) return { id: BigInt(id), leasedAt: BigInt(leasedAt!) };
+    violations.add(
+      `ack_ids[${index}]`,
+      "INVALID_REQUEST",
+      "Invalid ack id. Pass the ack_id of a pulled delivery unchanged.",
+    );
+    return [];
+  });
+}

@@ -1,0 +1,25 @@
+import { Code, type ConnectError } from "@connectrpc/connect";
+import { type Reason } from "#core/reason.ts";
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { toConnectError } from "../rpc/errors.ts";
+
+export function subscriptionNotFound(id: string): ConnectError {
+  const message = `${formatSubscriptionName(id)} does not exist. ListSubscriptions shows those that do.`;
+  return toConnectError({ code: Code.NotFound, reason: "SUBSCRIPTION_NOT_FOUND", message });
+}
+
+/** Returns what was found for a subscription, or throws SUBSCRIPTION_NOT_FOUND. */
+export function found<T>(value: T | undefined, id: string): T {
+  if (value === undefined) throw subscriptionNotFound(id);
+  return value;
+}
+
+/** The error for a method that needs the other kind of destination. */
+export function wrongDestination(id: string, needed: "webhook" | "pull"): ConnectError {
+  const message = `This method needs a ${needed} subscription, and ${formatSubscriptionName(id)} is not one.`;
+  return failedPrecondition("WRONG_DESTINATION", message);
+}
+
+export function failedPrecondition(reason: Reason, message: string): ConnectError {
+  return toConnectError({ code: Code.FailedPrecondition, reason, message });
+}

@@ -1,0 +1,23 @@
+import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { createWebhooks } from "#webhooks/index.ts";
+import { type ServerContext } from "../context.ts";
+import { type FeatureParts, rpcService } from "../feature.ts";
+import { createSubscriptionService } from "./service.ts";
+import { createWebhookSetup } from "./webhook-setup.ts";
+
+/** Creates, changes and tests subscriptions. */
+export function subscriptionsFeature({
+  config,
+  resources,
+  adminDatabase,
+  adminLimiter,
+}: ServerContext): FeatureParts {
+  const webhooks = resources.use(createWebhooks(config.webhooks));
+  const service = createSubscriptionService({
+    database: adminDatabase,
+    withPermit: adminLimiter,
+    policy: webhooks.policy,
+    setup: createWebhookSetup(webhooks),
+  });
+  return { rpcServices: [rpcService(SubscriptionService, ["postgresql"], service)] };
+}

@@ -1,0 +1,90 @@
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { type SubscriptionSpec, type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import {
+  CircuitState,
+  Lane,
+  Signature,
+  type Subscription,
+  type SubscriptionHealthSchema,
+  SubscriptionSchema,
+  SubscriptionState,
+  WebhookFormat,
+} from "#gen/weir/v1/subscription_pb.ts";
+import { type SubscriptionRow } from "#postgres/deliveries/queue.ts";
+import { MAX_COUNTED_BACKLOG, type SubscriptionView } from "#postgres/subscriptions/read.ts";
+import { fromMicros, fromMillis, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
+
+const FORMATS: Readonly<Record<WebhookDestination["format"], WebhookFormat>> = {
+  structured: WebhookFormat.STRUCTURED,
+  binary: WebhookFormat.BINARY,
+  thin: WebhookFormat.THIN,
+};
+
+/** The fields of a subscription that a user writes. Header values are left empty. */
+export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription {
+  const { description, filter, ordered, retry, destination } = spec;
+  return create(SubscriptionSchema, {
+    name: formatSubscriptionName(id),
+    description,
+    filter,
+    ordered,
+    retry: { delays: retry.delaysMs.map(toDuration), retryStatuses: [...retry.statuses] },
+    destination:
+      destination.kind === "pull"
+        ? { case: "pull", value: { lease: toDuration(destination.leaseMs), coalesce: destination.coalesce } }
+        : {
+            case: "webhook",
+            value: {
+              url: destination.url,
+              headers: Object.fromEntries(destination.headerNames.map((name) => [name, ""])),
+              format: FORMATS[destination.format],
+              signature: destination.signature === "hmac" ? Signature.HMAC : Signature.ED25519,
+              publicKey: destination.publicKey ?? "",
+              timeout: toDuration(destination.timeoutMs),
+              maxInFlight: destination.maxInFlight,
+              maxPerSecond: destination.maxPerSecond ?? 0,
+              handshake: destination.handshake,
+            },
+          },
+  });
+}
+
+/** The etag includes the key, so it never matches a recreated subscription. */
+export function etagOf({ key, revision }: SubscriptionRow): string {
+  return `${key}.${revision}`;
+}
+
+/** A subscription as responses have it, without any secret. */
+export function toSubscriptionMessage(view: SubscriptionView): Subscription {
+  const { subscription } = view;
+  const { $typeName: _, ...spec } = toSpecMessage(subscription.id, subscription);
+  return create(SubscriptionSchema, {
+    ...spec,
+    state: SubscriptionState[subscription.state],
+    disabledReason: subscription.disabledReason ?? "",
+    disableTime: fromOptionalMicros(subscription.disabledAt),
+    health: toHealthMessage(view),
+    createTime: fromMicros(subscription.createdAt),
+    updateTime: fromMicros(subscription.updatedAt),
+    etag: etagOf(subscription),
+  });
+}
+
+function toHealthMessage(view: SubscriptionView): MessageInitShape<typeof SubscriptionHealthSchema> {
+  const { subscription, queue, backlog } = view;
+  const holdUntil = queue.circuit?.holdUntil ?? 0;
+  return {
+    backlog: BigInt(backlog),
+    backlogCapped: backlog >= MAX_COUNTED_BACKLOG,
+    oldestPendingTime: fromOptionalMicros(view.oldestPending),
+    failingSince: fromOptionalMicros(queue.failingSince),
+    lastSuccessTime: fromOptionalMicros(queue.lastSuccessAt),
+    ...(subscription.destination.kind === "webhook" && {
+      circuit: CircuitState[queue.circuit?.state ?? "CLOSED"],
+      lane: Lane[queue.lane],
+      holdTime: holdUntil > Date.now() ? fromMillis(holdUntil) : undefined,
+      worker: view.worker ?? "",
+    }),
+  };
+}

@@ -1,0 +1,219 @@
+import { create } from "@bufbuild/protobuf";
+import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { formatSubscriptionName, isSubscriptionId, parseSubscriptionName } from "#core/subscriptions/name.ts";
+import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { createViolationCollector } from "#core/violations.ts";
+import {
+  type Subscription,
+  SubscriptionSchema,
+  type SubscriptionService,
+} from "#gen/weir/v1/subscription_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type LockedQueue, type SubscriptionRow } from "#postgres/deliveries/queue.ts";
+import { findSubscription, getSubscription, listSubscriptions } from "#postgres/subscriptions/read.ts";
+import {
+  changeSubscription,
+  createSubscription,
+  deleteSubscription,
+  MAX_SUBSCRIPTIONS,
+  pauseSubscription,
+  resumeSubscription,
+  updateSubscription,
+} from "#postgres/subscriptions/store.ts";
+import { type AddressPolicy } from "#webhooks/address-policy.ts";
+import { requireScope } from "../auth/auth.ts";
+import { toAttemptMessage } from "../deliveries/mappers.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { readDuration } from "../rpc/durations.ts";
+import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
+import { readPageSize } from "../rpc/page-size.ts";
+import { found } from "./errors.ts";
+import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
+import { applyUpdateMask } from "./update-mask.ts";
+import { readSpec } from "./validation.ts";
+import { type Prepared, type PrepareRequest, type WebhookSetup } from "./webhook-setup.ts";
+
+export interface SubscriptionServiceOptions {
+  readonly database: Database;
+  readonly withPermit: AdminLimiter;
+  readonly policy: AddressPolicy;
+  readonly setup: WebhookSetup;
+}
+
+const DAY_MS = 86_400_000;
+/** An update without an etag starts again if the subscription changed while it was being prepared. */
+const UPDATE_TRIES = 5;
+
+/** Implements weir.v1.SubscriptionService. No permit or lock is held while an endpoint is contacted. */
+export function createSubscriptionService(
+  options: SubscriptionServiceOptions,
+): ServiceImpl<typeof SubscriptionService> {
+  const { database, withPermit, policy, setup } = options;
+
+  const find = async (id: string, { signal }: HandlerContext): Promise<SubscriptionRow> =>
+    found(await withPermit(signal, () => findSubscription(database, id, signal)), id);
+
+  const show = async (id: string, { signal }: HandlerContext): Promise<Subscription> =>
+    toSubscriptionMessage(found(await withPermit(signal, () => getSubscription(database, id, signal)), id));
+
+  /** Makes a change and reads the result under one permit, so that a committed change is not reported as rejected. */
+  const change = <T>(id: string, { signal }: HandlerContext, work: (locked: LockedQueue) => Promise<T>) =>
+    withPermit(signal, async () => {
+      const result = found(await changeSubscription(database, id, work), id);
+      return { result, subscription: toSubscriptionMessage(found(await getSubscription(database, id), id)) };
+    });
+
+  async function prepare(
+    { destination }: SubscriptionSpec,
+    message: Subscription,
+    request: Omit<PrepareRequest, "destination" | "headers">,
+    { signal }: HandlerContext,
+  ): Promise<Prepared> {
+    if (destination.kind === "pull") return { destination, secrets: null, secret: "" };
+    return setup.prepare({ ...request, destination, headers: headersIn(message) }, signal);
+  }
+
+  return {
+    async createSubscription(
+      { subscriptionId: id, subscription = create(SubscriptionSchema), validateOnly },
+      context,
+    ) {
+      requireScope(context, "events.read");
+      const violations = createViolationCollector();
+      if (!isSubscriptionId(id)) {
+        const description =
+          "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
+        violations.add("subscription_id", "INVALID_NAME", description);
+      }
+      const spec = readSpec(subscription, policy, violations);
+      valueOf(violations.result(() => spec));
+      if (await withPermit(context.signal, () => findSubscription(database, id))) throw alreadyExists(id);
+      const { secret, ...stored } = await prepare(
+        spec,
+        subscription,
+        { id, skipHandshake: validateOnly },
+        context,
+      );
+      if (validateOnly) return { subscription: toSpecMessage(id, spec) };
+      return withPermit(context.signal, async () => {
+        const created = await createSubscription(database, id, { ...spec, ...stored });
+        if (created === "exists") throw alreadyExists(id);
+        if (created === "limit") throw limitReached();
+        return { subscription: toSubscriptionMessage(created), secret };
+      });
+    },
+
+    getSubscription: async ({ name }, context) => ({ subscription: await show(idOf(name), context) }),
+
+    async listSubscriptions({ pageSize, pageToken }, { signal }) {
+      const size = readPageSize(pageSize);
+      const after = Buffer.from(pageToken, "base64url").toString();
+      const isToken = pageToken === "" || (isSubscriptionId(after) && tokenAfter(after) === pageToken);
+      const description = "Invalid page token. Pass the next_page_token of the previous page unchanged.";
+      throwIfInvalid([
+        ...size.violations,
+        ...(isToken ? [] : [{ field: "page_token", reason: "INVALID_PAGE_TOKEN", description } as const]),
+      ]);
+      const views = await withPermit(signal, () =>
+        listSubscriptions(database, { after, limit: size.value + 1 }, signal),
+      );
+      const page = views.slice(0, size.value);
+      const nextPageToken = views.length > page.length ? tokenAfter(page.at(-1)!.subscription.id) : "";
+      return { subscriptions: page.map(toSubscriptionMessage), nextPageToken };
+    },
+
+    async updateSubscription({ subscription: changes = create(SubscriptionSchema), updateMask }, context) {
+      requireScope(context, "events.read");
+      const id = valueOf(parseSubscriptionName(changes.name, "subscription.name"));
+      for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
+        const current = await find(id, context);
+        if (changes.etag !== "" && changes.etag !== etagOf(current)) break;
+        const violations = createViolationCollector();
+        const merged = applyUpdateMask(
+          toSpecMessage(id, current),
+          changes,
+          updateMask?.paths ?? [],
+          violations,
+        );
+        if (merged.destination.case === "webhook") {
+          const stored = new Map(Object.entries(setup.headersOf(current)));
+          const headers = Object.entries(headersIn(merged));
+          merged.destination.value.headers = Object.fromEntries(
+            headers.map(([name, value]) => [name, value || (stored.get(name.toLowerCase()) ?? "")]),
+          );
+        }
+        const spec = readSpec(merged, policy, violations);
+        valueOf(violations.result(() => spec));
+        const { destination, secrets } = await prepare(spec, merged, { id, current }, context);
+        const { result: isUpdated, subscription } = await change(id, context, async (locked) => {
+          if (etagOf(locked.subscription) !== etagOf(current)) return false;
+          await updateSubscription(locked, { ...spec, destination, secrets });
+          return true;
+        });
+        if (isUpdated) return { subscription };
+      }
+      const message = `${changes.name} has changed since it was read. Read it again and repeat the update.`;
+      throw toConnectError({ code: Code.Aborted, reason: "ETAG_MISMATCH", message });
+    },
+
+    async deleteSubscription({ name, validateOnly }, context) {
+      const id = idOf(name);
+      const subscription = await show(id, context);
+      if (!validateOnly)
+        found(
+          await withPermit(context.signal, () => changeSubscription(database, id, deleteSubscription)),
+          id,
+        );
+      return { subscription };
+    },
+
+    async pauseSubscription({ name }, context) {
+      return { subscription: (await change(idOf(name), context, pauseSubscription)).subscription };
+    },
+
+    async resumeSubscription({ name }, context) {
+      return { subscription: (await change(idOf(name), context, resumeSubscription)).subscription };
+    },
+
+    async rotateSecret({ name, overlap }, context) {
+      const violations = createViolationCollector();
+      const overlapMs = readDuration(overlap, "overlap", { min: 0, max: 7 * DAY_MS }, violations) ?? DAY_MS;
+      const id = idOf(name);
+      valueOf(violations.result(() => overlapMs));
+      const { result: secret, subscription } = await change(id, context, async (locked) => {
+        const { secret: created, ...stored } = setup.rotate(locked.subscription, overlapMs);
+        await updateSubscription(locked, stored);
+        return created;
+      });
+      return { secret, subscription };
+    },
+
+    async testSubscription({ name }, context) {
+      return {
+        attempt: toAttemptMessage(await setup.sendTest(await find(idOf(name), context), context.signal)),
+      };
+    },
+  };
+}
+
+function idOf(name: string): string {
+  return valueOf(parseSubscriptionName(name));
+}
+
+function headersIn({ destination }: Subscription): Readonly<Record<string, string>> {
+  return destination.case === "webhook" ? destination.value.headers : {};
+}
+
+function tokenAfter(id: string): string {
+  return Buffer.from(id).toString("base64url");
+}
+
+function alreadyExists(id: string): Error {
+  const message = `${formatSubscriptionName(id)} already exists. Update it, or choose another id.`;
+  return toConnectError({ code: Code.AlreadyExists, reason: "SUBSCRIPTION_EXISTS", message });
+}
+
+function limitReached(): Error {
+  const message = `There are already ${MAX_SUBSCRIPTIONS} subscriptions, which is the limit. Delete one first.`;
+  return toConnectError({ code: Code.ResourceExhausted, reason: "SUBSCRIPTION_LIMIT", message });
+}

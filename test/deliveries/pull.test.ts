@@ -1,0 +1,93 @@
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { DeliveryState, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
+
+import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
+
+let fixture: DeliveryFixture;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture();
+});
+afterAll(() => fixture[Symbol.asyncDispose]());
+
+const pull = async ({ name }: TestSubscription, waitMs = 0) =>
+  (await fixture.clients.deliveries.pullDeliveries({ subscription: name, wait: millis(waitMs) })).deliveries;
+const leases = ({ name }: TestSubscription, pulled: readonly PulledDelivery[]) => ({
+  subscription: name,
+  ackIds: pulled.map(({ ackId }) => ackId),
+});
+const idsOf = (pulled: readonly PulledDelivery[]) => pulled.map(({ event }) => event!.cloudEvent!.id);
+
+describe("a pull subscription", () => {
+  it("hands a waiting client an event once, until it is acknowledged", async () => {
+    const queue = await fixture.pull();
+    const waiting = pull(queue, 25_000);
+    await queue.publish("a");
+    const pulled = await waiting;
+    expect(idsOf(pulled)).toEqual(["a"]);
+    expect(await pull(queue)).toEqual([]);
+
+    const request = leases(queue, pulled);
+    expect((await fixture.clients.deliveries.extendLeases(request)).expiredAckIds).toEqual([]);
+    expect((await fixture.clients.deliveries.ackDeliveries(request)).expiredAckIds).toEqual([]);
+    expect(await queue.delivery("a")).toMatchObject({ state: DeliveryState.DELIVERED, attemptCount: 1 });
+    expect((await fixture.clients.deliveries.nackDeliveries(request)).expiredAckIds).toEqual(request.ackIds);
+  });
+
+  it("counts a nack and an expired lease as failed attempts", async () => {
+    const queue = await fixture.pull({ lease: millis(1_000) }, { retry: { delays: [millis(10)] } });
+    await queue.publish("a");
+    await fixture.clients.deliveries.nackDeliveries({
+      ...leases(queue, await pull(queue)),
+      error: "no stock",
+    });
+    expect(await pull(queue, 10_000)).toMatchObject([{ attempt: 2 }]);
+
+    const { attempts, failureReason } = await queue.until("a", "FAILED");
+    expect(failureReason).toBe("RETRIES_EXHAUSTED");
+    expect(attempts.map(({ error }) => error)).toEqual([
+      "no stock",
+      expect.stringContaining("lease expired"),
+    ]);
+  });
+
+  it("coalesces waiting events of one subject, but never into a leased one or without a subject", async () => {
+    const queue = await fixture.pull({ coalesce: true });
+    const about = (id: string) => ({ id, subject: "order" });
+    await queue.publish(
+      ...Array.from({ length: 30 }, (_, index) => about(`v${index}`)),
+      "plain-1",
+      "plain-2",
+    );
+    expect(idsOf(await pull(queue)).toSorted()).toEqual(["plain-1", "plain-2", "v29"]);
+
+    await queue.publish(about("v30"));
+    expect(idsOf(await pull(queue))).toEqual(["v30"]);
+    const states = (await queue.deliveries()).map(({ state }) => state);
+    expect(states.filter((state) => state === DeliveryState.COALESCED)).toHaveLength(29);
+  });
+
+  it("hands out one event per key if it is ordered, and a retried one joins the end", async () => {
+    const queue = await fixture.pull({}, { ordered: true });
+    await queue.publish("a", "b", "c");
+    const order: string[] = [];
+    for (let pulled = await pull(queue); pulled.length > 0; pulled = await pull(queue)) {
+      expect(await pull(queue)).toEqual([]);
+      await fixture.clients.deliveries.ackDeliveries(leases(queue, pulled));
+      if (order.push(idsOf(pulled).join()) === 1)
+        await fixture.clients.deliveries.retryDelivery({ name: pulled[0]!.name });
+    }
+    expect(order).toEqual(["a", "b", "c", "a"]);
+  });
+
+  it("cancels unfinished deliveries when it is deleted", async () => {
+    const queue = await fixture.pull();
+    await queue.publish("a");
+    const { name } = await queue.delivery("a");
+    await fixture.clients.subscriptions.deleteSubscription({ name: queue.name });
+    expect((await fixture.clients.deliveries.getDelivery({ name })).delivery).toMatchObject({
+      state: DeliveryState.CANCELLED,
+      failureReason: "SUBSCRIPTION_DELETED",
+    });
+  });
+});
