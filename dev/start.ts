@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Config, unknownVariables } from "#runtime/config.ts";
-import { openDataFolder } from "./launcher/data-folder.ts";
+import { openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
 import { writeEnvFile } from "./launcher/env-file.ts";
 import { readEnvironment, urlHost } from "./launcher/environment.ts";
 import { createJournal, stopLeftovers } from "./process/journal.ts";
@@ -34,7 +34,11 @@ await launch().catch(report);
 async function launch(): Promise<void> {
   const dataFolder = openDataFolder();
   const secret = devSecret(dataFolder);
-  const { config, external, hasBrokers, variables } = readEnvironment(process.env, secret);
+  const secretKey = Buffer.from(readOrCreateSecret(join(dataFolder, "secret-key")), "hex").toString("base64");
+  const { config, external, overridden, hasBrokers, variables } = readEnvironment(process.env, {
+    jwtSecret: secret,
+    secretKey,
+  });
   for (const warning of unknownVariables()) progress.say(`warning: ${warning}`);
   const { http, process: listen } = config;
   const port = http.port === 0 ? await freePort() : http.port;
@@ -78,11 +82,7 @@ async function launch(): Promise<void> {
       );
       const token = await signDevToken(secret, { scopes: ALL_SCOPES, subject: "dev", ttlMs: TOKEN_LIFE_MS });
       const logs = join(dataFolder, "log");
-      writeEnvFile(
-        envFile,
-        { ...env, WEIR_URL: url, WEIR_WORKERS_URL: workersUrl },
-        external.map(({ setting }) => setting),
-      );
+      writeEnvFile(envFile, { ...env, WEIR_URL: url, WEIR_WORKERS_URL: workersUrl }, overridden);
       write(
         panel({
           url,

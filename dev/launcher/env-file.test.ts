@@ -7,6 +7,18 @@ import { expect, it } from "vitest";
 import { readEnvironment } from "./environment.ts";
 import { writeEnvFile } from "./env-file.ts";
 
+const KEYS = { jwtSecret: "secret".repeat(8), secretKey: Buffer.alloc(32, 1).toString("base64") };
+
+it("supplies a secret key and allows loopback webhooks, unless the operator has set them", () => {
+  const defaults = { WEIR_SECRET_KEYS: KEYS.secretKey, WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8,::1/128" };
+  expect(readEnvironment({}, KEYS).variables).toMatchObject(defaults);
+  const other = Buffer.alloc(32, 2).toString("base64");
+  const own = { WEIR_SECRET_KEYS: other, WEIR_WEBHOOK_ALLOWED_NETWORKS: "" };
+  expect(readEnvironment(own, KEYS).variables).toMatchObject(own);
+  const inherited = { WEIR_SECRET_KEYS: other, WEIR_DEV_STARTED: other };
+  expect(readEnvironment(inherited, KEYS).variables).toMatchObject(defaults);
+});
+
 it("can be sourced by a shell, has only service and token settings, and is private", () => {
   const folder = mkdtempSync(join(tmpdir(), "weir-env-"));
   const file = join(folder, "env");
@@ -29,7 +41,7 @@ it("can be sourced by a shell, has only service and token settings, and is priva
   expect(statSync(file).mode & 0o777).toBe(0o600);
   // A later start in that shell must not mistake the launcher's services for external ones.
   const externalOf = (more: NodeJS.ProcessEnv): readonly string[] =>
-    readEnvironment({ ...read, ...more }, "secret".repeat(8)).external.map(({ setting }) => setting);
+    readEnvironment({ ...read, ...more }, KEYS).external.map(({ setting }) => setting);
   expect(externalOf({})).toEqual(["WEIR_DATABASE_URL"]);
   expect(externalOf({ WEIR_KAFKA_BROKERS: "elsewhere:9092" })).toContain("WEIR_KAFKA_BROKERS");
   rmSync(folder, { recursive: true });

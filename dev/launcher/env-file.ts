@@ -13,17 +13,22 @@ const LOCAL = [
   "WEIR_JWT_ALGORITHM",
   "WEIR_JWT_SECRET",
   "WEIR_JWT_ISSUER",
+  "WEIR_SECRET_KEYS",
+  "WEIR_WEBHOOK_ALLOWED_NETWORKS",
 ];
 
-/** Lists the addresses of the services that the launcher started, so that a later start does not wait for them. */
+/** The settings whose values belong to one data folder, unless the operator sets them. */
+export const CHOSEN: readonly string[] = ["WEIR_DATABASE_URL", "WEIR_KAFKA_BROKERS", "WEIR_SECRET_KEYS"];
+
+/** Lists the values that the launcher chose, so that a later start does not mistake them for the operator's. */
 export const STARTED = "WEIR_DEV_STARTED";
 
 /**
  * Writes these settings to a private file that a shell can source (`set -a; . FILE`). Listening ports are omitted, so
- * that other processes choose their own. `external` names the settings that point to the operator's own services.
+ * that other processes choose their own. `overridden` names the settings in CHOSEN that the operator has set.
  */
-export function writeEnvFile(file: string, env: NodeJS.ProcessEnv, external: readonly string[]): void {
-  const started = ["WEIR_DATABASE_URL", "WEIR_KAFKA_BROKERS"].filter((name) => !external.includes(name));
+export function writeEnvFile(file: string, env: NodeJS.ProcessEnv, overridden: readonly string[]): void {
+  const started = CHOSEN.filter((name) => env[name] !== undefined && !overridden.includes(name));
   const lines = LOCAL.flatMap((name) => (env[name] === undefined ? [] : [`${name}=${quote(env[name])}\n`]));
   lines.push(`${STARTED}=${quote(started.map((name) => env[name]).join(" "))}\n`);
   // The mode applies only to a new file.
