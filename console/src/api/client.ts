@@ -1,0 +1,48 @@
+import { Code, ConnectError, type Transport } from "@connectrpc/connect";
+import { MutationCache, QueryClient } from "@tanstack/react-query";
+
+import { createTransport } from "#sdk/rpc/transport.ts";
+import { expireSession, session } from "../auth/session.ts";
+import { API_URL } from "./environment.ts";
+
+const currentToken = (): string => session.get()?.token ?? "";
+const sdkTransport = createTransport({ baseUrl: API_URL, token: currentToken, timeoutMs: 30_000 });
+
+/** The SDK's transport with the session's token. If the server rejects the token, the user is asked to sign in again. */
+export const transport: Transport = {
+  unary: (...args) => watchForExpiry(() => sdkTransport.unary(...args)),
+  stream: (...args) => watchForExpiry(() => sdkTransport.stream(...args)),
+};
+
+async function watchForExpiry<T>(call: () => Promise<T>): Promise<T> {
+  const token = currentToken();
+  try {
+    return await call();
+  } catch (error) {
+    const { code, rawMessage } = ConnectError.from(error);
+    if (code === Code.Unauthenticated) expireSession(token, rawMessage);
+    throw error;
+  }
+}
+
+/** The cache of all queries. Every successful mutation refreshes what is on screen. */
+export const queryClient: QueryClient = new QueryClient({
+  mutationCache: new MutationCache({ onSuccess: () => void queryClient.invalidateQueries() }),
+  defaultOptions: {
+    queries: {
+      // Weir may be on this machine, so being offline is no reason to pause.
+      networkMode: "always",
+      refetchOnWindowFocus: false,
+      gcTime: 60_000,
+      retry: (failures, error) => failures < 1 && ConnectError.from(error).code === Code.Unavailable,
+    },
+    mutations: { networkMode: "always" },
+  },
+});
+
+session.subscribe(() => {
+  const current = session.get();
+  if (current === undefined) queryClient.clear();
+  else if (current.rejection === undefined)
+    void queryClient.refetchQueries({ type: "active", predicate: ({ state }) => state.status === "error" });
+});

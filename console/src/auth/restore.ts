@@ -1,0 +1,25 @@
+import { config } from "../api/environment.ts";
+import { messageOf } from "../api/errors.ts";
+import { resumeSession, signIn, signInError } from "./session.ts";
+
+/** Signs in from a link, from the provider's redirect or from this tab's storage. Never rejects. */
+export async function restoreSession(): Promise<void> {
+  resumeSession();
+  takeTokenFromLink();
+  addEventListener("hashchange", takeTokenFromLink);
+  const { oidc } = await config;
+  if (oidc === null) return;
+  try {
+    const { resumeOidc } = await import("./oidc.ts");
+    await resumeOidc(oidc);
+  } catch (error) {
+    signInError.set(`Sign-in failed: ${messageOf(error)}`);
+  }
+}
+
+function takeTokenFromLink(): void {
+  const token = new URLSearchParams(location.hash.slice(1)).get("token");
+  if (token === null) return;
+  history.replaceState(null, "", location.pathname + location.search);
+  signIn(token);
+}

@@ -1,0 +1,85 @@
+import { use, useState } from "react";
+
+import { config, type OidcConfig } from "../api/environment.ts";
+import { useStore } from "../lib/store.ts";
+import logo from "../shell/logo.svg";
+import { Button } from "../ui/button.tsx";
+import { Dialog } from "../ui/dialog.tsx";
+import { Notice } from "../ui/feedback.tsx";
+import { TextField } from "../ui/fields.tsx";
+import { signIn, signInError, signOut } from "./session.ts";
+
+/** The page for a visitor without a token. */
+export function SignInPage() {
+  return (
+    <main className="sign-in">
+      <title>Sign in · Weir</title>
+      <div className="sign-in-card stack">
+        <img src={logo} alt="" width={36} height={36} />
+        <div>
+          <h1>Sign in to Weir</h1>
+          <p className="muted">See, follow and repair your events.</p>
+        </div>
+        <SignInForm method="signInByRedirect" />
+      </div>
+    </main>
+  );
+}
+
+/** Asks for a new token on top of the current page, which keeps its state. */
+export function SignInAgainDialog({ reason }: { readonly reason: string }) {
+  return (
+    <Dialog title="Sign in again" description="This page stays as you left it.">
+      <Notice tone="warning">{reason}</Notice>
+      <SignInForm method="signInByPopup" />
+      <Button variant="ghost" onClick={signOut}>
+        Sign out
+      </Button>
+    </Dialog>
+  );
+}
+
+function SignInForm({ method }: { readonly method: "signInByRedirect" | "signInByPopup" }) {
+  const { oidc } = use(config);
+  const error = useStore(signInError);
+  const [token, setToken] = useState("");
+  const signInWithProvider = (provider: OidcConfig): void =>
+    void import("./oidc.ts")
+      .then((module) => module[method](provider))
+      .catch((failure: Error) => signInError.set(`Sign-in failed: ${failure.message}`));
+  return (
+    <form
+      className="stack"
+      onSubmit={(event) => {
+        event.preventDefault();
+        signIn(token);
+      }}
+    >
+      {error !== undefined && <Notice tone="danger">{error}</Notice>}
+      {oidc !== null && (
+        <>
+          <Button variant="primary" onClick={() => signInWithProvider(oidc)}>
+            Continue with single sign-on
+          </Button>
+          <div className="divider">or</div>
+        </>
+      )}
+      <TextField
+        label="Access token"
+        type="password"
+        required
+        mono
+        value={token}
+        onChange={setToken}
+        hint={
+          <>
+            For a local installation, <code>npm run token</code> prints one.
+          </>
+        }
+      />
+      <Button type="submit" variant={oidc === null ? "primary" : "default"}>
+        Sign in
+      </Button>
+    </form>
+  );
+}

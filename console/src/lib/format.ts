@@ -1,0 +1,60 @@
+import { type Timestamp, timestampMs } from "@bufbuild/protobuf/wkt";
+
+import { type Zone } from "./preferences.ts";
+
+const exact = new Intl.NumberFormat("en");
+const compact = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+
+/** Formats 12345 as "12,345". */
+export function formatCount(count: number | bigint): string {
+  return exact.format(count);
+}
+
+/** Formats 12345 as "12.3K". */
+export function formatCompact(count: number | bigint): string {
+  return compact.format(count);
+}
+
+/** Formats a count with its noun: "1 event", "2 events". */
+export function plural(count: number | bigint, one: string, many = `${one}s`): string {
+  return `${formatCount(count)} ${Number(count) === 1 ? one : many}`;
+}
+
+/** Formats a size, such as "1.5 KiB". */
+export function formatBytes(size: number | bigint): string {
+  const bytes = Number(size);
+  if (bytes < 1024) return `${bytes} B`;
+  return bytes < 2 ** 20 ? `${(bytes / 1024).toFixed(1)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
+}
+
+/** Formats a duration in its largest unit, such as "250 ms", "1.5 s" or "3 h". */
+export function formatDuration(ms: number): string {
+  const units = [
+    [86_400_000, "d"],
+    [3_600_000, "h"],
+    [60_000, "min"],
+    [1000, "s"],
+  ] as const;
+  const [size, unit] = units.find(([each]) => Math.abs(ms) >= each) ?? [1, "ms"];
+  const amount = ms / size;
+  return `${Number(amount.toFixed(Math.abs(amount) < 10 ? 1 : 0))} ${unit}`;
+}
+
+/** A protobuf timestamp, or milliseconds since 1970. */
+export type Instant = Timestamp | number;
+
+/** Converts to milliseconds since 1970. */
+export function toMs(time: Instant): number {
+  // Rounding the nanoseconds up could move a time into the next second.
+  return typeof time === "number" ? time : timestampMs({ ...time, nanos: time.nanos - (time.nanos % 1e6) });
+}
+
+/** Formats a time as "2026-01-31 14:05:09", optionally with milliseconds. */
+export function formatTime(time: Instant, zone: Zone, withMs = false): string {
+  const ms = toMs(time);
+  const offset = zone === "utc" ? 0 : new Date(ms).getTimezoneOffset() * 60_000;
+  return new Date(ms - offset)
+    .toISOString()
+    .slice(0, withMs ? -1 : -5)
+    .replace("T", " ");
+}

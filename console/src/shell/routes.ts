@@ -1,0 +1,73 @@
+import {
+  Gauge,
+  History,
+  Inbox,
+  Layers,
+  ListFilter,
+  type LucideIcon,
+  MailWarning,
+  Webhook,
+} from "lucide-react";
+import { type ComponentType, lazy } from "react";
+
+import { type Scope } from "../auth/session.ts";
+
+/** A page. What it shows, such as a resource name, is in the query string. */
+export interface PageRoute {
+  readonly path: string;
+  readonly page: ComponentType;
+  /** The scope without which the page has nothing to show. */
+  readonly scope: Scope;
+  readonly link?: {
+    readonly label: string;
+    readonly icon: LucideIcon;
+    readonly group: "Explore" | "Operate";
+  };
+}
+
+/** Every page, in the order of the navigation. */
+export const ROUTES: readonly PageRoute[] = [
+  {
+    path: "/",
+    page: lazy(() => import("../overview/page.tsx")),
+    scope: "events.read",
+    link: { label: "Overview", icon: Gauge, group: "Explore" },
+  },
+  {
+    path: "/events",
+    page: lazy(() => import("../events/page.tsx")),
+    scope: "events.read",
+    link: { label: "Events", icon: ListFilter, group: "Explore" },
+  },
+  { path: "/event", page: lazy(() => import("../event/page.tsx")), scope: "events.read" },
+  {
+    path: "/dead-letters",
+    page: lazy(() => import("../dead-letters/page.tsx")),
+    scope: "admin.read",
+    link: { label: "Dead letters", icon: MailWarning, group: "Operate" },
+  },
+  {
+    path: "/consumers",
+    page: lazy(() => import("../consumers/page.tsx")),
+    scope: "admin.read",
+    link: { label: "Consumers", icon: Layers, group: "Operate" },
+  },
+  {
+    path: "/subscriptions",
+    page: lazy(() => import("../subscriptions/page.tsx")),
+    scope: "admin.read",
+    link: { label: "Subscriptions", icon: Webhook, group: "Operate" },
+  },
+  {
+    path: "/outboxes",
+    page: lazy(() => import("../outboxes/page.tsx")),
+    scope: "admin.read",
+    link: { label: "Outboxes", icon: Inbox, group: "Operate" },
+  },
+  {
+    path: "/audit",
+    page: lazy(() => import("../audit/page.tsx")),
+    scope: "admin.read",
+    link: { label: "Audit log", icon: History, group: "Operate" },
+  },
+];

@@ -1,0 +1,121 @@
+import { ChevronsUpDown, CircleHelp, LogOut } from "lucide-react";
+import { useState } from "react";
+import { Link, useLocation } from "wouter";
+
+import { type Session, signOut } from "../auth/session.ts";
+import { useKeys } from "../lib/keys.ts";
+import { theme, zone } from "../lib/preferences.ts";
+import { useStore } from "../lib/store.ts";
+import { Button } from "../ui/button.tsx";
+import { Badge } from "../ui/feedback.tsx";
+import { Segmented } from "../ui/fields.tsx";
+import { Popover } from "../ui/popover.tsx";
+import { Time } from "../ui/time.tsx";
+import { HelpDialog } from "./help.tsx";
+import logo from "./logo.svg";
+import { ROUTES } from "./routes.ts";
+
+/** The navigation, help and account menu. */
+export function Sidebar({ session }: { readonly session: Session }) {
+  const [location, navigate] = useLocation();
+  const [isHelpOpen, setHelpOpen] = useState(false);
+  useKeys({
+    "?": () => setHelpOpen(true),
+    "/": location === "/events" ? undefined : () => navigate("/events"),
+  });
+  const section = location === "/event" ? "/events" : location;
+  const groups = Map.groupBy(
+    ROUTES.flatMap(({ path, link }) => (link ? [{ path, ...link }] : [])),
+    ({ group }) => group,
+  );
+  return (
+    <aside className="sidebar" aria-label="Sidebar">
+      <Link href="/" className="brand">
+        <img src={logo} alt="" width={22} height={22} />
+        Weir
+      </Link>
+      <nav aria-label="Pages">
+        {[...groups].map(([group, links]) => (
+          <div key={group} className="nav-group">
+            <span className="nav-heading">{group}</span>
+            {links.map(({ path, label, icon: Icon }) => (
+              <Link
+                key={path}
+                href={path}
+                className="nav-item"
+                aria-current={path === section ? "page" : undefined}
+              >
+                <Icon />
+                {label}
+              </Link>
+            ))}
+          </div>
+        ))}
+      </nav>
+      <div className="sidebar-footer">
+        <button type="button" className="nav-item help-button" onClick={() => setHelpOpen(true)}>
+          <CircleHelp />
+          <span className="grow">Help</span>
+          <kbd aria-hidden>?</kbd>
+        </button>
+        <Account session={session} />
+      </div>
+      {isHelpOpen && <HelpDialog onClose={() => setHelpOpen(false)} />}
+    </aside>
+  );
+}
+
+const THEMES = [
+  { value: "system", label: "System" },
+  { value: "light", label: "Light" },
+  { value: "dark", label: "Dark" },
+] as const;
+
+const ZONES = [
+  { value: "local", label: "Local" },
+  { value: "utc", label: "UTC" },
+] as const;
+
+function Account({ session: { subject, scopes, expiresAt } }: { readonly session: Session }) {
+  const [chosenTheme, chosenZone] = [useStore(theme), useStore(zone)];
+  const trigger = (
+    <button type="button" className="nav-item account" aria-label={`Account and settings: ${subject}`}>
+      <span className="avatar">{Array.from(subject)[0]}</span>
+      <span className="grow truncate">
+        {subject}
+        <small>{chosenZone === "utc" ? "Times in UTC" : "Local time"}</small>
+      </span>
+      <ChevronsUpDown />
+    </button>
+  );
+  return (
+    <Popover label="Account and settings" trigger={trigger}>
+      {() => (
+        <div className="stack account-panel">
+          <div>
+            <strong>{subject}</strong>
+            <p className="muted">
+              Token expiry: <Time value={expiresAt} relative />
+            </p>
+          </div>
+          <div className="row wrap">
+            {scopes.map((scope) => (
+              <Badge key={scope}>{scope}</Badge>
+            ))}
+          </div>
+          <div className="row spread">
+            Theme
+            <Segmented label="Theme" options={THEMES} value={chosenTheme} onChange={theme.set} />
+          </div>
+          <div className="row spread">
+            Time zone
+            <Segmented label="Time zone" options={ZONES} value={chosenZone} onChange={zone.set} />
+          </div>
+          <Button icon={LogOut} onClick={signOut}>
+            Sign out
+          </Button>
+        </div>
+      )}
+    </Popover>
+  );
+}

@@ -1,0 +1,195 @@
+import "uplot/dist/uPlot.min.css";
+
+import { useEffect, useEffectEvent, useRef, useState } from "react";
+import uPlot from "uplot";
+
+import { formatCompact, formatCount, formatTime } from "../lib/format.ts";
+import { isDark, zone } from "../lib/preferences.ts";
+import { useStore } from "../lib/store.ts";
+
+/** One layer of a chart. */
+export interface Series {
+  readonly label: string;
+  /** The name of a colour token, such as "--chart-error". */
+  readonly color: string;
+  /** One value per interval. */
+  readonly values: readonly number[];
+}
+
+/** Counts over equal time intervals. */
+export interface ChartData {
+  /** The start of each interval in milliseconds, ascending. */
+  readonly times: readonly number[];
+  readonly intervalMs: number;
+  /** From the bottom of the stack to the top. */
+  readonly series: readonly Series[];
+}
+
+interface ChartProps {
+  readonly label: string;
+  readonly data: ChartData;
+  readonly height?: number;
+  /** Called with whole intervals when the user drags across the chart or clicks a bar. */
+  readonly onZoom?: (fromMs: number, toMs: number) => void;
+}
+
+/** A stacked bar chart over time. */
+export function Chart({ label, data, height = 160, onZoom }: ChartProps) {
+  const container = useRef<HTMLDivElement>(null);
+  const plot = useRef<uPlot>(undefined);
+  const [hover, setHover] = useState<{
+    readonly index: number;
+    readonly x: number;
+    readonly flip: boolean;
+  }>();
+  const [chosenZone, dark] = [useStore(zone), useStore(isDark)];
+  const latest = useEffectEvent(() => ({ data, onZoom }));
+  const colors = data.series.map(({ color }) => color).join();
+
+  useEffect(() => {
+    const element = container.current as HTMLElement;
+    const options = plotOptions(element, () => latest().data, chosenZone === "utc");
+    const zoom = (chart: uPlot, left: number, right: number): void => {
+      const { times, intervalMs } = latest().data;
+      const [from, to] = [times[chart.posToIdx(left)], times[chart.posToIdx(right)]];
+      if (from !== undefined && to !== undefined) latest().onZoom?.(from, to + intervalMs);
+    };
+    const hooks: uPlot.Hooks.Arrays = {
+      setCursor: [
+        ({ cursor: { idx, left = 0 }, over }) =>
+          setHover(
+            typeof idx === "number"
+              ? { index: idx, x: left + over.offsetLeft, flip: left > over.clientWidth / 2 }
+              : undefined,
+          ),
+      ],
+      setSelect: [
+        (chart) => {
+          const { left, width } = chart.select;
+          if (width > 0) zoom(chart, left, left + width);
+          chart.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+        },
+      ],
+    };
+    const chart = new uPlot(
+      { ...options, width: element.clientWidth, height, hooks },
+      stack(latest().data),
+      element,
+    );
+    // uPlot stops the click that ends a drag.
+    chart.over.addEventListener("click", ({ offsetX }) => zoom(chart, offsetX, offsetX));
+    const observer = new ResizeObserver(() => chart.setSize({ width: element.clientWidth, height }));
+    observer.observe(element);
+    plot.current = chart;
+    return () => {
+      observer.disconnect();
+      chart.destroy();
+    };
+  }, [colors, height, chosenZone, dark]);
+  useEffect(() => plot.current?.setData(stack(data)), [data]);
+
+  const hoveredTime = hover && data.times[hover.index];
+  return (
+    <div className="chart" data-zoom={onZoom && true}>
+      <div ref={container} role="img" aria-label={label} style={{ height }} />
+      {hover && hoveredTime !== undefined && (
+        <div className="popover chart-tip" data-flip={hover.flip || undefined} style={{ left: hover.x }}>
+          <span className="muted">{formatTime(hoveredTime, chosenZone)}</span>
+          {data.series.toReversed().map((series) => (
+            <div key={series.label} className="row">
+              <Swatch color={series.color} />
+              <span className="grow">{series.label}</span>
+              {formatCount(series.values[hover.index] ?? 0)}
+            </div>
+          ))}
+        </div>
+      )}
+    </div>
+  );
+}
+
+/** Names the colours of a chart. */
+export function Legend({ series }: { readonly series: readonly Series[] }) {
+  return (
+    <span className="legend">
+      {series.map(({ label, color }) => (
+        <span key={label}>
+          <Swatch color={color} />
+          {label}
+        </span>
+      ))}
+    </span>
+  );
+}
+
+function Swatch({ color }: { readonly color: string }) {
+  return <span className="swatch" style={{ background: `var(${color})` }} />;
+}
+
+/** Returns running totals, tallest first, so that each layer is painted over the one above it. */
+function stack({ times, intervalMs, series }: ChartData): uPlot.AlignedData {
+  let totals = times.map(() => 0);
+  const layers = series.map(
+    ({ values }) => (totals = totals.map((sum, index) => sum + (values[index] ?? 0))),
+  );
+  return [times.map((time) => time + intervalMs / 2), ...layers.toReversed()];
+}
+
+function plotOptions(
+  element: HTMLElement,
+  data: () => ChartData,
+  isUtc: boolean,
+): Omit<uPlot.Options, "width" | "height"> {
+  // A canvas cannot use CSS variables, so the browser resolves them first.
+  const resolve = (token: string): string => {
+    element.style.color = `var(${token})`;
+    return getComputedStyle(element).color;
+  };
+  const axis = {
+    stroke: resolve("--text-muted"),
+    font: `11px ${getComputedStyle(element).fontFamily}`,
+    ticks: { show: false },
+  };
+  const tick = (ms: number, stepMs: number): string => {
+    const text = formatTime(ms, isUtc ? "utc" : "local");
+    if (stepMs >= 86_400_000 || text.endsWith("00:00:00"))
+      return text.slice(stepMs > 86_400_000 * 27 ? 0 : 5, 10);
+    return text.slice(11, stepMs < 60_000 ? 19 : 16);
+  };
+  const bars = uPlot.paths.bars?.({ size: [0.82, 48, 1] }) as uPlot.Series.PathBuilder;
+  return {
+    ms: 1,
+    ...(isUtc && { tzDate: (ms: number) => uPlot.tzDate(new Date(ms), "Etc/UTC") }),
+    padding: [8, 8, 0, 0],
+    legend: { show: false },
+    cursor: { y: false, points: { show: false }, drag: { x: true, y: false, setScale: false, dist: 4 } },
+    scales: {
+      x: { range: () => [data().times[0] ?? 0, (data().times.at(-1) ?? 0) + data().intervalMs] },
+      y: { range: (_, __, max) => [0, Math.max(1, max) * 1.05] },
+    },
+    axes: [
+      {
+        ...axis,
+        size: 22,
+        gap: 6,
+        space: 90,
+        grid: { show: false },
+        values: (_, ticks, __, ___, step) => ticks.map((ms) => tick(ms, step)),
+      },
+      {
+        ...axis,
+        size: 40,
+        space: 26,
+        incrs: Array.from({ length: 13 }, (_, power) => [1, 2, 5].map((step) => step * 10 ** power)).flat(),
+        grid: { stroke: resolve("--border-subtle"), width: 1 },
+        values: (_, ticks) => ticks.map(formatCompact),
+      },
+    ],
+    series: [
+      {},
+      ...data()
+        .series.toReversed()
+        .map(({ color }) => ({ fill: resolve(color), width: 0, paths: bars, points: { show: false } })),
+    ],
+  };
+}

@@ -1,0 +1,77 @@
+import { useMutation, useQuery } from "@tanstack/react-query";
+import { type ReactNode, useId, useState } from "react";
+
+import { Button } from "./button.tsx";
+import { Dialog } from "./dialog.tsx";
+import { ErrorNotice } from "./feedback.tsx";
+import { TextField } from "./fields.tsx";
+import { Loaded } from "./panel.tsx";
+
+interface ConfirmDialogProps<Plan> {
+  readonly title: string;
+  readonly description?: ReactNode;
+  /** Asks the server what would happen. It is called once, when the dialog opens. */
+  readonly plan: () => Promise<Plan>;
+  /** Shows the plan. */
+  readonly children: (plan: Plan) => ReactNode;
+  /** Returns why a plan cannot be carried out, for example because it is empty. */
+  readonly blocked?: (plan: Plan) => string | undefined;
+  /** What the user must type. */
+  readonly phrase: string;
+  /** The label of the confirming button. */
+  readonly action: string;
+  /** Carries out the plan. The dialog closes if it succeeds, and shows the error if it fails. */
+  readonly run: (plan: Plan) => Promise<unknown>;
+  readonly onClose: () => void;
+  readonly wide?: boolean;
+}
+
+/** Guards an irreversible action: shows the server's dry-run plan, then asks for a typed confirmation. */
+export function ConfirmDialog<Plan>(props: ConfirmDialogProps<Plan>) {
+  const { title, description, phrase, action, onClose, wide = false } = props;
+  const [typed, setTyped] = useState("");
+  // The plan must not change between reading and confirming.
+  const query = useQuery({
+    queryKey: ["plan", useId()],
+    queryFn: async () => ({ plan: await props.plan() }),
+    staleTime: "static",
+    gcTime: 0,
+  });
+  const mutation = useMutation({ mutationFn: props.run, onSuccess: onClose });
+  const { data } = query;
+  const blocked = data === undefined ? "The plan has not loaded." : props.blocked?.(data.plan);
+  const reason = blocked ?? (typed.trim() === phrase ? undefined : `Type ${phrase} to confirm.`);
+  return (
+    <Dialog
+      title={title}
+      description={description}
+      wide={wide}
+      onClose={onClose}
+      onSubmit={() => data && reason === undefined && !mutation.isPending && mutation.mutate(data.plan)}
+      footer={
+        <>
+          <Button onClick={onClose}>Cancel</Button>
+          <Button type="submit" variant="danger" disabledReason={reason} busy={mutation.isPending}>
+            {action}
+          </Button>
+        </>
+      }
+    >
+      <Loaded query={query}>{({ plan }) => props.children(plan)}</Loaded>
+      {blocked === undefined && (
+        <TextField
+          label={
+            <>
+              Type <code>{phrase}</code> to confirm
+            </>
+          }
+          autoFocus
+          mono
+          value={typed}
+          onChange={setTyped}
+        />
+      )}
+      <ErrorNotice error={mutation.error} />
+    </Dialog>
+  );
+}

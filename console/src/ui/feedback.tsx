@@ -1,0 +1,123 @@
+import { CircleAlert, CircleCheck, Inbox, Info, type LucideIcon, TriangleAlert } from "lucide-react";
+import { type ReactNode } from "react";
+
+import { weirErrorOf } from "#sdk/index.ts";
+import { messageOf } from "../api/errors.ts";
+import { Button } from "./button.tsx";
+
+/** The meaning of a colour. */
+export type Tone = "neutral" | "info" | "success" | "warning" | "danger";
+
+/** A short status label. */
+export function Badge({
+  tone = "neutral",
+  children,
+}: {
+  readonly tone?: Tone;
+  readonly children: ReactNode;
+}) {
+  return <span className={`badge tone-${tone}`}>{children}</span>;
+}
+
+const ICONS = {
+  neutral: Info,
+  info: Info,
+  success: CircleCheck,
+  warning: TriangleAlert,
+  danger: CircleAlert,
+};
+
+interface NoticeProps {
+  readonly tone?: Tone;
+  readonly action?: ReactNode;
+  readonly children: ReactNode;
+}
+
+/** A message in a tinted box. */
+export function Notice({ tone = "info", action, children }: NoticeProps) {
+  const Icon = ICONS[tone];
+  return (
+    <div className={`notice tone-${tone}`} role={tone === "danger" ? "alert" : undefined}>
+      <Icon />
+      <div className="notice-text">{children}</div>
+      {action}
+    </div>
+  );
+}
+
+/** The server's message and reason code for a failed call. Renders nothing if there is no error. */
+export function ErrorNotice({
+  error,
+  onRetry,
+}: {
+  readonly error: unknown;
+  readonly onRetry?: () => unknown;
+}) {
+  if (error === null || error === undefined) return null;
+  const message = messageOf(error);
+  const { reason, violations = [] } = weirErrorOf(error) ?? {};
+  const retry = onRetry && (
+    <Button size="small" onClick={() => void onRetry()}>
+      Retry
+    </Button>
+  );
+  return (
+    <Notice tone="danger" action={retry}>
+      {message} {reason !== undefined && <span className="notice-code">{reason}</span>}
+      {violations
+        .filter(({ description }) => !message.includes(description))
+        .map(({ field, description }, index) => (
+          <div key={index}>
+            <code>{field}</code>: {description}
+          </div>
+        ))}
+    </Notice>
+  );
+}
+
+interface EmptyStateProps {
+  readonly icon?: LucideIcon;
+  readonly title: string;
+  readonly action?: ReactNode;
+  readonly children?: ReactNode;
+}
+
+/** Says that there is nothing to show, and what to do next. */
+export function EmptyState({ icon: Icon = Inbox, title, action, children }: EmptyStateProps) {
+  return (
+    <div className="empty">
+      <span className="empty-icon">
+        <Icon />
+      </span>
+      <strong>{title}</strong>
+      {children !== undefined && <p>{children}</p>}
+      {action}
+    </div>
+  );
+}
+
+/** A placeholder for content that is loading. */
+export function Skeleton({ lines = 3 }: { readonly lines?: number }) {
+  return (
+    <div className="skeleton" role="progressbar" aria-label="Loading">
+      {Array.from({ length: lines }, (_, index) => (
+        <span key={index} />
+      ))}
+    </div>
+  );
+}
+
+/** A progress bar. `value` is between 0 and 1. */
+export function Progress(props: { readonly value: number; readonly label: string; readonly tone?: Tone }) {
+  const percent = Math.round(Math.min(1, Math.max(0, props.value || 0)) * 100);
+  return (
+    <div
+      className={`progress tone-${props.tone ?? "info"}`}
+      role="meter"
+      aria-label={props.label}
+      aria-valuenow={percent}
+    >
+      <span style={{ width: `${percent}%` }} />
+    </div>
+  );
+}

@@ -1,0 +1,81 @@
+import { type MouseEvent, type ReactNode, useRef } from "react";
+import { Link, useLocation } from "wouter";
+
+import { useKeys } from "../lib/keys.ts";
+
+/** One column of a Table. */
+export interface Column<Row> {
+  readonly header: string;
+  readonly cell: (row: Row) => ReactNode;
+  /** In pixels. Columns without a width share the remaining space. */
+  readonly width?: number;
+  /** Use "right" for numbers and actions. */
+  readonly align?: "right";
+  /** Shows the header only to screen readers. */
+  readonly hideHeader?: boolean;
+}
+
+interface TableProps<Row> {
+  readonly label: string;
+  readonly columns: readonly Column<Row>[];
+  readonly rows: readonly Row[];
+  readonly rowKey: (row: Row) => string;
+  /** Makes each row a link, which wraps the first cell. The keys j and k then move between rows. */
+  readonly rowHref?: (row: Row) => string;
+  /** Shown instead of a table without rows. */
+  readonly empty?: ReactNode;
+}
+
+const MIN_COLUMN_WIDTH = 120;
+
+/** A table with one line per row. Long cells are truncated. */
+export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: TableProps<Row>) {
+  const [, navigate] = useLocation();
+  const body = useRef<HTMLTableSectionElement>(null);
+  const move = (step: number): void => {
+    const links = [...(body.current?.querySelectorAll<HTMLElement>(".row-link") ?? [])];
+    links[Math.max(0, links.indexOf(document.activeElement as HTMLElement) + step)]?.focus();
+  };
+  useKeys(rowHref ? { j: () => move(1), k: () => move(-1) } : {});
+  if (rows.length === 0 && empty !== undefined) return empty;
+
+  const open = ({ target, currentTarget }: MouseEvent, row: Row): void => {
+    // Clicks in a cell's dialog or menu bubble here through its portal.
+    if (!(target instanceof Element) || !currentTarget.contains(target)) return;
+    if (rowHref && !target.closest("a, button, input, label") && getSelection()?.isCollapsed)
+      navigate(rowHref(row));
+  };
+  const minWidth = columns.reduce((sum, { width = MIN_COLUMN_WIDTH }) => sum + width, 0);
+  return (
+    <div className="table-scroll" tabIndex={0} role="group" aria-label={label}>
+      <table className="table" aria-label={label} style={{ minWidth }}>
+        <thead>
+          <tr>
+            {columns.map(({ header, width, align, hideHeader }) => (
+              <th key={header} scope="col" style={{ width }} data-align={align}>
+                <span className={hideHeader ? "visually-hidden" : ""}>{header}</span>
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody ref={body}>
+          {rows.map((row) => (
+            <tr key={rowKey(row)} data-link={rowHref && true} onClick={(event) => open(event, row)}>
+              {columns.map(({ header, cell, align }, index) => (
+                <td key={header} data-align={align}>
+                  {index === 0 && rowHref ? (
+                    <Link className="row-link" href={rowHref(row)}>
+                      {cell(row)}
+                    </Link>
+                  ) : (
+                    cell(row)
+                  )}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}

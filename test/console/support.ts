@@ -1,0 +1,157 @@
+import { execFile } from "node:child_process";
+import { mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
+import axe from "axe-core";
+import { type Browser, chromium, type Page } from "playwright-core";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from "vitest";
+
+import { startWeir, type Weir, type WeirOptions } from "../support/weir.ts";
+
+const ROOT = join(import.meta.dirname, "../..");
+const INSTALLED_CHROMIUM = process.env["WEIR_TEST_CHROMIUM"];
+const HAS_CHROMIUM =
+  INSTALLED_CHROMIUM !== undefined || (process.platform === "linux" && process.arch === "x64");
+
+/** Text that runs script or loads an image if a page treats it as HTML. Either fails the test. */
+export const HOSTILE_HTML = `<img src=x onerror="alert(1)"><script>alert(2)</script>`;
+
+/** A platform and a browser, shared by the tests of one file. */
+export interface ConsoleSuite {
+  readonly weir: Weir;
+  /**
+   * Opens a page such as "events?filter=x" in a new browser profile, signed in with every scope unless `scope` or
+   * `token` says otherwise (null for no token). The test fails on an uncaught error, an alert, a violation of the
+   * Content-Security-Policy or a request to an origin other than Weir's and `allowOrigin`.
+   */
+  open(path: string, options?: OpenOptions): Promise<Page>;
+}
+
+interface OpenOptions {
+  readonly scope?: string;
+  readonly token?: string | null;
+  readonly allowOrigin?: string;
+}
+
+/** Builds the console, and starts Weir with workers and Chromium, for the tests of the calling file. */
+export function useConsole(options: WeirOptions | (() => Promise<WeirOptions>) = {}): ConsoleSuite {
+  let weir: Weir | undefined;
+  let browser: Browser | undefined;
+  beforeAll(async () => {
+    if (!HAS_CHROMIUM) return;
+    await buildConsole();
+    browser = await launch();
+    weir = await startWeir({ workers: true, ...(typeof options === "function" ? await options() : options) });
+  }, 120_000);
+  beforeEach(({ skip }) =>
+    skip(!HAS_CHROMIUM, "No Chromium for this platform: set WEIR_TEST_CHROMIUM to the path of one."),
+  );
+  afterAll(async () => {
+    await browser?.close();
+    await weir?.[Symbol.asyncDispose]();
+  });
+  return {
+    get weir() {
+      return weir as Weir;
+    },
+    open: (path, openOptions = {}) => open(browser as Browser, weir as Weir, path, openOptions),
+  };
+}
+
+async function open(browser: Browser, weir: Weir, path: string, options: OpenOptions): Promise<Page> {
+  const context = await browser.newContext({
+    viewport: { width: 1440, height: 900 },
+    reducedMotion: "reduce",
+    timezoneId: "Europe/Berlin",
+    permissions: ["clipboard-read", "clipboard-write"],
+  });
+  context.setDefaultTimeout(15_000);
+  const page = await context.newPage();
+  const problems: string[] = [];
+  page.on("pageerror", (error) => problems.push(`Uncaught error: ${error.message}`));
+  page.on("dialog", (dialog) => {
+    problems.push(`Script ran: ${dialog.message()}`);
+    void dialog.dismiss();
+  });
+  page.on("console", (message) => {
+    if (/Content.Security.Policy/.test(message.text())) problems.push(message.text());
+  });
+  page.on("request", (request) => {
+    const { origin } = new URL(request.url());
+    if (origin !== weir.baseUrl && origin !== options.allowOrigin) problems.push(`Request to ${origin}`);
+  });
+  onTestFinished(async ({ task }) => {
+    if (task.result?.state === "fail")
+      await screenshot(page, `failed-${task.name.replaceAll(/\W+/g, "-").slice(0, 40)}`);
+    await context.close();
+    expect(problems).toEqual([]);
+  });
+  const { scope, token = await weir.token(scope === undefined ? {} : { scope }) } = options;
+  await page.goto(`${weir.baseUrl}/console/${path}${token === null ? "" : `#token=${token}`}`);
+  return page;
+}
+
+/** Fails if axe-core finds a serious or critical violation in either theme. */
+export async function expectAccessible(page: Page): Promise<void> {
+  await page.evaluate(axe.source);
+  await inBothThemes(page, async (theme) => {
+    const only = theme === "dark" ? `runOnly: ["color-contrast"]` : "";
+    const { violations } = await page.evaluate<axe.AxeResults>(
+      `axe.run({ resultTypes: ["violations"], ${only} })`,
+    );
+    const serious = violations
+      .filter(({ impact }) => impact === "serious" || impact === "critical")
+      .flatMap(({ id, nodes }) =>
+        nodes.slice(0, 3).map((node) => `${theme} ${id}: ${node.html} ${node.failureSummary ?? ""}`),
+      );
+    expect.soft(serious).toEqual([]);
+  });
+}
+
+/** Saves NAME-light.png and NAME-dark.png in the folder WEIR_TEST_SCREENSHOTS. Does nothing if that is not set. */
+export async function screenshot(page: Page, name: string): Promise<void> {
+  const folder = process.env["WEIR_TEST_SCREENSHOTS"];
+  if (folder === undefined) return;
+  await inBothThemes(page, (theme) => page.screenshot({ path: join(folder, `${name}-${theme}.png`) }));
+}
+
+async function inBothThemes(page: Page, action: (theme: string) => Promise<unknown>): Promise<void> {
+  for (const colorScheme of ["dark", "light"] as const) {
+    await page.emulateMedia({ colorScheme });
+    await page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");
+    await action(colorScheme);
+  }
+}
+
+async function launch(): Promise<Browser> {
+  const executablePath =
+    INSTALLED_CHROMIUM ?? (await (await import("@sparticuz/chromium")).default.executablePath());
+  // The sandbox does not work as root.
+  return await chromium.launch({ executablePath, args: ["--no-sandbox", "--font-render-hinting=none"] });
+}
+
+/** Builds console/dist unless it is up to date. Test files run in parallel, so a folder serves as a lock. */
+async function buildConsole(): Promise<void> {
+  const lock = join(ROOT, `node_modules/.cache/console-build-${String(process.ppid)}`);
+  await vi.waitUntil(() => mkdirSync(lock, { recursive: true }) !== undefined, {
+    timeout: 90_000,
+    interval: 200,
+  });
+  try {
+    const modified = (path: string): number =>
+      statSync(join(ROOT, path), { throwIfNoEntry: false })?.mtimeMs ?? 0;
+    const sources = ["console/src", "sdk/gen"].flatMap((folder) =>
+      readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" }).map((file) =>
+        join(folder, file),
+      ),
+    );
+    // A build by another file of this run is never replaced, because its server is reading it.
+    const built = modified("console/dist/index.html");
+    if (built > performance.timeOrigin || sources.every((file) => modified(file) < built)) return;
+    const env = { ...process.env, NODE_ENV: "production" };
+    await promisify(execFile)(join(ROOT, "node_modules/.bin/vite"), ["build", "console"], { cwd: ROOT, env });
+  } finally {
+    rmSync(lock, { recursive: true });
+  }
+}
