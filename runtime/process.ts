@@ -3,7 +3,8 @@ import { createLogger, type Logger } from "./log.ts";
 import { observeProcess } from "./process-metrics.ts";
 import { type Service } from "./service.ts";
 import { createTelemetry, type Telemetry } from "./telemetry.ts";
-import { createTracer, type Tracer } from "./tracing.ts";
+import { createTracer } from "./create-tracer.ts";
+import { type Tracer } from "./tracing.ts";
 
 /** What a process provides to its composition root. */
 export interface ProcessContext<G extends keyof Config> {

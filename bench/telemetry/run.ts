@@ -7,7 +7,7 @@ import { type Producer, type PublishResult } from "#kafka/ports.ts";
 import { traceProducer } from "#kafka/tracing.ts";
 import { resolveExportConfig } from "#runtime/export-config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
-import { createTracer } from "#runtime/tracing.ts";
+import { createTracer } from "#runtime/create-tracer.ts";
 
 import { createAdmission } from "../../server/ingest/admit.ts";
 import { createIngest } from "../../server/ingest/service.ts";

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { type ConsumerHandler, type ReceivedRecord } from "#kafka/ports.ts";
 import { traceHandler } from "#kafka/tracing.ts";
 import { resolveExportConfig } from "#runtime/export-config.ts";
-import { createTracer } from "#runtime/tracing.ts";
+import { createTracer } from "#runtime/create-tracer.ts";
 
 import { silentLogger } from "../support/logger.ts";
 import { type OtlpSink, type ReceivedSpan, startOtlpSink } from "./otlp-sink.ts";

@@ -3,7 +3,8 @@ import { type AddressInfo } from "node:net";
 import { afterEach, beforeEach, expect, it } from "vitest";
 
 import { resolveExportConfig } from "#runtime/export-config.ts";
-import { createTracer, type Tracer } from "#runtime/tracing.ts";
+import { createTracer } from "#runtime/create-tracer.ts";
+import { type Tracer } from "#runtime/tracing.ts";
 
 import { silentLogger } from "../support/logger.ts";
 

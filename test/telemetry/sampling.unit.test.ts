@@ -1,7 +1,8 @@
 import { expect, it } from "vitest";
 
 import { resolveExportConfig } from "#runtime/export-config.ts";
-import { createTracer, type Span, type Tracer } from "#runtime/tracing.ts";
+import { createTracer } from "#runtime/create-tracer.ts";
+import { type Span, type Tracer } from "#runtime/tracing.ts";
 
 import { silentLogger } from "../support/logger.ts";
 import { type OtlpSink, startOtlpSink } from "./otlp-sink.ts";
