@@ -36,7 +36,8 @@ it("names the setting of a port that is taken", async () => {
   other.close();
 });
 
-it.each(["203.0.113.7", "no-such-host.invalid"])("names WEIR_HOST if it is %s", async (host) => {
+// Neither sends a packet: the address is only bound, and the name is too long to be looked up.
+it.each(["203.0.113.7", `${"x".repeat(64)}.invalid`])("names WEIR_HOST if it is %s", async (host) => {
   await expect(requireFree(host, [["WEIR_PORT", await freePort()]])).rejects.toThrow(
     new RegExp(`^Cannot listen on ${host} \\(\\w+\\): set WEIR_HOST to an address of this machine.$`),
   );

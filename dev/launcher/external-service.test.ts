@@ -28,13 +28,13 @@ it("names the service and its setting while it waits", async () => {
 });
 
 it("times out with the name of the setting", async () => {
-  const addresses = [`127.0.0.1:${await freePort()}`, "no-such-host.invalid:9092"];
+  const addresses = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
   const waiting = untilReached(
     { name: "Kafka", setting: "WEIR_KAFKA_BROKERS", addresses },
     { say: () => {}, timeoutMs: 100 },
   );
   await expect(waiting).rejects.toThrow(
-    /^Kafka at 127.0.0.1:\d+, no-such-host.invalid:9092 \(WEIR_KAFKA_BROKERS\) was not reached within 0.1 s: ECONN/,
+    /^Kafka at 127.0.0.1:\d+, 127.0.0.1:\d+ \(WEIR_KAFKA_BROKERS\) was not reached within 0.1 s: ECONN/,
   );
 });
 
