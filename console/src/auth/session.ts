@@ -1,7 +1,13 @@
 import { createStore, useStore } from "../lib/store.ts";
 
 /** A permission that a token can carry. */
-export type Scope = "events.read" | "events.write" | "admin.read" | "admin.write";
+export type Scope =
+  | "events.read"
+  | "events.write"
+  | "admin.read"
+  | "admin.write"
+  | "subscriptions.read"
+  | "subscriptions.write";
 
 /** The signed-in user. The claims are not verified here: they only decide what the console offers. */
 export interface Session {
@@ -55,6 +61,7 @@ export function useMissingScope(scope: Scope | undefined): string | undefined {
   const scopes = useStore(session)?.scopes ?? [];
   if (scope === undefined || scopes.includes(scope)) return undefined;
   if (scope === "admin.read" && scopes.includes("admin.write")) return undefined;
+  if (scope === "subscriptions.read" && scopes.includes("subscriptions.write")) return undefined;
   return `Your token does not have the ${scope} scope.`;
 }
 

@@ -55,7 +55,7 @@ export const ROUTES: readonly PageRoute[] = [
   {
     path: "/subscriptions",
     page: lazy(() => import("../subscriptions/page.tsx")),
-    scope: "admin.read",
+    scope: "subscriptions.read",
     link: { label: "Subscriptions", icon: Webhook, group: "Operate" },
   },
   {
