@@ -1,9 +1,14 @@
 import { type CallOptions, type Client, createClient } from "@connectrpc/connect";
+import type { WeirAdminClient } from "./admin.ts";
+import { fromNewEvent, type NewEvent, type PlainEvent, toPlainEvent } from "./cloudevents/plain-event.ts";
+import type { WeirDeliveryClient } from "./deliveries.ts";
 import { IngestService } from "./gen/weir/v1/ingest_pb.ts";
-import { type Event } from "./gen/weir/v1/event_pb.ts";
+import { type Event, type Receipt } from "./gen/weir/v1/event_pb.ts";
 import { SearchService, Summary } from "./gen/weir/v1/search_pb.ts";
 import { createPublisher, type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
+import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
 import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
+import type { TailOptions } from "./tail/follow.ts";
 
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
@@ -17,15 +22,59 @@ export interface EventQuery {
   readonly pageSize?: number | undefined;
 }
 
-/** Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. */
-export interface WeirClient {
+/** Selects the events of `list`. */
+export interface ListQuery extends EventQuery {
+  /** Include each event's data. The events then arrive as one stream without a timeout, and `pageSize` has no effect. */
+  readonly withData?: boolean | undefined;
+}
+
+const PUBLISH_TIMEOUT_MS = 30_000;
+
+/**
+ * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for tails, subscriptions and
+ * admin services is loaded on first use.
+ */
+export interface WeirClient extends WeirDeliveryClient {
+  /**
+   * Publishes one event, filling in its id and time, and resolves once it is on the log. Concurrent calls share batches.
+   * Transient failures are retried for 30 seconds, which never stores the event twice.
+   *
+   * Rejects with a TypeError for an unknown key or a value that cannot be sent, and otherwise with a PublishError.
+   *
+   * @example
+   * ```ts
+   * const { name } = await weir.publish({ source: "/shop", type: "com.acme.order.placed", data: { amount: 120 } });
+   * ```
+   */
+  publish<Data = unknown>(
+    event: NewEvent<Data>,
+    options?: { readonly signal?: AbortSignal | undefined },
+  ): Promise<Receipt>;
+  /** Returns a stored event with its data. An event is stored a moment after it is published; until then, this fails with EVENT_NOT_FOUND. */
+  get<Data = unknown>(name: string, options?: CallOptions): Promise<PlainEvent<Data>>;
+  /**
+   * Yields all matching events as plain objects, newest first by default.
+   *
+   * @example
+   * ```ts
+   * for await (const { data } of weir.list<Order>({ filter: "data.amount > 100", withData: true })) console.log(data);
+   * ```
+   */
+  list<Data = unknown>(query?: ListQuery, options?: CallOptions): AsyncIterable<PlainEvent<Data>>;
+  /**
+   * Yields matching events as plain objects as they are stored, and reconnects by itself. The loop throws a TypeError
+   * for invalid options, and a TailError (from `@weir/sdk/tail`) if a retry would not help.
+   */
+  tail<Data = unknown>(options?: TailOptions): PlainTail<Data>;
+  /** Loads the services for operators: `(await weir.admin()).consumers.listConsumers({})`. */
+  admin(): Promise<WeirAdminClient>;
   /** Accepts events: createEvent, batchCreateEvents, validateEvent. To send many events, use a publisher. */
   readonly ingest: Client<typeof IngestService>;
   /** Finds events: searchEvents, getEvent, exportEvents. getEventJourney locates an event even if it is not stored. */
   readonly search: Client<typeof SearchService>;
   /**
-   * Yields all matching events, without their data. Pages are fetched as the loop reaches them. To get the data too,
-   * use `search.exportEvents`.
+   * Yields all matching events, without their data. Pages are fetched as the loop reaches them. To get plain objects or
+   * the data, use `list`.
    *
    * @example
    * ```ts
@@ -49,7 +98,7 @@ export interface WeirClient {
 /**
  * Creates a Weir client for Node.js (20 or later) and browsers. It speaks the Connect protocol in binary protobuf over
  * fetch. Nothing is sent until a method is called, and only publishers need closing. A failed call rejects with a
- * ConnectError, which `weirErrorOf` decodes. Only publishers retry automatically.
+ * ConnectError, which `weirErrorOf` decodes. Only `publish`, publishers, tails and `consume` retry automatically.
  *
  * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
  * timeoutMs is NaN.
@@ -57,28 +106,64 @@ export interface WeirClient {
  * @example
  * ```ts
  * const weir = createWeirClient({ baseUrl: "http://127.0.0.1:8080", token });
- * const { receipt } = await weir.ingest.createEvent({
- *   event: cloudEvent({ id: "1", source: "/shop", type: "com.acme.order.placed", time: new Date() }),
- * });
+ * await weir.publish({ source: "/shop", type: "com.acme.order.placed", data: { amount: 120 } });
  * ```
  */
 export function createWeirClient(options: WeirClientOptions): WeirClient {
   const transport = createTransport(options);
   const ingest = createClient(IngestService, transport);
   const search = createClient(SearchService, transport);
+  const publisher: WeirClient["publisher"] = (publisherOptions) =>
+    createPublisher(ingest, publisherOptions, typeof options.token === "function");
+  const delivery = loadOnce(async () => (await import("./deliveries.ts")).createWeirDeliveryClient(options));
+  let sharedPublisher: Publisher | undefined;
+
+  const events: WeirClient["events"] = async function* (query = {}, callOptions) {
+    const { filter = "", orderBy = "", pageSize = 0 } = query;
+    let pageToken = "";
+    do {
+      const request = { filter, orderBy, pageSize, pageToken, summaries: [Summary.NONE] };
+      const page = await search.searchEvents(request, callOptions);
+      yield* page.events;
+      pageToken = page.nextPageToken;
+    } while (pageToken !== "");
+  };
+
+  async function* eventsWithData(query: EventQuery, callOptions: CallOptions = {}): AsyncIterable<Event> {
+    const request = { filter: query.filter ?? "", orderBy: query.orderBy || "time desc" };
+    // Leaving the loop does not close a Connect stream.
+    const done = new AbortController();
+    const signal = AbortSignal.any([done.signal, ...(callOptions.signal ? [callOptions.signal] : [])]);
+    try {
+      for await (const page of search.exportEvents(request, { timeoutMs: 0, ...callOptions, signal }))
+        yield* page.events;
+    } finally {
+      done.abort();
+    }
+  }
+
   return {
     ingest,
     search,
-    async *events({ filter = "", orderBy = "", pageSize = 0 } = {}, callOptions) {
-      let pageToken = "";
-      do {
-        const request = { filter, orderBy, pageSize, pageToken, summaries: [Summary.NONE] };
-        const { events, nextPageToken } = await search.searchEvents(request, callOptions);
-        yield* events;
-        pageToken = nextPageToken;
-      } while (pageToken !== "");
+    events,
+    publisher,
+    async publish(event, publishOptions) {
+      sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS });
+      return await sharedPublisher.publish(fromNewEvent(event), publishOptions);
     },
-    publisher: (publisherOptions) =>
-      createPublisher(ingest, publisherOptions, typeof options.token === "function"),
+    get: async (name, callOptions) => toPlainEvent((await search.getEvent({ name }, callOptions)).event!),
+    async *list(query = {}, callOptions) {
+      for await (const event of (query.withData ? eventsWithData : events)(query, callOptions))
+        yield toPlainEvent(event);
+    },
+    tail: (tailOptions) =>
+      lazyTail(
+        async () => (await import("./tail.ts")).createWeirTailClient(options).tail(tailOptions),
+        tailOptions?.cursor,
+      ),
+    admin: loadOnce(async () => (await import("./admin.ts")).createWeirAdminClient(options)),
+    subscriptions: lazyService(async () => (await delivery()).subscriptions),
+    deliveries: lazyService(async () => (await delivery()).deliveries),
+    consume: async (...args) => await (await delivery()).consume(...args),
   };
 }

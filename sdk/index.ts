@@ -1,6 +1,12 @@
 export { formatEventName } from "../core/event-name.ts";
 export { type Reason } from "../core/reason.ts";
-export { createWeirClient, type EventQuery, type WeirClient, type WeirClientOptions } from "./client.ts";
+export {
+  createWeirClient,
+  type EventQuery,
+  type ListQuery,
+  type WeirClient,
+  type WeirClientOptions,
+} from "./client.ts";
 export {
   attributeOf,
   cloudEvent,
@@ -8,9 +14,13 @@ export {
   dataOf,
   type ExtensionValue,
 } from "./cloudevents/cloud-event.ts";
+export { type NewEvent, type PlainEvent, toPlainEvent } from "./cloudevents/plain-event.ts";
+export type { ConsumedDelivery, ConsumeHandler, ConsumeOptions } from "./deliveries/consume.ts";
+export { type PlainTail } from "./lazy.ts";
 export { type Violation, type WeirError, weirErrorOf } from "./rpc/error.ts";
 export { formatCloudEvent, type ParsedEvent, parseCloudEvent } from "./cloudevents/json-event.ts";
 export { type CloudEvent } from "./gen/io/cloudevents/v1/cloudevents_pb.ts";
+export { type Attempt, AttemptOutcome, type Delivery, DeliveryState } from "./gen/weir/v1/delivery_pb.ts";
 export { type Event, type LogPosition, type Receipt, Severity, Stage } from "./gen/weir/v1/event_pb.ts";
 export { PublishError, type PublishReason } from "./ingest/publish-error.ts";
 export { type Publisher, type PublisherOptions } from "./ingest/publisher.ts";

@@ -1,6 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { timestampFromDate, TimestampSchema } from "@bufbuild/protobuf/wkt";
+import { isJsonMediaType } from "../../core/cloudevents/media-type.ts";
 import { parseTimestamp, timestampFrom } from "../../core/encoding/timestamp.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 
@@ -28,8 +29,11 @@ export interface CloudEventInit {
   readonly datacontenttype?: string | undefined;
   /** The schema that data adheres to, an absolute URI. */
   readonly dataschema?: string | undefined;
-  /** The payload, kept byte for byte: bytes, or text that is sent as UTF-8. Write JSON with JSON.stringify. */
-  readonly data?: Uint8Array | string | undefined;
+  /**
+   * The payload. Bytes and text (as UTF-8) are kept byte for byte. Any other value is sent as JSON, and datacontenttype
+   * then defaults to "application/json".
+   */
+  readonly data?: Uint8Array | string | object | number | boolean | null | undefined;
   /** Extension attributes by name, such as `{ severitytext: "WARN", tags: "eu,retail" }`. */
   readonly extensions?: Readonly<Record<string, ExtensionValue>> | undefined;
 }
@@ -62,17 +66,17 @@ type Attribute = CloudEvent["attributes"][string]["attr"];
  *   source: "/shop",
  *   type: "com.acme.order.placed",
  *   time: new Date(),
- *   datacontenttype: "application/json",
- *   data: JSON.stringify({ amount: 120 }),
+ *   data: { amount: 120 },
  * });
  * ```
  */
 export function cloudEvent(init: CloudEventInit): CloudEvent {
+  const { data, datacontenttype } = encodePayload(init);
   const attributes: [name: string, value: { attr: Attribute }][] = [
     ["time", { attr: timeAttribute(init.time) }],
   ];
   for (const name of ["subject", "datacontenttype"] as const) {
-    const value = init[name];
+    const value = name === "subject" ? init.subject : datacontenttype;
     if (value !== undefined) attributes.push([name, { attr: textAttribute(name, value) }]);
   }
   if (init.dataschema !== undefined) {
@@ -92,7 +96,7 @@ export function cloudEvent(init: CloudEventInit): CloudEvent {
     specVersion: "1.0",
     type: wellFormed("type", init.type),
     attributes: Object.fromEntries(attributes),
-    data: dataField(init.data),
+    data: dataField(data),
   });
 }
 
@@ -172,6 +176,25 @@ function extensionAttribute(name: string, value: ExtensionValue): Attribute {
   throw new TypeError(
     `${name} must be text, a 32-bit integer, a boolean, a Date or bytes, not ${String(value)}`,
   );
+}
+
+function encodePayload({ data, datacontenttype }: CloudEventInit): {
+  data: Uint8Array | string | undefined;
+  datacontenttype: string | undefined;
+} {
+  if (data === undefined || typeof data === "string") return { data, datacontenttype };
+  if (data instanceof Uint8Array) return { data, datacontenttype };
+  if (data instanceof ArrayBuffer) return { data: new Uint8Array(data), datacontenttype };
+  if (ArrayBuffer.isView(data))
+    return { data: new Uint8Array(data.buffer, data.byteOffset, data.byteLength), datacontenttype };
+  if (datacontenttype !== undefined && !isJsonMediaType(datacontenttype))
+    throw new TypeError(
+      `data must be a string or bytes, because "${datacontenttype}" is not a JSON media type`,
+    );
+  // JSON.stringify would silently turn these into {} or nothing.
+  if (typeof data === "function" || [Map, Set, Promise, Blob].some((type) => data instanceof type))
+    throw new TypeError("data must be a string, bytes or a JSON value, such as a plain object or an array");
+  return { data: JSON.stringify(data), datacontenttype: datacontenttype ?? "application/json" };
 }
 
 function dataField(data: Uint8Array | string | undefined): CloudEvent["data"] {

@@ -3,6 +3,7 @@ import { TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { attributesOf } from "../../core/cloudevents/attributes.ts";
 import { encodeBase64 } from "../../core/encoding/base64.ts";
 import { decodeEventMessage } from "../../core/cloudevents/event-message.ts";
+import { type CloudEvent as DecodedEvent } from "../../core/event.ts";
 import { createViolationCollector } from "../../core/violations.ts";
 import { decodeStructuredJson, toStructuredJson } from "../../core/cloudevents/structured-json.ts";
 import { timestampFrom } from "../../core/encoding/timestamp.ts";
@@ -86,13 +87,19 @@ export function parseCloudEvent(json: string | Uint8Array): ParsedEvent {
  * ```
  */
 export function formatCloudEvent(event: CloudEvent): string {
+  const decoded = decodeMessage(event);
+  const { data } = decoded;
+  const text = toStructuredJson(decoded);
+  // Only a JSON payload can contain raw line breaks. They are part of its bytes, so they cannot be stripped.
+  if (data === undefined || !/[\n\r]/.test(text)) return text;
+  const head = toStructuredJson({ ...decoded, data: undefined }).slice(0, -1);
+  return `${head},"data_base64":"${encodeBase64(data.bytes)}"}`;
+}
+
+/** Converts a message to the form that the encoders take. Throws a TypeError that lists every violation. */
+export function decodeMessage(event: CloudEvent): DecodedEvent {
   const attributes = Object.entries(event.attributes).map(([name, { attr }]) => [name, attr] as const);
   const decoded = decodeEventMessage({ ...event, attributes }, createViolationCollector());
   if (!decoded.ok) throw new TypeError(decoded.violations.map(({ description }) => description).join(" "));
-  const { data } = decoded.value;
-  const text = toStructuredJson(decoded.value);
-  // Only a JSON payload can contain raw line breaks. They are part of its bytes, so they cannot be stripped.
-  if (data === undefined || !/[\n\r]/.test(text)) return text;
-  const head = toStructuredJson({ ...decoded.value, data: undefined }).slice(0, -1);
-  return `${head},"data_base64":"${encodeBase64(data.bytes)}"}`;
+  return decoded.value;
 }

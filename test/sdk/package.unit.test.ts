@@ -58,6 +58,7 @@ console.log(JSON.stringify([
       "formatCloudEvent",
       "formatEventName",
       "parseCloudEvent",
+      "toPlainEvent",
       "weirErrorOf",
     ],
     "weir.v1.SearchService",
@@ -105,9 +106,15 @@ test("a browser loads at most 45 KB for publishing and searching", async () => {
     },
   });
   if (!("output" in built)) throw new Error("one build was expected");
-  const [chunk, ...more] = built.output;
-  expect(more).toEqual([]);
-  const size = gzipSync(chunk.code).byteLength;
+  const chunks = built.output.filter((each) => each.type === "chunk");
+  const loaded = new Set(chunks.filter(({ isEntry }) => isEntry));
+  for (const { imports } of loaded)
+    for (const chunk of chunks) if (imports.includes(chunk.fileName)) loaded.add(chunk);
+  const modules = [...loaded].flatMap(({ moduleIds }) => moduleIds);
+  expect(
+    modules.filter((id) => /\/(admin|tail|deliveries)\/|(tail|delivery|subscription)_pb/.test(id)),
+  ).toEqual([]);
+  const size = [...loaded].reduce((sum, { code }) => sum + gzipSync(code).byteLength, 0);
   expect(size).toBeGreaterThan(20 * 1024);
   expect(size).toBeLessThanOrEqual(BROWSER_BUDGET);
 });

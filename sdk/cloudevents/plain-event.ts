@@ -1,0 +1,98 @@
+import { base64Encode } from "@bufbuild/protobuf/wire";
+import { timestampDate } from "@bufbuild/protobuf/wkt";
+import { isJsonMediaType } from "../../core/cloudevents/media-type.ts";
+import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
+import { type Event } from "../gen/weir/v1/event_pb.ts";
+import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloud-event.ts";
+
+/** An event to publish. `Data` is the type of its JSON payload. */
+export interface NewEvent<Data = unknown> extends Omit<CloudEventInit, "id" | "time" | "data"> {
+  /** Default: a random UUID. Events with the same source, id and time are stored once. */
+  readonly id?: string | undefined;
+  /** A Date or an RFC 3339 string. Default: now. */
+  readonly time?: Date | string | undefined;
+  /** A string or bytes are sent unchanged. Any other value is sent as JSON. */
+  readonly data?: Data | undefined;
+}
+
+/**
+ * A stored event as a plain object that survives `JSON.stringify`. It has at most one of `data`, `dataText` and
+ * `dataBase64`. `Data` is the type that you expect of its JSON payload; it is not checked.
+ */
+export interface PlainEvent<Data = unknown> {
+  /** The resource name, "events/{source}:{id}". */
+  readonly name: string;
+  readonly id: string;
+  readonly source: string;
+  readonly type: string;
+  /** RFC 3339, as the producer wrote it. Absent only if the server accepts events without a time. */
+  readonly time?: string;
+  readonly subject?: string;
+  readonly datacontenttype?: string;
+  readonly dataschema?: string;
+  readonly extensions: Readonly<Record<string, string>>;
+  /** When Weir accepted the event, in RFC 3339. */
+  readonly receiveTime: string;
+  /** The parsed payload, if it is JSON. As with `JSON.parse`, integers above 2^53 lose precision. */
+  readonly data?: Data;
+  /** The payload, if it is text but not JSON. */
+  readonly dataText?: string;
+  /** The payload, if it is binary. */
+  readonly dataBase64?: string;
+}
+
+const OPTIONAL_ATTRIBUTES = ["time", "subject", "datacontenttype", "dataschema"];
+const KEYS = ["id", "source", "type", ...OPTIONAL_ATTRIBUTES, "data", "extensions"];
+
+/** Builds the message for a new event. Throws a TypeError for an unknown key, a missing attribute or an invalid value. */
+export function fromNewEvent(event: NewEvent): CloudEvent {
+  const unknown = Object.keys(event).find((key) => !KEYS.includes(key));
+  if (unknown !== undefined)
+    throw new TypeError(
+      `Unknown key "${unknown}". Move it into data or extensions, or use: ${KEYS.join(", ")}`,
+    );
+  const { id = randomUuid(), time = new Date(), data } = event;
+  for (const [name, value] of Object.entries({ id, source: event.source, type: event.type })) {
+    if (typeof value !== "string") throw new TypeError(`${name} must be a string`);
+  }
+  return cloudEvent({ ...event, id, time, data: data as CloudEventInit["data"] });
+}
+
+/** Converts an event message, such as one from `search.getEvent`, to a plain object. */
+export function toPlainEvent<Data = unknown>(event: Event): PlainEvent<Data> {
+  const { name, cloudEvent: message, timeText, receiveTime } = event;
+  const { id, source, type, attributes } = message!;
+  const entries = Object.keys(attributes).map((key) => [key, attributeOf(message, key)!] as const);
+  return {
+    name,
+    id,
+    source,
+    type,
+    ...Object.fromEntries(entries.filter(([key]) => OPTIONAL_ATTRIBUTES.includes(key))),
+    ...(timeText !== "" && { time: timeText }),
+    extensions: Object.fromEntries(entries.filter(([key]) => !OPTIONAL_ATTRIBUTES.includes(key))),
+    receiveTime: timestampDate(receiveTime!).toISOString(),
+    ...payloadOf<Data>(message!),
+  };
+}
+
+function payloadOf<Data>(event: CloudEvent): Pick<PlainEvent<Data>, "data" | "dataText" | "dataBase64"> {
+  if (event.data.case === undefined) return {};
+  // Weir returns every payload that is valid UTF-8 as text.
+  if (event.data.case !== "textData") return { dataBase64: base64Encode(dataOf(event)!) };
+  const dataText = event.data.value;
+  if (!isJsonMediaType(attributeOf(event, "datacontenttype") ?? "application/json")) return { dataText };
+  try {
+    return { data: JSON.parse(dataText) as Data };
+  } catch {
+    return { dataText };
+  }
+}
+
+/** `crypto.randomUUID` is missing on pages served over http. */
+function randomUuid(): string {
+  return "xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx".replace(/[xy]/g, (kind) => {
+    const digit = crypto.getRandomValues(new Uint8Array(1))[0]! & 0xf;
+    return (kind === "x" ? digit : (digit & 0x3) | 0x8).toString(16);
+  });
+}

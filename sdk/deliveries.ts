@@ -1,0 +1,72 @@
+import { type Client, createClient } from "@connectrpc/connect";
+import { consume, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
+import { DeliveryService } from "./gen/weir/v1/delivery_pb.ts";
+import { SubscriptionService } from "./gen/weir/v1/subscription_pb.ts";
+import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
+
+export { DeliveryService, SubscriptionService };
+export { type ConsumedDelivery, type ConsumeHandler, type ConsumeOptions } from "./deliveries/consume.ts";
+export { toApiJson } from "./deliveries/json.ts";
+export { encodeWebhook, type WebhookRequest } from "./deliveries/webhook-request.ts";
+export {
+  type Attempt,
+  AttemptOutcome,
+  type Delivery,
+  DeliveryState,
+  type Recovery,
+  RecoveryMode,
+  RecoveryState,
+} from "./gen/weir/v1/delivery_pb.ts";
+export {
+  CircuitState,
+  Lane,
+  Signature,
+  type Subscription,
+  SubscriptionState,
+  WebhookFormat,
+} from "./gen/weir/v1/subscription_pb.ts";
+export { type WeirClientOptions } from "./rpc/transport.ts";
+
+/** Subscriptions and their deliveries. `createWeirClient` has the same members, and loads them on first use. */
+export interface WeirDeliveryClient {
+  /** Manages subscriptions: createSubscription, pauseSubscription, rotateSecret, testSubscription and others. */
+  readonly subscriptions: Client<typeof SubscriptionService>;
+  /** Inspects and repairs deliveries: listDeliveries, getDelivery, retryDelivery, startRecovery and others. */
+  readonly deliveries: Client<typeof DeliveryService>;
+  /**
+   * Calls the handler for each delivery of a pull subscription, at least once, until the signal aborts. A delivery is
+   * acknowledged when the handler returns, and retried on the subscription's schedule if it throws. Its lease is
+   * extended while the handler runs. Outages are retried with backoff, without a time limit.
+   *
+   * If a retry would not help (the subscription is deleted, or the token lacks the scope `deliveries.pull`), it waits
+   * for the running handlers and rejects with the ConnectError.
+   *
+   * @param name "subscriptions/{id}", or just the id.
+   * @example
+   * ```ts
+   * await weir.consume<Order>("invoices", (event) => sendInvoice(event.data), { concurrency: 20, signal });
+   * ```
+   */
+  consume<Data = unknown>(
+    name: string,
+    handler: ConsumeHandler<Data>,
+    options?: ConsumeOptions,
+  ): Promise<void>;
+}
+
+/**
+ * Creates a client for subscriptions and deliveries.
+ *
+ * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
+ * timeoutMs is NaN.
+ */
+export function createWeirDeliveryClient(options: WeirClientOptions): WeirDeliveryClient {
+  const transport = createTransport(options);
+  const deliveries = createClient(DeliveryService, transport);
+  return {
+    subscriptions: createClient(SubscriptionService, transport),
+    deliveries,
+    consume: (name, handler, consumeOptions) =>
+      consume(deliveries, name, handler, consumeOptions, typeof options.token === "function"),
+  };
+}
