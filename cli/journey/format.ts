@@ -9,6 +9,7 @@ import {
 import { formatTimestamp, toDate } from "../command/time.ts";
 import { escapeControls, withoutControls } from "../output/control-characters.ts";
 import { formatCount } from "../output/progress.ts";
+import { deliveryAsJson, describeDelivery } from "./deliveries.ts";
 
 /** Formats a journey as text, with one line per station. */
 export function describeJourney(journey: GetEventJourneyResponse): string {
@@ -32,7 +33,9 @@ export function journeyAsJson(journey: GetEventJourneyResponse): string {
     ...stations.map(({ time, position, station }) => ({
       ...(time && { time: toDate(time).toISOString() }),
       position,
-      ...(station.case !== undefined && { [station.case]: station.value }),
+      ...(station.case !== undefined && {
+        [station.case]: station.case === "delivery" ? deliveryAsJson(station.value) : station.value,
+      }),
     })),
     ...inFlight.map((each) => ({ inFlight: each })),
     ...(truncated ? [{ truncated }] : []),
@@ -75,6 +78,12 @@ function describeStation(station: Station["station"]): string {
     }
     case "skipped":
       return styleText("yellow", `skipped: ${station.value.kind}`);
+    case "fannedOut": {
+      const { deliveryCount } = station.value;
+      return `fanned out to ${formatCount(deliveryCount)} ${deliveryCount === 1 ? "subscription" : "subscriptions"}`;
+    }
+    case "delivery":
+      return describeDelivery(station.value);
     case undefined:
       return "unknown step (upgrade weir to see it)";
   }

@@ -5,6 +5,7 @@ import { type Group } from "./setting.ts";
 export interface ProgressConfig {
   readonly pollMs: number;
   readonly waits: number;
+  readonly nameWaits: number;
 }
 
 /** The settings behind {@link ProgressConfig}. */
@@ -26,6 +27,13 @@ export const PROGRESS: Group<ProgressConfig> = {
       unit: "events",
       description:
         "How many events may be waiting for a stage (wait_for) at once. Further events are reported as accepted without waiting.",
+    },
+    nameWaits: {
+      name: "WEIR_PROGRESS_NAME_WAITS",
+      schema: integer(0, 100_000),
+      default: "1000",
+      unit: "calls",
+      description: "How many WaitForEvent calls may be waiting at once. Further calls fail with UNAVAILABLE.",
     },
   },
   build: (values) => values,

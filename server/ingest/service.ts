@@ -2,7 +2,7 @@ import { create, type DescMethod } from "@bufbuild/protobuf";
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { type Decoded } from "#core/cloudevents/attributes.ts";
 import { type Violation } from "#core/reason.ts";
-import { Stage, StageSchema } from "#gen/weir/v1/event_pb.ts";
+import { type Receipt, Stage, StageSchema } from "#gen/weir/v1/event_pb.ts";
 import {
   type BatchCreateEventsResponse,
   type CreateEventResponse,
@@ -53,7 +53,7 @@ export function createIngest({ admission, limits, stored, stopping }: IngestOpti
     waitFor: Stage,
     { signal, timeoutMs }: HandlerContext,
   ): Promise<readonly Admitted[]> {
-    if (waitFor !== Stage.STORED) return admitted;
+    if (waitFor !== Stage.STORED && waitFor !== Stage.FANNED_OUT) return admitted;
     const positions = admitted.flatMap((each) => (each.ok ? [each.acceptance.position] : []));
     const reached = (
       await stored.wait(positions, { timeoutMs: waitTime(timeoutMs() ?? 0), signal })
@@ -71,7 +71,9 @@ export function createIngest({ admission, limits, stored, stopping }: IngestOpti
     const admitted = await admission.admit(submission, context.signal);
     const [reached = admitted] = await waitForStage([admitted], waitFor, context);
     if (!reached.ok) throw toConnectError(reached.failure);
-    return { $typeName: "weir.v1.CreateEventResponse", receipt: toReceipt(reached.acceptance) };
+    const receipt = toReceipt(reached.acceptance);
+    if (waitFor === Stage.FANNED_OUT) markFannedOut(receipt);
+    return { $typeName: "weir.v1.CreateEventResponse", receipt };
   }
 
   async function createBatch(
@@ -82,7 +84,11 @@ export function createIngest({ admission, limits, stored, stopping }: IngestOpti
     const sender = senderOf(context);
     const submissions = events.map((decoded) => ({ ...sender, decoded }));
     const admitted = await admission.admitAll(submissions, context.signal);
-    return toBatchResponse(await waitForStage(admitted, waitFor, context));
+    const response = toBatchResponse(await waitForStage(admitted, waitFor, context));
+    if (waitFor === Stage.FANNED_OUT)
+      for (const { outcome } of response.results)
+        if (outcome.case === "receipt") markFannedOut(outcome.value);
+    return response;
   }
 
   const service: ServiceImpl<typeof IngestService> = {
@@ -166,9 +172,16 @@ export function toValidation(
   });
 }
 
+/** Deliveries commit with the event's row, so a stored event is fanned out. */
+function markFannedOut(receipt: Receipt): void {
+  if (receipt.stage === Stage.STORED) receipt.stage = Stage.FANNED_OUT;
+}
+
+const AWAITABLE: readonly Stage[] = [Stage.UNSPECIFIED, Stage.ACCEPTED, Stage.STORED, Stage.FANNED_OUT];
+
 function stageViolations(stage: Stage): Violation[] {
-  if (stage === Stage.UNSPECIFIED || stage === Stage.ACCEPTED || stage === Stage.STORED) return [];
+  if (AWAITABLE.includes(stage)) return [];
   const name = StageSchema.value[stage]?.name ?? String(stage);
-  const description = `${name} is not supported. Omit wait_for, or use STAGE_ACCEPTED or STAGE_STORED. Nothing was published.`;
+  const description = `${name} is not supported. Omit wait_for, or use STAGE_ACCEPTED, STAGE_STORED or STAGE_FANNED_OUT. Nothing was published.`;
   return [{ field: "wait_for", reason: "STAGE_UNSUPPORTED", description }];
 }

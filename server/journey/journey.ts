@@ -10,13 +10,16 @@ import {
   type InFlightSchema,
 } from "#gen/weir/v1/search_pb.ts";
 import { occurredAt } from "#postgres/persist/event-values.ts";
+import { deliveriesOf, type DeliveryFacts } from "#postgres/journey/deliveries.ts";
 import { matchesStoredName, MAX_ROWS, skipAt } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { hasScope } from "../auth/auth.ts";
 import { throwIfInvalid } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { createSemaphore } from "../semaphore.ts";
 import { fromMicros, toEventMessage, toMicros, viewOf } from "../rpc/mappers.ts";
+import { deliveryStations } from "./delivery-stations.ts";
 import {
   collectFacts,
   type Facts,
@@ -48,6 +51,8 @@ interface StoreLookup {
   /** The group's progress in each partition, read before the facts. */
   readonly passed: ReadonlyMap<number, ConsumedPartition>;
   readonly skips: readonly Skipped[];
+  /** The deliveries of the stored event that the request most likely means. Kafka may yet point to another. */
+  readonly delivered: { readonly time: bigint; readonly facts: DeliveryFacts } | undefined;
 }
 
 /** Limits concurrent Kafka lookups across all journeys. */
@@ -60,14 +65,16 @@ const MAX_PENDING = 10;
  */
 export function createGetEventJourney(options: JourneyOptions) {
   const log = { ...options, semaphore: createSemaphore(KAFKA_LIMITS) };
-  return async (request: GetEventJourneyRequest, { signal }: HandlerContext): Promise<JourneyResponse> => {
+  return async (request: GetEventJourneyRequest, context: HandlerContext): Promise<JourneyResponse> => {
+    const { signal } = context;
     const target = readTarget(request);
+    const showsText = hasScope(context, "subscriptions.read");
     const store = await options.runRead({ method: "journey", signal }, () => lookUp(options, target, signal));
     const lookup = createLogLookup(log, signal);
     try {
       const inKafka = await readFromKafka(lookup, store, target.position);
       rejectOtherEvent(target, store.facts, eventOf(inKafka));
-      const response = await buildResponse(options, target, store, inKafka, lookup);
+      const response = await buildResponse({ ...options, showsText }, target, store, inKafka, lookup);
       if (response !== undefined) return response;
       throw await notFound(options, { target, ...store, inKafka, lookup }, signal);
     } catch (error) {
@@ -126,7 +133,12 @@ async function lookUp(
     if (skip === undefined || (logSince !== undefined && skip.recordedAt < logSince)) continue;
     skips.push({ ...skip, position: pending });
   }
-  return { facts, passed, skips };
+  const time = targetTime(facts, target, undefined);
+  const delivered =
+    time === undefined
+      ? undefined
+      : { time, facts: await deliveriesOf(database, { ...target, time }, signal) };
+  return { facts, passed, skips, delivered };
 }
 
 /** Positions that hold, or may hold, a record of the event with no outcome in the database. */
@@ -191,9 +203,9 @@ function rejectOtherEvent(
 
 /** Builds the response. Returns undefined if nothing is known about the event. */
 async function buildResponse(
-  { topic }: JourneyOptions,
+  { topic, showsText }: { readonly topic: string; readonly showsText: boolean },
   target: JourneyTarget,
-  { facts, passed, skips }: StoreLookup,
+  { facts, passed, skips, delivered }: StoreLookup,
   inKafka: RecordLookup | undefined,
   lookup: LogLookup,
 ): Promise<JourneyResponse | undefined> {
@@ -213,6 +225,8 @@ async function buildResponse(
     open.some((candidate) => positionKey(candidate) === positionKey(skip.position)),
   );
   const stations = stationsOf({ facts: own, accepted, skips: ownSkips });
+  const deliveries = delivered?.time === eventTime ? delivered?.facts : undefined;
+  if (deliveries !== undefined) stations.push(...deliveryStations(deliveries, showsText));
   // A recorded replay proves that its record exists. A position from the caller must be confirmed by Kafka.
   const waiting = open.filter(
     (candidate) =>
@@ -233,7 +247,7 @@ async function buildResponse(
       .filter((candidate) => !isDeleted(candidate))
       .map((candidate) => toInFlight(candidate, passed, ranges)),
     otherTimes: others.slice(0, MAX_ROWS).map(fromMicros),
-    truncated: facts.truncated || others.length > MAX_ROWS,
+    truncated: facts.truncated || others.length > MAX_ROWS || deliveries?.truncated === true,
     unknown: [
       ...unknownAt(position, inKafka, own),
       ...(waiting.length > 0 && ranges === undefined

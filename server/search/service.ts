@@ -17,6 +17,7 @@ import { toReadError } from "../rpc/read-errors.ts";
 import { type SchemaWatch } from "../health/schema-watch.ts";
 import { adviceFor } from "./advice.ts";
 import { createGetEventJourney, type JourneyOptions } from "../journey/journey.ts";
+import { createWaitForEvent, type WaitForEventOptions } from "../journey/wait-for-event.ts";
 import { exportCapacityReached, exportMessages } from "./export.ts";
 import { type SearchQuery, readQuery } from "./query.ts";
 import { createReadRunner } from "./reads.ts";
@@ -41,6 +42,7 @@ export interface SearchServiceOptions {
   readonly funnel: ErrorMapper;
   /** The events topic and the consumer group that stores it, for GetEventJourney. */
   readonly log: Pick<JourneyOptions, "admin" | "topic" | "partitions" | "group">;
+  readonly waits: Pick<WaitForEventOptions, "progress" | "capacity" | "stopping">;
 }
 
 const DEFAULT_PAGE_SIZE = 50;
@@ -87,6 +89,8 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
     },
 
     getEventJourney: createGetEventJourney({ ...options.log, database, runRead }),
+
+    waitForEvent: createWaitForEvent({ ...options.waits, group: options.log.group, database, runRead }),
 
     async *exportEvents(request, context) {
       const parsed = readQuery(request);

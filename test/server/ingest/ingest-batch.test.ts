@@ -108,9 +108,9 @@ describe.each(PROTOCOLS)("BatchCreateEvents by %s", (protocol) => {
 
   test("rejects the whole batch for an unsupported stage", async () => {
     const { ingest } = createClients(weir.baseUrl, token, protocol);
-    const call = ingest.batchCreateEvents({ events: [toMessage(sketch())], waitFor: Stage.FANNED_OUT });
+    const call = ingest.batchCreateEvents({ events: [toMessage(sketch())], waitFor: Stage.DEAD_LETTERED });
     expect(await rejectionOf(call)).toMatchObject({ code: Code.Unimplemented, reason: "STAGE_UNSUPPORTED" });
-    const none = await rejectionOf(ingest.batchCreateEvents({ events: [], waitFor: Stage.FANNED_OUT }));
+    const none = await rejectionOf(ingest.batchCreateEvents({ events: [], waitFor: Stage.DEAD_LETTERED }));
     expect(none).toMatchObject({ code: Code.InvalidArgument, reason: "INVALID_REQUEST" });
     expect(none.violations.map(({ field }) => field)).toEqual(["events", "wait_for"]);
   });

@@ -188,10 +188,10 @@ describe.each(PROTOCOLS)("CreateEvent over %s rejects", (protocol) => {
 
   test("an unsupported stage", async () => {
     const rejection = await rejectionOf(
-      clients.ingest.createEvent({ event: toMessage(sketch()), waitFor: Stage.FANNED_OUT }),
+      clients.ingest.createEvent({ event: toMessage(sketch()), waitFor: Stage.DEAD_LETTERED }),
     );
     expect(rejection).toMatchObject({ code: Code.Unimplemented, reason: "STAGE_UNSUPPORTED" });
-    expect(rejection.message).toContain("STAGE_FANNED_OUT");
+    expect(rejection.message).toContain("STAGE_DEAD_LETTERED");
     expect(summarize(rejection.violations)).toEqual(["wait_for STAGE_UNSUPPORTED"]);
   });
 

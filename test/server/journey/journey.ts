@@ -29,6 +29,10 @@ export function lineOf({ position, station }: Station): string {
     }
     case "skipped":
       return `skipped ${where} ${station.value.kind}`;
+    case "fannedOut":
+      return `fanned out to ${station.value.deliveryCount}`;
+    case "delivery":
+      return `delivery ${station.value.name}`;
     case undefined:
       return `nothing ${where}`;
   }

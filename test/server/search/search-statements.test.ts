@@ -85,6 +85,11 @@ async function serve(
             telemetry: silentTelemetry,
             funnel: createErrorMapper(log, 1),
             log: { admin: noLog, topic: "events", partitions: 1, group: "group" },
+            waits: {
+              progress: { follow: () => new DisposableStack() },
+              capacity: 0,
+              stopping: AbortSignal.abort(),
+            },
           }),
         ),
       deadlines: { defaultMs: 60_000, maxMs: 60_000 },

@@ -308,7 +308,7 @@ export const Stage = {
   DEAD_LETTERED: 3,
 
   /**
-   * Its deliveries are recorded.
+   * Stored, with a delivery for each matching subscription. Both commit in one transaction.
    *
    * @generated from enum value: STAGE_FANNED_OUT = 4;
    */

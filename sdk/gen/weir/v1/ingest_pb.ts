@@ -33,10 +33,11 @@ export type CreateEventRequest = Message<"weir.v1.CreateEventRequest"> & {
   event?: CloudEvent | undefined;
 
   /**
-   * The stage to wait for before responding: STAGE_ACCEPTED (the default) or STAGE_STORED.
+   * The stage to wait for before responding: STAGE_ACCEPTED (the default), STAGE_STORED or STAGE_FANNED_OUT.
+   * Deliveries commit with the event, so the last two take equally long.
    *
-   * With STAGE_STORED, the receipt's stage is one of:
-   * - STAGE_STORED.
+   * With either of those, the receipt's stage is one of:
+   * - The requested stage.
    * - STAGE_DEAD_LETTERED, with the name of the dead letter.
    * - STAGE_ACCEPTED, if the call's deadline came first (the response is sent up to 250 ms before it), PostgreSQL is
    *   unavailable, the server is shutting down, or too many events are being waited for (WEIR_PROGRESS_WAITS). This is

@@ -6,7 +6,9 @@ import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobu
 import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Duration, Timestamp } from "@bufbuild/protobuf/wkt";
 import { file_google_protobuf_duration, file_google_protobuf_timestamp } from "@bufbuild/protobuf/wkt";
-import type { Event, LogPosition, Severity } from "./event_pb.ts";
+import type { Delivery } from "./delivery_pb.ts";
+import { file_weir_v1_delivery } from "./delivery_pb.ts";
+import type { Event, LogPosition, Severity, Stage } from "./event_pb.ts";
 import { file_weir_v1_event } from "./event_pb.ts";
 import { file_weir_v1_options } from "./options_pb.ts";
 import type { Message, UnknownEnum } from "@bufbuild/protobuf";
@@ -15,7 +17,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/search.proto.
  */
 export const file_weir_v1_search: GenFile = /*@__PURE__*/
-  fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKDAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5It8BChRTZWFyY2hFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIeCgZmYWNldHMYAyADKAsyDi53ZWlyLnYxLkZhY2V0EiUKCWhpc3RvZ3JhbRgEIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEh0KBXRvdGFsGAUgASgLMg4ud2Vpci52MS5Ub3RhbBIoCgdtaXNzaW5nGAYgAygLMhcud2Vpci52MS5NaXNzaW5nU3VtbWFyeSJLCgVGYWNldBINCgVmaWVsZBgBIAEoCRIjCgZ2YWx1ZXMYAiADKAsyEy53ZWlyLnYxLkZhY2V0VmFsdWUSDgoGY2FwcGVkGAMgASgIIioKCkZhY2V0VmFsdWUSDQoFdmFsdWUYASABKAkSDQoFY291bnQYAiABKAMiYwoJSGlzdG9ncmFtEisKCGludGVydmFsGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEikKB2J1Y2tldHMYAiADKAsyGC53ZWlyLnYxLkhpc3RvZ3JhbUJ1Y2tldCKDAQoPSGlzdG9ncmFtQnVja2V0Ei4KCnN0YXJ0X3RpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWNvdW50GAIgASgDEjEKEWNvdW50X2J5X3NldmVyaXR5GAMgAygLMhYud2Vpci52MS5TZXZlcml0eUNvdW50IkMKDVNldmVyaXR5Q291bnQSIwoIc2V2ZXJpdHkYASABKA4yES53ZWlyLnYxLlNldmVyaXR5Eg0KBWNvdW50GAIgASgDIiYKBVRvdGFsEg0KBWNvdW50GAEgASgDEg4KBmNhcHBlZBgCIAEoCCJUCg5NaXNzaW5nU3VtbWFyeRIhCgdzdW1tYXJ5GAEgASgOMhAud2Vpci52MS5TdW1tYXJ5Eg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIksKE0V4cG9ydEV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCG9yZGVyX2J5GAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkiTwoURXhwb3J0RXZlbnRzUmVzcG9uc2USHgoGZXZlbnRzGAEgAygLMg4ud2Vpci52MS5FdmVudBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiSQoPR2V0RXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoQR2V0RXZlbnRSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSLwoLb3RoZXJfdGltZXMYAiADKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIngKFkdldEV2ZW50Sm91cm5leVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgDIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24i1wEKF0dldEV2ZW50Sm91cm5leVJlc3BvbnNlEh0KBWV2ZW50GAEgASgLMg4ud2Vpci52MS5FdmVudBIiCghzdGF0aW9ucxgCIAMoCzIQLndlaXIudjEuU3RhdGlvbhIkCglpbl9mbGlnaHQYAyADKAsyES53ZWlyLnYxLkluRmxpZ2h0Ei8KC290aGVyX3RpbWVzGAQgAygLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgl0cnVuY2F0ZWQYBSABKAgSDwoHdW5rbm93bhgGIAMoCSK3BQoHU3RhdGlvbhIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgCIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SLQoIYWNjZXB0ZWQYAyABKAsyGS53ZWlyLnYxLlN0YXRpb24uQWNjZXB0ZWRIABIpCgZzdG9yZWQYBCABKAsyFy53ZWlyLnYxLlN0YXRpb24uU3RvcmVkSAASLwoJZHVwbGljYXRlGAUgASgLMhoud2Vpci52MS5TdGF0aW9uLkR1cGxpY2F0ZUgAEjYKDWRlYWRfbGV0dGVyZWQYBiABKAsyHS53ZWlyLnYxLlN0YXRpb24uRGVhZExldHRlcmVkSAASLQoIcmVwbGF5ZWQYByABKAsyGS53ZWlyLnYxLlN0YXRpb24uUmVwbGF5ZWRIABIrCgdza2lwcGVkGAggASgLMhgud2Vpci52MS5TdGF0aW9uLlNraXBwZWRIABodCghBY2NlcHRlZBIRCglwcmluY2lwYWwYASABKAkaCAoGU3RvcmVkGhwKCUR1cGxpY2F0ZRIPCgdkaWZmZXJzGAEgASgIGlQKDERlYWRMZXR0ZXJlZBITCgtkZWFkX2xldHRlchgBIAEoCRIOCgZyZWFzb24YAiABKAkSDgoGZGV0YWlsGAMgASgJEg8KB2F0dGVtcHQYBCABKAUaUgoIUmVwbGF5ZWQSEwoLZGVhZF9sZXR0ZXIYASABKAkSDwoHYXR0ZW1wdBgCIAEoBRIRCglwcmluY2lwYWwYAyABKAkSDQoFY2F1c2UYBCABKAkaPwoHU2tpcHBlZBIMCgRraW5kGAEgASgJEhMKC2Zyb21fb2Zmc2V0GAIgASgDEhEKCXRvX29mZnNldBgDIAEoA0IJCgdzdGF0aW9uInwKCEluRmxpZ2h0EiYKCHBvc2l0aW9uGAEgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhIXCgpoaWdoX3dhdGVyGAIgASgDSACIAQESFAoHbG9nX2VuZBgDIAEoA0gBiAEBQg0KC19oaWdoX3dhdGVyQgoKCF9sb2dfZW5kKnIKB1N1bW1hcnkSFwoTU1VNTUFSWV9VTlNQRUNJRklFRBAAEhIKDlNVTU1BUllfRkFDRVRTEAESFQoRU1VNTUFSWV9ISVNUT0dSQU0QAhIRCg1TVU1NQVJZX1RPVEFMEAMSEAoMU1VNTUFSWV9OT05FEAQykgMKDVNlYXJjaFNlcnZpY2USXwoMU2VhcmNoRXZlbnRzEhwud2Vpci52MS5TZWFyY2hFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5TZWFyY2hFdmVudHNSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkElMKCEdldEV2ZW50Ehgud2Vpci52MS5HZXRFdmVudFJlcXVlc3QaGS53ZWlyLnYxLkdldEV2ZW50UmVzcG9uc2UiEpACAYrnGAtldmVudHMucmVhZBJoCg9HZXRFdmVudEpvdXJuZXkSHy53ZWlyLnYxLkdldEV2ZW50Sm91cm5leVJlcXVlc3QaIC53ZWlyLnYxLkdldEV2ZW50Sm91cm5leVJlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSYQoMRXhwb3J0RXZlbnRzEhwud2Vpci52MS5FeHBvcnRFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5FeHBvcnRFdmVudHNSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkMAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKDAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5It8BChRTZWFyY2hFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIeCgZmYWNldHMYAyADKAsyDi53ZWlyLnYxLkZhY2V0EiUKCWhpc3RvZ3JhbRgEIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEh0KBXRvdGFsGAUgASgLMg4ud2Vpci52MS5Ub3RhbBIoCgdtaXNzaW5nGAYgAygLMhcud2Vpci52MS5NaXNzaW5nU3VtbWFyeSJLCgVGYWNldBINCgVmaWVsZBgBIAEoCRIjCgZ2YWx1ZXMYAiADKAsyEy53ZWlyLnYxLkZhY2V0VmFsdWUSDgoGY2FwcGVkGAMgASgIIioKCkZhY2V0VmFsdWUSDQoFdmFsdWUYASABKAkSDQoFY291bnQYAiABKAMiYwoJSGlzdG9ncmFtEisKCGludGVydmFsGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEikKB2J1Y2tldHMYAiADKAsyGC53ZWlyLnYxLkhpc3RvZ3JhbUJ1Y2tldCKDAQoPSGlzdG9ncmFtQnVja2V0Ei4KCnN0YXJ0X3RpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWNvdW50GAIgASgDEjEKEWNvdW50X2J5X3NldmVyaXR5GAMgAygLMhYud2Vpci52MS5TZXZlcml0eUNvdW50IkMKDVNldmVyaXR5Q291bnQSIwoIc2V2ZXJpdHkYASABKA4yES53ZWlyLnYxLlNldmVyaXR5Eg0KBWNvdW50GAIgASgDIiYKBVRvdGFsEg0KBWNvdW50GAEgASgDEg4KBmNhcHBlZBgCIAEoCCJUCg5NaXNzaW5nU3VtbWFyeRIhCgdzdW1tYXJ5GAEgASgOMhAud2Vpci52MS5TdW1tYXJ5Eg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIksKE0V4cG9ydEV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCG9yZGVyX2J5GAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkiTwoURXhwb3J0RXZlbnRzUmVzcG9uc2USHgoGZXZlbnRzGAEgAygLMg4ud2Vpci52MS5FdmVudBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiSQoPR2V0RXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoQR2V0RXZlbnRSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSLwoLb3RoZXJfdGltZXMYAiADKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpgBChNXYWl0Rm9yRXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSHQoFc3RhZ2UYAiABKA4yDi53ZWlyLnYxLlN0YWdlEioKB3RpbWVvdXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAicQoUV2FpdEZvckV2ZW50UmVzcG9uc2USHQoFc3RhZ2UYASABKA4yDi53ZWlyLnYxLlN0YWdlEhIKCmRlbGl2ZXJpZXMYAiADKAkSEwoLZGVhZF9sZXR0ZXIYAyABKAkSEQoJdHJ1bmNhdGVkGAQgASgIIngKFkdldEV2ZW50Sm91cm5leVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgDIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24i1wEKF0dldEV2ZW50Sm91cm5leVJlc3BvbnNlEh0KBWV2ZW50GAEgASgLMg4ud2Vpci52MS5FdmVudBIiCghzdGF0aW9ucxgCIAMoCzIQLndlaXIudjEuU3RhdGlvbhIkCglpbl9mbGlnaHQYAyADKAsyES53ZWlyLnYxLkluRmxpZ2h0Ei8KC290aGVyX3RpbWVzGAQgAygLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgl0cnVuY2F0ZWQYBSABKAgSDwoHdW5rbm93bhgGIAMoCSK1BgoHU3RhdGlvbhIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgCIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SLQoIYWNjZXB0ZWQYAyABKAsyGS53ZWlyLnYxLlN0YXRpb24uQWNjZXB0ZWRIABIpCgZzdG9yZWQYBCABKAsyFy53ZWlyLnYxLlN0YXRpb24uU3RvcmVkSAASLwoJZHVwbGljYXRlGAUgASgLMhoud2Vpci52MS5TdGF0aW9uLkR1cGxpY2F0ZUgAEjYKDWRlYWRfbGV0dGVyZWQYBiABKAsyHS53ZWlyLnYxLlN0YXRpb24uRGVhZExldHRlcmVkSAASLQoIcmVwbGF5ZWQYByABKAsyGS53ZWlyLnYxLlN0YXRpb24uUmVwbGF5ZWRIABIrCgdza2lwcGVkGAggASgLMhgud2Vpci52MS5TdGF0aW9uLlNraXBwZWRIABIwCgpmYW5uZWRfb3V0GAkgASgLMhoud2Vpci52MS5TdGF0aW9uLkZhbm5lZE91dEgAEiUKCGRlbGl2ZXJ5GAogASgLMhEud2Vpci52MS5EZWxpdmVyeUgAGh0KCEFjY2VwdGVkEhEKCXByaW5jaXBhbBgBIAEoCRoICgZTdG9yZWQaHAoJRHVwbGljYXRlEg8KB2RpZmZlcnMYASABKAgaVAoMRGVhZExldHRlcmVkEhMKC2RlYWRfbGV0dGVyGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIOCgZkZXRhaWwYAyABKAkSDwoHYXR0ZW1wdBgEIAEoBRpSCghSZXBsYXllZBITCgtkZWFkX2xldHRlchgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEhEKCXByaW5jaXBhbBgDIAEoCRINCgVjYXVzZRgEIAEoCRo/CgdTa2lwcGVkEgwKBGtpbmQYASABKAkSEwoLZnJvbV9vZmZzZXQYAiABKAMSEQoJdG9fb2Zmc2V0GAMgASgDGiMKCUZhbm5lZE91dBIWCg5kZWxpdmVyeV9jb3VudBgBIAEoBUIJCgdzdGF0aW9uInwKCEluRmxpZ2h0EiYKCHBvc2l0aW9uGAEgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhIXCgpoaWdoX3dhdGVyGAIgASgDSACIAQESFAoHbG9nX2VuZBgDIAEoA0gBiAEBQg0KC19oaWdoX3dhdGVyQgoKCF9sb2dfZW5kKnIKB1N1bW1hcnkSFwoTU1VNTUFSWV9VTlNQRUNJRklFRBAAEhIKDlNVTU1BUllfRkFDRVRTEAESFQoRU1VNTUFSWV9ISVNUT0dSQU0QAhIRCg1TVU1NQVJZX1RPVEFMEAMSEAoMU1VNTUFSWV9OT05FEAQy8wMKDVNlYXJjaFNlcnZpY2USXwoMU2VhcmNoRXZlbnRzEhwud2Vpci52MS5TZWFyY2hFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5TZWFyY2hFdmVudHNSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkElMKCEdldEV2ZW50Ehgud2Vpci52MS5HZXRFdmVudFJlcXVlc3QaGS53ZWlyLnYxLkdldEV2ZW50UmVzcG9uc2UiEpACAYrnGAtldmVudHMucmVhZBJoCg9HZXRFdmVudEpvdXJuZXkSHy53ZWlyLnYxLkdldEV2ZW50Sm91cm5leVJlcXVlc3QaIC53ZWlyLnYxLkdldEV2ZW50Sm91cm5leVJlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSXwoMV2FpdEZvckV2ZW50Ehwud2Vpci52MS5XYWl0Rm9yRXZlbnRSZXF1ZXN0Gh0ud2Vpci52MS5XYWl0Rm9yRXZlbnRSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkEmEKDEV4cG9ydEV2ZW50cxIcLndlaXIudjEuRXhwb3J0RXZlbnRzUmVxdWVzdBodLndlaXIudjEuRXhwb3J0RXZlbnRzUmVzcG9uc2UiEpACAYrnGAtldmVudHMucmVhZDABYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * Request for SearchEvents.
@@ -467,6 +469,92 @@ export const GetEventResponseSchema: GenMessage<GetEventResponse> = /*@__PURE__*
   messageDesc(file_weir_v1_search, 12);
 
 /**
+ * Request for WaitForEvent.
+ *
+ * @generated from message weir.v1.WaitForEventRequest
+ */
+export type WaitForEventRequest = Message<"weir.v1.WaitForEventRequest"> & {
+  /**
+   * The resource name, "events/{source}:{id}".
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * STAGE_STORED (the default) or STAGE_FANNED_OUT. Deliveries commit with the event, so both take equally long.
+   *
+   * @generated from field: weir.v1.Stage stage = 2;
+   */
+  stage: Stage;
+
+  /**
+   * How long to wait, from 0 to 5 minutes. Default 10 s. The wait also ends shortly before the call's deadline, and
+   * when the server stops.
+   *
+   * @generated from field: google.protobuf.Duration timeout = 3;
+   */
+  timeout?: Duration | undefined;
+
+  /**
+   * Waits for the event with this time, to the microsecond, if several share a source and id. Defaults to any of them.
+   *
+   * @generated from field: google.protobuf.Timestamp time = 4;
+   */
+  time?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message weir.v1.WaitForEventRequest.
+ * Use `create(WaitForEventRequestSchema)` to create a new message.
+ */
+export const WaitForEventRequestSchema: GenMessage<WaitForEventRequest> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 13);
+
+/**
+ * Response for WaitForEvent.
+ *
+ * @generated from message weir.v1.WaitForEventResponse
+ */
+export type WaitForEventResponse = Message<"weir.v1.WaitForEventResponse"> & {
+  /**
+   * The requested stage; STAGE_DEAD_LETTERED if the event has a dead letter that has not been replayed; or
+   * STAGE_UNSPECIFIED if the wait ended first.
+   *
+   * @generated from field: weir.v1.Stage stage = 1;
+   */
+  stage: Stage;
+
+  /**
+   * The names of the event's deliveries, at most 500.
+   *
+   * @generated from field: repeated string deliveries = 2;
+   */
+  deliveries: string[];
+
+  /**
+   * The name of the dead letter, if stage is STAGE_DEAD_LETTERED.
+   *
+   * @generated from field: string dead_letter = 3;
+   */
+  deadLetter: string;
+
+  /**
+   * True if the event has more deliveries. ListDeliveries returns them all.
+   *
+   * @generated from field: bool truncated = 4;
+   */
+  truncated: boolean;
+};
+
+/**
+ * Describes the message weir.v1.WaitForEventResponse.
+ * Use `create(WaitForEventResponseSchema)` to create a new message.
+ */
+export const WaitForEventResponseSchema: GenMessage<WaitForEventResponse> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 14);
+
+/**
  * Request for GetEventJourney.
  *
  * @generated from message weir.v1.GetEventJourneyRequest
@@ -501,7 +589,7 @@ export type GetEventJourneyRequest = Message<"weir.v1.GetEventJourneyRequest"> &
  * Use `create(GetEventJourneyRequestSchema)` to create a new message.
  */
 export const GetEventJourneyRequestSchema: GenMessage<GetEventJourneyRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 13);
+  messageDesc(file_weir_v1_search, 15);
 
 /**
  * Response for GetEventJourney.
@@ -518,7 +606,7 @@ export type GetEventJourneyResponse = Message<"weir.v1.GetEventJourneyResponse">
 
   /**
    * What happened, in order. If clocks disagree, causes still come before effects: a record is accepted before it is
-   * stored, and dead-lettered before it is replayed.
+   * stored, and dead-lettered before it is replayed. The fan-out and the deliveries come last.
    *
    * @generated from field: repeated weir.v1.Station stations = 2;
    */
@@ -539,7 +627,8 @@ export type GetEventJourneyResponse = Message<"weir.v1.GetEventJourneyResponse">
   otherTimes: Timestamp[];
 
   /**
-   * True if the response is incomplete. At most 100 each of dead letters, duplicates and replays are looked up.
+   * True if the response is incomplete. At most 100 each of dead letters, duplicates, replays and deliveries are looked
+   * up, and the latest 20 attempts of each delivery.
    *
    * @generated from field: bool truncated = 5;
    */
@@ -558,7 +647,7 @@ export type GetEventJourneyResponse = Message<"weir.v1.GetEventJourneyResponse">
  * Use `create(GetEventJourneyResponseSchema)` to create a new message.
  */
 export const GetEventJourneyResponseSchema: GenMessage<GetEventJourneyResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 14);
+  messageDesc(file_weir_v1_search, 16);
 
 /**
  * One step in an event's journey.
@@ -575,15 +664,15 @@ export type Station = Message<"weir.v1.Station"> & {
   time?: Timestamp | undefined;
 
   /**
-   * The record's position. Unset for a replay that is known only from its dead letter's replay count.
+   * The record's position. Unset for the fan-out, for deliveries, and for a replay that is known only from its dead
+   * letter's replay count.
    *
    * @generated from field: weir.v1.LogPosition position = 2;
    */
   position?: LogPosition | undefined;
 
   /**
-   * What happened. Field numbers 9 to 29 are kept for future stations: outbox, fan-out, deliveries and delivery
-   * attempts.
+   * What happened. Field numbers up to 29 are kept for future stations.
    *
    * @generated from oneof weir.v1.Station.station
    */
@@ -635,6 +724,23 @@ export type Station = Message<"weir.v1.Station"> & {
      */
     value: Station_Skipped;
     case: "skipped";
+  } | {
+    /**
+     * The event was matched against the subscriptions.
+     *
+     * @generated from field: weir.v1.Station.FannedOut fanned_out = 9;
+     */
+    value: Station_FannedOut;
+    case: "fannedOut";
+  } | {
+    /**
+     * A delivery was created, by the fan-out or by a recovery. It is shown in its current state, with its attempts.
+     * Their `response_preview` and `error` are cut to 256 bytes, and are empty without the scope subscriptions.read.
+     *
+     * @generated from field: weir.v1.Delivery delivery = 10;
+     */
+    value: Delivery;
+    case: "delivery";
   } | { case: undefined; value?: undefined };
 };
 
@@ -643,7 +749,7 @@ export type Station = Message<"weir.v1.Station"> & {
  * Use `create(StationSchema)` to create a new message.
  */
 export const StationSchema: GenMessage<Station> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 15);
+  messageDesc(file_weir_v1_search, 17);
 
 /**
  * The event was accepted and written to Kafka.
@@ -664,7 +770,7 @@ export type Station_Accepted = Message<"weir.v1.Station.Accepted"> & {
  * Use `create(Station_AcceptedSchema)` to create a new message.
  */
 export const Station_AcceptedSchema: GenMessage<Station_Accepted> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 15, 0);
+  messageDesc(file_weir_v1_search, 17, 0);
 
 /**
  * The event's row was committed. `position` is the record that the row came from.
@@ -679,7 +785,7 @@ export type Station_Stored = Message<"weir.v1.Station.Stored"> & {
  * Use `create(Station_StoredSchema)` to create a new message.
  */
 export const Station_StoredSchema: GenMessage<Station_Stored> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 15, 1);
+  messageDesc(file_weir_v1_search, 17, 1);
 
 /**
  * A later record had the same source, id and time, so it did not get its own row.
@@ -701,7 +807,7 @@ export type Station_Duplicate = Message<"weir.v1.Station.Duplicate"> & {
  * Use `create(Station_DuplicateSchema)` to create a new message.
  */
 export const Station_DuplicateSchema: GenMessage<Station_Duplicate> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 15, 2);
+  messageDesc(file_weir_v1_search, 17, 2);
 
 /**
  * The record could not be stored and became a dead letter.
@@ -744,7 +850,7 @@ export type Station_DeadLettered = Message<"weir.v1.Station.DeadLettered"> & {
  * Use `create(Station_DeadLetteredSchema)` to create a new message.
  */
 export const Station_DeadLetteredSchema: GenMessage<Station_DeadLettered> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 15, 3);
+  messageDesc(file_weir_v1_search, 17, 3);
 
 /**
  * A dead letter's record was republished. `position` is the new record.
@@ -787,7 +893,7 @@ export type Station_Replayed = Message<"weir.v1.Station.Replayed"> & {
  * Use `create(Station_ReplayedSchema)` to create a new message.
  */
 export const Station_ReplayedSchema: GenMessage<Station_Replayed> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 15, 4);
+  messageDesc(file_weir_v1_search, 17, 4);
 
 /**
  * The consumer moved past the position without reading a record.
@@ -826,7 +932,29 @@ export type Station_Skipped = Message<"weir.v1.Station.Skipped"> & {
  * Use `create(Station_SkippedSchema)` to create a new message.
  */
 export const Station_SkippedSchema: GenMessage<Station_Skipped> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 15, 5);
+  messageDesc(file_weir_v1_search, 17, 5);
+
+/**
+ * Deliveries were created together with the event's row. There is no such station if no subscription matched, or
+ * once retention has removed the deliveries.
+ *
+ * @generated from message weir.v1.Station.FannedOut
+ */
+export type Station_FannedOut = Message<"weir.v1.Station.FannedOut"> & {
+  /**
+   * How many of these deliveries are still kept.
+   *
+   * @generated from field: int32 delivery_count = 1;
+   */
+  deliveryCount: number;
+};
+
+/**
+ * Describes the message weir.v1.Station.FannedOut.
+ * Use `create(Station_FannedOutSchema)` to create a new message.
+ */
+export const Station_FannedOutSchema: GenMessage<Station_FannedOut> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 17, 6);
 
 /**
  * A record that has not been consumed.
@@ -862,7 +990,7 @@ export type InFlight = Message<"weir.v1.InFlight"> & {
  * Use `create(InFlightSchema)` to create a new message.
  */
 export const InFlightSchema: GenMessage<InFlight> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 16);
+  messageDesc(file_weir_v1_search, 18);
 
 /**
  * A summary of all matching events that can be returned with a page.
@@ -981,6 +1109,22 @@ export const SearchService: GenService<{
     methodKind: "unary";
     input: typeof GetEventJourneyRequestSchema;
     output: typeof GetEventJourneyResponseSchema;
+  },
+  /**
+   * Waits until an event is stored or dead-lettered, and returns its deliveries. It returns at once if that has
+   * already happened. Reaching the timeout is not an error: the response then has no stage.
+   *
+   * Errors:
+   * - INVALID_ARGUMENT if the name, time, stage or timeout is invalid.
+   * - UNAVAILABLE (SEARCH_CAPACITY), with RetryInfo, if too many calls are waiting (WEIR_PROGRESS_NAME_WAITS).
+   * - UNAVAILABLE and DEADLINE_EXCEEDED as for SearchEvents.
+   *
+   * @generated from rpc weir.v1.SearchService.WaitForEvent
+   */
+  waitForEvent: {
+    methodKind: "unary";
+    input: typeof WaitForEventRequestSchema;
+    output: typeof WaitForEventResponseSchema;
   },
   /**
    * Streams all matching events in order, with their data. Each message has a token for resuming an interrupted export

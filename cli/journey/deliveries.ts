@@ -1,0 +1,70 @@
+import { styleText } from "node:util";
+
+import { type Attempt, AttemptOutcome, type Delivery, DeliveryState } from "../../sdk/index.ts";
+import { type Timestamp, toDate } from "../command/time.ts";
+import { withoutControls } from "../output/control-characters.ts";
+
+const COLOURS: Readonly<Partial<Record<DeliveryState, "green" | "yellow" | "red">>> = {
+  [DeliveryState.DELIVERED]: "green",
+  [DeliveryState.RETRYING]: "yellow",
+  [DeliveryState.CANCELLED]: "yellow",
+  [DeliveryState.FAILED]: "red",
+};
+
+/** Describes a delivery in one line, followed by an indented line for each attempt. */
+export function describeDelivery(delivery: Delivery): string {
+  const { name, state, failureReason, nextAttemptTime, leased, attempts } = delivery;
+  const outcome = styleText(COLOURS[state] ?? "cyan", nameIn(DeliveryState, state).toLowerCase());
+  const reason = failureReason === "" ? "" : ` (${withoutControls(failureReason)})`;
+  const next = nextAttemptTime && `, ${leased ? "leased until" : "due"} ${formatTime(nextAttemptTime)}`;
+  const summary = `${withoutControls(name)}: ${outcome}${reason}${next ?? ""}`;
+  return [summary, ...attempts.map(attemptLine)].join("\n");
+}
+
+/** A delivery for JSON output, with names for enums and RFC 3339 times. */
+export function deliveryAsJson(delivery: Delivery): object {
+  const { name, failureReason, attemptCount, leased, webhookId } = delivery;
+  return {
+    name,
+    state: nameIn(DeliveryState, delivery.state),
+    failureReason,
+    attemptCount,
+    nextAttemptTime: formatTime(delivery.nextAttemptTime),
+    endTime: formatTime(delivery.endTime),
+    leased,
+    webhookId,
+    attempts: delivery.attempts.map((attempt) => ({
+      time: formatTime(attempt.time),
+      durationMs: durationMs(attempt),
+      outcome: nameIn(AttemptOutcome, attempt.outcome),
+      httpStatus: attempt.httpStatus,
+      responsePreview: attempt.responsePreview,
+      error: attempt.error,
+      probe: attempt.probe,
+    })),
+  };
+}
+
+function attemptLine(attempt: Attempt): string {
+  const { time, outcome, httpStatus, responsePreview, error, probe } = attempt;
+  const parts = [
+    `${probe ? "probe" : "attempt"} ${nameIn(AttemptOutcome, outcome).toLowerCase()}`,
+    ...(httpStatus === 0 ? [] : [`HTTP ${httpStatus}`]),
+    `${Math.round(durationMs(attempt))} ms`,
+  ];
+  const text = withoutControls(`${error} ${responsePreview}`.replaceAll(/\s+/g, " ").trim());
+  return `${styleText("dim", formatTime(time) ?? "")}    ${parts.join(", ")}${text === "" ? "" : `: ${text}`}`;
+}
+
+function durationMs({ duration }: Attempt): number {
+  return duration === undefined ? 0 : Number(duration.seconds) * 1_000 + duration.nanos / 1_000_000;
+}
+
+function formatTime(time: Timestamp | undefined): string | undefined {
+  return time && toDate(time).toISOString();
+}
+
+/** The name of an enum value, or its number if a newer server sent it. */
+function nameIn(values: Readonly<Record<string, number>>, value: number): string {
+  return Object.keys(values).find((name) => values[name] === value) ?? String(value);
+}

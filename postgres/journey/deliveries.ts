@@ -1,0 +1,66 @@
+import { and, eq, sql } from "drizzle-orm";
+
+import { type Attempt } from "#core/deliveries/delivery.ts";
+import { type EventIdentity } from "#core/event-name.ts";
+
+import { ormRead } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { eventHash } from "../deliveries/keys.ts";
+import { type DeliveryView, readAttempts } from "../deliveries/read.ts";
+import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
+import { MAX_ROWS } from "./facts.ts";
+
+/** Enough for the default retry schedule. */
+const MAX_ATTEMPTS = 20;
+
+/** The deliveries of one event. */
+export interface DeliveryFacts {
+  /** Oldest first, each with its latest attempts. */
+  readonly deliveries: readonly (DeliveryView & { readonly attempts: readonly Attempt[] })[];
+  /** Set if deliveries were created together with the event's row. `count` includes those that are not listed. */
+  readonly fanOut: { readonly time: bigint; readonly count: number } | undefined;
+  /** Deliveries or attempts were left out. */
+  readonly truncated: boolean;
+}
+
+/** Looks up an event's deliveries, including those of deleted subscriptions. `time` is the event time. */
+export async function deliveriesOf(
+  db: Database,
+  event: EventIdentity & { readonly time: bigint },
+  signal: AbortSignal,
+): Promise<DeliveryFacts> {
+  const { id: subscriptionId, uid: subscriptionUid, deletedAt } = subscriptions;
+  // A delivery that a recovery created is younger than its event's row.
+  const fannedOut = sql<number>`(count(*) filter (where ${deliveries.createdAt} = ${deliveries.storedAt}) over ())::int4`;
+  const rows = await ormRead(db, signal)
+    .select({ delivery: deliveries, names: { subscriptionId, subscriptionUid }, deletedAt, fannedOut })
+    .from(deliveries)
+    .innerJoin(subscriptions, eq(subscriptions.key, deliveries.subscription))
+    .where(and(eq(deliveries.occurredAt, event.time), eq(deliveries.eventHash, eventHash(event))))
+    .orderBy(deliveries.createdAt, deliveries.id)
+    .limit(MAX_ROWS + 1);
+  const [first] = rows;
+  if (first === undefined) return { deliveries: [], fanOut: undefined, truncated: false };
+
+  const shown = rows.slice(0, MAX_ROWS);
+  const ids = shown.map(({ delivery }) => delivery.id);
+  const attempts = await readAttempts(db, ids, { limit: MAX_ATTEMPTS + 1, signal });
+  return {
+    deliveries: shown.map(({ delivery, names, deletedAt: finishedAt }) => ({
+      ...delivery,
+      ...names,
+      // Workers cancel a deleted subscription's deliveries in batches, and may not have reached this one.
+      ...(finishedAt !== null && delivery.finishedAt === null && { ...CANCELLED_BY_DELETION, finishedAt }),
+      attempts: attempts.get(delivery.id)?.slice(-MAX_ATTEMPTS) ?? [],
+    })),
+    fanOut: first.fannedOut === 0 ? undefined : { time: first.delivery.storedAt, count: first.fannedOut },
+    truncated: rows.length > MAX_ROWS || [...attempts.values()].some(({ length }) => length > MAX_ATTEMPTS),
+  };
+}
+
+const CANCELLED_BY_DELETION = {
+  state: "CANCELLED",
+  failureReason: "SUBSCRIPTION_DELETED",
+  dueAt: null,
+  leasedAt: null,
+} as const;

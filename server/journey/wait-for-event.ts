@@ -1,0 +1,108 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { type MessageInitShape } from "@bufbuild/protobuf";
+import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
+import { parseEventName } from "#core/event-name.ts";
+import { createViolationCollector } from "#core/violations.ts";
+import { Stage } from "#gen/weir/v1/event_pb.ts";
+import { type WaitForEventRequest, type WaitForEventResponseSchema } from "#gen/weir/v1/search_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type Arrival, arrivalsOf, type AwaitedEvent } from "#postgres/journey/arrivals.ts";
+import { type Progress } from "#postgres/log/progress.ts";
+import { abortErrorOf } from "../http/deadlines.ts";
+import { waitTime } from "../ingest/receipts.ts";
+import { readDuration } from "../rpc/durations.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { toMicros } from "../rpc/mappers.ts";
+import { type RunRead } from "../search/reads.ts";
+import { createArrivalWatch } from "./arrival-watch.ts";
+
+/** Dependencies of WaitForEvent. */
+export interface WaitForEventOptions {
+  readonly database: Database;
+  readonly runRead: RunRead;
+  /** The consumer group that stores events. */
+  readonly group: string;
+  readonly progress: Pick<Progress, "follow">;
+  /** The most calls that can wait at once. */
+  readonly capacity: number;
+  /** Ends the waits when the server stops. */
+  readonly stopping: AbortSignal;
+}
+
+type Response = MessageInitShape<typeof WaitForEventResponseSchema>;
+
+const DEFAULT_TIMEOUT_MS = 10_000;
+const MAX_TIMEOUT_MS = 300_000;
+const AWAITABLE: readonly Stage[] = [Stage.UNSPECIFIED, Stage.STORED, Stage.FANNED_OUT];
+
+/** Implements SearchService/WaitForEvent. */
+export function createWaitForEvent(options: WaitForEventOptions) {
+  const { database, runRead, group, stopping } = options;
+  const lookUp = (events: readonly AwaitedEvent[], signal: AbortSignal) =>
+    runRead({ method: "get", signal }, () => arrivalsOf(database, group, events, signal));
+  const watch = createArrivalWatch({ ...options, lookUp: (events) => lookUp(events, stopping) });
+
+  return async (request: WaitForEventRequest, context: HandlerContext): Promise<Response> => {
+    const { signal } = context;
+    const { event, timeoutMs } = readRequest(request);
+    const endsAt = performance.now() + Math.min(timeoutMs, waitTime(context.timeoutMs() ?? Infinity));
+    using waiter = timeoutMs > 0 ? watch.join(event) : undefined;
+    const [known] = await lookUp([event], signal);
+    if (known !== undefined || timeoutMs === 0) return toResponse(known, request.stage);
+    if (waiter === undefined) throw capacityReached();
+
+    const finished = new AbortController();
+    const ended = sleep(Math.max(0, endsAt - performance.now()), undefined, {
+      signal: AbortSignal.any([signal, stopping, finished.signal]),
+    }).catch(() => undefined);
+    const arrival = await Promise.race([waiter.arrival, ended]);
+    finished.abort();
+    if (signal.aborted) throw abortErrorOf(signal);
+    return toResponse(arrival, request.stage);
+  };
+}
+
+/** @throws ConnectError listing every violation in the request. */
+function readRequest({ name, time, stage, timeout }: WaitForEventRequest) {
+  const violations = createViolationCollector();
+  const identity = parseEventName(name);
+  if (!identity.ok)
+    for (const { field, reason, description } of identity.violations)
+      violations.add(field, reason, description);
+  else if (identity.value.source.includes("\0") || identity.value.id.includes("\0"))
+    violations.add("name", "INVALID_NAME", "An event name cannot contain a NUL character.");
+  const micros = time && toMicros(time);
+  if (time !== undefined && micros === undefined)
+    violations.add(
+      "time",
+      "INVALID_REQUEST",
+      "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.",
+    );
+  if (!AWAITABLE.includes(stage))
+    violations.add("stage", "INVALID_REQUEST", "Use STAGE_STORED or STAGE_FANNED_OUT.");
+  const timeoutMs =
+    readDuration(timeout, "timeout", { min: 0, max: MAX_TIMEOUT_MS }, violations) ?? DEFAULT_TIMEOUT_MS;
+  return valueOf(violations.result(() => ({ event: { ...valueOf(identity), time: micros }, timeoutMs })));
+}
+
+function toResponse(arrival: Arrival | undefined, requested: Stage): Response {
+  if (arrival === undefined) return { stage: Stage.UNSPECIFIED };
+  if (arrival.stage === "dead_lettered")
+    return { stage: Stage.DEAD_LETTERED, deadLetter: arrival.deadLetter };
+  return {
+    // Deliveries commit with the event's row, so both stages are reached together.
+    stage: requested === Stage.FANNED_OUT ? requested : Stage.STORED,
+    deliveries: [...arrival.deliveries],
+    truncated: arrival.truncated,
+  };
+}
+
+function capacityReached(): ConnectError {
+  return toConnectError({
+    code: Code.Unavailable,
+    reason: "SEARCH_CAPACITY",
+    message: "Too many calls are waiting for events. Retry later.",
+    metadata: { setting: "WEIR_PROGRESS_NAME_WAITS" },
+    retryAfterMs: 1_000,
+  });
+}

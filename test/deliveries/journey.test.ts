@@ -1,0 +1,210 @@
+import { tmpdir } from "node:os";
+import { stripVTControlCharacters } from "node:util";
+import { type MessageInitShape } from "@bufbuild/protobuf";
+import { Code } from "@connectrpc/connect";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { formatEventName } from "#core/event-name.ts";
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { Stage } from "#gen/weir/v1/event_pb.ts";
+import { type WaitForEventRequest, type WaitForEventRequestSchema } from "#gen/weir/v1/search_pb.ts";
+
+import { describeJourney } from "../../cli/journey/format.ts";
+import { startCommand } from "../cli/command.ts";
+import { createClients, rejectionOf } from "../server/clients.ts";
+import { sql } from "../server/dead-letters/poison.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { whileBlocked } from "../server/journey/journey.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
+import { startReceiver } from "./receiver.ts";
+
+let fixture: DeliveryFixture;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture({ env: { WEIR_PROGRESS_NAME_WAITS: "2" } });
+  await sql(
+    fixture.weir,
+    `create function reject_event() returns trigger language plpgsql as $$ begin
+       if new.type = 'rejected' then raise exception 'not this one' using errcode = '22023'; end if; return new; end $$;
+     create trigger rejecting before insert on events.event for each row execute function reject_event()`,
+  );
+});
+afterAll(() => fixture[Symbol.asyncDispose]());
+
+const LONG = { timeoutMs: 25_000 };
+const create = async (attributes: Record<string, string>, waitFor: Stage = Stage.ACCEPTED) =>
+  (await fixture.clients.ingest.createEvent({ event: toMessage(sketch(attributes)), waitFor }, LONG))
+    .receipt!;
+const wait = (request: Exclude<MessageInitShape<typeof WaitForEventRequestSchema>, WaitForEventRequest>) =>
+  fixture.clients.search.waitForEvent({ timeout: millis(20_000), ...request }, LONG);
+
+describe("wait_for STAGE_FANNED_OUT", () => {
+  it("responds once the deliveries exist", async () => {
+    const queue = await fixture.pull();
+    expect(await create({ source: queue.source, id: "1" }, Stage.FANNED_OUT)).toMatchObject({
+      stage: Stage.FANNED_OUT,
+    });
+    expect((await queue.delivery("1")).state).toBe(DeliveryState.PENDING);
+  });
+
+  it("reports each event of a batch, whether or not a subscription matches it", async () => {
+    const events = [sketch(), sketch({ type: "rejected" })].map(toMessage);
+    const { results } = await fixture.clients.ingest.batchCreateEvents(
+      { events, waitFor: Stage.FANNED_OUT },
+      LONG,
+    );
+    expect(results.map(({ outcome }) => outcome.value)).toMatchObject([
+      { stage: Stage.FANNED_OUT },
+      { stage: Stage.DEAD_LETTERED },
+    ]);
+  });
+});
+
+describe("WaitForEvent", () => {
+  it("waits for an event that is not stored yet, and names its deliveries", async () => {
+    const queue = await fixture.pull();
+    const name = formatEventName(queue.source, "1");
+    const { waiting } = await whileBlocked(fixture.weir.databaseUrl, async () => {
+      await create({ source: queue.source, id: "1" });
+      const started = { waiting: wait({ name, stage: Stage.FANNED_OUT }) };
+      expect(await wait({ name, timeout: millis(50) })).toMatchObject({
+        stage: Stage.UNSPECIFIED,
+        deliveries: [],
+      });
+      return started;
+    });
+    const response = await waiting;
+    const { name: delivery, eventTime } = await queue.delivery("1");
+    expect(response).toMatchObject({ stage: Stage.FANNED_OUT, deliveries: [delivery] });
+
+    const now = { name, timeout: millis(0) };
+    expect(await wait({ ...now, time: eventTime! })).toMatchObject({
+      stage: Stage.STORED,
+      deliveries: [delivery],
+    });
+    expect(await wait({ ...now, time: { seconds: 1n } })).toMatchObject({ stage: Stage.UNSPECIFIED });
+  });
+
+  it("reports a dead-lettered event", async () => {
+    const { name, position } = await create({ type: "rejected" });
+    const { stage, deadLetter } = await wait({ name });
+    expect(stage).toBe(Stage.DEAD_LETTERED);
+    expect(deadLetter).toMatch(new RegExp(`^deadLetters/.*:${position!.partition}:${position!.offset}$`));
+  });
+
+  it("responds before the call's deadline if the timeout is longer", async () => {
+    const request = { name: formatEventName("/never", "1"), timeout: millis(60_000) };
+    const { stage } = await fixture.clients.search.waitForEvent(request, { timeoutMs: 1_500 });
+    expect(stage).toBe(Stage.UNSPECIFIED);
+  });
+
+  it("rejects a call that would wait beyond the limit, and serves the others", async () => {
+    const calls = [1, 2, 3].map(() => wait({ name: formatEventName("/limit", "1") }));
+    expect(await rejectionOf(Promise.all(calls))).toMatchObject({
+      code: Code.Unavailable,
+      reason: "SEARCH_CAPACITY",
+    });
+    await create({ source: "/limit", id: "1" });
+    const served = (await Promise.allSettled(calls)).filter((each) => each.status === "fulfilled");
+    expect(served.map(({ value }) => value.stage)).toEqual([Stage.STORED, Stage.STORED]);
+  });
+
+  it("lists every invalid field", async () => {
+    const call = wait({ name: "order-1", stage: Stage.DEAD_LETTERED, timeout: millis(301_000) });
+    const { code, violations } = await rejectionOf(call);
+    expect(code).toBe(Code.InvalidArgument);
+    expect(violations.map(({ field }) => field).toSorted()).toEqual(["name", "stage", "timeout"]);
+  });
+});
+
+describe("the journey", () => {
+  it("shows the fan-out and each attempt, with the endpoint's text only for subscriptions.read", async () => {
+    const hostile = `down\u001b[2J\u009b\u202e${"x".repeat(1_000)}`;
+    await using receiver = await startReceiver((_, response) =>
+      receiver.requests.length === 1 ? void response.writeHead(503).end(hostile) : 200,
+    );
+    const hook = await fixture.webhook({ url: receiver.url }, { retry: { delays: [millis(10)] } });
+    await hook.publish("1");
+    const { name: delivery, event: name } = await hook.until("1", "DELIVERED");
+
+    const journey = await fixture.clients.search.getEventJourney({ name });
+    const attempts = [
+      { httpStatus: 503, responsePreview: expect.stringMatching(/^down.{200,256}$/) },
+      { httpStatus: 200 },
+    ];
+    expect(journey.stations.map(({ station }) => station)).toMatchObject([
+      { case: "accepted" },
+      { case: "stored" },
+      { case: "fannedOut", value: { deliveryCount: 1 } },
+      { case: "delivery", value: { name: delivery, state: DeliveryState.DELIVERED, attempts } },
+    ]);
+
+    const text = describeJourney(journey);
+    expect(text).not.toMatch(/\[2J(?<!\ufffd\[2J)|[\u009b\u202e]/);
+    expect(
+      stripVTControlCharacters(text)
+        .split("\n")
+        .slice(2, -1)
+        .map((line) => line.slice(26)),
+    ).toEqual([
+      "fanned out to 1 subscription",
+      `${delivery}: delivered`,
+      expect.stringMatching(/^ {2}attempt retryable, HTTP 503, \d+ ms: .*down\ufffd/),
+      expect.stringMatching(/^ {2}attempt succeeded, HTTP 200, \d+ ms$/),
+    ]);
+
+    const env = {
+      WEIR_URL: fixture.weir.baseUrl,
+      WEIR_TOKEN: await fixture.weir.token({ scope: "events.read" }),
+    };
+    const { stdout } = await startCommand(["where", name], { cwd: tmpdir(), env }).ended;
+    expect(
+      stdout
+        .trim()
+        .split("\n")
+        .slice(2)
+        .map((line) => JSON.parse(line) as unknown),
+    ).toMatchObject([
+      { fannedOut: { deliveryCount: 1 } },
+      {
+        delivery: {
+          name: delivery,
+          state: "DELIVERED",
+          attempts: [
+            { outcome: "RETRYABLE", httpStatus: 503, responsePreview: "", error: "" },
+            { outcome: "SUCCEEDED" },
+          ],
+        },
+      },
+    ]);
+  });
+
+  it("shows a delivery that was cancelled by deleting its subscription", async () => {
+    const queue = await fixture.pull();
+    await queue.publish("1");
+    await fixture.clients.subscriptions.deleteSubscription({ name: queue.name });
+    const { search } = createClients(
+      fixture.weir.baseUrl,
+      await fixture.weir.token({ scope: "events.read" }),
+    );
+    const { stations } = await search.getEventJourney({ name: formatEventName(queue.source, "1") });
+    expect(stations.at(-1)!.station.value).toMatchObject({
+      state: DeliveryState.CANCELLED,
+      failureReason: "SUBSCRIPTION_DELETED",
+    });
+  });
+
+  it("shows at most the latest 20 attempts, and says so", async () => {
+    const queue = await fixture.pull();
+    await queue.publish("1");
+    const { name, event } = await queue.delivery("1");
+    await sql(
+      fixture.weir,
+      `insert into delivery.attempt (delivery, time, duration_ms, probe, outcome, error)
+       select $1, now() + n * interval '1 s', 1, false, 'RETRYABLE', n from generate_series(1, 25) as n`,
+      [name.split("/").at(-1)],
+    );
+    const { stations, truncated } = await fixture.clients.search.getEventJourney({ name: event });
+    const attempts = Array.from({ length: 20 }, (_, index) => ({ error: String(index + 6) }));
+    expect([stations.at(-1)!.station.value, truncated]).toMatchObject([{ attempts }, true]);
+  });
+});
