@@ -17,6 +17,8 @@ export interface WeirOptions {
   readonly databaseUrl?: string;
   /** Additional settings, which override the harness's. */
   readonly env?: Readonly<Record<string, string>>;
+  /** The checkout whose server and workers run. Default: this one. */
+  readonly root?: string;
   /** Whether to start a worker process too. Default false. */
   readonly workers?: boolean;
   /** What to wait for. Default "all". Use "listening" if a dependency is meant to be unavailable. */
@@ -91,7 +93,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
       name,
       command: process.execPath,
       args: ["--disable-warning=TimeoutNegativeWarning", `${name}/main.ts`],
-      cwd: ROOT,
+      cwd: options.root ?? ROOT,
       env: { ...env, ...own },
       logFile: join(folder, `${logName}.log`),
       graceMs: 10_000,
