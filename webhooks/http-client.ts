@@ -51,7 +51,7 @@ export function createHttpClient({ policy, proxyUrl, resolver }: HttpClientOptio
   const agent =
     proxyUrl === undefined
       ? new Agent({ ...options, connect: createGuardedConnector(policy, resolver) })
-      : new ProxyAgent({ ...options, uri: proxyUrl });
+      : new ProxyAgent({ ...options, uri: proxyUrl, proxyTunnel: true });
   const targets = new Map<string, URL | string>();
 
   /** The parsed URL, or why it is not allowed. The policy may have changed since the URL was stored. */

@@ -28,7 +28,7 @@ export type RetiredPartition = {
   readonly name: string;
 } & (
   | {
-      /** "needed": kept, because some of its events may still be in Kafka. */
+      /** "needed": kept, because some of its events may still be in Kafka or have deliveries that can be retried. */
       readonly outcome: "detached" | "dropped" | "needed";
     }
   | { readonly outcome: "failed"; readonly error: unknown }

@@ -188,9 +188,12 @@ function dailyTasks({ db, telemetry, log, retention }: MaintainOptions): readonl
         for (const { name: partition, outcome } of retired) {
           if (outcome === "failed") continue;
           if (outcome === "needed") {
-            log.warn("An expired table partition is kept because its events may still be in Kafka", {
-              partition,
-            });
+            log.warn(
+              "An expired table partition is kept because its events may still be in Kafka or have deliveries",
+              {
+                partition,
+              },
+            );
           } else {
             log.info("Retention removed a table partition", { partition, outcome });
             telemetry.count("weir.store.retention.partitions", { outcome });

@@ -1,0 +1,53 @@
+import { describe, expect, it } from "vitest";
+
+import { DEFAULT_RETRY_DELAYS_MS } from "../subscriptions/subscription.ts";
+import { afterAttempt, type DeliveryProgress } from "./delivery.ts";
+
+const FRESH: DeliveryProgress = { state: "PENDING", attemptCount: 0, scheduleStart: 0 };
+const RETRYABLE = { outcome: "RETRYABLE", probe: false } as const;
+
+describe("after an attempt", () => {
+  it("the default schedule makes 18 attempts and then fails the delivery", () => {
+    const delays: number[] = [];
+    let next = afterAttempt(FRESH, RETRYABLE, { delaysMs: DEFAULT_RETRY_DELAYS_MS }, undefined, () => 0.5);
+    while (next.delayMs !== undefined) {
+      delays.push(next.delayMs / 1_000);
+      next = afterAttempt(
+        { ...FRESH, ...next },
+        RETRYABLE,
+        { delaysMs: DEFAULT_RETRY_DELAYS_MS },
+        undefined,
+        () => 0.5,
+      );
+    }
+    expect(delays).toEqual([5, 300, 1_800, 7_200, 18_000, ...Array(12).fill(36_000)]);
+    expect(next).toEqual({ state: "FAILED", attemptCount: 18, failureReason: "RETRIES_EXHAUSTED" });
+  });
+
+  it("jitter stays within 10 %", () => {
+    const delay = (random: number) =>
+      afterAttempt(FRESH, RETRYABLE, { delaysMs: [1_000] }, undefined, () => random).delayMs;
+    expect([delay(0), delay(0.999_999)]).toEqual([900, 1_100]);
+  });
+
+  it("a manual retry starts the schedule again", () => {
+    const requeued = { ...FRESH, attemptCount: 2, scheduleStart: 2 };
+    expect(afterAttempt(requeued, RETRYABLE, { delaysMs: [0] })).toEqual({
+      state: "RETRYING",
+      attemptCount: 3,
+      delayMs: 0,
+    });
+  });
+
+  it.each([
+    [{ outcome: "THROTTLED", probe: false }, 7_000],
+    [{ outcome: "GONE", probe: false }, 0],
+    [{ outcome: "RETRYABLE", probe: true }, 0],
+  ] as const)("%o uses up no attempt, even the last one", (attempt, delayMs) => {
+    expect(afterAttempt(FRESH, attempt, { delaysMs: [] }, 7_000)).toMatchObject({ attemptCount: 0, delayMs });
+  });
+
+  it("a nack's own delay does not add attempts to the schedule", () => {
+    expect(afterAttempt(FRESH, RETRYABLE, { delaysMs: [] }, 5).state).toBe("FAILED");
+  });
+});

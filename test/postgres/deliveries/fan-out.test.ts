@@ -1,0 +1,214 @@
+import { randomUUID } from "node:crypto";
+import { describe, expect, it } from "vitest";
+
+import { type StoredEvent } from "#core/event.ts";
+import { applyRetention, cancelDeleted } from "#postgres/deliveries/cleanup.ts";
+import { claimWebhooks, recordDispatch } from "#postgres/deliveries/dispatch.ts";
+import { readDue } from "#postgres/deliveries/due.ts";
+import { listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
+import { CLOSED_CIRCUIT } from "#core/deliveries/circuit.ts";
+import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
+import { takeOver } from "#postgres/persist/claims.ts";
+import { persistBatch, skipRange } from "#postgres/persist/commit.ts";
+import { ensurePartitions } from "#postgres/schema/partitions.ts";
+import { retirePartitions } from "#postgres/schema/retention.ts";
+import {
+  changeSubscription,
+  createSubscription,
+  deleteSubscription,
+  type SubscriptionValues,
+  updateSubscription,
+} from "#postgres/subscriptions/store.ts";
+
+import { createProxy, openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
+
+const suite = useDatabase();
+const NEVER = new AbortController().signal;
+const DAY_MS = 86_400_000;
+const KEEP = { expiryMs: DAY_MS, deliveredMs: DAY_MS, failedMs: DAY_MS };
+
+/** A partition and a subscription id that no other test uses. */
+async function setUp() {
+  const id = randomUUID();
+  const claim = await takeOver(suite.db, { group: "persist", topic: id, partition: 0, owner: "a" });
+  const time = new Date().toISOString();
+  const batch = (...events: StoredEvent[]) => ({
+    events,
+    deadLetters: [],
+    skips: [],
+    nextOffset: events.at(-1)!.position.offset + 1n,
+  });
+  return {
+    id,
+    claim,
+    batch,
+    event: (eventId: string, offset: number, more = {}) =>
+      sketchEvent({ topic: id, source: `/${id}`, id: eventId, offset: BigInt(offset), time, ...more }),
+    store: (...events: StoredEvent[]) => persistBatch(suite.db, claim, batch(...events)),
+    async subscribe(values: Partial<SubscriptionValues> = {}) {
+      const created = await createSubscription(suite.db, id, {
+        description: "",
+        filter: `source = "/${id}"`,
+        ordered: false,
+        retry: { delaysMs: [0], statuses: [] },
+        destination: { kind: "pull", leaseMs: 1_000, coalesce: false },
+        secrets: null,
+        ...values,
+      });
+      if (typeof created === "string") throw new Error(created);
+      return created.subscription.key;
+    },
+  };
+}
+
+const rowsOf = async (subscription: number) =>
+  (await listDeliveries(suite.db, { subscription, limit: 100 })).toReversed();
+const eventIdsOf = async (subscription: number) => (await rowsOf(subscription)).map(({ eventId }) => eventId);
+const blockedSessions = async () =>
+  (
+    await suite.db.probes.query(
+      "select from pg_stat_activity where datname = current_database() and wait_event = 'advisory'",
+    )
+  ).rowCount;
+
+describe("fan-out", () => {
+  it("creates one delivery for each matching event stored after the subscription was created", async () => {
+    const { event, store, subscribe, batch, claim } = await setUp();
+    await store(event("before", 0));
+    const key = await subscribe();
+    await store(event("alone", 1), event("other", 2, { source: "/other" }));
+    await createBatchWriter(suite.db).persist(claim, batch(event("shared", 3)));
+    expect(await eventIdsOf(key)).toEqual(["alone", "shared"]);
+  });
+
+  it("creates none for a duplicate or a rewind, even if the first copy has none", async () => {
+    const { event, store, subscribe } = await setUp();
+    await store(event("old", 0));
+    const key = await subscribe();
+    await store(event("old", 0), event("old", 1), event("new", 2), event("new", 3));
+    expect(await eventIdsOf(key)).toEqual(["new"]);
+  });
+
+  it("covers an event that was skipped and later stored below the high-water mark", async () => {
+    const { event, store, subscribe, claim, batch } = await setUp();
+    const key = await subscribe();
+    await skipRange(suite.db, claim, { from: 0n, to: 1n, kind: "ELSEWHERE" });
+    await store(event("later", 1));
+    await persistBatch(suite.db, { ...claim, highWater: 2n }, batch(event("skipped", 0), event("later", 1)));
+    expect(await eventIdsOf(key)).toEqual(["later", "skipped"]);
+  });
+
+  it.each(["before", "after"] as const)(
+    "creates exactly one if the connection breaks %s the commit",
+    async (when) => {
+      const { event, store, subscribe, claim, batch } = await setUp();
+      const key = await subscribe();
+      await using proxy = await createProxy(suite.url);
+      await using db = openDatabase(proxy.url);
+      proxy.breakAt("commit", when);
+      await expect(persistBatch(db, claim, batch(event("a", 0)))).rejects.toThrow(/./);
+      await store(event("a", 0));
+      expect(await eventIdsOf(key)).toEqual(["a"]);
+    },
+  );
+
+  it("makes a new subscription wait for a batch that has already read the old list", async () => {
+    const { subscribe } = await setUp();
+    const storing = await suite.db.pool.connect();
+    await storing.query("begin; select delivery.lock_subscription_list()");
+    const created = subscribe();
+    await expect.poll(blockedSessions, { interval: 5 }).toBe(1);
+    await storing.query("commit");
+    storing.release();
+    expect(await created).toBeGreaterThan(0);
+  });
+
+  it("applies a changed filter to later events, and gives a recreated id nothing", async () => {
+    const { id, event, store, subscribe } = await setUp();
+    const key = await subscribe();
+    await store(event("a", 0));
+    await changeSubscription(suite.db, id, (locked) =>
+      updateSubscription(locked, { filter: `source = "/${id}" id = c` }),
+    );
+    await store(event("b", 1), event("c", 2));
+    expect(await eventIdsOf(key)).toEqual(["a", "c"]);
+
+    await changeSubscription(suite.db, id, deleteSubscription);
+    expect(await eventIdsOf(await subscribe())).toEqual([]);
+    await cancelDeleted(suite.db, NEVER);
+    const { rows } = await suite.db.pool.query(
+      "select state from delivery.delivery where subscription = $1",
+      [key],
+    );
+    expect(rows).toEqual([{ state: "CANCELLED" }, { state: "CANCELLED" }]);
+  });
+
+  it("stops a worker that cannot fan out from advancing its checkpoint", async () => {
+    const { id, subscribe } = await setUp();
+    await subscribe();
+    const advance = suite.db.pool.query(
+      "update consumer.checkpoint set records = records + 1 where topic = $1",
+      [id],
+    );
+    await expect(advance).rejects.toMatchObject({
+      code: "55000",
+      message: expect.stringContaining("Upgrade it"),
+    });
+  });
+});
+
+describe("recording attempts", () => {
+  it("is safe to repeat, and is fenced once another worker has the lease", async () => {
+    const { event, store, subscribe } = await setUp();
+    const key = await subscribe({ destination: { kind: "webhook" } as never });
+    await store(event("a", 0));
+    const claim = async (owner: string) =>
+      (await claimWebhooks(suite.db, { owner, leaseMs: 0, limit: 1 }, []))[0]!;
+    const lease = await claim("first");
+    const [delivery] = (await readDue(suite.db.pool, key, 10)).ready;
+    const report = (time: bigint, attemptCount: number) => ({
+      revision: 1,
+      circuit: CLOSED_CIRCUIT,
+      lane: "FAST" as const,
+      updates: [
+        {
+          delivery: { ...delivery!, attemptCount },
+          attempt: { time, durationMs: 1, outcome: "RETRYABLE" as const, probe: false },
+          transition: { state: "RETRYING" as const, attemptCount: attemptCount + 1, delayMs: 0 },
+        },
+      ],
+    });
+
+    for (const _ of ["once", "again"])
+      expect(await recordDispatch(suite.db, lease, report(1n, 0))).toBe(true);
+    await claim("second");
+    expect(await recordDispatch(suite.db, lease, report(2n, 1))).toBe(false);
+    expect(await rowsOf(key)).toMatchObject([{ attemptCount: 1 }]);
+    expect((await readAttempts(suite.db, [delivery!.id])).get(delivery!.id)).toHaveLength(1);
+  });
+});
+
+describe("retention", () => {
+  it("keeps an event while its delivery can be retried, expires the delivery, and then removes both", async () => {
+    const { event, store, subscribe } = await setUp();
+    await ensurePartitions(suite.db, new Date("2020-06-15"));
+    const key = await subscribe();
+    await store(event("old", 0, { time: "2020-06-01T00:00:00Z" }));
+    const plan = { cutoff: new Date("2020-07-02"), loggedSince: new Date("2999-01-01"), drop: true };
+    const retire = async () =>
+      (await retirePartitions(suite.db, plan)).find(({ name }) => name.includes("2020_06"))?.outcome;
+
+    await applyRetention(suite.db, KEEP, NEVER);
+    expect(await rowsOf(key)).toMatchObject([{ state: "PENDING" }]);
+    await applyRetention(suite.db, { ...KEEP, expiryMs: 0, deliveredMs: 0 }, NEVER);
+    expect(await rowsOf(key)).toMatchObject([{ state: "FAILED", failureReason: "EXPIRED" }]);
+    expect(await retire()).toBe("needed");
+
+    await applyRetention(suite.db, { ...KEEP, failedMs: 0 }, NEVER);
+    expect(await rowsOf(key)).toEqual([]);
+    expect(await retire()).toBe("dropped");
+    expect(
+      (await suite.db.pool.query("select from delivery.subscription where deleted_at is not null")).rowCount,
+    ).toBe(0);
+  });
+});
