@@ -143,7 +143,10 @@ describe("loadConfig", () => {
 
   it("says which item of a list is bad", () => {
     expect(problemsOf(["workers"], { WEIR_WORKER_ROLES: "persist, relax" })).toEqual([
-      { name: "WEIR_WORKER_ROLES", problem: "(item 2) must be one of persist, index, redrive, maintain" },
+      {
+        name: "WEIR_WORKER_ROLES",
+        problem: "(item 2) must be one of persist, index, redrive, maintain, deliver, relay",
+      },
     ]);
   });
 

@@ -1,18 +1,28 @@
 import { type Reason } from "#core/reason.ts";
 
 import {
+  DELIVERY_COUNTERS,
   DELIVERY_GAUGES,
   DELIVERY_HISTOGRAMS,
+  type DeliveryCounters,
   type DeliveryGauges,
   type DeliveryHistograms,
 } from "./instruments/deliveries.ts";
 import { type Instrument, SECONDS, type Unlabelled } from "./instruments/instrument.ts";
+import {
+  OUTBOX_COUNTERS,
+  OUTBOX_GAUGES,
+  OUTBOX_HISTOGRAMS,
+  type OutboxCounters,
+  type OutboxGauges,
+  type OutboxHistograms,
+} from "./instruments/outbox.ts";
 
 // Names and labels are closed types, so a typo does not compile and request data cannot become a label. A label of type
 // string holds a name that Weir controls: a method, a topic or a consumer group.
 
 /** The counters and their labels. */
-export interface Counters {
+export interface Counters extends DeliveryCounters, OutboxCounters {
   "weir.request.refusals": { readonly method: string; readonly reason: Reason };
   "weir.ingest.events": { readonly protocol: "rpc" | "http"; readonly outcome: "accepted" | Reason };
   "weir.publish.records": {
@@ -46,7 +56,7 @@ export interface Counters {
 }
 
 /** The histograms and their labels. */
-export interface Histograms extends DeliveryHistograms {
+export interface Histograms extends DeliveryHistograms, OutboxHistograms {
   "weir.request.duration": { readonly method: string; readonly code: string };
   "weir.ingest.event.size": { readonly protocol: "rpc" | "http" };
   "weir.ingest.batch.size": { readonly protocol: "rpc" | "http" };
@@ -63,7 +73,7 @@ export interface Histograms extends DeliveryHistograms {
 }
 
 /** The gauges and their labels. They are read at collection time. */
-export interface Gauges extends DeliveryGauges {
+export interface Gauges extends DeliveryGauges, OutboxGauges {
   "weir.connections.active": { readonly protocol: "http/1.1" | "h2" };
   "weir.streams.active": Unlabelled;
   "weir.request.bodies.size": Unlabelled;
@@ -191,6 +201,8 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
     help: "Recorded spans, by outcome. failed: the endpoint did not accept them; dropped: the queue was full.",
     labels: { outcome: ["exported", "failed", "dropped"] },
   },
+  ...OUTBOX_COUNTERS,
+  ...DELIVERY_COUNTERS,
 };
 
 const AGES = [0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1_800, 3_600, 21_600, 86_400];
@@ -267,6 +279,7 @@ export const HISTOGRAMS: {
     buckets: SECONDS,
   },
   ...DELIVERY_HISTOGRAMS,
+  ...OUTBOX_HISTOGRAMS,
 };
 
 /** Every gauge. */
@@ -358,4 +371,5 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
     labels: { statistic: ["p50", "p99", "max"] },
   },
   ...DELIVERY_GAUGES,
+  ...OUTBOX_GAUGES,
 };

@@ -1,5 +1,6 @@
 import { ADMIN } from "./settings/admin.ts";
 import { DATABASE } from "./settings/database.ts";
+import { DELIVERY_TOPICS } from "./settings/delivery-topics.ts";
 import { DELIVERY } from "./settings/delivery.ts";
 import { FACETS } from "./settings/facets.ts";
 import { HTTP } from "./settings/http.ts";
@@ -7,6 +8,7 @@ import { JWT } from "./settings/jwt.ts";
 import { KAFKA } from "./settings/kafka.ts";
 import { LIMITS } from "./settings/limits.ts";
 import { MAINTENANCE } from "./settings/maintenance.ts";
+import { OUTBOX } from "./settings/outbox.ts";
 import { PROCESS } from "./settings/process.ts";
 import { PRODUCER } from "./settings/producer.ts";
 import { PROGRESS } from "./settings/progress.ts";
@@ -40,6 +42,8 @@ export const SETTINGS: {
   readonly maintenance: typeof MAINTENANCE;
   readonly webhooks: typeof WEBHOOKS;
   readonly delivery: typeof DELIVERY;
+  readonly deliveryTopics: typeof DELIVERY_TOPICS;
+  readonly outbox: typeof OUTBOX;
 } = {
   process: PROCESS,
   tracing: TRACING,
@@ -59,4 +63,6 @@ export const SETTINGS: {
   maintenance: MAINTENANCE,
   webhooks: WEBHOOKS,
   delivery: DELIVERY,
+  deliveryTopics: DELIVERY_TOPICS,
+  outbox: OUTBOX,
 };

@@ -19,6 +19,9 @@ export const SETTINGS = [
   "maintenance",
   "webhooks",
   "delivery",
+  "deliveryTopics",
+  "limits",
+  "outbox",
 ] as const;
 
 /** The configuration, logger and telemetry of a worker process. */

@@ -7,6 +7,7 @@ import { createWorkerContext, SETTINGS, type WorkerContext, type WorkerProcess }
 import { redriveFeature } from "./dead-letters/feature.ts";
 import { deliverFeature } from "./deliveries/feature.ts";
 import { maintainFeature } from "./maintain/feature.ts";
+import { relayFeature } from "./outbox/feature.ts";
 import { persistFeature } from "./persist/feature.ts";
 import { type Role } from "./role.ts";
 import { createSchemaGate } from "./schema-gate.ts";
@@ -22,6 +23,7 @@ const FEATURES: Readonly<Record<RoleName, (context: WorkerContext) => Role>> = {
   redrive: redriveFeature,
   maintain: maintainFeature,
   deliver: deliverFeature,
+  relay: relayFeature,
 };
 
 /**

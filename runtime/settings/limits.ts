@@ -10,7 +10,7 @@ export interface LimitsConfig extends Limits {
 
 /** The settings behind {@link LimitsConfig}. */
 export const LIMITS: Group<LimitsConfig> = {
-  title: "Server: event and batch limits",
+  title: "Event and batch limits",
   settings: {
     eventBytes: {
       name: "WEIR_MAX_EVENT_SIZE",

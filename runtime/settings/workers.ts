@@ -2,7 +2,7 @@ import { duration, integer, kafkaName, listOf, oneOf, port } from "./schemas.ts"
 import { type Group } from "./setting.ts";
 
 /** The roles that a worker process may have. */
-export type WorkerRole = "persist" | "index" | "redrive" | "maintain" | "deliver";
+export type WorkerRole = "persist" | "index" | "redrive" | "maintain" | "deliver" | "relay";
 
 /** What a worker process does. Times are in milliseconds. */
 export interface WorkersConfig {
@@ -20,14 +20,14 @@ export const WORKERS: Group<WorkersConfig> = {
   settings: {
     roles: {
       name: "WEIR_WORKER_ROLES",
-      schema: listOf(oneOf("persist", "index", "redrive", "maintain", "deliver")).refine(
+      schema: listOf(oneOf("persist", "index", "redrive", "maintain", "deliver", "relay")).refine(
         (roles) => roles.length > 0,
         "must name at least one role",
       ),
-      default: "persist,index,redrive,maintain,deliver",
+      default: "persist,index,redrive,maintain,deliver,relay",
       unit: "list of roles",
       description:
-        "The roles of this process: persist (stores events from Kafka in PostgreSQL), index (merges search terms), redrive (replays dead letters in bulk), maintain (creates table partitions, applies retention, computes hourly rollups and reconciles the dead-letter index) and deliver (sends webhooks and looks after all deliveries).",
+        "The roles of this process: persist (stores events from Kafka in PostgreSQL), index (merges search terms), redrive (replays dead letters in bulk), relay (publishes events from the outboxes in WEIR_OUTBOXES), maintain (creates table partitions, applies retention, computes hourly rollups and reconciles the dead-letter index) and deliver (sends webhooks and looks after all deliveries).",
     },
     port: {
       name: "WEIR_WORKERS_PORT",

@@ -1,0 +1,131 @@
+import { type LogPosition } from "#core/event.ts";
+import { formatOutboxName } from "#core/outbox/name.ts";
+import { type RecordedEvent } from "#core/outbox/recorded-event.ts";
+
+import { type Tx } from "../db/tx.ts";
+import { EVENT_COLUMNS, MAX_READ_BYTES, textFromUtf8, TIME_TEXT } from "./columns.ts";
+
+/** A pending entry that this transaction has locked. */
+export interface ClaimedEntry {
+  /** Its physical address, which cannot change while it is locked. */
+  readonly rowId: string;
+  readonly seq: string;
+  readonly bucket: number;
+  /** Equal for entries with the same partition key. */
+  readonly keyHash: string;
+  readonly failures: number;
+  /** The size of its attributes and payload in bytes. */
+  readonly size: number;
+  /** Undefined if it is too large to read. */
+  readonly event: RecordedEvent | undefined;
+}
+
+/** An entry that Kafka has acknowledged. */
+export interface PublishedEntry {
+  readonly entry: ClaimedEntry;
+  readonly position: LogPosition;
+}
+
+/** An entry whose own event was rejected. */
+export interface RejectedEntry {
+  readonly entry: ClaimedEntry;
+  readonly error: string;
+}
+
+/** The type of the event that reports a poisoned entry. */
+const POISONED_TYPE = "weir.outbox.poisoned";
+
+/** A claim ends with the entry that takes it past this size. */
+const MAX_CLAIM_BYTES = 16 * 1024 * 1024;
+
+const ifReadable = (column: string): string =>
+  `case when size <= ${MAX_READ_BYTES} then ${column} end as ${column}`;
+
+const CLAIM = `
+  select row_id as "rowId", seq, bucket, key_hash as "keyHash", failures, size, ${TIME_TEXT} as time,
+    ${["id", "source", "type", "subject", "datacontenttype", "extensions", "data"].map(ifReadable).join(", ")}
+  from (select *, sum(size) over (order by seq) - size as bytes_before from weir.claim($1, $2)) claimed
+  where bytes_before < ${MAX_CLAIM_BYTES} order by seq`;
+
+/**
+ * Claims up to `limit` entries in sequence order, from the buckets that no other relay holds, starting with
+ * `firstBucket`. For each key they are its oldest pending entries. The claim ends with the transaction.
+ */
+export async function claimEntries(tx: Tx, firstBucket: number, limit: number): Promise<ClaimedEntry[]> {
+  const { rows } = await tx.query<Omit<ClaimedEntry, "event"> & RecordedEvent>({
+    text: CLAIM,
+    values: [firstBucket, limit],
+  });
+  return rows.map((row) => {
+    const { rowId, seq, bucket, keyHash, failures, size } = row;
+    return { rowId, seq, bucket, keyHash, failures, size, event: size <= MAX_READ_BYTES ? row : undefined };
+  });
+}
+
+/** Moves entries to weir.published. They must be in sequence order and share a topic. */
+export async function markPublished(tx: Tx, published: readonly PublishedEntry[]): Promise<void> {
+  if (published.length === 0) return;
+  await tx.query({
+    // Subscripts instead of a join, whose plan would depend on the statistics of a table that is often empty.
+    text: `
+      with moved as (delete from weir.outbox where ctid = any ($1::tid[]) returning *)
+      insert into weir.published
+        (${EVENT_COLUMNS}, failures, last_error, published_at, kafka_topic, kafka_partition, kafka_offset)
+      select ${EVENT_COLUMNS}, failures, last_error, statement_timestamp(), $2, ($3::int4[])[place], ($4::int8[])[place]
+      from (select *, row_number() over (order by seq) as place from moved) numbered`,
+    values: [
+      published.map(({ entry }) => entry.rowId),
+      published[0]!.position.topic,
+      published.map(({ position }) => position.partition),
+      published.map(({ position }) => String(position.offset)),
+    ],
+  });
+}
+
+/** Counts a failure for each entry, which then holds back its key for `delayMs`. */
+export async function markFailed(
+  tx: Tx,
+  failed: readonly (RejectedEntry & { readonly delayMs: number })[],
+): Promise<void> {
+  if (failed.length === 0) return;
+  await tx.query({
+    text: `
+      update weir.outbox set failures = failures + 1, last_error = ${textFromUtf8("f.error")},
+        retry_at = statement_timestamp() + f.delay_ms * interval '1 millisecond'
+      from unnest($1::tid[], $2::bytea[], $3::int4[]) f (row_id, error, delay_ms)
+      where ctid = any ($1::tid[]) and ctid = f.row_id`,
+    values: [...rejectionValues(failed), failed.map(({ delayMs }) => delayMs)],
+  });
+}
+
+/**
+ * Moves entries to weir.poisoned, and records an event about each in the same outbox. A poisoned report is not
+ * reported again, because that would never end.
+ */
+export async function markPoisoned(
+  tx: Tx,
+  outbox: string,
+  poisoned: readonly RejectedEntry[],
+): Promise<void> {
+  if (poisoned.length === 0) return;
+  await tx.query({
+    text: `
+      with moved as (delete from weir.outbox where ctid = any ($1::tid[]) returning ctid as row_id, *),
+      poisoned as (
+        insert into weir.poisoned (${EVENT_COLUMNS}, failures, last_error, poisoned_at)
+        select ${EVENT_COLUMNS}, failures + 1, ${textFromUtf8("f.error")}, statement_timestamp()
+        from moved join unnest($1::tid[], $2::bytea[]) f (row_id, error) using (row_id)
+        returning $3::text || '/entries/' || seq as name, id, source, type, failures, last_error
+      )
+      select weir.record_event('${POISONED_TYPE}', '/weir/' || $3, subject => name,
+        extensions => '{"severitytext": "ERROR"}',
+        data => jsonb_build_object('outbox', $3, 'entry', name, 'failures', failures, 'error', last_error,
+          'event', jsonb_build_object('id', left(id, 512), 'source', left(source, 1024), 'type', left(type, 256))))
+      from poisoned where type <> '${POISONED_TYPE}'`,
+    values: [...rejectionValues(poisoned), formatOutboxName(outbox)],
+  });
+}
+
+function rejectionValues(rejected: readonly RejectedEntry[]): [string[], Buffer[]] {
+  return [rejected.map(({ entry }) => entry.rowId), rejected.map(({ error }) => Buffer.from(error))];
+}

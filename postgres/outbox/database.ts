@@ -1,0 +1,88 @@
+import { setTimeout as delay } from "node:timers/promises";
+import pg from "pg";
+
+import { type Logger } from "#runtime/log.ts";
+
+import { isPermissionDenied, isUndefinedObject } from "../db/errors.ts";
+import { transaction, type Tx } from "../db/tx.ts";
+
+/** The connections to an application's database that has an outbox. */
+export interface OutboxDatabase extends AsyncDisposable {
+  /** The outbox's id in WEIR_OUTBOXES. */
+  readonly id: string;
+  /**
+   * Runs `work` in a READ COMMITTED transaction, whatever the database's default.
+   *
+   * @throws OutboxError if anything fails.
+   */
+  transaction<T>(work: (tx: Tx) => Promise<T>): Promise<T>;
+}
+
+/** Options for {@link openOutboxDatabase}. */
+export interface OutboxDatabaseOptions {
+  readonly id: string;
+  readonly url: string;
+  /** Shown in pg_stat_activity. */
+  readonly applicationName: string;
+  readonly poolSize: number;
+  readonly connectTimeoutMs: number;
+  /** The limit on one statement, and on the pause between two statements of a transaction. */
+  readonly timeoutMs: number;
+  readonly log: Logger;
+}
+
+/** An outbox could not be read or written. The message tells an operator why, and never contains the URL. */
+export class OutboxError extends Error {
+  override readonly name = "OutboxError";
+  constructor(cause: unknown) {
+    super(describe(cause), { cause });
+  }
+}
+
+const CLOSE_TIMEOUT_MS = 2_000;
+
+/**
+ * Connects on first use. Unlike Weir's own pools it sends no startup settings and keeps no session state, so it works
+ * through a transaction pooler. For the same reason, statements on it must not be named.
+ */
+export function openOutboxDatabase(options: OutboxDatabaseOptions): OutboxDatabase {
+  const { id, timeoutMs, log } = options;
+  const pool = new pg.Pool({
+    connectionString: options.url,
+    application_name: options.applicationName,
+    max: options.poolSize,
+    connectionTimeoutMillis: options.connectTimeoutMs,
+    query_timeout: timeoutMs + 1_000,
+    idleTimeoutMillis: 30_000,
+    maxLifetimeSeconds: 300,
+    keepAlive: true,
+    keepAliveInitialDelayMillis: 10_000,
+  });
+  // A checked-out client without a listener would crash the process. Its user gets the error from the next statement.
+  pool.on("connect", (client) => client.on("error", () => {}));
+  pool.on("error", (error) => log.warn("An idle connection to an outbox was lost", { outbox: id, error }));
+  const setUp = {
+    text: `set transaction isolation level read committed; set local statement_timeout = ${timeoutMs};
+      set local idle_in_transaction_session_timeout = ${timeoutMs}`,
+  };
+  return {
+    id,
+    transaction: (work) =>
+      transaction({ pool }, async (tx) => {
+        await tx.query(setUp);
+        return work(tx);
+      }).catch((error: unknown) => {
+        throw new OutboxError(error);
+      }),
+    [Symbol.asyncDispose]: () =>
+      Promise.race([pool.end(), delay(CLOSE_TIMEOUT_MS, undefined, { ref: false })]),
+  };
+}
+
+function describe(error: unknown): string {
+  if (isUndefinedObject(error)) return "the outbox schema is not installed: run `weir outbox install`";
+  // Connecting to a name with several addresses fails with one error for each, and no message of its own.
+  const first: unknown = error instanceof AggregateError ? error.errors[0] : error;
+  const message = first instanceof Error ? first.message : String(first);
+  return isPermissionDenied(error) ? `${message}: see the relay's grants in docs/outbox.md` : message;
+}

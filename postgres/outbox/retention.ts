@@ -1,0 +1,23 @@
+import { type OutboxDatabase } from "./database.ts";
+
+/** The most published entries that one transaction deletes. */
+export const RETENTION_BATCH = 1_000;
+
+/**
+ * Deletes one batch of the entries that were published more than `retentionMs` ago, and returns how many. Deletes
+ * nothing while another relay is doing the same.
+ */
+export function deleteExpiredEntries(db: OutboxDatabase, retentionMs: number): Promise<number> {
+  return db.transaction(async (tx) => {
+    const { rowCount } = await tx.query({
+      text: `
+        delete from weir.published where ctid = any (array(
+          select ctid from weir.published
+          where (select pg_try_advisory_xact_lock('weir.published'::regclass::oid::integer, 0))
+            and published_at < now() - $1::float8 * interval '1 millisecond'
+          order by published_at limit ${RETENTION_BATCH}))`,
+      values: [retentionMs],
+    });
+    return rowCount ?? 0;
+  });
+}

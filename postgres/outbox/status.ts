@@ -1,0 +1,79 @@
+import { textFromUtf8 } from "./columns.ts";
+import { type OutboxDatabase } from "./database.ts";
+
+/** How often a relay reports that it is alive. */
+export const REPORT_INTERVAL_MS = 10_000;
+
+/** The backlog of an outbox, and who relays it. Times are in microseconds since 1970, by the outbox's clock. */
+export interface OutboxStatus {
+  readonly pending: bigint;
+  readonly poisoned: bigint;
+  readonly oldestPendingTime: bigint | undefined;
+  /** 0 if nothing is pending. */
+  readonly oldestPendingAgeSeconds: number;
+  /** The workers that have reported in the last minute, each with the reason why its last pass failed, if it did. */
+  readonly relays: readonly { readonly worker: string; readonly error: string | null }[];
+  readonly lastRelayTime: bigint | undefined;
+}
+
+interface StatusRow {
+  readonly pending: string;
+  readonly poisoned: string;
+  readonly oldest: string | null;
+  readonly age: number;
+  readonly relays: OutboxStatus["relays"];
+  readonly seen: string | null;
+}
+
+/** Reads the status of an outbox. The cost grows with the backlog, but not with the published entries. */
+export async function readOutboxStatus(db: OutboxDatabase): Promise<OutboxStatus> {
+  const { rows } = await db.transaction((tx) =>
+    tx.query<StatusRow>({
+      text: `
+        select count(*) as pending, (extract(epoch from min(recorded_at)) * 1000000)::int8 as oldest,
+          greatest(extract(epoch from clock_timestamp() - min(recorded_at)), 0)::float8 as age,
+          (select count(*) from weir.poisoned) as poisoned,
+          (select (extract(epoch from max(seen_at)) * 1000000)::int8 from weir.relays) as seen,
+          (select coalesce(json_agg(json_build_object('worker', worker, 'error', error) order by worker), '[]')
+           from weir.relays where seen_at > now() - interval '1 minute') as relays
+        from weir.outbox`,
+    }),
+  );
+  const { pending, poisoned, oldest, age, relays, seen } = rows[0]!;
+  return {
+    pending: BigInt(pending),
+    poisoned: BigInt(poisoned),
+    oldestPendingTime: oldest === null ? undefined : BigInt(oldest),
+    oldestPendingAgeSeconds: age,
+    relays,
+    lastRelayTime: seen === null ? undefined : BigInt(seen),
+  };
+}
+
+/** Reports that a worker is relaying the outbox, or why it cannot. Removes the reports of workers that are long gone. */
+export async function reportRelay(
+  db: OutboxDatabase,
+  worker: string,
+  error: string | undefined,
+): Promise<void> {
+  await db.transaction(async (tx) => {
+    await tx.query({
+      text: `
+        insert into weir.relays (worker, seen_at, error) values ($1, now(), ${textFromUtf8("$2::bytea")})
+        on conflict (worker) do update set seen_at = excluded.seen_at, error = excluded.error`,
+      values: [worker, error === undefined ? null : Buffer.from(error)],
+    });
+    await tx.query({
+      text: `
+        delete from weir.relays where worker in (
+          select worker from weir.relays where seen_at < now() - interval '1 day' for update skip locked)`,
+    });
+  });
+}
+
+/** Removes the report of a worker that is stopping. */
+export async function removeRelay(db: OutboxDatabase, worker: string): Promise<void> {
+  await db.transaction((tx) =>
+    tx.query({ text: "delete from weir.relays where worker = $1", values: [worker] }),
+  );
+}

@@ -1,0 +1,96 @@
+import { isOutboxId } from "#core/outbox/name.ts";
+
+import { duration, flag, integer, listOf, type Schema, text } from "./schemas.ts";
+import { type Group } from "./setting.ts";
+
+/** An application's database that has an outbox. */
+export interface OutboxLocation {
+  readonly id: string;
+  readonly url: string;
+}
+
+/** The outboxes, and how they are relayed. Times are in milliseconds. */
+export interface OutboxConfig {
+  /** In order of id. */
+  readonly outboxes: readonly OutboxLocation[];
+  readonly batchSize: number;
+  readonly listen: boolean;
+  readonly pollMs: number;
+  readonly retryDelayMs: number;
+  readonly retentionMs: number;
+}
+
+const MAX_OUTBOXES = 32;
+
+const location: Schema<OutboxLocation> = text
+  .transform((item) => {
+    const [, id = "", url = ""] = /^([^=]*)=(.*)$/.exec(item) ?? [];
+    return { id: id.trim(), url: url.trim() };
+  })
+  .refine(
+    ({ id, url }) => isOutboxId(id) && /^postgres(ql)?:\/\//.test(url) && URL.canParse(url),
+    "must be id=URL pairs separated by commas, such as shop=postgres://relay@db/shop. An id starts with a letter and has up to 63 of a-z 0-9 _ -. Write a comma in a URL as %2C",
+  );
+
+const locations: Schema<readonly OutboxLocation[]> = listOf(location)
+  .refine((list) => list.length <= MAX_OUTBOXES, `must name at most ${MAX_OUTBOXES} outboxes`)
+  .refine((list) => new Set(list.map(({ id }) => id)).size === list.length, "must not repeat an id");
+
+/** The settings behind {@link OutboxConfig}. */
+export const OUTBOX: Group<
+  Omit<OutboxConfig, "outboxes"> & { readonly outboxes: OutboxConfig["outboxes"] | undefined },
+  OutboxConfig
+> = {
+  title: "Outboxes",
+  settings: {
+    outboxes: {
+      name: "WEIR_OUTBOXES",
+      schema: locations,
+      unit: "list of id=URL",
+      secret: true,
+      description:
+        "The databases to relay events from, such as shop=postgres://…,billing=postgres://…. Give the server and the workers the same value.",
+    },
+    batchSize: {
+      name: "WEIR_OUTBOX_BATCH",
+      schema: integer(1, 5_000),
+      default: "200",
+      unit: "entries",
+      description: "The maximum number of entries that a relay claims and publishes in one transaction.",
+    },
+    listen: {
+      name: "WEIR_OUTBOX_LISTEN",
+      schema: flag,
+      default: "true",
+      unit: "true or false",
+      description:
+        "Whether relays use LISTEN to wake up when events are committed. Set it to false behind a transaction pooler.",
+    },
+    pollMs: {
+      name: "WEIR_OUTBOX_POLL",
+      schema: duration("10ms", "1h"),
+      default: "1s",
+      unit: "duration",
+      description: "How long an idle relay waits before it looks for entries without a notification.",
+    },
+    retryDelayMs: {
+      name: "WEIR_OUTBOX_RETRY_DELAY",
+      schema: duration("10ms", "60s"),
+      default: "2s",
+      unit: "duration",
+      description:
+        "The delay after a failed pass or a rejected entry. It doubles with each further failure, up to 60 s.",
+    },
+    retentionMs: {
+      name: "WEIR_OUTBOX_RETENTION",
+      schema: duration("1s", "365d"),
+      default: "7d",
+      unit: "duration",
+      description: "How long published entries are kept in an outbox.",
+    },
+  },
+  build: ({ outboxes = [], ...values }) => ({
+    ...values,
+    outboxes: outboxes.toSorted((a, b) => (a.id < b.id ? -1 : 1)),
+  }),
+};

@@ -1,0 +1,90 @@
+import { randomBytes } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import pg from "pg";
+import { inject } from "vitest";
+
+import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
+
+/** An application's database with an outbox. None of its three roles is a superuser. */
+export interface Application extends AsyncDisposable {
+  /** Owns the database and has installed the outbox. */
+  readonly owner: pg.Pool;
+  readonly ownerUrl: string;
+  /** Has exactly the application's grants from docs/outbox.md. */
+  readonly app: pg.Pool;
+  readonly appRole: string;
+  /** Has exactly the relay's grants from docs/outbox.md. */
+  readonly relayUrl: string;
+  /** The grant statements that were run. */
+  readonly grants: readonly string[];
+  /** The number of entries in one of the outbox's tables. */
+  count(table: "outbox" | "published" | "poisoned"): Promise<number>;
+}
+
+const DOCUMENTED_GRANTS = readFileSync(join(import.meta.dirname, "../../docs/outbox.md"), "utf8").match(
+  /^grant [^;]+;/gm,
+)!;
+
+/** Creates the database and its roles, which are dropped on disposal. `admin` is a superuser URL. */
+export async function createApplication(admin: string = inject("databaseUrl")): Promise<Application> {
+  await using stack = new AsyncDisposableStack();
+  const connect = (connectionString: string): pg.Pool =>
+    stack.adopt(
+      new pg.Pool({ connectionString }).on("error", () => {}),
+      (pool) => pool.end(),
+    );
+  const superuser = connect(admin);
+  const name = `shop_${randomBytes(6).toString("hex")}`;
+  const urlOf = (role: string): string =>
+    Object.assign(new URL(admin), { username: `${name}_${role}`, password: name, pathname: `/${name}` }).href;
+  for (const role of ["owner", "app", "relay"]) {
+    await superuser.query(`create role ${name}_${role} login password '${name}'`);
+    stack.defer(async () => void (await superuser.query(`drop role ${name}_${role}`)));
+  }
+  await superuser.query(`create database ${name} owner ${name}_owner`);
+  stack.defer(async () => void (await superuser.query(`drop database ${name} with (force)`)));
+
+  const owner = connect(urlOf("owner"));
+  await owner.query(OUTBOX_INSTALL_SQL);
+  const grants = DOCUMENTED_GRANTS.map((grant) => grant.replaceAll(/\bshop_(app|relay)\b/g, `${name}_$1`));
+  await owner.query(grants.join("\n"));
+  const app = connect(urlOf("app"));
+  const owned = stack.move();
+  return {
+    owner,
+    ownerUrl: urlOf("owner"),
+    app,
+    appRole: `${name}_app`,
+    relayUrl: urlOf("relay"),
+    grants,
+    count: async (table) => (await owner.query(`select count(*)::int from weir.${table}`)).rows[0].count,
+    [Symbol.asyncDispose]: () => owned.disposeAsync(),
+  };
+}
+
+/** The parts of an event that tests choose. */
+export interface Sketch {
+  readonly id: string;
+  readonly subject?: string;
+  readonly source?: string;
+  readonly extensions?: unknown;
+  readonly time?: string;
+}
+
+/** Records an event, and returns its name. */
+export async function record(client: pg.Pool | pg.ClientBase, event: Sketch): Promise<string> {
+  const { id, subject, source = "/shop", extensions, time } = event;
+  const { rows } = await client.query<{ name: string }>(
+    "select weir.record_event('order.placed', $1, '{}', $2, $3, $4, $5) as name",
+    [source, subject, id, JSON.stringify(extensions), time],
+  );
+  return rows[0]!.name;
+}
+
+/** Opens a transaction. Disposing of it closes its connection, which rolls back unless it was committed. */
+export async function begin(pool: pg.Pool): Promise<pg.PoolClient & Disposable> {
+  const client = await pool.connect();
+  await client.query("begin");
+  return Object.assign(client, { [Symbol.dispose]: () => client.release(true) });
+}

@@ -1,0 +1,58 @@
+import { once } from "node:events";
+
+import { topicTable } from "#kafka/admin/topics.ts";
+import { openOutboxDatabase } from "#postgres/outbox/database.ts";
+
+import { type WorkerContext } from "../context.ts";
+import { type Role } from "../role.ts";
+import { createRelay } from "./relay.ts";
+
+/** How long a claim may outlast the publish timeout before PostgreSQL ends it and frees its keys for another relay. */
+const CLAIM_MARGIN_MS = 10_000;
+
+/**
+ * The relay role: publishes the events that applications record in their outboxes. An outbox that fails is a note in
+ * /readyz, because the other outboxes and roles still work.
+ */
+export function relayFeature(context: WorkerContext): Role {
+  const { config, telemetry, resources, workerId } = context;
+  const { outboxes, listen, ...settings } = config.outbox;
+  const [events] = topicTable(config.topics);
+  const relays = outboxes.map(({ id, url }) => {
+    const log = context.log.scope(`relay.${id}`);
+    const db = openOutboxDatabase({
+      id,
+      url,
+      applicationName: "weir relay",
+      // One connection each for relaying, reporting and retention.
+      poolSize: 3,
+      connectTimeoutMs: config.database.connectTimeoutMs,
+      timeoutMs: config.producer.publishTimeoutMs + CLAIM_MARGIN_MS,
+      log,
+    });
+    const { name: topic, partitions } = events;
+    return createRelay({
+      ...settings,
+      db: resources.use(db),
+      target: { producer: context.producer(), topic, partitions, limits: config.limits },
+      listenUrl: listen ? url : undefined,
+      workerId,
+      telemetry,
+      log,
+    });
+  });
+  return {
+    name: "relay",
+    ready: Promise.resolve(),
+    dependencies: relays.length === 0 ? [] : ["kafka"],
+    unhealthyReason: undefined,
+    failed: false,
+    get note() {
+      return relays.flatMap(({ note }) => note ?? []).join("; ") || undefined;
+    },
+    async run(signal) {
+      await Promise.all(relays.map((relay) => relay.run(signal)));
+      if (!signal.aborted) await once(signal, "abort");
+    },
+  };
+}

@@ -1,0 +1,72 @@
+import { formatEntryName } from "#core/outbox/name.ts";
+import { claimEntries, markFailed, markPoisoned, markPublished } from "#postgres/outbox/claims.ts";
+import { type OutboxDatabase } from "#postgres/outbox/database.ts";
+import { type Logger } from "#runtime/log.ts";
+import { type Telemetry } from "#runtime/telemetry.ts";
+
+import { publishEntries, type PublishTarget } from "./publish.ts";
+
+/** What a pass works with. */
+export interface PassOptions {
+  readonly db: OutboxDatabase;
+  readonly target: PublishTarget;
+  /** The delay after a first failure. See {@link retryDelay}. */
+  readonly retryDelayMs: number;
+  readonly telemetry: Pick<Telemetry, "count" | "record">;
+  readonly log: Logger;
+}
+
+/** What a pass did. */
+export interface PassResult {
+  readonly claimed: number;
+  readonly published: number;
+  /** Why Kafka did not take an entry, if the reason was not the entry itself. */
+  readonly outage: string | undefined;
+}
+
+/** An entry is poisoned when its event has been rejected this often. */
+const MAX_FAILURES = 5;
+const MAX_RETRY_DELAY_MS = 60_000;
+
+/** The delay after the given number of consecutive failures. It doubles each time, up to a minute. */
+export function retryDelay(firstDelayMs: number, failures: number): number {
+  return Math.min(firstDelayMs * 2 ** (failures - 1), MAX_RETRY_DELAY_MS);
+}
+
+/**
+ * Claims entries, publishes them and marks them, in one transaction. If it does not commit, the entries are published
+ * again with the same source, id and time, and are stored once.
+ *
+ * @throws OutboxError if the outbox's database fails.
+ */
+export async function runPass(
+  { db, target, retryDelayMs, telemetry, log }: PassOptions,
+  claim: { readonly firstBucket: number; readonly limit: number },
+  signal: AbortSignal,
+): Promise<PassResult> {
+  const outbox = db.id;
+  const { claimed, published, failed, poisoned, outage } = await db.transaction(async (tx) => {
+    const entries = await claimEntries(tx, claim.firstBucket, claim.limit);
+    const outcome = await publishEntries(outbox, entries, target, signal);
+    const toPoison = outcome.rejected.filter(({ entry }) => entry.failures + 1 >= MAX_FAILURES);
+    const toRetry = outcome.rejected
+      .filter(({ entry }) => entry.failures + 1 < MAX_FAILURES)
+      .map((each) => ({ ...each, delayMs: retryDelay(retryDelayMs, each.entry.failures + 1) }));
+    await markPublished(tx, outcome.published);
+    await markFailed(tx, toRetry);
+    await markPoisoned(tx, outbox, toPoison);
+    return { ...outcome, claimed: entries.length, failed: toRetry, poisoned: toPoison };
+  });
+
+  if (claimed > 0) {
+    telemetry.record("weir.outbox.claim.size", { outbox }, claimed);
+    telemetry.count("weir.outbox.entries", { outbox, outcome: "published" }, published.length);
+    telemetry.count("weir.outbox.entries", { outbox, outcome: "failed" }, failed.length);
+    telemetry.count("weir.outbox.entries", { outbox, outcome: "poisoned" }, poisoned.length);
+  }
+  for (const { entry, error } of poisoned) {
+    const name = formatEntryName({ outbox, seq: BigInt(entry.seq) });
+    log.error("An outbox entry is poisoned: requeue or discard it", { entry: name, reason: error });
+  }
+  return { claimed, published: published.length, outage };
+}

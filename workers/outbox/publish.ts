@@ -1,0 +1,92 @@
+import { type Limits } from "#core/cloudevents/admission.ts";
+import { formatOutboxName } from "#core/outbox/name.ts";
+import { admitRecordedEvent } from "#core/outbox/recorded-event.ts";
+import { type OutgoingRecord, type Producer, type PublishResult } from "#kafka/ports.ts";
+import { encodeRecord } from "#kafka/record.ts";
+import { type ClaimedEntry, type PublishedEntry, type RejectedEntry } from "#postgres/outbox/claims.ts";
+import { traceContextOf } from "#runtime/trace-context.ts";
+
+/** Where a relay publishes, and the limits that it applies. */
+export interface PublishTarget {
+  readonly producer: Pick<Producer, "offer" | "unhealthyReason">;
+  readonly topic: string;
+  readonly partitions: number;
+  readonly limits: Limits;
+}
+
+/** What became of a claim. An entry in neither list stays pending and is not blamed. */
+export interface PublishOutcome {
+  /** In sequence order. */
+  readonly published: readonly PublishedEntry[];
+  readonly rejected: readonly RejectedEntry[];
+  /** Why Kafka did not take an entry, if the reason was not the entry itself. */
+  readonly outage: string | undefined;
+}
+
+const MAX_LISTED_VIOLATIONS = 5;
+
+/**
+ * Validates and publishes claimed entries, and waits for the acknowledgements. No entry is sent after an earlier one
+ * with its key has failed. Never rejects.
+ */
+export async function publishEntries(
+  outbox: string,
+  entries: readonly ClaimedEntry[],
+  target: PublishTarget,
+  signal: AbortSignal,
+): Promise<PublishOutcome> {
+  const rejected: RejectedEntry[] = [];
+  const heldKeys = new Set<string>();
+  const sending: Promise<PublishedEntry | undefined>[] = [];
+  const failed = new AbortController();
+  const cancelled = AbortSignal.any([signal, failed.signal]);
+  let outage: string | undefined;
+
+  function reject(entry: ClaimedEntry, error: string): void {
+    rejected.push({ entry, error });
+    heldKeys.add(entry.keyHash);
+  }
+
+  function settle(entry: ClaimedEntry, result: PublishResult): PublishedEntry | undefined {
+    if (result.outcome === "acknowledged") return { entry, position: result.position };
+    if (result.outcome === "refused" && result.isRecordSpecific) reject(entry, `${result.detail}.`);
+    else if (!cancelled.aborted) outage ??= result.detail;
+    // This runs before the producer builds its next request, so the entries queued behind this one are never sent.
+    failed.abort();
+    return undefined;
+  }
+
+  for (const entry of entries) {
+    if (heldKeys.has(entry.keyHash)) continue;
+    const record = toRecord(outbox, entry, target);
+    if (typeof record === "string") {
+      reject(entry, record);
+      continue;
+    }
+    const offered = target.producer.offer(record, cancelled);
+    if (offered instanceof Promise) sending.push(offered.then((result) => settle(entry, result)));
+    else if (offered.isRecordSpecific) reject(entry, `${offered.detail}.`);
+    else {
+      outage = offered.detail;
+      break;
+    }
+  }
+  const published = (await Promise.all(sending)).filter((each) => each !== undefined);
+  return { published, rejected, outage };
+}
+
+/** Returns the entry's Kafka record, or why its event is invalid. */
+function toRecord(outbox: string, entry: ClaimedEntry, target: PublishTarget): OutgoingRecord | string {
+  const { limits, topic, partitions } = target;
+  if (entry.event === undefined)
+    return `The event has ${entry.size} bytes; the limit is ${limits.eventBytes}.`;
+  const admitted = admitRecordedEvent(entry.event, limits);
+  if (!admitted.ok) {
+    const listed = admitted.violations.slice(0, MAX_LISTED_VIOLATIONS);
+    return listed.map(({ description }) => description).join(" ");
+  }
+  const event = admitted.value;
+  const trace = traceContextOf((name) => event.extensions.get(name));
+  const accepted = { event, acceptTime: Date.now(), principal: formatOutboxName(outbox), ...trace };
+  return encodeRecord(accepted, topic, partitions);
+}

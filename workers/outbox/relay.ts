@@ -1,0 +1,117 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { formatOutboxName } from "#core/outbox/name.ts";
+import { BUCKETS, OUTBOX_CHANNEL } from "#core/outbox/tables-sql.ts";
+import { createChannelListener } from "#postgres/db/listener.ts";
+import { deleteExpiredEntries, RETENTION_BATCH } from "#postgres/outbox/retention.ts";
+import { removeRelay, REPORT_INTERVAL_MS, reportRelay } from "#postgres/outbox/status.ts";
+import { createWakeup } from "#runtime/wakeup.ts";
+
+import { createPeriodicTask } from "../periodic.ts";
+import { type PassOptions, retryDelay, runPass } from "./pass.ts";
+
+/** Options for {@link createRelay}. Times are in milliseconds. */
+export interface RelayOptions extends PassOptions {
+  /** The URL on which to LISTEN, or undefined to poll only. */
+  readonly listenUrl: string | undefined;
+  readonly workerId: string;
+  /** The most entries in one claim. */
+  readonly batchSize: number;
+  readonly pollMs: number;
+  /** How long published entries are kept. */
+  readonly retentionMs: number;
+}
+
+/** Relays one outbox. Any number of relays can share an outbox. */
+export interface Relay {
+  /** Runs until the signal is aborted. Never rejects. */
+  run(signal: AbortSignal): Promise<void>;
+  /** What is wrong with the outbox, if anything. */
+  readonly note: string | undefined;
+}
+
+/** How long a stopping relay waits for acknowledgements, so that a normal shutdown publishes no duplicates. */
+const STOP_GRACE_MS = 2_000;
+const RETENTION_INTERVAL_MS = 60_000;
+
+/** Creates a relay, which connects when it runs. */
+export function createRelay(options: RelayOptions): Relay {
+  const { db, workerId, retentionMs, telemetry, log } = options;
+  const name = formatOutboxName(db.id);
+  const wakeup = createWakeup();
+  let lastError: string | undefined;
+
+  const report = createPeriodicTask(`Reporting to ${name}`, REPORT_INTERVAL_MS, log, () =>
+    reportRelay(db, workerId, lastError),
+  );
+  const retention = createPeriodicTask(
+    `Deleting published entries of ${name}`,
+    Math.min(retentionMs, RETENTION_INTERVAL_MS),
+    log,
+    async () => (await deleteExpiredEntries(db, retentionMs)) === RETENTION_BATCH,
+  );
+
+  function setError(error: string | undefined): void {
+    if (error === lastError) return;
+    if (error === undefined) log.info("Relaying works again", { outbox: db.id });
+    else log.warn("Relaying failed and will be retried", { outbox: db.id, reason: error });
+    lastError = error;
+    report.wake();
+    if (error === undefined) retention.wake();
+  }
+
+  async function relay(signal: AbortSignal): Promise<void> {
+    const giveUp = new AbortController();
+    signal.addEventListener("abort", () => setTimeout(() => giveUp.abort(), STOP_GRACE_MS).unref());
+    // Each pass starts at the next bucket, so that a busy one cannot starve the others.
+    let firstBucket = Math.floor(Math.random() * BUCKETS);
+    let failures = 0;
+    while (!signal.aborted) {
+      firstBucket = (firstBucket + 1) % BUCKETS;
+      const limit = failures === 0 ? options.batchSize : 1;
+      const { claimed, published, outage } = await runPass(
+        options,
+        { firstBucket, limit },
+        giveUp.signal,
+      ).catch(({ message }: Error) => ({ claimed: 0, published: 0, outage: message }));
+      if (signal.aborted) return;
+      // An empty claim does not show that Kafka is back: another relay may hold the entries.
+      const error =
+        outage ?? (claimed === 0 && failures > 0 ? options.target.producer.unhealthyReason : undefined);
+      if (error !== undefined && published === 0) {
+        setError(error);
+        telemetry.count("weir.outbox.pass.failures", { outbox: db.id });
+        failures += 1;
+        await sleep(retryDelay(options.retryDelayMs, failures), undefined, { signal }).catch(() => undefined);
+      } else {
+        setError(undefined);
+        failures = 0;
+        if (claimed === 0) await wakeup.wait(options.pollMs, signal);
+      }
+    }
+  }
+
+  return {
+    get note() {
+      if (lastError !== undefined) return `${name} is not being relayed: ${lastError}`;
+      return report.error ?? retention.error;
+    },
+    async run(signal) {
+      const listener =
+        options.listenUrl === undefined
+          ? undefined
+          : createChannelListener({
+              url: options.listenUrl,
+              channel: OUTBOX_CHANNEL,
+              applicationName: "weir relay listener",
+              onNotify: wakeup.notify,
+              log,
+            });
+      listener?.open();
+      await Promise.all([relay(signal), report.run(signal), retention.run(signal)]);
+      listener?.close();
+      // If this fails, the report expires by itself.
+      if (report.error === undefined) await removeRelay(db, workerId).catch(() => undefined);
+    },
+  };
+}
