@@ -1,21 +1,23 @@
+import { randomInt } from "node:crypto";
 import { loadavg } from "node:os";
 import { parseArgs } from "node:util";
 
-import { type Part } from "./platform.ts";
-import { torture } from "./torture.ts";
+import { DELIVER_SETTINGS, tortureDelivery } from "./deliver.ts";
+import { type KillOptions } from "./kills.ts";
+import { OUTBOX_PARTS, tortureOutbox } from "./outbox.ts";
+import { type Part, startPlatform } from "./platform.ts";
+import { torture, type TortureOptions } from "./torture.ts";
 
 // `npm run torture -- NAME`: a long fault-injection run that prints its results as JSON. It exits with 1 if an event
 // was lost, duplicated, altered or invented, a poison record was not dead-lettered, an offset is unaccounted for, or a
-// tail missed, repeated or reordered an event.
+// tail or webhook missed or reordered an event. For `outbox`, --events counts transactions.
 
-interface Torture {
+interface Options extends KillOptions<Part> {
   readonly events: number;
-  readonly kills: number;
-  readonly parts: readonly Part[];
-  /** The number of poison records, as a fraction of the events. */
-  readonly poison: number;
-  readonly tails: number;
-  readonly openWriter: boolean;
+}
+
+interface Torture extends Pick<Options, "events" | "kills" | "parts"> {
+  run(options: Options): Promise<{ readonly isWell: boolean }>;
 }
 
 const TORTURES: Readonly<Record<string, Torture>> = {
@@ -23,20 +25,56 @@ const TORTURES: Readonly<Record<string, Torture>> = {
     events: 1_000_000,
     kills: 50,
     parts: ["server", "broker"],
-    poison: 0,
-    tails: 0,
-    openWriter: false,
+    run: (options) => tortureLog({ ...options, poison: 0, tails: 0, openWriter: false }),
   },
   persist: {
     events: 1_000_000,
     kills: 100,
     parts: ["worker", "broker", "PostgreSQL"],
-    poison: 0.01,
-    tails: 0,
-    openWriter: false,
+    run: (options) =>
+      tortureLog({ ...options, poison: Math.round(options.events / 100), tails: 0, openWriter: false }),
   },
-  tail: { events: 100_000, kills: 20, parts: ["worker", "server"], poison: 0, tails: 20, openWriter: true },
+  tail: {
+    events: 100_000,
+    kills: 20,
+    parts: ["worker", "server"],
+    run: (options) => tortureLog({ ...options, poison: 0, tails: 20, openWriter: true }),
+  },
+  deliver: {
+    events: 200_000,
+    kills: 50,
+    parts: ["worker", "broker", "PostgreSQL"],
+    async run(options) {
+      await using platform = await startPlatform({ env: DELIVER_SETTINGS });
+      return await tortureDelivery(platform, options);
+    },
+  },
+  outbox: { events: 200_000, kills: 50, parts: OUTBOX_PARTS, run: tortureOutbox },
 };
+
+async function tortureLog(
+  options: Omit<TortureOptions, "dataBytes" | "senders">,
+): ReturnType<Torture["run"]> {
+  const result = await torture({ ...options, dataBytes: 300, senders: "publisher" });
+  const { events } = options;
+  const { poison, audit, tails } = result;
+  const problems = [
+    [result.lost, result.doubled, result.altered, result.invented],
+    [poison.lost, poison.unlettered, poison.invented],
+  ].flat(2);
+  const isWell =
+    problems.length === 0 &&
+    result.acknowledged === events &&
+    result.rows === events &&
+    poison.acknowledged === options.poison &&
+    audit.stored === events &&
+    audit.deadLetters === poison.rows &&
+    audit.unaccounted === 0 &&
+    tails.complete === events &&
+    tails.twice + tails.outOfOrder + tails.invented === 0;
+  const report = { isWell, ...result, perSecond: Math.round(events / result.sendingSeconds) };
+  return report;
+}
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
@@ -44,44 +82,25 @@ const { positionals, values } = parseArgs({
 });
 const [name = ""] = positionals;
 const chosen = Object.hasOwn(TORTURES, name) ? TORTURES[name] : undefined;
-if (chosen === undefined) {
+if (chosen === undefined || !Object.values(values).every((value) => /^\d+$/.test(value))) {
   process.stderr.write(
     `Usage: npm run torture -- NAME [--events N] [--kills N] [--seed N]. Choose from ${Object.keys(TORTURES).join(", ")}.\n`,
   );
   process.exit(2);
 }
-const events = Number(values.events ?? chosen.events);
-const kills = Number(values.kills ?? chosen.kills);
-const seed = Number(values.seed ?? Math.floor(Math.random() * 2 ** 31));
-const result = await torture({
-  events,
-  poison: Math.round(events * chosen.poison),
-  dataBytes: 300,
-  kills,
+const seed = Number(values.seed ?? randomInt(2 ** 31));
+const say = (line: string): void => void process.stderr.write(`${new Date().toISOString()} ${line}\n`);
+say(`seed ${seed}`);
+const began = Date.now();
+const { isWell, ...result } = await chosen.run({
+  events: Number(values.events ?? chosen.events),
+  kills: Number(values.kills ?? chosen.kills),
   parts: chosen.parts,
-  tails: chosen.tails,
-  openWriter: chosen.openWriter,
-  senders: "publisher",
   seed,
-  say: (line) => void process.stderr.write(`${new Date().toISOString()} ${line}\n`),
+  say,
 });
-const { poison, audit, tails } = result;
-const problems = [
-  [result.lost, result.doubled, result.altered, result.invented],
-  [poison.lost, poison.unlettered, poison.invented],
-].flat(2);
-const isWell =
-  problems.length === 0 &&
-  result.acknowledged === events &&
-  result.rows === events &&
-  poison.acknowledged === Math.round(events * chosen.poison) &&
-  audit.stored === events &&
-  audit.deadLetters === poison.rows &&
-  audit.unaccounted === 0 &&
-  tails.complete === events &&
-  tails.twice + tails.outOfOrder + tails.invented === 0;
-const perSecond = Math.round(events / result.sendingSeconds);
+const seconds = Math.round((Date.now() - began) / 1_000);
 process.stdout.write(
-  `${JSON.stringify({ isWell, seed, ...result, perSecond, load: loadavg()[0] }, undefined, 2)}\n`,
+  `${JSON.stringify({ isWell, seed, ...result, seconds, load: loadavg()[0] }, undefined, 2)}\n`,
 );
 process.exitCode = isWell ? 0 : 1;

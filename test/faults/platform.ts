@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SignJWT } from "jose";
+import { OUTBOX_INSTALL_SQL } from "#core/outbox/install-sql.ts";
 import { describeExit, startChild, untilReady, type Child } from "../../dev/process/child.ts";
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
 import { startKafka } from "../../dev/broker/kafka.ts";
@@ -12,30 +13,48 @@ import { postgresBinaries } from "../../dev/database/binaries.ts";
 import { postgresOwner } from "../../dev/database/owner.ts";
 import { postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 import { environment } from "../dev/launcher.ts";
+import { queryOnce } from "./query.ts";
 
-/** A part of the platform that can be killed. */
+/** The parts that every platform has. */
 export const PARTS = ["server", "worker", "broker", "PostgreSQL"] as const;
-export type Part = (typeof PARTS)[number];
+/** A part that can be killed. */
+export type Part = (typeof PARTS)[number] | "application PostgreSQL";
 
 /** A dedicated Weir. Its broker, PostgreSQL, server and worker are processes that can be killed and restarted. */
 export interface Platform extends AsyncDisposable {
   readonly baseUrl: string;
   readonly databaseUrl: string;
+  /** The application's database, which runs only with the `outbox` option. */
+  readonly applicationUrl: string;
   /** `host:port` of the broker. */
   readonly brokers: string;
   readonly token: string;
   /** Kills a part with SIGKILL, like a machine failure, and restarts it. Resolves once it is serving. */
   killAndRestart(part: Part): Promise<void>;
+  /** Stops the worker and starts one with these additional settings. Resolves once it is serving. */
+  restartWorker(env: Readonly<Record<string, string>>): Promise<void>;
+  /** The process id of a part. */
+  pid(part: Part): number;
+}
+
+export interface PlatformOptions {
+  /** Additional settings for the server and the worker. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** Whether to start a second PostgreSQL for an application, and relay its outbox. */
+  readonly outbox?: boolean;
+  /** Additional settings for each PostgreSQL. */
+  readonly postgresSettings?: Readonly<Record<string, string>>;
 }
 
 const root = join(import.meta.dirname, "../..");
 
 /** Starts the platform in a temporary folder on free ports. Disposing of it stops everything and removes the folder. */
-export async function startPlatform(): Promise<Platform> {
+export async function startPlatform(options: PlatformOptions = {}): Promise<Platform> {
   await using stack = new AsyncDisposableStack();
   const folder = mkdtempSync(join(tmpdir(), "weir-faults-"));
   stack.defer(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
-  const [port, workersPort, kafkaPort, controllerPort, postgresPort] = [
+  const [port, workersPort, kafkaPort, controllerPort, postgresPort, applicationPort] = [
+    await freePort(),
     await freePort(),
     await freePort(),
     await freePort(),
@@ -49,6 +68,7 @@ export async function startPlatform(): Promise<Platform> {
   const jars = await fetchKafkaJars(cache, { say: () => {} });
   const binaries = await postgresBinaries(user, join(tmpdir(), "weir-postgresql"));
   const databaseUrl = postgresUrl(postgresPort, password, "postgres");
+  const applicationUrl = postgresUrl(applicationPort, password, "postgres");
   const env = {
     ...environment(),
     WEIR_KAFKA_CLIENT: process.env["WEIR_KAFKA_CLIENT"] ?? "",
@@ -59,34 +79,43 @@ export async function startPlatform(): Promise<Platform> {
     WEIR_JWT_ALGORITHM: "HS256",
     WEIR_JWT_SECRET: secret,
     WEIR_LOG_FORMAT: "json",
+    WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+    WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
+    WEIR_STOP_DELAY: "0s",
+    ...(options.outbox === true && { WEIR_OUTBOXES: `shop=${applicationUrl}` }),
+    ...options.env,
   };
-  const node = (name: string, entry: string): Promise<Child> =>
+  let workerEnv = {};
+  const node = (name: string, entry: string, own = {}): Promise<Child> =>
     startChild({
       name,
       command: process.execPath,
       args: ["--disable-warning=TimeoutNegativeWarning", entry],
       cwd: root,
-      env,
+      env: { ...env, ...own },
       logFile: join(folder, `${name}.log`),
     });
   const served = async (child: Child, at: number): Promise<Child> => {
     await untilReady(child, () => respondsOk(`http://127.0.0.1:${at}/healthz`), { timeoutMs: 120_000 });
     return child;
   };
+  const postgres = (name: string, at: number): Promise<Child> =>
+    startPostgres({
+      binaries,
+      dataDir: join(folder, name),
+      logFile: join(folder, `${name}.log`),
+      port: at,
+      password,
+      user,
+      settings: options.postgresSettings ?? {},
+    });
   const start: Record<Part, () => Promise<Child>> = {
     server: async () => served(await node("server", "server/main.ts"), port),
-    worker: async () => served(await node("worker", "workers/main.ts"), workersPort),
+    worker: async () => served(await node("worker", "workers/main.ts", workerEnv), workersPort),
     broker: () =>
       startKafka({ jars, dataDir: join(folder, "kafka"), logDir: folder, port: kafkaPort, controllerPort }),
-    PostgreSQL: () =>
-      startPostgres({
-        binaries,
-        dataDir: join(folder, "pg"),
-        logFile: join(folder, "postgres.log"),
-        port: postgresPort,
-        password,
-        user,
-      }),
+    PostgreSQL: () => postgres("postgres", postgresPort),
+    "application PostgreSQL": () => postgres("application", applicationPort),
   };
   if (user !== undefined) chmodSync(folder, 0o711);
 
@@ -95,10 +124,14 @@ export async function startPlatform(): Promise<Platform> {
     running.set(part, await start[part]());
   };
   const stopAll = async (): Promise<void> => {
-    for (const part of PARTS) await running.get(part)?.stop();
+    for (const part of [...PARTS, "application PostgreSQL"] as const) await running.get(part)?.stop();
   };
   stack.defer(stopAll);
   await Promise.all([begin("broker"), begin("PostgreSQL")]);
+  if (options.outbox === true) {
+    await begin("application PostgreSQL");
+    await queryOnce(applicationUrl, OUTBOX_INSTALL_SQL);
+  }
   const setup = await node("setup", "workers/setup.ts");
   const exit = await setup.exited;
   if (exit.code !== 0) throw new Error(describeExit(setup));
@@ -108,8 +141,11 @@ export async function startPlatform(): Promise<Platform> {
   return {
     baseUrl: `http://127.0.0.1:${port}`,
     databaseUrl,
+    applicationUrl,
     brokers: env.WEIR_KAFKA_BROKERS,
-    token: await new SignJWT({ scope: "events.write events.read admin.read" })
+    token: await new SignJWT({
+      scope: "events.write events.read admin.read subscriptions.read subscriptions.write",
+    })
       .setProtectedHeader({ alg: "HS256" })
       .setSubject("faults")
       .setIssuedAt()
@@ -129,6 +165,12 @@ export async function startPlatform(): Promise<Platform> {
         }
       }
     },
+    async restartWorker(own) {
+      await running.get("worker")?.stop();
+      workerEnv = own;
+      await begin("worker");
+    },
+    pid: (part) => running.get(part)!.pid,
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
 }

@@ -3,8 +3,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { type CloudEvent, cloudEvent, createWeirClient, type WeirClient } from "../../sdk/index.ts";
+import { createRandom } from "../server/fuzz/random.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
 import { silentLogger } from "../support/logger.ts";
+import { createKiller, type KillOptions, runTogether } from "./kills.ts";
 import { createLedger, type Ledger, nameOf, type Verdict } from "./ledger.ts";
 import { startPlatform, type Part, type Platform } from "./platform.ts";
 import { createPoison, type PoisonVerdict } from "./poison.ts";
@@ -13,17 +15,13 @@ import { openTails, openWriter, type TailsVerdict } from "./tails.ts";
 const EVENTS_TOPIC = "weir.events.v1";
 
 /** The options of a fault-injection run. */
-export interface TortureOptions {
+export interface TortureOptions extends KillOptions<Part> {
   /** How many events are sent. */
   readonly events: number;
   /** How many poison records are written among them. */
   readonly poison: number;
   /** The maximum size of an event's data. At least 64. */
   readonly dataBytes: number;
-  /** How many SIGKILLs are spread over the sending phase. */
-  readonly kills: number;
-  /** The parts to kill: each once in this order, then at random. */
-  readonly parts: readonly Part[];
   /** The number of concurrent single-event senders that retry by themselves, or "publisher" for the SDK's publisher. */
   readonly senders: number | "publisher";
   /** How many tails follow the events from the start. */
@@ -32,14 +30,11 @@ export interface TortureOptions {
    * Whether another session keeps a write transaction open on the table throughout. PostgreSQL must not be killed then.
    */
   readonly openWriter: boolean;
-  /** Decides which part each kill hits: the same seed gives the same order. */
-  readonly seed: number;
-  readonly say: (line: string) => void;
 }
 
 /** The result of a run. */
 export interface TortureResult extends Verdict {
-  readonly killed: Readonly<Record<Part, number>>;
+  readonly killed: Partial<Record<Part, number>>;
   /** Calls that failed and were retried. Undefined for the publisher. */
   readonly retries: number | undefined;
   readonly sendingSeconds: number;
@@ -63,7 +58,8 @@ export async function torture(options: TortureOptions): Promise<TortureResult> {
   const weir = createWeirClient({ baseUrl: platform.baseUrl, token: platform.token, timeoutMs: 15_000 });
   const giveUp = Date.now() + 60_000 + options.kills * 30_000 + options.events * 5;
   const run: Run = { options, weir, ledger, giveUp, began: Date.now() };
-  const tails = await openTails(platform, { ...options, random: randomFrom(options.seed) });
+  const random = createRandom(options.seed);
+  const tails = await openTails(platform, { ...options, random: () => random.below(2 ** 32) / 2 ** 32 });
 
   await using _writer = options.openWriter ? await openWriter(platform.databaseUrl) : undefined;
 
@@ -74,7 +70,12 @@ export async function torture(options: TortureOptions): Promise<TortureResult> {
   const sending = options.senders === "publisher" ? publishAll(run) : callAll(run, options.senders);
   const poisoning = poison.send(isDue, giveUp);
   const all = Promise.all([sending, poisoning]);
-  const killed = await killParts(platform, ledger, options, all);
+  const failed = new AbortController();
+  const killing = createKiller(options, 0, failed.signal).run({
+    killAndRestart: (part) => platform.killAndRestart(part),
+    progress: () => ledger.acknowledgedCount / options.events,
+  });
+  const killed = await runTogether(killing, all, failed);
   const [retries] = await all;
   const sent = Date.now();
   options.say(`all are acknowledged after ${(sent - started) / 1000} s`);
@@ -164,32 +165,8 @@ async function publishAll(run: Run): Promise<undefined> {
   failed.signal.throwIfAborted();
 }
 
-/** Each kill happens once its share of the events is acknowledged, so that all kills fall within the sending phase. */
-async function killParts(
-  platform: Platform,
-  ledger: Pick<Ledger, "acknowledgedCount">,
-  { events, kills, parts, seed, say }: TortureOptions,
-  sending: Promise<unknown>,
-): Promise<Record<Part, number>> {
-  const killed: Record<Part, number> = { server: 0, worker: 0, broker: 0, PostgreSQL: 0 };
-  const random = randomFrom(seed);
-  let failed = false;
-  sending.catch(() => (failed = true));
-  for (let kill = 0; kill < kills; kill++) {
-    const due = Math.floor(((kill + 0.5) / kills) * events);
-    while (ledger.acknowledgedCount < due && !failed) await sleep(10);
-    if (failed) break;
-    const part = parts[kill < parts.length ? kill : Math.floor(random() * parts.length)] ?? "server";
-    killed[part]++;
-    const began = Date.now();
-    await platform.killAndRestart(part);
-    say(`kill ${kill + 1} of ${kills}: ${part}, back after ${Date.now() - began} ms`);
-  }
-  return killed;
-}
-
 /** Waits until every partition's checkpoint has reached its log end offset. */
-async function untilStored({ databaseUrl, brokers }: Platform, giveUp: number): Promise<void> {
+export async function untilStored({ databaseUrl, brokers }: Platform, giveUp: number): Promise<void> {
   await using admin = kafkaClient.createAdmin({
     connection: {
       brokers: [brokers],
@@ -226,15 +203,4 @@ async function untilStored({ databaseUrl, brokers }: Platform, giveUp: number): 
   } finally {
     await client.end();
   }
-}
-
-/** A small seeded random generator (mulberry32). */
-function randomFrom(seed: number): () => number {
-  let state = seed;
-  return () => {
-    state = (state + 0x6d2b79f5) | 0;
-    let t = Math.imul(state ^ (state >>> 15), 1 | state);
-    t = (t + Math.imul(t ^ (t >>> 7), 61 | t)) ^ t;
-    return ((t ^ (t >>> 14)) >>> 0) / 2 ** 32;
-  };
 }

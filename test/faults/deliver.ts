@@ -1,0 +1,182 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+
+import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+
+import { cloudEvent, createWeirClient } from "../../sdk/index.ts";
+import { createClients } from "../server/clients.ts";
+import { createRandom } from "../server/fuzz/random.ts";
+import { createKiller, type Killer, type KillOptions, pause, runTogether, watchProgress } from "./kills.ts";
+import { type Part, type Platform } from "./platform.ts";
+import { queryOnce } from "./query.ts";
+import {
+  type CheckingReceiver,
+  payloadOf,
+  type Problems,
+  startCheckingReceiver,
+} from "./webhook-receiver.ts";
+
+/** Settings that shorten the waits after a kill. */
+export const DELIVER_SETTINGS: Readonly<Record<string, string>> = {
+  WEIR_DELIVERY_LEASE: "2s",
+  WEIR_CIRCUIT_PROBE_DELAY: "100ms",
+  WEIR_CIRCUIT_MAX_PROBE_DELAY: "1s",
+};
+
+export interface DeliverOptions extends KillOptions<Part> {
+  readonly events: number;
+}
+
+export interface DeliverResult {
+  /** Whether every matching event reached its receiver intact, and has exactly one delivery, which is DELIVERED. */
+  readonly isWell: boolean;
+  readonly killed: Partial<Record<Part, number>>;
+  readonly subscriptions: Readonly<Record<string, SubscriptionResult>>;
+}
+
+type SubscriptionResult = CheckingReceiver["counts"] & {
+  /** The number of delivery rows in each state. */
+  readonly deliveries: Readonly<Record<string, number>>;
+  readonly problems: Problems;
+};
+
+type Target = Pick<Platform, "baseUrl" | "token" | "databaseUrl" | "killAndRestart">;
+
+interface Plan {
+  readonly filter: string;
+  readonly matches: (index: number) => boolean;
+  readonly format?: WebhookFormat;
+  readonly ordered?: boolean;
+  readonly maxInFlight?: number;
+}
+
+const SOURCE = "/faults";
+const typeOf = (index: number): string => (index % 4 === 0 ? "order.paid" : "order.placed");
+const subjectOf = (index: number): string => `customers/${index % 499}`;
+const tenantOf = (index: number): string => `t${index % 5}`;
+
+const PLANS: Readonly<Record<string, Plan>> = {
+  all: { filter: `source = "${SOURCE}"`, matches: () => true },
+  binary: {
+    filter: 'type = "order.paid"',
+    matches: (index) => index % 4 === 0,
+    format: WebhookFormat.BINARY,
+  },
+  thin: {
+    filter: 'type = "order.*" AND ext.tenant = "t0"',
+    matches: (index) => index % 5 === 0,
+    format: WebhookFormat.THIN,
+  },
+  ordered: { filter: 'ext.tenant = "t1"', matches: (index) => index % 5 === 1, ordered: true },
+  narrow: {
+    filter: 'type = "order.paid" AND ext.tenant = "t2"',
+    matches: (index) => index % 4 === 0 && index % 5 === 2,
+    maxInFlight: 4,
+  },
+};
+
+/**
+ * Sends events to five flaky webhooks while parts of Weir are killed, waits until no delivery is unfinished, and
+ * compares. The target needs {@link DELIVER_SETTINGS}.
+ */
+export async function tortureDelivery(target: Target, options: DeliverOptions): Promise<DeliverResult> {
+  await using stack = new AsyncDisposableStack();
+  const receivers = new Map<string, CheckingReceiver>();
+  for (const [id, plan] of Object.entries(PLANS)) {
+    const expectation = {
+      events: options.events,
+      matches: plan.matches,
+      payload: plan.format === WebhookFormat.THIN ? () => undefined : payloadOf,
+      keyOf: plan.ordered === true ? subjectOf : undefined,
+    };
+    const random = createRandom(options.seed + receivers.size + 1);
+    const receiver = stack.use(await startCheckingReceiver(expectation, random));
+    receiver.secret = await subscribe(target, id, plan, receiver.url);
+    receivers.set(id, receiver);
+  }
+  const total = (name: "accepted" | "expected"): number =>
+    [...receivers.values()].reduce((sum, { counts }) => sum + counts[name], 0);
+  const progress = (): number => total("accepted") / total("expected");
+
+  const failed = new AbortController();
+  using _watching = watchProgress(() => `${total("accepted")} of ${total("expected")} deliveries`, failed);
+  // Storing resumes only after a killed worker's Kafka session has expired. The lead keeps delivery busy until then.
+  const killer = createKiller(options, 2, failed.signal);
+  const killed = await runTogether(
+    killer.run({ progress, killAndRestart: (part) => target.killAndRestart(part) }),
+    publish(target, options.events, killer, failed),
+    failed,
+  );
+  // A stall ends this wait too, and the result then shows what is missing.
+  while (!failed.signal.aborted && (progress() < 1 || (await hasUnfinished(target))))
+    await pause(failed.signal, 200).catch(() => {});
+
+  const rows = await queryOnce<{ id: string; state: string; count: number }>(
+    target.databaseUrl,
+    `select subscription.id, delivery.state, count(*)::int
+    from delivery.delivery join delivery.subscription on key = delivery.subscription group by 1, 2`,
+  );
+  const results = [...receivers].map(([id, receiver]): [string, SubscriptionResult] => {
+    const states = rows.filter((row) => row.id === id).map(({ state, count }) => [state, count] as const);
+    return [
+      id,
+      { ...receiver.counts, deliveries: Object.fromEntries(states), problems: receiver.problems() },
+    ];
+  });
+  const isWell = results.every(
+    ([, { expected, deliveries, problems }]) =>
+      Object.values(problems).flat().length === 0 &&
+      Object.keys(deliveries).every((state) => state === "DELIVERED") &&
+      (deliveries["DELIVERED"] ?? 0) === expected,
+  );
+  return { isWell, killed, subscriptions: Object.fromEntries(results) };
+}
+
+/** Returns the signing secret. */
+async function subscribe(target: Target, subscriptionId: string, plan: Plan, url: string): Promise<string> {
+  const { filter, format = WebhookFormat.STRUCTURED, ordered = false, maxInFlight = 0 } = plan;
+  const { secret } = await createClients(target.baseUrl, target.token).subscriptions.createSubscription({
+    subscriptionId,
+    subscription: {
+      filter,
+      ordered,
+      retry: { delays: Array.from({ length: 30 }, () => durationFromMs(100)) },
+      destination: { case: "webhook", value: { url, format, maxInFlight, timeout: durationFromMs(2_000) } },
+    },
+  });
+  return secret;
+}
+
+async function publish(
+  { baseUrl, token }: Target,
+  events: number,
+  killer: Killer<Part>,
+  failed: AbortController,
+): Promise<void> {
+  const weir = createWeirClient({ baseUrl, token, timeoutMs: 15_000 });
+  await using publisher = weir.publisher({ timeoutMs: 600_000, signal: failed.signal });
+  for (let index = 0; index < events; index++) {
+    await killer.admit(index / events);
+    await publisher.ready();
+    const event = cloudEvent({
+      id: String(index),
+      source: SOURCE,
+      type: typeOf(index),
+      subject: subjectOf(index),
+      time: new Date(),
+      datacontenttype: "text/plain",
+      data: payloadOf(index),
+      extensions: { tenant: tenantOf(index) },
+    });
+    publisher
+      .publish(event)
+      .catch((cause: unknown) => failed.abort(new Error(`Event ${index} was not acknowledged.`, { cause })));
+  }
+  await publisher.flush();
+}
+
+async function hasUnfinished({ databaseUrl }: Target): Promise<boolean> {
+  return (
+    (await queryOnce(databaseUrl, "select from delivery.delivery where finished_at is null limit 1")).length >
+    0
+  );
+}

@@ -1,0 +1,97 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { createRandom } from "../server/fuzz/random.ts";
+
+/** The options that every fault-injection run has. */
+export interface KillOptions<Part extends string> {
+  /** How many SIGKILLs are spread over the run. */
+  readonly kills: number;
+  /** The parts to kill: each once in this order, then at random. */
+  readonly parts: readonly Part[];
+  /** Decides which part each kill hits: the same seed gives the same order. */
+  readonly seed: number;
+  readonly say: (line: string) => void;
+}
+
+/** What is being killed. */
+export interface KillTarget<Part extends string> {
+  killAndRestart(part: Part): Promise<void>;
+  /** The share of the work that is done, from 0 to 1. */
+  progress(): number | Promise<number>;
+}
+
+/** Spreads kills over a workload. */
+export interface Killer<Part extends string> {
+  /**
+   * Resolves once the workload may go on to this share, from 0 to 1. Holding it back leaves work for the later kills
+   * to interrupt.
+   */
+  admit(share: number): Promise<void>;
+  /** Makes each kill when half of its share of the work is done. Returns the number of kills of each part. */
+  run(target: KillTarget<Part>): Promise<Partial<Record<Part, number>>>;
+}
+
+const POLL_MS = 20;
+
+/**
+ * @param lead how many kills' shares of the work are admitted ahead of the next kill's own.
+ * @param signal ends all waiting.
+ */
+export function createKiller<Part extends string>(
+  { kills, parts, seed, say }: KillOptions<Part>,
+  lead: number,
+  signal: AbortSignal,
+): Killer<Part> {
+  let made = 0;
+  return {
+    async admit(share) {
+      signal.throwIfAborted();
+      while (share * kills > made + 1 + lead) await pause(signal);
+    },
+    async run(target) {
+      const killed: Partial<Record<Part, number>> = {};
+      const random = createRandom(seed);
+      while (made < kills) {
+        while ((await target.progress()) < (made + 0.5) / kills) await pause(signal);
+        signal.throwIfAborted();
+        const part = parts[made] ?? random.pick(parts);
+        killed[part] = (killed[part] ?? 0) + 1;
+        made += 1;
+        const began = Date.now();
+        await target.killAndRestart(part);
+        say(`kill ${made} of ${kills}: ${part}, back after ${Date.now() - began} ms`);
+      }
+      return killed;
+    },
+  };
+}
+
+/**
+ * Runs the kills and the workload together. If the workload fails, it lets a restart in progress finish, so that no
+ * process starts after the platform has been stopped.
+ */
+export async function runTogether<Killed>(
+  killing: Promise<Killed>,
+  workload: Promise<unknown>,
+  failed: AbortController,
+): Promise<Killed> {
+  await Promise.all([killing, workload].map((each) => each.catch((error: unknown) => failed.abort(error))));
+  failed.signal.throwIfAborted();
+  return killing;
+}
+
+/** Waits briefly. Rejects with the signal's reason if it is aborted. */
+export async function pause(signal: AbortSignal, ms: number = POLL_MS): Promise<void> {
+  await sleep(ms);
+  signal.throwIfAborted();
+}
+
+/** Aborts `failed` if `progress` is the same at two checks 90 seconds apart, which is longer than any backoff. */
+export function watchProgress(progress: () => unknown, failed: AbortController): Disposable {
+  let last = progress();
+  return setInterval(() => {
+    const now = progress();
+    if (now === last) failed.abort(new Error(`The run has stalled at ${String(now)}.`));
+    last = now;
+  }, 90_000);
+}
