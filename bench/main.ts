@@ -3,13 +3,16 @@
 
 /** Each benchmark's `run` receives the arguments that follow its name. */
 const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string[]): Promise<void> }>>> = {
+  deliver: () => import("./deliveries/run.ts"),
   ingest: () => import("./ingest/run.ts"),
   kafka: () => import("./kafka-clients/run.ts"),
+  outbox: () => import("./outbox/run.ts"),
   persist: () => import("./persist/run.ts"),
   redrive: () => import("./dead-letters/run.ts"),
   search: () => import("./search/run.ts"),
   tail: () => import("./tail/run.ts"),
   telemetry: () => import("./telemetry/run.ts"),
+  timings: () => import("./timings/run.ts"),
 };
 
 const [name = "", ...args] = process.argv.slice(2);

@@ -1,0 +1,64 @@
+import { once } from "node:events";
+import { createServer, type ServerResponse } from "node:http";
+import { type AddressInfo } from "node:net";
+import { text } from "node:stream/consumers";
+
+import { reply } from "../support/child-task.ts";
+
+// The webhook endpoints of the delivery benchmark, in their own process. POST /fast responds at once, /timed also
+// records the event's age, /slow responds after ten seconds and /dead resets the connection. GET /N waits for N
+// requests to /fast or /timed, responds with their Arrivals, and starts counting again.
+
+/** What the receiver measured. */
+export interface Arrivals {
+  /** From the first request to the last. */
+  readonly perSecond: number;
+  /** The age of each event that was posted to /timed, in milliseconds. */
+  readonly ages: readonly number[];
+}
+
+let [count, first, last] = [0, 0, 0];
+let ages: number[] = [];
+let waiter: { readonly count: number; readonly response: ServerResponse } | undefined;
+
+function arrived(response: ServerResponse): void {
+  response.writeHead(204).end();
+  last = performance.now();
+  if (count++ === 0) first = last;
+  report();
+}
+
+function report(): void {
+  if (waiter === undefined || count < waiter.count) return;
+  waiter.response.end(
+    JSON.stringify({ perSecond: (count * 1_000) / (last - first), ages } satisfies Arrivals),
+  );
+  [count, ages, waiter] = [0, [], undefined];
+}
+
+const server = createServer({ keepAliveTimeout: 60_000 }, (request, response) => {
+  switch (request.url) {
+    case "/fast":
+      request.resume().once("end", () => arrived(response));
+      break;
+    case "/timed":
+      void text(request).then((body) => {
+        ages.push(Date.now() - Date.parse((JSON.parse(body) as { time: string }).time));
+        arrived(response);
+      });
+      break;
+    case "/slow":
+      request.resume();
+      setTimeout(() => response.writeHead(204).end(), 10_000);
+      break;
+    case "/dead":
+      request.socket.resetAndDestroy();
+      break;
+    default:
+      waiter = { count: Number(request.url?.slice(1)), response };
+      report();
+  }
+});
+await once(server.listen({ host: "127.0.0.1", port: 0, backlog: 4_096 }), "listening");
+process.once("disconnect", () => process.exit());
+reply({ port: (server.address() as AddressInfo).port });

@@ -1,0 +1,169 @@
+import { randomUUID } from "node:crypto";
+
+import { parseTimestamp } from "#core/encoding/timestamp.ts";
+import { ensureTopics, topicTable } from "#kafka/admin/topics.ts";
+import { encodeRecord } from "#kafka/record.ts";
+import { openOutboxDatabase } from "#postgres/outbox/database.ts";
+import { loadConfig } from "#runtime/config.ts";
+import { createTelemetry } from "#runtime/telemetry.ts";
+
+import { type Platform } from "../../test/faults/platform.ts";
+import { kafkaClient } from "../../test/support/kafka-client.ts";
+import { silentLogger as log } from "../../test/support/logger.ts";
+import { createRelay } from "../../workers/outbox/relay.ts";
+import { type BossTuning, describeBoss, startBoss } from "../support/pg-boss.ts";
+import { describeRatio, describeSpread, printRow } from "../support/report.ts";
+import { alternate, describeRates, ratiosOf } from "../support/rounds.ts";
+import { spreadOf } from "../support/statistics.ts";
+import { addPublished, type Application, createApplication, holdBackVacuum, PAYLOAD } from "./application.ts";
+
+// The relay and pg-boss run in this process and share one producer. They write to a topic that nothing consumes.
+
+export interface DrainOptions {
+  readonly rounds: number;
+  readonly backlog: number;
+  /** The published entries kept in the smaller outbox. The larger has ten times as many. */
+  readonly kept: number;
+  readonly deadRows: number;
+  readonly boss: BossTuning;
+}
+
+const KEYS = 5_000;
+const RECORD_BACKLOG = `
+select count(weir.record_event('order.placed', '/shop', $1, 'customers/' || n % ${KEYS}))
+from generate_series(1, $2::int) as n`;
+
+/** Measures how fast a backlog reaches Kafka: against pg-boss, with more entries kept, and beside a long transaction. */
+export async function compareDrain(platform: Platform, options: DrainOptions): Promise<void> {
+  const { rounds, backlog, kept, deadRows } = options;
+  await using stack = new AsyncDisposableStack();
+  const config = loadConfig(["kafka", "topics", "producer", "limits", "outbox"], {
+    WEIR_KAFKA_BROKERS: platform.brokers,
+    WEIR_TOPIC_EVENTS: "bench.events",
+  });
+  const connection = config.kafka;
+  await ensureTopics(stack.use(kafkaClient.createAdmin({ connection, log })), config.topics);
+  const topics = topicTable(config.topics);
+  const [{ name: topic, partitions }] = topics;
+  const telemetry = createTelemetry(log);
+  const producer = stack.use(
+    kafkaClient.createProducer({ ...config.producer, connection, topics, log, telemetry }),
+  );
+  await producer.ready;
+
+  const small = stack.use(await createApplication(platform, "small"));
+  const large = stack.use(await createApplication(platform, "large"));
+  await addPublished(small.pool, kept);
+  await addPublished(large.pool, 10 * kept);
+  const boss = stack.use(await startBoss(small.url, options.boss));
+  await small.pool.query("checkpoint");
+
+  async function relay({ url, pool }: Application, { workers, batchSize }: BossTuning): Promise<number> {
+    await pool.query(RECORD_BACKLOG, [PAYLOAD, backlog]);
+    await pool.query("analyze weir.outbox");
+    await using db = openOutboxDatabase({
+      id: "bench",
+      url,
+      applicationName: "weir bench",
+      poolSize: 3 * workers,
+      connectTimeoutMs: 30_000,
+      timeoutMs: 60_000,
+      log,
+    });
+    const drained = new AbortController();
+    const signal = AbortSignal.any([drained.signal, AbortSignal.timeout(300_000)]);
+    let [left, ended] = [backlog, 0];
+    const count = (_name: string, labels: object, entries = 1): void => {
+      if (!("outcome" in labels && labels.outcome === "published") || (left -= entries) > 0) return;
+      ended ||= performance.now();
+      drained.abort();
+    };
+    const shared = {
+      ...config.outbox,
+      batchSize,
+      db,
+      target: { producer, topic, partitions, limits: config.limits },
+      listenUrl: undefined,
+      telemetry: { count, record() {} },
+      log,
+    };
+    const began = performance.now();
+    await Promise.all(
+      Array.from({ length: workers }, (_, index) =>
+        createRelay({ ...shared, workerId: `bench-${index}` }).run(signal),
+      ),
+    );
+    if (left > 0) throw new Error(`The relay left ${left} entries after five minutes.`);
+    // Every round starts with the same number of entries kept.
+    await pool.query("delete from weir.published where kafka_topic = $1", [topic]);
+    await pool.query("vacuum weir.outbox, weir.published");
+    return (backlog * 1_000) / (ended - began);
+  }
+
+  const jobs = Array.from({ length: backlog }, (_, index) => ({
+    id: randomUUID(),
+    source: "/shop",
+    type: "order.placed",
+    subject: `customers/${index % KEYS}`,
+    time: new Date().toISOString(),
+    datacontenttype: "application/json",
+    data: PAYLOAD,
+  }));
+  async function publish({ time, data, ...attributes }: (typeof jobs)[number]): Promise<void> {
+    const event = {
+      ...attributes,
+      time: parseTimestamp(time),
+      dataschema: undefined,
+      extensions: new Map<string, string>(),
+      data: { bytes: Buffer.from(data), protoType: undefined },
+    };
+    const accepted = {
+      event,
+      acceptTime: Date.now(),
+      principal: "bench",
+      traceParent: undefined,
+      traceState: undefined,
+    };
+    const result = await producer.publish(encodeRecord(accepted, topic, partitions));
+    if (result.outcome !== "acknowledged") throw new Error(`Kafka did not take a record: ${result.detail}`);
+  }
+
+  const defaults = { workers: 1, batchSize: config.outbox.batchSize };
+  const rates = await alternate(rounds, {
+    defaults: () => relay(small, defaults),
+    tuned: () => relay(small, options.boss),
+    boss: () => boss.drain(jobs, (batch) => Promise.all(batch.map(publish))),
+    large: () => relay(large, defaults),
+  });
+  const number = (value: number): string => Math.round(value).toLocaleString("en");
+  for (const [{ workers, batchSize }, ours] of [
+    [defaults, rates.defaults],
+    [options.boss, rates.tuned],
+  ] as const) {
+    const ratio = ratiosOf(ours, rates.boss);
+    printRow({
+      what: `draining ${number(backlog)} entries into Kafka: ${workers === 1 ? "one relay" : `${workers} relays`} with claims of ${batchSize}`,
+      measured: describeRates(ours, "entries"),
+      baseline: `${describeRates(rates.boss, "jobs")}: ${describeBoss(options.boss)}, without validation or key order`,
+      ratio: `${describeSpread(ratio, 2)}×`,
+      target: "≥ 1.25×",
+      isMet: ratio.median >= 1.25,
+    });
+  }
+
+  await using _transaction = await holdBackVacuum(small.url, deadRows);
+  const held = await relay(small, defaults);
+  const share = held / spreadOf(rates.defaults).median;
+  const ratio = ratiosOf(rates.large, rates.defaults);
+  printRow({
+    what: `drain rate with ${number(10 * kept)} published entries kept compared with ${number(kept)}`,
+    measured: describeRates(rates.large, "entries"),
+    baseline: describeRates(rates.defaults, "entries"),
+    ratio: describeRatio(ratio),
+    target: "≥ 80 %",
+    isMet: ratio.median >= 0.8,
+    notes: [
+      `with an open transaction that keeps ${number(deadRows)} dead rows from vacuum: ${number(held)} entries/s, ${(share * 100).toFixed(1)} % of the baseline`,
+    ],
+  });
+}
