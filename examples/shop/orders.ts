@@ -1,0 +1,61 @@
+import { randomUUID } from "node:crypto";
+import { recordEvent } from "@weir/sdk/outbox";
+import type pg from "pg";
+import { z } from "zod";
+
+export const ORDER_PLACED = "com.example.shop.order.placed";
+
+export interface NewOrder {
+  readonly item: string;
+  readonly quantity: number;
+}
+
+export interface Order extends NewOrder {
+  readonly id: string;
+}
+
+export const newOrderSchema: z.ZodType<NewOrder> = z.object({
+  item: z.string().regex(/^[\p{L}\p{N} -]{1,100}$/u, "must be 1 to 100 letters, digits, spaces or hyphens"),
+  quantity: z.int().min(1).max(1_000),
+});
+
+export async function createTables(pool: pg.Pool): Promise<void> {
+  await pool.query(`
+    create schema if not exists shop;
+    create table if not exists shop.orders (
+      id uuid primary key, item text not null, quantity integer not null, shipped_at timestamptz
+    )`);
+}
+
+/** Inserts the order and records its event. Both commit, or neither does. Weir need not be running. */
+export async function placeOrder(pool: pg.Pool, input: NewOrder): Promise<{ order: Order; event: string }> {
+  const order = { id: randomUUID(), ...input };
+  const tx = await pool.connect();
+  try {
+    await tx.query("begin");
+    await tx.query("insert into shop.orders values ($1, $2, $3)", [order.id, order.item, order.quantity]);
+    const event = await recordEvent(tx, {
+      type: ORDER_PLACED,
+      source: "/shop",
+      subject: `orders/${order.id}`,
+      datacontenttype: "application/json",
+      data: JSON.stringify(order),
+    });
+    await tx.query("commit");
+    tx.release();
+    return { order, event };
+  } catch (error) {
+    // Closing the connection rolls the transaction back.
+    tx.release(true);
+    throw error;
+  }
+}
+
+/** Returns false if the order was shipped before. Delivery is at least once, so a job must be safe to repeat. */
+export async function shipOrder(pool: pg.Pool, id: string): Promise<boolean> {
+  const { rowCount } = await pool.query(
+    "update shop.orders set shipped_at = now() where id = $1 and shipped_at is null",
+    [id],
+  );
+  return rowCount === 1;
+}

@@ -1,0 +1,90 @@
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, expect, test } from "vitest";
+
+import { freePort } from "../../dev/process/ports.ts";
+import { environment, type Launcher, startLauncher } from "../dev/launcher.ts";
+import { createServiceFolder } from "../support/local-services.ts";
+
+// Runs the command of `npm run shop` against `npm start`.
+
+const root = join(import.meta.dirname, "../..");
+const { scripts } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
+  scripts: { shop: string };
+};
+const { folder, remove } = createServiceFolder("weir-shop-");
+const env = { ...environment(), WEIR_DEV_DATA_DIR: join(folder, "data"), PORT: "0" };
+
+let launcher: Launcher;
+beforeAll(async () => {
+  launcher = startLauncher(env.WEIR_DEV_DATA_DIR, { WEIR_PORT: String(await freePort()) });
+  await launcher.running;
+}, 120_000);
+afterAll(async () => {
+  launcher.kill("SIGTERM");
+  await launcher.ended;
+  remove();
+});
+
+function startShop() {
+  const child = spawn("sh", ["-c", scripts.shop], { cwd: root, env, stdio: ["ignore", "pipe", "pipe"] });
+  const closed = once(child, "close");
+  let output = "";
+  for (const stream of [child.stdout, child.stderr])
+    stream.setEncoding("utf8").on("data", (chunk: string) => (output += chunk));
+  const printed = async (pattern: RegExp): Promise<string> => {
+    await expect.poll(() => output, { timeout: 30_000 }).toMatch(pattern);
+    return pattern.exec(output)![1] ?? "";
+  };
+  return {
+    /** Waits for output that matches, and returns the first group. */
+    printed,
+    async expectDelivered(id: string, contents: string): Promise<void> {
+      await printed(new RegExp(`^webhook  order ${id}: ${contents}, signature verified$`, "m"));
+      await printed(new RegExp(`^job      order ${id} shipped$`, "m"));
+    },
+    async post(path: string, body: unknown): Promise<Response> {
+      const url = await printed(/^The shop is at (\S+)\. /m);
+      const headers = { "content-type": "application/json" };
+      return fetch(url + path, { method: "POST", headers, body: JSON.stringify(body) });
+    },
+    /** Presses Ctrl-C, and returns the exit code. */
+    async interrupt(): Promise<unknown> {
+      child.kill("SIGINT");
+      return (await closed)[0];
+    },
+    [Symbol.dispose]: () => void child.kill("SIGKILL"),
+  };
+}
+
+test.each(["first", "second"])(
+  "at its %s start, each order becomes a verified webhook and a job",
+  async () => {
+    using shop = startShop();
+    await shop.expectDelivered(
+      await shop.printed(/^placed {3}order (\S+) as events\/%2Fshop:/m),
+      "2 × teapot",
+    );
+
+    const response = await shop.post("/orders", { item: "kettle", quantity: 1 });
+    expect(response.status).toBe(201);
+    const { order } = (await response.json()) as { order: { id: string } };
+    await shop.expectDelivered(order.id, "1 × kettle");
+
+    expect((await shop.post("/orders", { item: "kettle", quantity: 0 })).status).toBe(400);
+    expect((await shop.post("/webhook", { data: order })).status).toBe(401);
+    expect(await shop.interrupt()).toBe(0);
+  },
+  90_000,
+);
+
+test("without a running Weir, it says what to do", () => {
+  const { status, stderr } = spawnSync("sh", ["-c", scripts.shop], {
+    cwd: root,
+    env: { ...env, WEIR_DEV_DATA_DIR: join(folder, "unused") },
+    encoding: "utf8",
+  });
+  expect({ status, stderr }).toEqual({ status: 1, stderr: expect.stringContaining("Run `npm start`") });
+});
