@@ -6,7 +6,9 @@ import { type ChildName } from "#core/subscriptions/name.ts";
 
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
+import { occurredAt } from "../persist/event-values.ts";
 import { attempts, deliveries, subscriptions } from "../schema/tables/deliveries.ts";
+import { getEvent } from "../search/index.ts";
 import { eventHash } from "./keys.ts";
 
 /** A delivery, with the names of its subscription. */
@@ -40,9 +42,13 @@ export async function listDeliveries(
     sql`(${deliveries.createdAt}, ${deliveries.id}) < (${sql.param(before.createdAt, deliveries.createdAt)}, ${before.id})`;
   const ofSubscription = subscription === undefined ? undefined : eq(subscriptions.key, subscription);
   if (event !== undefined) {
+    // The index of deliveries starts with the event's time, which a name does not have.
+    const found = await getEvent(db, event, signal);
+    if (found === undefined) return [];
     const shownState = sql`case when ${subscriptions.deletedAt} is not null and ${deliveries.finishedAt} is null
       then 'CANCELLED' else ${deliveries.state} end`;
     const condition = and(
+      inArray(deliveries.occurredAt, [occurredAt(found.event), ...found.otherTimes]),
       eq(deliveries.eventHash, eventHash(event)),
       ofSubscription,
       state && eq(shownState, state),
