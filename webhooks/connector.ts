@@ -1,6 +1,7 @@
 import { type LookupAddress } from "node:dns";
 import { lookup } from "node:dns/promises";
 import { isIP, type LookupFunction } from "node:net";
+import { callbackify } from "node:util";
 import { buildConnector } from "undici";
 
 import { type AddressPolicy } from "./address-policy.ts";
@@ -17,26 +18,20 @@ export function createGuardedConnector(
   resolver: Resolver = (hostname) => lookup(hostname, { all: true }),
 ): buildConnector.connector {
   const resolve = shareLookups(resolver);
-  const guardedLookup =
-    (protocol: string): LookupFunction =>
-    (hostname, options, callback) => {
-      resolve(hostname).then(
-        (found) => {
-          const addresses = found.filter(
-            ({ address }) => policy.checkAddress(address, protocol) === undefined,
-          );
-          const [first] = addresses;
-          if (first === undefined) {
-            const reason = found[0] && policy.checkAddress(found[0].address, protocol);
-            callback(new Error(`${hostname} has no allowed address. ${reason ?? ""}`.trim()), "");
-          } else if (options.all === true) callback(null, addresses);
-          else callback(null, first.address, first.family);
-        },
-        (error: NodeJS.ErrnoException) => callback(error, ""),
-      );
-    };
-  const http = buildConnector({ lookup: guardedLookup("http:") });
-  const https = buildConnector({ lookup: guardedLookup("https:"), allowH2: false });
+  const allowedAddresses = callbackify(async (hostname: string, protocol: string) => {
+    const found = await resolve(hostname);
+    const allowed = found.filter(({ address }) => policy.checkAddress(address, protocol) === undefined);
+    if (allowed.length > 0) return allowed;
+    const reason = found[0] && policy.checkAddress(found[0].address, protocol);
+    throw new Error(`${hostname} has no allowed address. ${reason ?? ""}`.trim());
+  });
+  // With autoSelectFamily, a socket asks for all addresses and tries them in turn.
+  const guarded = (protocol: string): { autoSelectFamily: true; lookup: LookupFunction } => ({
+    autoSelectFamily: true,
+    lookup: (hostname, _, callback) => allowedAddresses(hostname, protocol, callback),
+  });
+  const http = buildConnector(guarded("http:"));
+  const https = buildConnector({ ...guarded("https:"), allowH2: false });
 
   return (options, callback) => {
     // A socket does no lookup for an IP address.

@@ -32,7 +32,7 @@ export interface Exchange {
   /** Never rejects. */
   readonly result: Promise<HttpResult>;
   /** Ends the exchange now, with this error unless a status has arrived. */
-  abort(error: string): void;
+  readonly abort: (error: string) => void;
 }
 
 export interface HttpClientOptions {

@@ -1,3 +1,5 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
 import { type Database } from "#postgres/db/pool.ts";
 import { type QueueLease, readDispatchState, recordDispatch } from "#postgres/deliveries/dispatch.ts";
 import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
@@ -56,19 +58,21 @@ export function createDispatcher(options: DispatcherOptions, lease: QueueLease):
 
   /** Runs one database step at a time, and after a failure not again for a while. */
   function createJob(step: () => Promise<void>): { start(): void; readonly isRunning: boolean } {
+    async function run(): Promise<void> {
+      job.isRunning = true;
+      try {
+        await step();
+      } catch (error) {
+        log.debug("A delivery step failed and will be retried", { subscription: lease.id, error });
+        await sleep(RETRY_MS, undefined, { ref: false });
+      }
+      job.isRunning = false;
+      advance();
+    }
     const job = {
       isRunning: false,
       start(): void {
-        if (job.isRunning) return;
-        job.isRunning = true;
-        const done = (): void => {
-          job.isRunning = false;
-          advance();
-        };
-        step().then(done, (error: unknown) => {
-          log.debug("A delivery step failed and will be retried", { subscription: lease.id, error });
-          setTimeout(done, RETRY_MS).unref();
-        });
+        if (!job.isRunning) void run();
       },
     };
     return job;
@@ -116,7 +120,7 @@ export function createDispatcher(options: DispatcherOptions, lease: QueueLease):
     // An ordered key waits for this record, so it is never delayed.
     if (isOrdered || state !== "running" || finished.length >= RECORD_BATCH) return;
     advance();
-    await new Promise((resolve) => setTimeout(resolve, RECORD_INTERVAL_MS));
+    await sleep(RECORD_INTERVAL_MS);
   }
 
   /** Starts whatever can be started. Every event ends here. */

@@ -15,7 +15,7 @@ it("lets each webhook take at most what it leaves free, apart from its reserved 
 
 it("wakes a waiting webhook once when slots are released", () => {
   const pool = createSlotPool(2, 0);
-  const onFree = vi.fn();
+  const onFree = vi.fn<() => void>();
   takeAll(pool, onFree);
   pool.release(1);
   pool.release(0);

@@ -45,7 +45,7 @@ async function setUp() {
     event: (eventId: string, offset: number, more = {}) =>
       sketchEvent({ topic: id, source: `/${id}`, id: eventId, offset: BigInt(offset), time, ...more }),
     store: (...events: StoredEvent[]) => persistBatch(suite.db, claim, batch(...events)),
-    async subscribe(values: Partial<SubscriptionValues> = {}) {
+    subscribe: async (values: Partial<SubscriptionValues> = {}) => {
       const created = await createSubscription(suite.db, id, {
         description: "",
         filter: `source = "/${id}"`,
