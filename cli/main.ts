@@ -10,8 +10,20 @@ export const COMMANDS: readonly CommandEntry[] = [
   ["tail", "Follow events as they are stored", () => import("./tail/tail.ts")],
   ["export", "Export stored events with their data", () => import("./search/export.ts")],
   ["where", "Show where an event is and how it got there", () => import("./journey/where.ts")],
+  [
+    "subscriptions",
+    "Manage webhook and pull subscriptions",
+    () => import("./subscriptions/subscriptions.ts"),
+  ],
+  ["deliveries", "Show, retry and recover deliveries", () => import("./deliveries/deliveries.ts")],
+  [
+    "listen",
+    "Forward events to a local server as signed webhooks",
+    () => import("./subscriptions/listen.ts"),
+  ],
   ["audit", "Check that every event is accounted for", () => import("./accounting/audit.ts")],
   ["consumers", "Show and control consumer groups", () => import("./consumers/consumers.ts")],
+  ["outbox", "Install, inspect and repair transactional outboxes", () => import("./outbox/outbox.ts")],
 ];
 
 /** Runs the `weir` command, and resolves with its exit code. */

@@ -1,5 +1,6 @@
 import { Argument, InvalidArgumentError } from "commander";
 
+import { parseDuration } from "./duration.ts";
 import { parseTimestamp, type Timestamp } from "./time.ts";
 
 // Arguments and option parsers that several commands use.
@@ -29,9 +30,23 @@ export function positiveNumber(text: string): number {
   throw new InvalidArgumentError("Use a number above 0.");
 }
 
-/** Parses an RFC 3339 time. */
+/** Parses a duration such as "30s" into milliseconds. */
+export function duration(text: string): number {
+  const ms = parseDuration(text);
+  if (ms !== undefined) return ms;
+  throw new InvalidArgumentError("Use a duration such as 500ms, 30s, 5m, 2h or 7d.");
+}
+
+/** Collects the values of an option that can be repeated. */
+export function repeated(text: string, previous: readonly string[] = []): readonly string[] {
+  return [...previous, text];
+}
+
+/** Parses an RFC 3339 time, or a relative one such as "now-1h". */
 export function timestamp(text: string): Timestamp {
   const value = parseTimestamp(text);
   if (value !== undefined) return value;
-  throw new InvalidArgumentError("Use an RFC 3339 time, such as 2026-11-01T09:30:00Z.");
+  throw new InvalidArgumentError(
+    "Use an RFC 3339 time, such as 2026-11-01T09:30:00Z, or a relative one, such as now-1h.",
+  );
 }

@@ -32,6 +32,15 @@ export function urlOf(options: ConnectionOptions): string {
   return options.url ?? process.env["WEIR_URL"] ?? DEFAULT_URL;
 }
 
+/** Returns the database URL from the argument or WEIR_OUTBOX_URL. Throws a UsageError, which never shows the URL. */
+export function outboxUrlOf(argument: string | undefined): string {
+  const url = argument ?? process.env["WEIR_OUTBOX_URL"] ?? "";
+  if (/^postgres(ql)?:\/\//.test(url)) return url;
+  throw new UsageError(
+    "A database URL that begins with postgres:// is required: pass it or set WEIR_OUTBOX_URL.",
+  );
+}
+
 function tokenOf(options: ConnectionOptions): string {
   const token = (options.token ?? process.env["WEIR_TOKEN"] ?? "").trim();
   if (token === "") {

@@ -1,4 +1,5 @@
 import { type WeirError, weirErrorOf } from "../../sdk/index.ts";
+import { withoutControls } from "../output/control-characters.ts";
 import { OutputError } from "../output/output.ts";
 
 /** The gRPC status codes that commands act on. */
@@ -8,6 +9,7 @@ export const Code = {
   InvalidArgument: 3,
   DeadlineExceeded: 4,
   NotFound: 5,
+  AlreadyExists: 6,
   ResourceExhausted: 8,
   FailedPrecondition: 9,
   Aborted: 10,
@@ -41,6 +43,7 @@ export function reportWeirError(error: WeirError, what: string): number {
     error.violations.length > 0
       ? error.violations.map(({ field, description }) => `  ${field}: ${description}\n`).join("")
       : `  ${error.message}\n`;
-  process.stderr.write(`${what} failed:\n${lines}`);
+  // A message can quote an event or an endpoint's response.
+  process.stderr.write(`${what} failed:\n${lines.split("\n").map(withoutControls).join("\n")}`);
   return hasCode(error, Code.InvalidArgument) ? 2 : 3;
 }

@@ -11,11 +11,10 @@ export interface Stop extends Disposable {
 const DUPLICATE_SIGNAL_MS = 500;
 
 /**
- * Aborts on the first SIGINT or SIGTERM. A second signal kills the process, unless it follows the first immediately.
+ * Aborts on the first of these signals. A second signal kills the process, unless it follows the first immediately.
  */
-export function stopOnSignals(): Stop {
+export function stopOnSignals(signals: readonly NodeJS.Signals[] = ["SIGINT", "SIGTERM"]): Stop {
   const controller = new AbortController();
-  const signals = ["SIGINT", "SIGTERM"] as const;
   const removeListeners = (): void => {
     for (const signal of signals) process.off(signal, onSignal);
   };

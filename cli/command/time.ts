@@ -1,6 +1,8 @@
+import { fromMillis, parseDuration } from "./duration.ts";
 import { UsageError } from "./usage-error.ts";
 
 const TIME = /^(\d{4}-\d{2}-\d{2}T\d{2}:\d{2}(?::\d{2})?)(?:\.(\d+))?(Z|[+-]\d{2}:\d{2})$/i;
+const RELATIVE = /^now(?:([+-])(.+))?$/;
 
 /** A protobuf timestamp. */
 export interface Timestamp {
@@ -10,11 +12,17 @@ export interface Timestamp {
 }
 
 /**
- * Parses an RFC 3339 time to the nanosecond. Returns undefined for any other text, and throws a UsageError for a date
+ * Parses an RFC 3339 time to the nanosecond, or a relative time such as "now-1h". Returns undefined for any other text, and throws a UsageError for a date
  * that does not exist. `Date` alone would read "10" as a day in 2001, June 31 as July 1 and a time without an offset as
  * local time, and would drop microseconds.
  */
 export function parseTimestamp(text: string): Timestamp | undefined {
+  const relative = RELATIVE.exec(text);
+  if (relative !== null) {
+    const [, sign, length = "0s"] = relative;
+    const ms = parseDuration(length);
+    return ms === undefined ? undefined : fromMillis(Date.now() + (sign === "-" ? -ms : ms));
+  }
   const [, time, fraction = "", offset] = TIME.exec(text) ?? [];
   const millis = time === undefined ? Number.NaN : Date.parse(`${time}${offset!}`);
   if (Number.isNaN(millis)) return undefined;

@@ -4,6 +4,7 @@ import { createWeirTailClient, type Event, TailError } from "../../sdk/tail.ts";
 import { filterArgument, integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { connectionNotices } from "../command/connection-notices.ts";
 import { reportFailure, reportWeirError } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { type Timestamp, toDate } from "../command/time.ts";
@@ -36,7 +37,10 @@ export function define(command: WeirCommand): void {
         .conflicts(["from", "cursor"]),
     )
     .addOption(
-      new Option("--from <time>", "start with events accepted or replayed since this RFC 3339 time")
+      new Option(
+        "--from <time>",
+        "start with events accepted or replayed since this time (RFC 3339, or now-1h)",
+      )
         .argParser(timestamp)
         .conflicts("cursor"),
     )
@@ -102,24 +106,6 @@ async function tail(options: Options, filter = ""): Promise<number> {
   }
   if (!(await output.wasClosedByReader())) printResumeHint();
   return output.end(0);
-}
-
-/** Reports each outage on standard error: once when it starts and once when it ends. */
-function connectionNotices(url: string): {
-  onLost: (error: { message: string }) => void;
-  onOpen: () => void;
-} {
-  let isLost = false;
-  return {
-    onLost({ message }) {
-      if (!isLost) process.stderr.write(`Lost the connection to ${url}, retrying: ${message}\n`);
-      isLost = true;
-    },
-    onOpen() {
-      if (isLost) process.stderr.write(`Reconnected to ${url}.\n`);
-      isLost = false;
-    },
-  };
 }
 
 function printCursor(cursor: string | undefined, purpose: string): void {

@@ -1,0 +1,95 @@
+import {
+  type Attempt,
+  AttemptOutcome,
+  type Delivery,
+  DeliveryState,
+  type Recovery,
+  RecoveryMode,
+  RecoveryState,
+} from "../../sdk/deliveries.ts";
+import { formatDuration } from "../command/duration.ts";
+import { formatCount } from "../output/progress.ts";
+import { excerpt, type Field, fields, nameOf, table, time } from "./layout.ts";
+
+/** Formats deliveries as a table whose names can be pasted into other commands. */
+export function describeDeliveries(deliveries: readonly Delivery[]): string {
+  const rows = deliveries.map((each) => [
+    each.name,
+    stateOf(each),
+    String(each.attemptCount),
+    time(each.createTime),
+    each.event,
+  ]);
+  return table(["DELIVERY ", "STATE ", "ATTEMPTS", "CREATED ", "EVENT "], rows, "No deliveries.");
+}
+
+/** Formats a delivery with its attempts. */
+export function describeDelivery(delivery: Delivery): string {
+  const summary = fields([
+    ["Delivery", delivery.name],
+    ["Event", delivery.event],
+    ["State", stateOf(delivery)],
+    ["Webhook id", delivery.webhookId],
+    ["Created", time(delivery.createTime)],
+    [delivery.leased ? "Leased until" : "Next attempt", time(delivery.nextAttemptTime)],
+    ["Finished", time(delivery.endTime)],
+  ]);
+  return `${summary}\n${describeAttempts(delivery.attempts)}`;
+}
+
+/** Formats attempts as a table. */
+export function describeAttempts(attempts: readonly Attempt[]): string {
+  const rows = attempts.map((attempt) => [
+    time(attempt.time),
+    nameOf(AttemptOutcome, attempt.outcome) + (attempt.probe ? " (probe)" : ""),
+    attempt.httpStatus === 0 ? "" : String(attempt.httpStatus),
+    formatDuration(attempt.duration),
+    excerpt(attempt.error || attempt.responsePreview),
+  ]);
+  return table(["ATTEMPT ", "OUTCOME ", "STATUS", "TOOK", "RESPONSE OR ERROR "], rows, "No attempts yet.");
+}
+
+/** Formats recoveries as a table. */
+export function describeRecoveries(recoveries: readonly Recovery[]): string {
+  const rows = recoveries.map((each) => [
+    each.name,
+    nameOf(RecoveryState, each.state),
+    nameOf(RecoveryMode, each.mode),
+    formatCount(queuedBy(each)),
+    time(each.startTime),
+    excerpt(each.error),
+  ]);
+  return table(["RECOVERY ", "STATE ", "MODE ", "QUEUED", "STARTED ", "ERROR "], rows, "No recoveries.");
+}
+
+/** Formats a recovery, or the plan of one. */
+export function describeRecovery(recovery: Recovery): string {
+  const { counts, dryRun } = recovery;
+  const count = (value = 0n): string => formatCount(Number(value));
+  const progress: Field[] =
+    recovery.mode === RecoveryMode.FAILED
+      ? [[dryRun ? "To retry" : "Retried", count(counts?.retried)]]
+      : [
+          [dryRun ? "To create" : "Created", count(counts?.created)],
+          ["May repeat", `${count(counts?.mayRepeat)} more, whose delivery records may have expired`],
+        ];
+  return fields([
+    ["Recovery", recovery.name],
+    ["Subscription", recovery.subscription],
+    ["State", !dryRun && nameOf(RecoveryState, recovery.state)],
+    ["Mode", nameOf(RecoveryMode, recovery.mode)],
+    ["Since", time(recovery.since)],
+    ["Until", time(recovery.until)],
+    ...progress,
+    ["Error", recovery.error],
+  ]);
+}
+
+function queuedBy({ counts }: Recovery): number {
+  return counts === undefined ? 0 : Number(counts.retried + counts.created + counts.mayRepeat);
+}
+
+function stateOf({ state, failureReason }: Delivery): string {
+  const name = nameOf(DeliveryState, state);
+  return failureReason === "" || failureReason === "CANCELLED" ? name : `${name} (${failureReason})`;
+}

@@ -1,0 +1,99 @@
+import {
+  CircuitState,
+  Lane,
+  Signature,
+  type Subscription,
+  SubscriptionState,
+  WebhookFormat,
+} from "../../sdk/deliveries.ts";
+import { formatDuration } from "../command/duration.ts";
+import { excerpt, type Field, fields, nameOf, table, time } from "../deliveries/layout.ts";
+import { formatCount } from "../output/progress.ts";
+
+/** Formats subscriptions as a table. It shows only a webhook's origin, because the rest of a URL often holds a token. */
+export function describeSubscriptions(subscriptions: readonly Subscription[]): string {
+  const rows = subscriptions.map((each) => [
+    each.name.slice("subscriptions/".length),
+    [nameOf(SubscriptionState, each.state), ...problemsOf(each)].join(", "),
+    backlogOf(each),
+    each.destination.case === "webhook" ? new URL(each.destination.value.url).origin : "pull",
+    excerpt(each.filter) || "(all events)",
+  ]);
+  const ifEmpty = "No subscriptions. Create one with: weir subscriptions create ID --webhook URL";
+  return table(["ID ", "STATE ", "BACKLOG", "DESTINATION ", "FILTER "], rows, ifEmpty);
+}
+
+/** Formats a subscription's settings and health, and a new secret if there is one. */
+export function describeSubscription(subscription: Subscription, secret = ""): string {
+  const { health, retry } = subscription;
+  const webhook = subscription.destination.case === "webhook" && health !== undefined;
+  return fields([
+    ["Subscription", subscription.name],
+    ["Description", subscription.description],
+    ["Filter", subscription.filter || "(all events)"],
+    ...destinationOf(subscription),
+    ["Ordered", subscription.ordered && "yes"],
+    ["Retry delays", delaysOf(subscription)],
+    ["Retry statuses", retry?.retryStatuses.join(", ")],
+    ["State", health && nameOf(SubscriptionState, subscription.state)],
+    [
+      "Disabled",
+      subscription.disableTime && `${time(subscription.disableTime)}: ${subscription.disabledReason}`,
+    ],
+    ["Backlog", health && backlogOf(subscription)],
+    ["Oldest pending", time(health?.oldestPendingTime)],
+    ["Last success", time(health?.lastSuccessTime)],
+    ["Failing since", time(health?.failingSince)],
+    ["Circuit", webhook && nameOf(CircuitState, health.circuit)],
+    ["Waiting until", time(health?.holdTime)],
+    ["Lane", webhook && nameOf(Lane, health.lane)],
+    ["Worker", webhook && (health.worker || (health.backlog > 0n && "none"))],
+    ["Secret", secret && `${secret}  (save it now: it is not shown again)`],
+  ]);
+}
+
+/** What is wrong with a subscription apart from its state, in a few words each. */
+export function problemsOf({ health }: Subscription): string[] {
+  if (health === undefined) return [];
+  const isOpen = health.circuit === CircuitState.OPEN || health.circuit === CircuitState.HALF_OPEN;
+  return [
+    ...(isOpen ? [`circuit ${nameOf(CircuitState, health.circuit)}`] : []),
+    ...(!isOpen && health.failingSince ? ["failing"] : []),
+    ...(!isOpen && health.holdTime ? ["throttled"] : []),
+    ...(health.lane === Lane.SLOW ? ["slow"] : []),
+  ];
+}
+
+/** The number of unfinished deliveries. */
+export function backlogOf({ health }: Subscription): string {
+  return formatCount(Number(health?.backlog ?? 0)) + (health?.backlogCapped ? "+" : "");
+}
+
+function destinationOf({ destination: { case: kind, value } }: Subscription): Field[] {
+  if (kind === undefined) return [];
+  if (kind === "pull")
+    return [["Pull", `lease ${formatDuration(value.lease)}${value.coalesce ? ", coalescing" : ""}`]];
+  const rate = value.maxPerSecond > 0 ? `, ${formatCount(value.maxPerSecond)} per second` : "";
+  return [
+    ["Webhook", value.url],
+    ["Format", nameOf(WebhookFormat, value.format)],
+    ["Signature", nameOf(Signature, value.signature)],
+    ["Public key", value.publicKey],
+    ["Headers", Object.keys(value.headers).join(", ")],
+    [
+      "Limits",
+      `timeout ${formatDuration(value.timeout)}, ${formatCount(value.maxInFlight)} in flight${rate}`,
+    ],
+    ["Handshake", value.handshake && "yes"],
+  ];
+}
+
+/** Writes a run of equal delays once, as in "5s, 10h × 12". */
+function delaysOf({ retry }: Subscription): string {
+  const runs: { delay: string; count: number }[] = [];
+  for (const delay of (retry?.delays ?? []).map((each) => formatDuration(each))) {
+    if (runs.at(-1)?.delay !== delay) runs.push({ delay, count: 0 });
+    runs.at(-1)!.count += 1;
+  }
+  return runs.map(({ delay, count }) => (count > 1 ? `${delay} × ${count}` : delay)).join(", ");
+}

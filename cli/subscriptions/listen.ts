@@ -1,0 +1,138 @@
+import { styleText } from "node:util";
+
+import { Option } from "commander";
+
+import { createWeirDeliveryClient, WebhookFormat } from "../../sdk/deliveries.ts";
+import { type ConsumeHandler, type PlainEvent } from "../../sdk/index.ts";
+import { duration, filterArgument, integer, repeated } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { connectionNotices } from "../command/connection-notices.ts";
+import { stopOnSignals } from "../command/stop.ts";
+import { UsageError } from "../command/usage-error.ts";
+import { choicesOf, excerpt, valueOf } from "../deliveries/layout.ts";
+import { jsonLine } from "../deliveries/subcommand.ts";
+import { withoutControls } from "../output/control-characters.ts";
+import { openOutput, OutputError } from "../output/output.ts";
+import { forward, type Forwarded, parseTargetUrl, signingSecret, type Target } from "./forward.ts";
+import { type HeaderOptions, readHeaders } from "./headers.ts";
+import { createTemporarySubscription } from "./temporary.ts";
+
+interface Options extends ConnectionOptions, HeaderOptions {
+  readonly forwardTo: string;
+  readonly secret?: string;
+  readonly format: string;
+  readonly timeout: number;
+  readonly concurrency: number;
+  readonly json?: true;
+}
+
+/** fetch waits no longer than this for a response. */
+const MAX_TIMEOUT_MS = 300_000;
+
+/** Defines `weir listen`. */
+export function define(command: WeirCommand): void {
+  command
+    .description(
+      "Post events to a local server as signed webhooks, until Ctrl-C. The server needs no public URL. A request that " +
+        "fails is retried after 1, 5 and 30 seconds.\n\n" +
+        "It uses a temporary pull subscription, which it deletes when it stops. If it is killed, a later weir listen " +
+        "deletes the subscription once a delivery has waited for an hour.",
+    )
+    .addArgument(filterArgument('type = "com.acme.order.*"'))
+    .requiredOption("--forward-to <url>", "where to post the events, such as localhost:3000/webhook")
+    .option("--secret <whsec_…>", "the signing secret (default: a new one, which is printed)")
+    .addOption(
+      new Option("--format <format>", "how events are encoded")
+        .choices(choicesOf(WebhookFormat))
+        .default("structured"),
+    )
+    .option("--header <name:value>", "send this header (repeatable)", repeated)
+    .option(
+      "--header-env <name=variable>",
+      "send a header with the value of an environment variable (repeatable)",
+      repeated,
+    )
+    .option("--header-file <name=path>", "send a header with the content of a file (repeatable)", repeated)
+    .addOption(
+      new Option("--timeout <duration>", "the time limit of each request, up to 5m")
+        .argParser(duration)
+        .default(15_000, "15s"),
+    )
+    .option("--concurrency <n>", "the most concurrent requests", integer(1, 500), 1)
+    .option("--json", "print each result as a line of JSON")
+    .connectionOptions("the scopes subscriptions.write, deliveries.pull and events.read")
+    .exitCodes({
+      0: "stopped by a signal or by the reader",
+      2: "invalid arguments or filter",
+      3: "Weir rejected a request, or the output failed",
+    })
+    .handler(listen);
+}
+
+async function listen(options: Options, filter = ""): Promise<number> {
+  const target = await targetOf(options);
+  const { url, client } = connect(options, createWeirDeliveryClient);
+  // SIGHUP: the terminal was closed.
+  using stop = stopOnSignals(["SIGINT", "SIGTERM", "SIGHUP"]);
+  const output = openOutput(stop.signal);
+  const signal = AbortSignal.any([stop.signal, output.closed]);
+
+  const handler: ConsumeHandler = async (event, delivery) => {
+    const result = await forward(target, delivery, signal);
+    const { attempt } = delivery;
+    const line = options.json
+      ? jsonLine({ event: event.name, type: event.type, attempt, ...result })
+      : describeResult(event, attempt, result);
+    if (!signal.aborted) await output.write(line).catch((error: OutputError) => stop.abort(error));
+    if (!isSuccess(result)) throw new Error(result.error ?? `HTTP ${result.status}: ${result.response}`);
+  };
+
+  {
+    await using subscription = await createTemporarySubscription(client, filter);
+    process.stderr.write(
+      `Forwarding ${filter === "" ? "all" : "matching"} events to ${target.url.href} through ${subscription.name}.\n` +
+        `Signing secret: ${target.secret}\nReady. Press Ctrl-C to stop.\n`,
+    );
+    await client.consume(subscription.name, handler, {
+      concurrency: options.concurrency,
+      signal,
+      ...connectionNotices(url),
+    });
+  }
+  if (stop.signal.reason instanceof OutputError) throw stop.signal.reason;
+  return output.end(0);
+}
+
+async function targetOf(options: Options): Promise<Target> {
+  const { timeout: timeoutMs } = options;
+  if (timeoutMs < 1 || timeoutMs > MAX_TIMEOUT_MS) throw new UsageError("--timeout must be from 1ms to 5m.");
+  const headers = await readHeaders(options);
+  for (const [name, value] of headers) {
+    if (/[^ -~]/.test(value))
+      throw new UsageError(`The value of the header ${name} must be one line of printable ASCII.`);
+  }
+  return {
+    url: parseTargetUrl(options.forwardTo),
+    secret: signingSecret(options.secret),
+    format: valueOf(WebhookFormat, options.format),
+    headers,
+    timeoutMs,
+  };
+}
+
+function isSuccess({ status = 0 }: Forwarded): boolean {
+  return status >= 200 && status < 300;
+}
+
+function describeResult({ type, name }: PlainEvent, attempt: number, result: Forwarded): string {
+  const cells = [
+    styleText("dim", new Date().toTimeString().slice(0, 8)),
+    styleText(isSuccess(result) ? "green" : "red", String(result.status ?? "ERR")),
+    `${result.durationMs}ms`.padStart(6),
+    withoutControls(`${type}  ${name}`),
+    attempt > 1 ? `(attempt ${attempt})` : "",
+    isSuccess(result) ? "" : excerpt(result.error ?? result.response ?? ""),
+  ];
+  return `${cells.filter((cell) => cell !== "").join("  ")}\n`;
+}

@@ -1,0 +1,168 @@
+import { AttemptOutcome } from "../../sdk/deliveries.ts";
+import { duration, repeated } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { confirm } from "../command/confirm.ts";
+import { fromMillis } from "../command/duration.ts";
+import { UsageError } from "../command/usage-error.ts";
+import { describeAttempts } from "../deliveries/format.ts";
+import {
+  type Context,
+  EXIT_CODES,
+  EXPOSE_SCOPES,
+  handle,
+  READ_SCOPE,
+  subscriptionName,
+  WRITE_SCOPE,
+} from "../deliveries/subcommand.ts";
+import { backlogOf, describeSubscription, describeSubscriptions } from "./format.ts";
+import { listSubscriptions } from "./list.ts";
+import { addFixedSettings, addSettings, pathsOf, type Settings, toSubscription } from "./settings.ts";
+
+const ACTIONS = [
+  ["get", "getSubscription", READ_SCOPE, "Show a subscription's settings and health"],
+  ["pause", "pauseSubscription", WRITE_SCOPE, "Stop sending, and keep collecting deliveries"],
+  [
+    "resume",
+    "resumeSubscription",
+    WRITE_SCOPE,
+    "Start sending again, after a pause or after Weir disabled it",
+  ],
+] as const;
+
+/** For calls that wait for the endpoint, whose own timeout is at most a minute. */
+const ENDPOINT_CALL = { timeoutMs: 70_000 };
+
+/** Defines `weir subscriptions` and its subcommands. */
+export function define(command: WeirCommand): void {
+  command
+    .description(
+      "Manage subscriptions, which deliver matching events to a webhook or to pull clients. See docs/webhooks.md.",
+    )
+    .defaultSubcommand("list")
+    .helpCommand(false)
+    .exitCodes(EXIT_CODES);
+  const add = (name: string, description: string): WeirCommand =>
+    command
+      .command(name)
+      .description(description)
+      .argument("<id>", "the subscription's id: lower-case letters, digits and hyphens");
+
+  handle(command.command("list").description("List all subscriptions (the default)"), READ_SCOPE, list);
+  handle(
+    addFixedSettings(
+      addSettings(add("create", "Create a subscription to the events that are stored from now on")),
+    ).option("--dry-run", "check the settings, and create nothing"),
+    EXPOSE_SCOPES,
+    create,
+  );
+  handle(
+    addSettings(add("update", "Change the given settings, and keep the others"))
+      .option("--no-handshake", "stop asking for consent")
+      .option("--remove-header <name>", "stop sending this header (repeatable)", repeated),
+    EXPOSE_SCOPES,
+    update,
+  );
+  for (const [name, method, scopes, description] of ACTIONS) {
+    handle(add(name, description), scopes, async ({ client, print }, id: string) => {
+      const { subscription } = await client.subscriptions[method]({ name: subscriptionName(id) });
+      await print([subscription!], describeSubscription(subscription!));
+    });
+  }
+  handle(
+    add("rotate-secret", "Replace a webhook's signing key").option(
+      "--overlap <duration>",
+      "how long the old key keeps signing too, from 0 to 7d (default: 24h)",
+      duration,
+    ),
+    WRITE_SCOPE,
+    rotateSecret,
+  );
+  handle(add("test", "Send one signed test event to a webhook now"), WRITE_SCOPE, test, {
+    1: "the request failed, or there is no such webhook",
+  });
+  handle(
+    add("delete", "Delete a subscription and cancel its unfinished deliveries").option(
+      "--yes",
+      "do not ask for confirmation",
+    ),
+    WRITE_SCOPE,
+    remove,
+    { 1: "not found, or not confirmed" },
+  );
+}
+
+async function list({ client, print }: Context): Promise<void> {
+  const subscriptions = await listSubscriptions(client);
+  await print(subscriptions, describeSubscriptions(subscriptions));
+}
+
+async function create(
+  { client, options, print }: Context<Settings & { dryRun?: true }>,
+  id: string,
+): Promise<void> {
+  const { webhook, pull, dryRun = false } = options;
+  if (webhook === undefined && !pull) throw new UsageError("Give a destination: --webhook URL or --pull.");
+  const response = await client.subscriptions.createSubscription(
+    {
+      subscriptionId: id.replace(/^subscriptions\//, ""),
+      subscription: await toSubscription(options, pull ? "pull" : "webhook"),
+      validateOnly: dryRun,
+    },
+    ENDPOINT_CALL,
+  );
+  await print([response], describeSubscription(response.subscription!, response.secret));
+  if (dryRun) process.stderr.write("The settings are valid. Nothing was created.\n");
+}
+
+async function update({ client, options, print }: Context<Settings>, id: string): Promise<void> {
+  const paths = pathsOf(options);
+  if (paths.length === 0) throw new UsageError("Give at least one setting to change.");
+  const current = await client.subscriptions.getSubscription({ name: subscriptionName(id) });
+  const { name, etag, destination } = current.subscription!;
+  const changes =
+    destination.case === "webhook"
+      ? await toSubscription(options, "webhook", Object.keys(destination.value.headers))
+      : await toSubscription(options, "pull");
+  const { subscription } = await client.subscriptions.updateSubscription(
+    { subscription: { ...changes, name, etag }, updateMask: { paths } },
+    ENDPOINT_CALL,
+  );
+  await print([subscription!], describeSubscription(subscription!));
+}
+
+async function rotateSecret(
+  { client, options, print }: Context<{ overlap?: number }>,
+  id: string,
+): Promise<void> {
+  const response = await client.subscriptions.rotateSecret({
+    name: subscriptionName(id),
+    ...(options.overlap !== undefined && { overlap: fromMillis(options.overlap) }),
+  });
+  await print([response], describeSubscription(response.subscription!, response.secret));
+}
+
+async function test({ client, print }: Context, id: string): Promise<number> {
+  const { attempt } = await client.subscriptions.testSubscription(
+    { name: subscriptionName(id) },
+    ENDPOINT_CALL,
+  );
+  await print([attempt!], describeAttempts([attempt!]));
+  return attempt!.outcome === AttemptOutcome.SUCCEEDED ? 0 : 1;
+}
+
+async function remove({ client, options, print }: Context<{ yes?: true }>, id: string): Promise<number> {
+  const name = subscriptionName(id);
+  if (!options.yes) {
+    const { subscription } = await client.subscriptions.deleteSubscription({ name, validateOnly: true });
+    process.stderr.write(
+      `This deletes ${name}. Unfinished deliveries to cancel: ${backlogOf(subscription!)}.\n`,
+    );
+    if (!(await confirm(id))) return 1;
+  }
+  const { subscription } = await client.subscriptions.deleteSubscription({ name });
+  await print(
+    [subscription!],
+    `Deleted ${name}. Unfinished deliveries cancelled: ${backlogOf(subscription!)}.\n`,
+  );
+  return 0;
+}
