@@ -126,7 +126,7 @@ const PREFIX = "WEIR_";
  * Variables that child processes inherit but that are not settings: those of the launcher, the tests, the CLI, the SDK
  * examples and docs/operations.md.
  */
-const NOT_SETTINGS = /^WEIR_(DEV_|TEST_|URL$|WORKERS_URL$|TOKEN$)/;
+const NOT_SETTINGS = /^WEIR_(DEV_|TEST_|URL$|WORKERS_URL$|OUTBOX_URL$|TOKEN$)/;
 
 /** The Levenshtein distance. */
 function distance(a: string, b: string): number {

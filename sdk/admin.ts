@@ -4,6 +4,7 @@ import { AccountingService } from "./gen/weir/admin/v1/accounting_pb.ts";
 import { AuditService } from "./gen/weir/admin/v1/audit_pb.ts";
 import { ConsumerAdminService, type RestartConsumerRequestSchema } from "./gen/weir/admin/v1/consumer_pb.ts";
 import { DeadLetterAdminService } from "./gen/weir/admin/v1/dead_letter_pb.ts";
+import { OutboxAdminService } from "./gen/weir/admin/v1/outbox_pb.ts";
 import { OverviewService } from "./gen/weir/v1/overview_pb.ts";
 import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
@@ -25,6 +26,13 @@ export {
   ReplayAction,
   ReplayOutcome,
 } from "./gen/weir/admin/v1/dead_letter_pb.ts";
+export {
+  type Outbox,
+  OutboxAdminService,
+  type OutboxEntry,
+  OutboxEntryState,
+  RelayState,
+} from "./gen/weir/admin/v1/outbox_pb.ts";
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
 /** Where RestartConsumer makes a consumer group resume. */
@@ -43,6 +51,8 @@ export interface WeirAdminClient {
    * startRedrive and others.
    */
   readonly deadLetters: Client<typeof DeadLetterAdminService>;
+  /** Inspects transactional outboxes: listOutboxes, listOutboxEntries, requeueOutboxEntries and others. */
+  readonly outboxes: Client<typeof OutboxAdminService>;
   /** A summary of recent traffic: getOverview. Requires the scope `events.read`. */
   readonly overview: Client<typeof OverviewService>;
 }
@@ -67,6 +77,7 @@ export function createWeirAdminClient(options: WeirClientOptions): WeirAdminClie
     audit: createClient(AuditService, transport),
     consumers: createClient(ConsumerAdminService, transport),
     deadLetters: createClient(DeadLetterAdminService, transport),
+    outboxes: createClient(OutboxAdminService, transport),
     overview: createClient(OverviewService, transport),
   };
 }

@@ -7,6 +7,7 @@ import { SEARCH_SETTINGS } from "#postgres/search/index.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
 import { shuttingDown } from "./http/serving.ts";
+import { openOutboxes, type Outboxes } from "./outbox/outboxes.ts";
 import { createAdminLimiter, type AdminLimiter } from "./rpc/admin-limiter.ts";
 import { createErrorMapper, type ErrorMapper } from "./rpc/error-mapper.ts";
 import { createSemaphore } from "./semaphore.ts";
@@ -28,6 +29,7 @@ export const SETTINGS = [
   "progress",
   "workers",
   "webhooks",
+  "outbox",
 ] as const;
 
 /** The settings, logger, telemetry and lifecycle of the server process. */
@@ -50,6 +52,8 @@ export interface ServerContext extends ServerProcess {
   /** The pool of the admin services, and the only one that can write. */
   readonly adminDatabase: Database;
   readonly schema: SchemaWatch;
+  /** The applications' databases that events are relayed from. */
+  readonly outboxes: Outboxes;
   /** The concurrency limit that all admin services share. */
   readonly adminLimiter: AdminLimiter;
   readonly mapError: ErrorMapper;
@@ -116,6 +120,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     progressDatabase,
     adminDatabase,
     schema,
+    outboxes: openOutboxes(process),
     adminLimiter: createAdminLimiter(
       createSemaphore({ concurrency: admin.concurrency, queue: admin.queue, waitMs: admin.queueWaitMs }),
       schema,

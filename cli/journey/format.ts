@@ -59,6 +59,8 @@ function stationLine({ time, position, station }: Station): string {
 
 function describeStation(station: Station["station"]): string {
   switch (station.case) {
+    case "recorded":
+      return describeRecorded(station.value);
     case "accepted":
       return `accepted${by(station.value.principal)}`;
     case "stored":
@@ -87,6 +89,21 @@ function describeStation(station: Station["station"]): string {
     case undefined:
       return "unknown step (upgrade weir to see it)";
   }
+}
+
+function describeRecorded({
+  entry,
+  state,
+  failures,
+  lastError,
+}: Extract<Station["station"], { case: "recorded" }>["value"]): string {
+  const recorded = `recorded as ${entry}`;
+  if (state === "PUBLISHED") return recorded;
+  const why =
+    failures === 0
+      ? ""
+      : ` after ${failures} ${failures === 1 ? "failure" : "failures"}: ${withoutControls(lastError)}`;
+  return `${recorded}, ${styleText(state === "POISONED" ? "red" : "cyan", state.toLowerCase())}${why}`;
 }
 
 function inFlightLine({ position, highWater, logEnd }: InFlight): string {

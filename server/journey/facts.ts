@@ -205,8 +205,9 @@ export function factsOf(
 export function otherTimes(
   { stored, duplicates, deadLetters }: Facts,
   eventTime: bigint | undefined,
+  outboxTimes: readonly bigint[] = [],
 ): readonly bigint[] {
-  const times = new Set<bigint>();
+  const times = new Set(outboxTimes.filter((time) => time !== eventTime));
   for (const rows of [stored, duplicates, deadLetters])
     for (const row of rows.values())
       if (row.eventTime !== undefined && row.eventTime !== eventTime) times.add(row.eventTime);

@@ -30,15 +30,18 @@ import {
   describePosition,
   type JourneyTarget,
 } from "./facts.ts";
+import { recordedStations, unsearchedOutboxes } from "./outbox-stations.ts";
 import { type RecordLookup, type LogLookup, type LogOptions, createLogLookup } from "./log-lookup.ts";
 import { notFound } from "./not-found.ts";
 import { type Acceptance, type Skipped, stationsOf } from "./stations.ts";
+import { type Outboxes, type OutboxSearch } from "../outbox/outboxes.ts";
 import { type RunRead } from "../search/reads.ts";
 
 /** Dependencies of GetEventJourney. */
 export interface JourneyOptions extends Omit<LogOptions, "semaphore"> {
   readonly database: Database;
   readonly runRead: RunRead;
+  readonly outboxes: Pick<Outboxes, "search">;
   /** The consumer group that stores the events of `topic`. */
   readonly group: string;
 }
@@ -61,7 +64,7 @@ const KAFKA_LIMITS = { concurrency: 8, queue: 64, waitMs: 1_000 };
 const MAX_PENDING = 10;
 
 /**
- * Implements SearchService/GetEventJourney. Queries the database first, then Kafka for what the database cannot know.
+ * Implements SearchService/GetEventJourney. Queries the outboxes, the database, and then Kafka for what those cannot know.
  */
 export function createGetEventJourney(options: JourneyOptions) {
   const log = { ...options, semaphore: createSemaphore(KAFKA_LIMITS) };
@@ -69,14 +72,25 @@ export function createGetEventJourney(options: JourneyOptions) {
     const { signal } = context;
     const target = readTarget(request);
     const showsText = hasScope(context, "subscriptions.read");
+    const recorded = await options.outboxes.search(target, signal);
     const store = await options.runRead({ method: "journey", signal }, () => lookUp(options, target, signal));
     const lookup = createLogLookup(log, signal);
     try {
       const inKafka = await readFromKafka(lookup, store, target.position);
       rejectOtherEvent(target, store.facts, eventOf(inKafka));
-      const response = await buildResponse({ ...options, showsText }, target, store, inKafka, lookup);
+      const response = await buildResponse(
+        { ...options, showsText },
+        target,
+        { ...store, recorded },
+        inKafka,
+        lookup,
+      );
       if (response !== undefined) return response;
-      throw await notFound(options, { target, ...store, inKafka, lookup }, signal);
+      throw await notFound(
+        options,
+        { target, ...store, inKafka, lookup, unsearched: recorded.unavailable },
+        signal,
+      );
     } catch (error) {
       if (signal.aborted) throw abortErrorOf(signal);
       throw error;
@@ -205,13 +219,15 @@ function rejectOtherEvent(
 async function buildResponse(
   { topic, showsText }: { readonly topic: string; readonly showsText: boolean },
   target: JourneyTarget,
-  { facts, passed, skips, delivered }: StoreLookup,
+  { facts, passed, skips, delivered, recorded }: StoreLookup & { readonly recorded: OutboxSearch },
   inKafka: RecordLookup | undefined,
   lookup: LogLookup,
 ): Promise<JourneyResponse | undefined> {
   const { position } = target;
   const logged = eventOf(inKafka);
-  const eventTime = targetTime(facts, target, logged && occurredAt(logged));
+  const eventTime =
+    targetTime(facts, target, logged && occurredAt(logged)) ?? recorded.entries[0]?.eventTime ?? undefined;
+  const entries = recorded.entries.filter((entry) => (entry.eventTime ?? undefined) === eventTime);
   const own = factsOf(facts, eventTime, position);
   const accepted: Acceptance[] = [];
   if (position !== undefined && logged !== undefined && inKafka?.record?.isReplay === false) {
@@ -224,7 +240,7 @@ async function buildResponse(
   const ownSkips = skips.filter((skip) =>
     open.some((candidate) => positionKey(candidate) === positionKey(skip.position)),
   );
-  const stations = stationsOf({ facts: own, accepted, skips: ownSkips });
+  const stations = [...recordedStations(entries), ...stationsOf({ facts: own, accepted, skips: ownSkips })];
   const deliveries = delivered?.time === eventTime ? delivered?.facts : undefined;
   if (deliveries !== undefined) stations.push(...deliveryStations(deliveries, showsText));
   // A recorded replay proves that its record exists. A position from the caller must be confirmed by Kafka.
@@ -234,11 +250,22 @@ async function buildResponse(
       !isPassed(passed, topic, candidate) &&
       (!isHere(candidate) || inKafka?.record !== undefined || own.replays.has(positionKey(candidate))),
   );
+  // A published outbox entry also proves that its record exists.
+  for (const { position: published } of entries) {
+    if (published?.topic !== topic || isPassed(passed, topic, published)) continue;
+    const posKey = positionKey(published);
+    const hasOutcome = [facts.stored, facts.duplicates, facts.deadLetters].some((rows) => rows.has(posKey));
+    if (!hasOutcome && !waiting.some((each) => positionKey(each) === posKey)) waiting.push(published);
+  }
   if (stations.length === 0 && waiting.length === 0) return undefined;
   const ranges = waiting.length > 0 ? await lookup.ranges() : undefined;
   const isDeleted = ({ partition, offset }: LogPosition): boolean =>
     offset < (ranges?.get(partition)?.start ?? 0n);
-  const others = otherTimes(facts, eventTime);
+  const others = otherTimes(
+    facts,
+    eventTime,
+    recorded.entries.flatMap((entry) => entry.eventTime ?? []),
+  );
   const event = eventMessage(own, logged);
   return {
     stations,
@@ -249,6 +276,7 @@ async function buildResponse(
     otherTimes: others.slice(0, MAX_ROWS).map(fromMicros),
     truncated: facts.truncated || others.length > MAX_ROWS || deliveries?.truncated === true,
     unknown: [
+      ...unsearchedOutboxes(recorded, stations),
       ...unknownAt(position, inKafka, own),
       ...(waiting.length > 0 && ranges === undefined
         ? ["The consumer lag is unknown: Kafka did not return the log end offsets."]

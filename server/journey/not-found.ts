@@ -19,6 +19,8 @@ export interface FailedLookup {
   /** What Kafka has at the requested position. */
   readonly inKafka: RecordLookup | undefined;
   readonly lookup: LogLookup;
+  /** The names of the outboxes that could not be searched. */
+  readonly unsearched: readonly string[];
 }
 
 /** Builds the error for an event that was not found, with hints about where it might be. */
@@ -28,7 +30,7 @@ export async function notFound(
     runRead,
     group,
   }: { readonly database: Database; readonly runRead: RunRead; readonly group: string },
-  { target, facts, passed, inKafka, lookup }: FailedLookup,
+  { target, facts, passed, inKafka, lookup, unsearched }: FailedLookup,
   signal: AbortSignal,
 ): Promise<ConnectError> {
   const name = quote(formatEventName(target.source, target.id));
@@ -48,6 +50,9 @@ export async function notFound(
   const others = otherTimes(facts, target.time).length;
   const sentences = [
     `Event ${name}${target.time === undefined ? "" : " with this time"} was not found among stored events or dead letters.`,
+    ...(unsearched.length > 0
+      ? [`It may be in an outbox that is unavailable: ${unsearched.join(", ")}.`]
+      : []),
     ...(others > 0 ? [`Events with this name and a different time: ${others}.`] : []),
     ...(target.position === undefined ? [] : [atPosition(target.position, inKafka, ranges)]),
     waiting === undefined

@@ -13,13 +13,16 @@ import { waitTime } from "../ingest/receipts.ts";
 import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
+import { type Outboxes } from "../outbox/outboxes.ts";
 import { type RunRead } from "../search/reads.ts";
 import { createArrivalWatch } from "./arrival-watch.ts";
+import { toRecorded } from "./outbox-stations.ts";
 
 /** Dependencies of WaitForEvent. */
 export interface WaitForEventOptions {
   readonly database: Database;
   readonly runRead: RunRead;
+  readonly outboxes: Pick<Outboxes, "search">;
   /** The consumer group that stores events. */
   readonly group: string;
   readonly progress: Pick<Progress, "follow">;
@@ -42,13 +45,23 @@ export function createWaitForEvent(options: WaitForEventOptions) {
     runRead({ method: "get", signal }, () => arrivalsOf(database, group, events, signal));
   const watch = createArrivalWatch({ ...options, lookUp: (events) => lookUp(events, stopping) });
 
+  /** Only a wait that fails asks the outboxes, so that the usual one puts no load on the applications' databases. */
+  async function notArrived(event: AwaitedEvent, context: HandlerContext): Promise<Response> {
+    const timeLeftMs = Math.max(0, context.timeoutMs() ?? Infinity);
+    const { entries } = await options.outboxes.search(event, context.signal, timeLeftMs / 2);
+    const own = entries.filter(({ eventTime }) => event.time === undefined || eventTime === event.time);
+    const entry = own.find(({ state }) => state !== "POISONED") ?? own[0];
+    return { stage: Stage.UNSPECIFIED, ...(entry && { recorded: toRecorded(entry) }) };
+  }
+
   return async (request: WaitForEventRequest, context: HandlerContext): Promise<Response> => {
     const { signal } = context;
     const { event, timeoutMs } = readRequest(request);
     const endsAt = performance.now() + Math.min(timeoutMs, waitTime(context.timeoutMs() ?? Infinity));
     using waiter = timeoutMs > 0 ? watch.join(event) : undefined;
     const [known] = await lookUp([event], signal);
-    if (known !== undefined || timeoutMs === 0) return toResponse(known, request.stage);
+    if (known !== undefined) return toResponse(known, request.stage);
+    if (timeoutMs === 0) return notArrived(event, context);
     if (waiter === undefined) throw capacityReached();
 
     const finished = new AbortController();
@@ -58,7 +71,7 @@ export function createWaitForEvent(options: WaitForEventOptions) {
     const arrival = await Promise.race([waiter.arrival, ended]);
     finished.abort();
     if (signal.aborted) throw abortErrorOf(signal);
-    return toResponse(arrival, request.stage);
+    return arrival === undefined ? notArrived(event, context) : toResponse(arrival, request.stage);
   };
 }
 
@@ -85,8 +98,7 @@ function readRequest({ name, time, stage, timeout }: WaitForEventRequest) {
   return valueOf(violations.result(() => ({ event: { ...valueOf(identity), time: micros }, timeoutMs })));
 }
 
-function toResponse(arrival: Arrival | undefined, requested: Stage): Response {
-  if (arrival === undefined) return { stage: Stage.UNSPECIFIED };
+function toResponse(arrival: Arrival, requested: Stage): Response {
   if (arrival.stage === "dead_lettered")
     return { stage: Stage.DEAD_LETTERED, deadLetter: arrival.deadLetter };
   return {

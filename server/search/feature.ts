@@ -29,6 +29,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     telemetry,
     funnel: context.mapError,
     log: { ...context.persist, admin: context.kafkaAdmin, partitions: context.eventsTopic.partitions },
+    outboxes: context.outboxes,
     waits: { progress: context.progress, capacity: config.progress.nameWaits, stopping: context.streamsEnd },
   });
   const overview = createOverviewService({ database, schema, semaphore, telemetry });

@@ -42,6 +42,7 @@ export interface SearchServiceOptions {
   readonly funnel: ErrorMapper;
   /** The events topic and the consumer group that stores it, for GetEventJourney. */
   readonly log: Pick<JourneyOptions, "admin" | "topic" | "partitions" | "group">;
+  readonly outboxes: JourneyOptions["outboxes"];
   readonly waits: Pick<WaitForEventOptions, "progress" | "capacity" | "stopping">;
 }
 
@@ -88,9 +89,15 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       };
     },
 
-    getEventJourney: createGetEventJourney({ ...options.log, database, runRead }),
+    getEventJourney: createGetEventJourney({ ...options.log, outboxes: options.outboxes, database, runRead }),
 
-    waitForEvent: createWaitForEvent({ ...options.waits, group: options.log.group, database, runRead }),
+    waitForEvent: createWaitForEvent({
+      ...options.waits,
+      group: options.log.group,
+      outboxes: options.outboxes,
+      database,
+      runRead,
+    }),
 
     async *exportEvents(request, context) {
       const parsed = readQuery(request);

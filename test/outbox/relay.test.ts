@@ -36,7 +36,7 @@ const openDatabase = () =>
     timeoutMs: 20_000,
     log: silentLogger,
   });
-const published = (count: number) => expect.poll(() => shop.count("published")).toBe(count);
+const expectPublished = (count: number) => expect.poll(() => shop.count("published")).toBe(count);
 const idsInLog = async (subject?: string): Promise<string[]> =>
   (await readEvents(broker, topic))
     .filter(({ event }) => subject === undefined || event.subject === subject)
@@ -56,7 +56,7 @@ describe("publishing", () => {
       [data, { traceparent, n: 5, ok: true, none: null, dataschema: "urn:x" }],
     );
     await using _ = relay();
-    await published(1);
+    await expectPublished(1);
     const [stored] = await readEvents(broker, topic);
     expect(stored).toMatchObject({
       principal: "outboxes/shop",
@@ -80,10 +80,10 @@ describe("publishing", () => {
     await record(slow, { id: "slow" });
     await record(undone, { id: "undone" });
     await record(shop.app, { id: "fast" });
-    await published(1);
+    await expectPublished(1);
     await undone.query("rollback");
     await slow.query("commit");
-    await published(2);
+    await expectPublished(2);
     expect(await idsInLog()).toEqual(["fast", "slow"]);
     expect(await shop.count("outbox")).toBe(0);
   });
@@ -115,7 +115,7 @@ describe("publishing", () => {
     await importRows(1_200, "null");
     {
       await using _ = relay();
-      await published(1_200);
+      await expectPublished(1_200);
     }
     await shop.owner.query(
       "update weir.published set published_at = now() - interval '2 hours' where id::int > 50",
@@ -123,7 +123,7 @@ describe("publishing", () => {
     await using db = openDatabase();
     expect(await deleteExpiredEntries(db, HOUR)).toBe(1_000);
     await using _ = relay();
-    await published(50);
+    await expectPublished(50);
   });
 });
 
@@ -142,7 +142,7 @@ describe("key order", () => {
           );
       }),
     );
-    await published(1_200);
+    await expectPublished(1_200);
     const ids = await idsInLog();
     for (const key of keys)
       expect(ids.filter((id) => id.startsWith(key))).toEqual(Array.from({ length: 200 }, (_, n) => key + n));
@@ -173,7 +173,7 @@ describe("waking up", () => {
     await using _ = relay({ pollMs: HOUR });
     for (let count = 1; count <= 5; count += 1) {
       await record(shop.app, { id: String(count) });
-      await published(count);
+      await expectPublished(count);
     }
   });
 
@@ -185,7 +185,7 @@ describe("waking up", () => {
     await using _ = relay(options);
     for (let count = 1; count <= 3; count += 1) {
       await record(shop.app, { id: String(count) });
-      await published(count);
+      await expectPublished(count);
     }
     expect(await idsInLog()).toEqual(["1", "2", "3"]);
   });
@@ -204,7 +204,7 @@ describe("rejected entries", () => {
     await record(shop.app, { id: "after", subject: "k" });
     await importRows(100, "n::text");
     await using _ = relay({ retryDelayMs: 60_000 });
-    await published(101);
+    await expectPublished(101);
     expect(await rows("select id, failures from weir.outbox order by seq")).toEqual([
       { id: "bad", failures: 1 },
       { id: "after", failures: 0 },
@@ -216,7 +216,7 @@ describe("rejected entries", () => {
     await record(shop.app, { id: "bad", subject: "k", extensions: INVALID });
     await record(shop.app, { id: "after", subject: "k" });
     await using running = relay();
-    await published(2);
+    await expectPublished(2);
     expect(
       await rows(
         "select id, failures, last_error, poisoned_at < (select min(published_at) from weir.published) as first from weir.poisoned",
@@ -293,13 +293,13 @@ describe("outages", () => {
     url.host = proxy.address;
     await using running = relay({ url: url.href });
     await record(shop.app, { id: "1" });
-    await published(1);
+    await expectPublished(1);
     proxy.mode = "refuse";
     proxy.cut();
     await record(shop.app, { id: "2" });
     await expect.poll(() => running.metric("weir_outbox_pass_failures")).toBeGreaterThan(5);
     proxy.mode = "pass";
-    await published(2);
+    await expectPublished(2);
     expect(await rows("select max(failures) from weir.published")).toEqual([{ max: 0 }]);
   });
 });

@@ -43,7 +43,7 @@ describe("record_event", () => {
   it("names events as Weir does", async () => {
     const text = fc.oneof(
       fc.string({ minLength: 1, unit: "grapheme" }),
-      fc.string({ minLength: 1, unit: fc.constantFrom(..."aZ9/:.-_~ %\n") }),
+      fc.string({ minLength: 1, unit: fc.constantFrom(..."aZ9/:.-_~ %\n".split("")) }),
     );
     await fc.assert(
       fc.asyncProperty(text, text, async (source, id) => {

@@ -40,10 +40,14 @@ export async function installPackedSdk(): Promise<ScratchProject> {
     // Stale files from an earlier build would be packed too.
     rmSync(join(ROOT, "sdk/dist"), { recursive: true, force: true });
     await inProject("tsc", ["-p", join(ROOT, "sdk/tsconfig.build.json")]);
-    const { dependencies, peerDependencies } = readJson<Record<string, object>>(
-      join(ROOT, "sdk/package.json"),
+    const {
+      dependencies,
+      peerDependencies,
+      peerDependenciesMeta: optional = {},
+    } = readJson<Record<string, object>>(join(ROOT, "sdk/package.json"));
+    const libraries = Object.keys({ ...dependencies, ...peerDependencies }).filter(
+      (name) => !(name in optional),
     );
-    const libraries = Object.keys({ ...dependencies, ...peerDependencies });
     const sources = [join(ROOT, "sdk"), ...libraries.map((name) => join(ROOT, "node_modules", name))];
     const packs = JSON.parse(
       await inProject("npm", [

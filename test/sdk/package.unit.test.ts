@@ -67,9 +67,18 @@ console.log(JSON.stringify([
     "events/%2Fshop:1",
     "not Weir's",
     expect.any(Number),
-    ["accounting", "audit", "consumers", "deadLetters", "overview"],
+    ["accounting", "audit", "consumers", "deadLetters", "outboxes", "overview"],
     ["TailError", "createWeirTailClient"],
   ]);
+});
+
+test("the outbox entry point works without Drizzle", async () => {
+  project.write(
+    "outbox.js",
+    `import { recordEventStatement } from "@weir/sdk/outbox";
+console.log(JSON.stringify(recordEventStatement({ type: "t", source: "/shop" }).values.slice(0, 2)));`,
+  );
+  expect(JSON.parse(await project.run("node", ["outbox.js"]))).toEqual(["t", "/shop"]);
 });
 
 test("a customer's TypeScript type-checks against the package, for Node.js and browsers", async () => {

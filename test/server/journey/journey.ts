@@ -15,6 +15,8 @@ import { type Clients } from "../clients.ts";
 export function lineOf({ position, station }: Station): string {
   const where = position === undefined ? "?" : positionOf(position);
   switch (station.case) {
+    case "recorded":
+      return `recorded ${where} ${station.value.state}`;
     case "accepted":
       return `accepted ${where} from ${station.value.principal}`;
     case "stored":

@@ -76,6 +76,7 @@ async function serve(
         router.service(
           SearchService,
           createSearchService({
+            outboxes: { search: () => Promise.resolve({ entries: [], unavailable: [] }) },
             database,
             exportDatabase: database,
             schema: { behind: undefined },

@@ -17,7 +17,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/search.proto.
  */
 export const file_weir_v1_search: GenFile = /*@__PURE__*/
-  fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKDAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5It8BChRTZWFyY2hFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIeCgZmYWNldHMYAyADKAsyDi53ZWlyLnYxLkZhY2V0EiUKCWhpc3RvZ3JhbRgEIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEh0KBXRvdGFsGAUgASgLMg4ud2Vpci52MS5Ub3RhbBIoCgdtaXNzaW5nGAYgAygLMhcud2Vpci52MS5NaXNzaW5nU3VtbWFyeSJLCgVGYWNldBINCgVmaWVsZBgBIAEoCRIjCgZ2YWx1ZXMYAiADKAsyEy53ZWlyLnYxLkZhY2V0VmFsdWUSDgoGY2FwcGVkGAMgASgIIioKCkZhY2V0VmFsdWUSDQoFdmFsdWUYASABKAkSDQoFY291bnQYAiABKAMiYwoJSGlzdG9ncmFtEisKCGludGVydmFsGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEikKB2J1Y2tldHMYAiADKAsyGC53ZWlyLnYxLkhpc3RvZ3JhbUJ1Y2tldCKDAQoPSGlzdG9ncmFtQnVja2V0Ei4KCnN0YXJ0X3RpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWNvdW50GAIgASgDEjEKEWNvdW50X2J5X3NldmVyaXR5GAMgAygLMhYud2Vpci52MS5TZXZlcml0eUNvdW50IkMKDVNldmVyaXR5Q291bnQSIwoIc2V2ZXJpdHkYASABKA4yES53ZWlyLnYxLlNldmVyaXR5Eg0KBWNvdW50GAIgASgDIiYKBVRvdGFsEg0KBWNvdW50GAEgASgDEg4KBmNhcHBlZBgCIAEoCCJUCg5NaXNzaW5nU3VtbWFyeRIhCgdzdW1tYXJ5GAEgASgOMhAud2Vpci52MS5TdW1tYXJ5Eg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIksKE0V4cG9ydEV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCG9yZGVyX2J5GAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkiTwoURXhwb3J0RXZlbnRzUmVzcG9uc2USHgoGZXZlbnRzGAEgAygLMg4ud2Vpci52MS5FdmVudBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiSQoPR2V0RXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoQR2V0RXZlbnRSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSLwoLb3RoZXJfdGltZXMYAiADKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpgBChNXYWl0Rm9yRXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSHQoFc3RhZ2UYAiABKA4yDi53ZWlyLnYxLlN0YWdlEioKB3RpbWVvdXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAicQoUV2FpdEZvckV2ZW50UmVzcG9uc2USHQoFc3RhZ2UYASABKA4yDi53ZWlyLnYxLlN0YWdlEhIKCmRlbGl2ZXJpZXMYAiADKAkSEwoLZGVhZF9sZXR0ZXIYAyABKAkSEQoJdHJ1bmNhdGVkGAQgASgIIngKFkdldEV2ZW50Sm91cm5leVJlcXVlc3QSDAoEbmFtZRgBIAEoCRIoCgR0aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgDIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24i1wEKF0dldEV2ZW50Sm91cm5leVJlc3BvbnNlEh0KBWV2ZW50GAEgASgLMg4ud2Vpci52MS5FdmVudBIiCghzdGF0aW9ucxgCIAMoCzIQLndlaXIudjEuU3RhdGlvbhIkCglpbl9mbGlnaHQYAyADKAsyES53ZWlyLnYxLkluRmxpZ2h0Ei8KC290aGVyX3RpbWVzGAQgAygLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCgl0cnVuY2F0ZWQYBSABKAgSDwoHdW5rbm93bhgGIAMoCSK1BgoHU3RhdGlvbhIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBImCghwb3NpdGlvbhgCIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SLQoIYWNjZXB0ZWQYAyABKAsyGS53ZWlyLnYxLlN0YXRpb24uQWNjZXB0ZWRIABIpCgZzdG9yZWQYBCABKAsyFy53ZWlyLnYxLlN0YXRpb24uU3RvcmVkSAASLwoJZHVwbGljYXRlGAUgASgLMhoud2Vpci52MS5TdGF0aW9uLkR1cGxpY2F0ZUgAEjYKDWRlYWRfbGV0dGVyZWQYBiABKAsyHS53ZWlyLnYxLlN0YXRpb24uRGVhZExldHRlcmVkSAASLQoIcmVwbGF5ZWQYByABKAsyGS53ZWlyLnYxLlN0YXRpb24uUmVwbGF5ZWRIABIrCgdza2lwcGVkGAggASgLMhgud2Vpci52MS5TdGF0aW9uLlNraXBwZWRIABIwCgpmYW5uZWRfb3V0GAkgASgLMhoud2Vpci52MS5TdGF0aW9uLkZhbm5lZE91dEgAEiUKCGRlbGl2ZXJ5GAogASgLMhEud2Vpci52MS5EZWxpdmVyeUgAGh0KCEFjY2VwdGVkEhEKCXByaW5jaXBhbBgBIAEoCRoICgZTdG9yZWQaHAoJRHVwbGljYXRlEg8KB2RpZmZlcnMYASABKAgaVAoMRGVhZExldHRlcmVkEhMKC2RlYWRfbGV0dGVyGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIOCgZkZXRhaWwYAyABKAkSDwoHYXR0ZW1wdBgEIAEoBRpSCghSZXBsYXllZBITCgtkZWFkX2xldHRlchgBIAEoCRIPCgdhdHRlbXB0GAIgASgFEhEKCXByaW5jaXBhbBgDIAEoCRINCgVjYXVzZRgEIAEoCRo/CgdTa2lwcGVkEgwKBGtpbmQYASABKAkSEwoLZnJvbV9vZmZzZXQYAiABKAMSEQoJdG9fb2Zmc2V0GAMgASgDGiMKCUZhbm5lZE91dBIWCg5kZWxpdmVyeV9jb3VudBgBIAEoBUIJCgdzdGF0aW9uInwKCEluRmxpZ2h0EiYKCHBvc2l0aW9uGAEgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhIXCgpoaWdoX3dhdGVyGAIgASgDSACIAQESFAoHbG9nX2VuZBgDIAEoA0gBiAEBQg0KC19oaWdoX3dhdGVyQgoKCF9sb2dfZW5kKnIKB1N1bW1hcnkSFwoTU1VNTUFSWV9VTlNQRUNJRklFRBAAEhIKDlNVTU1BUllfRkFDRVRTEAESFQoRU1VNTUFSWV9ISVNUT0dSQU0QAhIRCg1TVU1NQVJZX1RPVEFMEAMSEAoMU1VNTUFSWV9OT05FEAQy8wMKDVNlYXJjaFNlcnZpY2USXwoMU2VhcmNoRXZlbnRzEhwud2Vpci52MS5TZWFyY2hFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5TZWFyY2hFdmVudHNSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkElMKCEdldEV2ZW50Ehgud2Vpci52MS5HZXRFdmVudFJlcXVlc3QaGS53ZWlyLnYxLkdldEV2ZW50UmVzcG9uc2UiEpACAYrnGAtldmVudHMucmVhZBJoCg9HZXRFdmVudEpvdXJuZXkSHy53ZWlyLnYxLkdldEV2ZW50Sm91cm5leVJlcXVlc3QaIC53ZWlyLnYxLkdldEV2ZW50Sm91cm5leVJlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSXwoMV2FpdEZvckV2ZW50Ehwud2Vpci52MS5XYWl0Rm9yRXZlbnRSZXF1ZXN0Gh0ud2Vpci52MS5XYWl0Rm9yRXZlbnRSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkEmEKDEV4cG9ydEV2ZW50cxIcLndlaXIudjEuRXhwb3J0RXZlbnRzUmVxdWVzdBodLndlaXIudjEuRXhwb3J0RXZlbnRzUmVzcG9uc2UiEpACAYrnGAtldmVudHMucmVhZDABYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKDAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5It8BChRTZWFyY2hFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIeCgZmYWNldHMYAyADKAsyDi53ZWlyLnYxLkZhY2V0EiUKCWhpc3RvZ3JhbRgEIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEh0KBXRvdGFsGAUgASgLMg4ud2Vpci52MS5Ub3RhbBIoCgdtaXNzaW5nGAYgAygLMhcud2Vpci52MS5NaXNzaW5nU3VtbWFyeSJLCgVGYWNldBINCgVmaWVsZBgBIAEoCRIjCgZ2YWx1ZXMYAiADKAsyEy53ZWlyLnYxLkZhY2V0VmFsdWUSDgoGY2FwcGVkGAMgASgIIioKCkZhY2V0VmFsdWUSDQoFdmFsdWUYASABKAkSDQoFY291bnQYAiABKAMiYwoJSGlzdG9ncmFtEisKCGludGVydmFsGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEikKB2J1Y2tldHMYAiADKAsyGC53ZWlyLnYxLkhpc3RvZ3JhbUJ1Y2tldCKDAQoPSGlzdG9ncmFtQnVja2V0Ei4KCnN0YXJ0X3RpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWNvdW50GAIgASgDEjEKEWNvdW50X2J5X3NldmVyaXR5GAMgAygLMhYud2Vpci52MS5TZXZlcml0eUNvdW50IkMKDVNldmVyaXR5Q291bnQSIwoIc2V2ZXJpdHkYASABKA4yES53ZWlyLnYxLlNldmVyaXR5Eg0KBWNvdW50GAIgASgDIiYKBVRvdGFsEg0KBWNvdW50GAEgASgDEg4KBmNhcHBlZBgCIAEoCCJUCg5NaXNzaW5nU3VtbWFyeRIhCgdzdW1tYXJ5GAEgASgOMhAud2Vpci52MS5TdW1tYXJ5Eg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIksKE0V4cG9ydEV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCG9yZGVyX2J5GAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkiTwoURXhwb3J0RXZlbnRzUmVzcG9uc2USHgoGZXZlbnRzGAEgAygLMg4ud2Vpci52MS5FdmVudBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiSQoPR2V0RXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoQR2V0RXZlbnRSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSLwoLb3RoZXJfdGltZXMYAiADKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpgBChNXYWl0Rm9yRXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSHQoFc3RhZ2UYAiABKA4yDi53ZWlyLnYxLlN0YWdlEioKB3RpbWVvdXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAingEKFFdhaXRGb3JFdmVudFJlc3BvbnNlEh0KBXN0YWdlGAEgASgOMg4ud2Vpci52MS5TdGFnZRISCgpkZWxpdmVyaWVzGAIgAygJEhMKC2RlYWRfbGV0dGVyGAMgASgJEhEKCXRydW5jYXRlZBgEIAEoCBIrCghyZWNvcmRlZBgFIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZCJ4ChZHZXRFdmVudEpvdXJuZXlSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAyABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uItcBChdHZXRFdmVudEpvdXJuZXlSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSIgoIc3RhdGlvbnMYAiADKAsyEC53ZWlyLnYxLlN0YXRpb24SJAoJaW5fZmxpZ2h0GAMgAygLMhEud2Vpci52MS5JbkZsaWdodBIvCgtvdGhlcl90aW1lcxgEIAMoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJdHJ1bmNhdGVkGAUgASgIEg8KB3Vua25vd24YBiADKAkitAcKB1N0YXRpb24SKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAiABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEi0KCGFjY2VwdGVkGAMgASgLMhkud2Vpci52MS5TdGF0aW9uLkFjY2VwdGVkSAASKQoGc3RvcmVkGAQgASgLMhcud2Vpci52MS5TdGF0aW9uLlN0b3JlZEgAEi8KCWR1cGxpY2F0ZRgFIAEoCzIaLndlaXIudjEuU3RhdGlvbi5EdXBsaWNhdGVIABI2Cg1kZWFkX2xldHRlcmVkGAYgASgLMh0ud2Vpci52MS5TdGF0aW9uLkRlYWRMZXR0ZXJlZEgAEi0KCHJlcGxheWVkGAcgASgLMhkud2Vpci52MS5TdGF0aW9uLlJlcGxheWVkSAASKwoHc2tpcHBlZBgIIAEoCzIYLndlaXIudjEuU3RhdGlvbi5Ta2lwcGVkSAASMAoKZmFubmVkX291dBgJIAEoCzIaLndlaXIudjEuU3RhdGlvbi5GYW5uZWRPdXRIABIlCghkZWxpdmVyeRgKIAEoCzIRLndlaXIudjEuRGVsaXZlcnlIABItCghyZWNvcmRlZBgLIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZEgAGk4KCFJlY29yZGVkEg0KBWVudHJ5GAEgASgJEg0KBXN0YXRlGAIgASgJEhAKCGZhaWx1cmVzGAMgASgFEhIKCmxhc3RfZXJyb3IYBCABKAkaHQoIQWNjZXB0ZWQSEQoJcHJpbmNpcGFsGAEgASgJGggKBlN0b3JlZBocCglEdXBsaWNhdGUSDwoHZGlmZmVycxgBIAEoCBpUCgxEZWFkTGV0dGVyZWQSEwoLZGVhZF9sZXR0ZXIYASABKAkSDgoGcmVhc29uGAIgASgJEg4KBmRldGFpbBgDIAEoCRIPCgdhdHRlbXB0GAQgASgFGlIKCFJlcGxheWVkEhMKC2RlYWRfbGV0dGVyGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSEQoJcHJpbmNpcGFsGAMgASgJEg0KBWNhdXNlGAQgASgJGj8KB1NraXBwZWQSDAoEa2luZBgBIAEoCRITCgtmcm9tX29mZnNldBgCIAEoAxIRCgl0b19vZmZzZXQYAyABKAMaIwoJRmFubmVkT3V0EhYKDmRlbGl2ZXJ5X2NvdW50GAEgASgFQgkKB3N0YXRpb24ifAoISW5GbGlnaHQSJgoIcG9zaXRpb24YASABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEhcKCmhpZ2hfd2F0ZXIYAiABKANIAIgBARIUCgdsb2dfZW5kGAMgASgDSAGIAQFCDQoLX2hpZ2hfd2F0ZXJCCgoIX2xvZ19lbmQqcgoHU3VtbWFyeRIXChNTVU1NQVJZX1VOU1BFQ0lGSUVEEAASEgoOU1VNTUFSWV9GQUNFVFMQARIVChFTVU1NQVJZX0hJU1RPR1JBTRACEhEKDVNVTU1BUllfVE9UQUwQAxIQCgxTVU1NQVJZX05PTkUQBDLzAwoNU2VhcmNoU2VydmljZRJfCgxTZWFyY2hFdmVudHMSHC53ZWlyLnYxLlNlYXJjaEV2ZW50c1JlcXVlc3QaHS53ZWlyLnYxLlNlYXJjaEV2ZW50c1Jlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSUwoIR2V0RXZlbnQSGC53ZWlyLnYxLkdldEV2ZW50UmVxdWVzdBoZLndlaXIudjEuR2V0RXZlbnRSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkEmgKD0dldEV2ZW50Sm91cm5leRIfLndlaXIudjEuR2V0RXZlbnRKb3VybmV5UmVxdWVzdBogLndlaXIudjEuR2V0RXZlbnRKb3VybmV5UmVzcG9uc2UiEpACAYrnGAtldmVudHMucmVhZBJfCgxXYWl0Rm9yRXZlbnQSHC53ZWlyLnYxLldhaXRGb3JFdmVudFJlcXVlc3QaHS53ZWlyLnYxLldhaXRGb3JFdmVudFJlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSYQoMRXhwb3J0RXZlbnRzEhwud2Vpci52MS5FeHBvcnRFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5FeHBvcnRFdmVudHNSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkMAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * Request for SearchEvents.
@@ -545,6 +545,14 @@ export type WaitForEventResponse = Message<"weir.v1.WaitForEventResponse"> & {
    * @generated from field: bool truncated = 4;
    */
   truncated: boolean;
+
+  /**
+   * The event's outbox entry, if the wait ended first and the event is in an outbox. If its state is POISONED, waiting
+   * again does not help until it is requeued.
+   *
+   * @generated from field: weir.v1.Station.Recorded recorded = 5;
+   */
+  recorded?: Station_Recorded | undefined;
 };
 
 /**
@@ -741,6 +749,14 @@ export type Station = Message<"weir.v1.Station"> & {
      */
     value: Delivery;
     case: "delivery";
+  } | {
+    /**
+     * The event was recorded in an outbox.
+     *
+     * @generated from field: weir.v1.Station.Recorded recorded = 11;
+     */
+    value: Station_Recorded;
+    case: "recorded";
   } | { case: undefined; value?: undefined };
 };
 
@@ -750,6 +766,52 @@ export type Station = Message<"weir.v1.Station"> & {
  */
 export const StationSchema: GenMessage<Station> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 17);
+
+/**
+ * An application recorded the event in a transactional outbox. `position` is set once it is published. The step is
+ * known until the entry is deleted, WEIR_OUTBOX_RETENTION after it was published.
+ *
+ * @generated from message weir.v1.Station.Recorded
+ */
+export type Station_Recorded = Message<"weir.v1.Station.Recorded"> & {
+  /**
+   * The resource name, "outboxes/{id}/entries/{sequence}". OutboxAdminService returns the full entry.
+   *
+   * @generated from field: string entry = 1;
+   */
+  entry: string;
+
+  /**
+   * One of:
+   * - PENDING: it is waiting for a relay.
+   * - PUBLISHED: Kafka has acknowledged it.
+   * - POISONED: it was rejected, and stays in the outbox until an operator requeues or discards it.
+   *
+   * @generated from field: string state = 2;
+   */
+  state: string;
+
+  /**
+   * How many times it was rejected.
+   *
+   * @generated from field: int32 failures = 3;
+   */
+  failures: number;
+
+  /**
+   * Why it was last rejected; empty if it never was.
+   *
+   * @generated from field: string last_error = 4;
+   */
+  lastError: string;
+};
+
+/**
+ * Describes the message weir.v1.Station.Recorded.
+ * Use `create(Station_RecordedSchema)` to create a new message.
+ */
+export const Station_RecordedSchema: GenMessage<Station_Recorded> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 17, 0);
 
 /**
  * The event was accepted and written to Kafka.
@@ -770,7 +832,7 @@ export type Station_Accepted = Message<"weir.v1.Station.Accepted"> & {
  * Use `create(Station_AcceptedSchema)` to create a new message.
  */
 export const Station_AcceptedSchema: GenMessage<Station_Accepted> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 0);
+  messageDesc(file_weir_v1_search, 17, 1);
 
 /**
  * The event's row was committed. `position` is the record that the row came from.
@@ -785,7 +847,7 @@ export type Station_Stored = Message<"weir.v1.Station.Stored"> & {
  * Use `create(Station_StoredSchema)` to create a new message.
  */
 export const Station_StoredSchema: GenMessage<Station_Stored> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 1);
+  messageDesc(file_weir_v1_search, 17, 2);
 
 /**
  * A later record had the same source, id and time, so it did not get its own row.
@@ -807,7 +869,7 @@ export type Station_Duplicate = Message<"weir.v1.Station.Duplicate"> & {
  * Use `create(Station_DuplicateSchema)` to create a new message.
  */
 export const Station_DuplicateSchema: GenMessage<Station_Duplicate> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 2);
+  messageDesc(file_weir_v1_search, 17, 3);
 
 /**
  * The record could not be stored and became a dead letter.
@@ -850,7 +912,7 @@ export type Station_DeadLettered = Message<"weir.v1.Station.DeadLettered"> & {
  * Use `create(Station_DeadLetteredSchema)` to create a new message.
  */
 export const Station_DeadLetteredSchema: GenMessage<Station_DeadLettered> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 3);
+  messageDesc(file_weir_v1_search, 17, 4);
 
 /**
  * A dead letter's record was republished. `position` is the new record.
@@ -893,7 +955,7 @@ export type Station_Replayed = Message<"weir.v1.Station.Replayed"> & {
  * Use `create(Station_ReplayedSchema)` to create a new message.
  */
 export const Station_ReplayedSchema: GenMessage<Station_Replayed> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 4);
+  messageDesc(file_weir_v1_search, 17, 5);
 
 /**
  * The consumer moved past the position without reading a record.
@@ -932,7 +994,7 @@ export type Station_Skipped = Message<"weir.v1.Station.Skipped"> & {
  * Use `create(Station_SkippedSchema)` to create a new message.
  */
 export const Station_SkippedSchema: GenMessage<Station_Skipped> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 5);
+  messageDesc(file_weir_v1_search, 17, 6);
 
 /**
  * Deliveries were created together with the event's row. There is no such station if no subscription matched, or
@@ -954,7 +1016,7 @@ export type Station_FannedOut = Message<"weir.v1.Station.FannedOut"> & {
  * Use `create(Station_FannedOutSchema)` to create a new message.
  */
 export const Station_FannedOutSchema: GenMessage<Station_FannedOut> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 6);
+  messageDesc(file_weir_v1_search, 17, 7);
 
 /**
  * A record that has not been consumed.
@@ -1090,9 +1152,9 @@ export const SearchService: GenService<{
   },
   /**
    * Returns where an event is and every known step (station) that led there, in order. It also finds events that are
-   * not stored: a dead letter by the event's name, and an unconsumed record by the position from its receipt. Kafka is
-   * queried only if needed, for at most 5 s. If Kafka is unavailable, the response has the stations that PostgreSQL
-   * knows, and `unknown` explains what is missing.
+   * not stored: an outbox entry or a dead letter by the event's name, and an unconsumed record by the position from its
+   * receipt. Kafka is queried only if needed, for at most 5 s. If Kafka is unavailable, the response has the stations
+   * that PostgreSQL knows, and `unknown` explains what is missing.
    *
    * Errors:
    * - INVALID_ARGUMENT if the name is not of the form "events/{source}:{id}", the time or position is out of range, or

@@ -1,0 +1,194 @@
+import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { formatEntryName, formatOutboxName, parseEntryName, parseOutboxName } from "#core/outbox/name.ts";
+import { recordedAttributes } from "#core/outbox/recorded-event.ts";
+import { type Result } from "#core/reason.ts";
+import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
+import { reject } from "#core/violations.ts";
+import {
+  type DiscardOutboxEntriesRequest,
+  type OutboxAdminService,
+  OutboxEntryState,
+  type RequeueOutboxEntriesRequest,
+} from "#gen/weir/admin/v1/outbox_pb.ts";
+import { type OutboxDatabase, OutboxError } from "#postgres/outbox/database.ts";
+import {
+  type EntryState,
+  getEntry,
+  listEntries,
+  type PoisonedSelection,
+  resolvePoisoned,
+} from "#postgres/outbox/entries.ts";
+import { auditKey } from "../audit/interceptor.ts";
+import { hasScope } from "../auth/auth.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
+import { readPageSize } from "../rpc/page-size.ts";
+import { toEntryMessage, toOutboxMessage } from "./mappers.ts";
+import { type Outboxes } from "./outboxes.ts";
+
+/** Options for {@link createOutboxAdmin}. */
+export interface OutboxAdminOptions {
+  readonly outboxes: Outboxes;
+  /** The largest payload that GetOutboxEntry returns. */
+  readonly maxDataBytes: number;
+  readonly withPermit: AdminLimiter;
+}
+
+type ResolveRequest = RequeueOutboxEntriesRequest | DiscardOutboxEntriesRequest;
+
+/** The most entries that one call requeues or discards. */
+const MAX_SELECTED = 1_000;
+const MAX_NAMES_IN_ERROR = 3;
+const RETRY_AFTER_MS = 1_000;
+
+/** Implements weir.admin.v1.OutboxAdminService. */
+export function createOutboxAdmin(options: OutboxAdminOptions): ServiceImpl<typeof OutboxAdminService> {
+  const { outboxes, withPermit } = options;
+  const describe = async (db: OutboxDatabase) => toOutboxMessage(db.id, await outboxes.check(db));
+
+  function withOutbox<T>(
+    id: string,
+    { signal }: HandlerContext,
+    work: (db: OutboxDatabase) => Promise<T>,
+  ): Promise<T> {
+    const db = outboxes.databases.get(id);
+    if (db === undefined) throw outboxNotFound(id);
+    return withPermit(signal, () =>
+      work(db).catch((error: unknown) => {
+        throw error instanceof OutboxError ? outboxUnavailable(id, error) : error;
+      }),
+    );
+  }
+
+  const resolve = (action: "requeue" | "discard") => (request: ResolveRequest, context: HandlerContext) => {
+    const id = valueOf(parseOutboxName(request.parent, "parent"));
+    const selection = valueOf(readSelection(id, request));
+    const dryRun = request.dryRun ?? true;
+    return withOutbox(id, context, async (db) => {
+      const resolution = await resolvePoisoned(db, dryRun ? "plan" : action, selection);
+      if (!resolution.ok) throw notPoisoned(id, resolution.notPoisoned);
+      const entries = resolution.entries.map(toEntryMessage);
+      const note = context.values.get(auditKey);
+      if (note !== undefined)
+        note.outcome = { count: entries.length, entries: entries.map(({ name }) => name) };
+      return { entries, dryRun, truncated: resolution.hasMore };
+    });
+  };
+
+  return {
+    listOutboxes: (_request, { signal }) =>
+      withPermit(signal, async () => ({
+        outboxes: await Promise.all([...outboxes.databases.values()].map(describe)),
+      })),
+
+    getOutbox: ({ name }, context) =>
+      withOutbox(valueOf(parseOutboxName(name)), context, async (db) => ({ outbox: await describe(db) })),
+
+    listOutboxEntries(request, context) {
+      const id = valueOf(parseOutboxName(request.parent, "parent"));
+      const state = valueOf(readState(request.state));
+      const size = readPageSize(request.pageSize);
+      throwIfInvalid(size.violations);
+      const query = { filter: `${request.parent} ${state}`, order: "outbox entries" };
+      const after =
+        request.pageToken === "" ? undefined : valueOf(decodePageToken(request.pageToken, query)).offset;
+      return withOutbox(id, context, async (db) => {
+        // The extra entry shows whether there is a next page.
+        const entries = await listEntries(db, state, { after, limit: size.value + 1 });
+        const last = entries.splice(size.value).length > 0 ? entries.at(-1) : undefined;
+        return {
+          entries: entries.map(toEntryMessage),
+          nextPageToken: last ? encodePageToken({ time: 0n, partition: 0, offset: last.seq }, query) : "",
+        };
+      });
+    },
+
+    getOutboxEntry({ name }, context) {
+      const { outbox, seq } = valueOf(parseEntryName(name));
+      return withOutbox(outbox, context, async (db) => {
+        const found = await getEntry(db, seq, hasScope(context, "events.read") ? options.maxDataBytes : -1);
+        if (found === undefined) throw entryNotFound(name);
+        const { entry, event } = found;
+        const recordedEvent = {
+          attributes: recordedAttributes(event),
+          ...(event.data !== null && { data: event.data }),
+          dataOmitted: event.data === null && entry.dataSize !== null,
+        };
+        return { entry: { ...toEntryMessage(entry), recordedEvent } };
+      });
+    },
+
+    requeueOutboxEntries: resolve("requeue"),
+    discardOutboxEntries: resolve("discard"),
+  };
+}
+
+function readState(state: OutboxEntryState): Result<EntryState> {
+  switch (state) {
+    case OutboxEntryState.UNSPECIFIED:
+    case OutboxEntryState.PENDING:
+      return { ok: true, value: "PENDING" };
+    case OutboxEntryState.PUBLISHED:
+      return { ok: true, value: "PUBLISHED" };
+    case OutboxEntryState.POISONED:
+      return { ok: true, value: "POISONED" };
+    default:
+      return reject("state", "INVALID_REQUEST", "Unknown state. Use PENDING, PUBLISHED or POISONED.");
+  }
+}
+
+function readSelection(id: string, { names, allPoisoned }: ResolveRequest): Result<PoisonedSelection> {
+  if (allPoisoned === names.length > 0)
+    return reject("names", "INVALID_REQUEST", "Set either names or all_poisoned, but not both.");
+  if (allPoisoned) return { ok: true, value: { limit: MAX_SELECTED } };
+  if (names.length > MAX_SELECTED)
+    return reject(
+      "names",
+      "INVALID_REQUEST",
+      `There are ${names.length} names; the limit is ${MAX_SELECTED}.`,
+    );
+  const seqs: bigint[] = [];
+  for (const [index, name] of names.entries()) {
+    const field = `names[${index}]`;
+    const entry = parseEntryName(name, field);
+    if (!entry.ok) return entry;
+    if (entry.value.outbox !== id)
+      return reject(field, "INVALID_NAME", `The entry must belong to the parent, ${formatOutboxName(id)}.`);
+    seqs.push(entry.value.seq);
+  }
+  return { ok: true, value: { seqs } };
+}
+
+function outboxNotFound(id: string): Error {
+  return toConnectError({
+    code: Code.NotFound,
+    reason: "OUTBOX_NOT_FOUND",
+    message: `${formatOutboxName(id)} was not found. Add it to the server's WEIR_OUTBOXES.`,
+  });
+}
+
+function outboxUnavailable(id: string, error: OutboxError): Error {
+  const message = `${formatOutboxName(id)} is unavailable: ${error.message}`;
+  return toConnectError(
+    { code: Code.Unavailable, reason: "OUTBOX_UNAVAILABLE", message, retryAfterMs: RETRY_AFTER_MS },
+    error,
+  );
+}
+
+function entryNotFound(name: string): Error {
+  return toConnectError({
+    code: Code.NotFound,
+    reason: "OUTBOX_ENTRY_NOT_FOUND",
+    message: `${name} was not found. It may have been discarded, or deleted after WEIR_OUTBOX_RETENTION.`,
+  });
+}
+
+function notPoisoned(outbox: string, seqs: readonly bigint[]): Error {
+  const names = seqs.slice(0, MAX_NAMES_IN_ERROR).map((seq) => formatEntryName({ outbox, seq }));
+  const more = seqs.length > names.length ? ` and ${seqs.length - names.length} more` : "";
+  return toConnectError({
+    code: Code.FailedPrecondition,
+    reason: "OUTBOX_ENTRY_NOT_POISONED",
+    message: `Nothing was changed, because these entries do not exist or are not poisoned: ${names.join(", ")}${more}.`,
+  });
+}

@@ -1,0 +1,107 @@
+import { context, createTraceState, ROOT_CONTEXT, trace } from "@opentelemetry/api";
+import { drizzle } from "drizzle-orm/node-postgres";
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
+
+import { formatEventName } from "#core/event-name.ts";
+
+import { type OutboxEvent, recordEvent, recordEventStatement } from "../../sdk/outbox.ts";
+import { type Application, begin, createApplication } from "./application.ts";
+
+const DATA = Uint8Array.from([0, 255, 39, 92, 0xc3]);
+const EVENT: OutboxEvent = {
+  type: "order.placed",
+  source: "/shop",
+  id: "it's $1",
+  subject: "grün",
+  time: "2026-11-01T10:30:00.123456+01:00",
+  datacontenttype: "application/octet-stream",
+  dataschema: "urn:order",
+  data: DATA,
+  extensions: { n: 7, ok: true, at: new Date(0), raw: Uint8Array.of(1) },
+};
+const ROW = {
+  id: "it's $1",
+  subject: "grün",
+  micros: "1793525400.123456",
+  datacontenttype: "application/octet-stream",
+  extensions: { n: "7", ok: "true", at: "1970-01-01T00:00:00Z", raw: "AQ==", dataschema: "urn:order" },
+  data: Buffer.from(DATA),
+};
+
+let shop: Application;
+beforeAll(async () => void (shop = await createApplication()));
+afterAll(() => shop[Symbol.asyncDispose]());
+beforeEach(() => shop.owner.query("delete from weir.outbox"));
+
+async function pending(): Promise<Record<string, unknown>[]> {
+  const columns = "id, subject, extract(epoch from occurred_at) as micros, datacontenttype, extensions, data";
+  return (await shop.owner.query(`select ${columns} from weir.outbox order by seq`)).rows;
+}
+
+it("commits and rolls back with a pg transaction", async () => {
+  using tx = await begin(shop.app);
+  await recordEvent(tx, { ...EVENT, id: "undone" });
+  await tx.query("rollback; begin");
+  expect(await recordEvent(tx, EVENT)).toBe(formatEventName("/shop", "it's $1"));
+  expect(await pending()).toEqual([]);
+  await tx.query("commit");
+  expect(await pending()).toEqual([ROW]);
+});
+
+it("commits and rolls back with a Drizzle transaction", async () => {
+  const db = drizzle(shop.app);
+  const undone = db.transaction(async (tx) => {
+    await recordEvent(tx, { ...EVENT, id: "undone" });
+    tx.rollback();
+  });
+  await expect(undone).rejects.toThrow("Rollback");
+  expect(await db.transaction((tx) => recordEvent(tx, EVENT))).toBe(formatEventName("/shop", "it's $1"));
+  expect(await pending()).toEqual([ROW]);
+});
+
+it("offers the statement to other drivers, and tells empty data from none", async () => {
+  for (const data of [undefined, ""])
+    await shop.app.query(recordEventStatement({ type: "t", source: "/shop", data }));
+  expect(await pending()).toMatchObject([
+    { id: expect.stringMatching(/^[0-9a-f-]{36}$/), data: null },
+    { data: Buffer.alloc(0) },
+  ]);
+});
+
+it("rejects a pool, a Drizzle database and values that an event cannot have", async () => {
+  await expect(recordEvent(shop.app, EVENT)).rejects.toThrow("needs a transaction");
+  // @ts-expect-error -- A database is not a transaction.
+  await expect(recordEvent(drizzle(shop.app), EVENT)).rejects.toThrow("needs a transaction");
+  expect(() => recordEventStatement({ ...EVENT, source: "" })).toThrow("source is required");
+  expect(() => recordEventStatement({ ...EVENT, time: "tomorrow" })).toThrow("RFC 3339");
+  expect(await pending()).toEqual([]);
+});
+
+it("keeps the active trace context, unless the event has its own", () => {
+  const span = {
+    traceId: "a".repeat(32),
+    spanId: "b".repeat(16),
+    traceFlags: 1,
+    traceState: createTraceState("k=v"),
+  };
+  const active = trace.setSpanContext(ROOT_CONTEXT, span);
+  context.setGlobalContextManager({
+    active: () => active,
+    with: (_context, run, self, ...args) => run.call(self, ...args),
+    bind: (_context, target) => target,
+    enable() {
+      return this;
+    },
+    disable() {
+      return this;
+    },
+  });
+  onTestFinished(() => context.disable());
+  const extensionsOf = (extensions: OutboxEvent["extensions"]): unknown =>
+    JSON.parse(recordEventStatement({ type: "t", source: "/shop", extensions }).values[6]!);
+  expect(extensionsOf({})).toEqual({
+    traceparent: `00-${span.traceId}-${span.spanId}-01`,
+    tracestate: "k=v",
+  });
+  expect(extensionsOf({ traceparent: "own" })).toEqual({ traceparent: "own" });
+});
