@@ -15,10 +15,16 @@ const LOCAL = [
   "WEIR_JWT_ISSUER",
   "WEIR_SECRET_KEYS",
   "WEIR_WEBHOOK_ALLOWED_NETWORKS",
+  "WEIR_OUTBOXES",
 ];
 
 /** The settings whose values belong to one data folder, unless the operator sets them. */
-export const CHOSEN: readonly string[] = ["WEIR_DATABASE_URL", "WEIR_KAFKA_BROKERS", "WEIR_SECRET_KEYS"];
+export const CHOSEN: readonly string[] = [
+  "WEIR_DATABASE_URL",
+  "WEIR_KAFKA_BROKERS",
+  "WEIR_SECRET_KEYS",
+  "WEIR_OUTBOXES",
+];
 
 /** Lists the values that the launcher chose, so that a later start does not mistake them for the operator's. */
 export const STARTED = "WEIR_DEV_STARTED";

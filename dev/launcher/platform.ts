@@ -57,6 +57,9 @@ export function choosePorts(dataFolder: string, named: readonly number[]): Promi
   return rememberedPorts(join(dataFolder, "ports.json"), PORTS, named);
 }
 
+/** A script in the repository, and its arguments. */
+type Entry = readonly [script: string, ...args: string[]];
+
 /** A running Weir. */
 export interface Platform {
   /** The environment that the server and workers were started with. */
@@ -66,7 +69,7 @@ export interface Platform {
 }
 
 /**
- * Starts Kafka and PostgreSQL, runs the migrations, creates the topics, and starts the server and workers. Resolves
+ * Starts Kafka and PostgreSQL, runs the migrations, creates the topics, installs an outbox, and starts the server and workers. Resolves
  * once the server is ready and each worker role has started or reported why it cannot.
  */
 export async function startPlatform(options: PlatformOptions): Promise<Platform> {
@@ -106,7 +109,10 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
   await supervisor.start(...services);
 
   await progress.step(
-    () => setUp(options, env),
+    async () => {
+      await setUp(options, ["workers/setup.ts"], env);
+      if (!env["WEIR_OUTBOXES"]) env["WEIR_OUTBOXES"] = await installOutbox(options, env);
+    },
     () => "database migrated, topics ready",
   );
   const { url } = options;
@@ -149,10 +155,17 @@ async function startBroker(
   return startKafka({ ...broker, jars, dataDir: join(dataFolder, "kafka") });
 }
 
-/** Runs the migration and topic setup the way an operator would. */
-async function setUp(options: PlatformOptions, env: NodeJS.ProcessEnv): Promise<void> {
+/** Installs an outbox in Weir's own database, and returns the WEIR_OUTBOXES that relays it. */
+async function installOutbox(options: PlatformOptions, env: NodeJS.ProcessEnv): Promise<string> {
+  const url = env["WEIR_DATABASE_URL"] ?? "";
+  await setUp(options, ["cli/weir.mjs", "outbox", "install"], { ...env, WEIR_OUTBOX_URL: url });
+  return `local=${url.replaceAll(",", "%2C")}`;
+}
+
+/** Runs a set-up command the way an operator would. */
+async function setUp(options: PlatformOptions, entry: Entry, env: NodeJS.ProcessEnv): Promise<void> {
   const { signal } = options.supervisor;
-  const child = await spawnEntry(options, "setup", "workers/setup.ts", env);
+  const child = await spawnEntry(options, "setup", entry, env);
   const stop = (): void => void child.stop();
   signal.addEventListener("abort", stop);
   const exit = await child.exited;
@@ -172,7 +185,7 @@ async function startProcess(
   isUp: () => Promise<boolean>,
   signal: AbortSignal,
 ): Promise<Child> {
-  const child = await spawnEntry(options, name, `${name}/main.ts`, env);
+  const child = await spawnEntry(options, name, [`${name}/main.ts`], env);
   // Another process may have taken the port since it was checked, and be the one that responds.
   const hasStarted = (): boolean => !options.logsInfo || hasLine(child.logFile, child.logStart, STARTED);
   const isReady = async (): Promise<boolean> => (await isUp()) && hasStarted();
@@ -182,13 +195,13 @@ async function startProcess(
 function spawnEntry(
   { dataFolder, journal }: PlatformOptions,
   name: string,
-  entry: string,
+  [script, ...args]: Entry,
   env: NodeJS.ProcessEnv,
 ): Promise<Child> {
   return startChild({
     name,
     command: process.execPath,
-    args: ["--disable-warning=TimeoutNegativeWarning", join(root, entry)],
+    args: ["--disable-warning=TimeoutNegativeWarning", join(root, script), ...args],
     cwd: root,
     env,
     logFile: join(dataFolder, "log", `${name}.log`),

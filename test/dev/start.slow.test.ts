@@ -364,6 +364,12 @@ it("uses external Kafka and PostgreSQL if they are configured", { timeout: START
   const topics = { WEIR_TOPIC_EVENTS: events, WEIR_TOPIC_DEAD_LETTERS: deadLetters };
   await promisify(execFile)("sh", ["-c", line], { cwd: root, env: { ...environment(), ...topics } });
   expect(output).toContain(`Weir is running at ${readEnvFile(join(dataFolder, "env"))["WEIR_URL"]}\n`);
+  // An outbox is installed in Weir's own database, and relayed.
+  const client = new pg.Client({ connectionString: database.url });
+  await client.connect();
+  await client.query("select weir.record_event('com.acme.hello', '/first')");
+  await expect.poll(async () => (await client.query("select from weir.published")).rowCount).toBe(1);
+  await client.end();
   const metrics = /http:\/\/\S+\/metrics/.exec(output)?.[0] ?? "";
   expect((await fetch(metrics)).status).toBe(200);
   expect([...startedProcesses(dataFolder).keys()].toSorted()).toEqual(["server", "setup", "workers"]);
