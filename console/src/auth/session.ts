@@ -1,13 +1,7 @@
 import { createStore, useStore } from "../lib/store.ts";
 
 /** A permission that a token can carry. */
-export type Scope =
-  | "events.read"
-  | "events.write"
-  | "admin.read"
-  | "admin.write"
-  | "subscriptions.read"
-  | "subscriptions.write";
+export type Scope = `${"events" | "admin" | "subscriptions"}.${"read" | "write"}`;
 
 /** The signed-in user. The claims are not verified here: they only decide what the console offers. */
 export interface Session {
@@ -50,6 +44,23 @@ export function expireSession(token: string, rejection: string): void {
   if (current?.token === token && current.rejection === undefined) session.set({ ...current, rejection });
 }
 
+let replacement: Promise<void> | undefined;
+
+/** Resolves with the token, or with its replacement if the server has rejected it. */
+export async function acceptedToken(): Promise<string> {
+  if (session.get()?.rejection !== undefined) {
+    replacement ??= new Promise((resolve) => {
+      const unsubscribe = session.subscribe(() => {
+        unsubscribe();
+        replacement = undefined;
+        resolve();
+      });
+    });
+    await replacement;
+  }
+  return session.get()?.token ?? "";
+}
+
 /** Forgets all tokens and reloads, which also stops token renewal. */
 export function signOut(): void {
   for (const key of Object.keys(sessionStorage)) if (key.startsWith("weir.")) sessionStorage.removeItem(key);
@@ -60,8 +71,8 @@ export function signOut(): void {
 export function useMissingScope(scope: Scope | undefined): string | undefined {
   const scopes = useStore(session)?.scopes ?? [];
   if (scope === undefined || scopes.includes(scope)) return undefined;
-  if (scope === "admin.read" && scopes.includes("admin.write")) return undefined;
-  if (scope === "subscriptions.read" && scopes.includes("subscriptions.write")) return undefined;
+  // Except for events, permission to write includes permission to read.
+  if (scope !== "events.read" && scopes.includes(scope.replace(".read", ".write"))) return undefined;
   return `Your token does not have the ${scope} scope.`;
 }
 

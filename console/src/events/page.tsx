@@ -1,5 +1,127 @@
-import { Page } from "../ui/page.tsx";
+import "./events.css";
 
-export default function RoutePage() {
-  return <Page title="Events" />;
+import { Download, Radio, RotateCw } from "lucide-react";
+import { lazy, Suspense, useEffect, useMemo, useRef, useState } from "react";
+
+import { type Histogram, Summary } from "#sdk/index.ts";
+import { queryClient } from "../api/client.ts";
+import { SendButton } from "../event/send-button.tsx";
+import { problemsOf } from "../filter/conditions.ts";
+import { FilterBox } from "../filter/filter-box.tsx";
+import { formatDuration } from "../lib/format.ts";
+import { setParams, useParams } from "../lib/url-state.ts";
+import { Button } from "../ui/button.tsx";
+import { Chart, Legend } from "../ui/chart.tsx";
+import { Page } from "../ui/page.tsx";
+import { type Loadable, Panel } from "../ui/panel.tsx";
+import { severityChartData } from "../ui/severity.tsx";
+import { Facets } from "./facets.tsx";
+import { LiveResults } from "./live-results.tsx";
+import { requestOf, useSummaries } from "./queries.ts";
+import { Results } from "./results.tsx";
+import { SavedSearches } from "./saved-searches.tsx";
+import { TimePicker } from "./time-picker.tsx";
+import { lastSearch, viewOf } from "./view.ts";
+
+const ExportDialog = lazy(() => import("./export-dialog.tsx"));
+
+/** Searches events, or follows them live. */
+export default function EventsPage() {
+  const params = useParams();
+  const view = useMemo(() => viewOf(params), [params]);
+  useEffect(() => lastSearch.set(params.toString()), [params]);
+  const facets = useSummaries(view, Summary.FACETS);
+  const volume = useSummaries(view, Summary.HISTOGRAM, Summary.TOTAL);
+  const [isExporting, setExporting] = useState(false);
+  const draft = useRef(view.filter);
+
+  const run = (filter: string): void => {
+    if (filter === view.filter) void queryClient.invalidateQueries({ queryKey: ["events"] });
+    else setParams({ filter });
+  };
+  // The buttons apply what has been typed, unless it is invalid.
+  const typedFilter = (): string =>
+    problemsOf(draft.current).length === 0 ? draft.current.trim() : view.filter;
+  const actions = (
+    <>
+      <SavedSearches />
+      <Button variant="ghost" icon={Download} onClick={() => setExporting(true)}>
+        Export
+      </Button>
+      <SendButton />
+    </>
+  );
+  return (
+    <Page title="Events" actions={actions} fill>
+      <div className="events-toolbar" role="search">
+        <FilterBox
+          label="Filter"
+          value={view.filter}
+          facets={facets.data?.facets}
+          onChange={(text) => (draft.current = text)}
+          onSubmit={run}
+        />
+        <TimePicker view={view} />
+        <Button
+          icon={RotateCw}
+          label="Run the search"
+          busy={!view.isLive && volume.isFetching}
+          onClick={() => run(typedFilter())}
+        />
+        <Button
+          icon={Radio}
+          className="live-switch"
+          role="switch"
+          aria-checked={view.isLive}
+          onClick={() => setParams({ live: view.isLive ? undefined : "1", filter: typedFilter() })}
+        >
+          Live
+        </Button>
+      </div>
+      <div className="events-layout">
+        <VolumePanel query={volume} />
+        {view.isLive ? (
+          <LiveResults view={view} />
+        ) : (
+          <Results
+            key={JSON.stringify(requestOf(view))}
+            view={view}
+            total={volume.isPlaceholderData ? undefined : volume.data?.total}
+          />
+        )}
+        <Panel title="Fields" className="events-facets" flush query={facets}>
+          {(data) => <Facets facets={data.facets} filter={view.filter} />}
+        </Panel>
+      </div>
+      <Suspense>{isExporting && <ExportDialog view={view} onClose={() => setExporting(false)} />}</Suspense>
+    </Page>
+  );
+}
+
+function VolumePanel({
+  query,
+}: {
+  readonly query: Loadable<{ readonly histogram?: Histogram | undefined }>;
+}) {
+  const histogram = query.data?.histogram;
+  const data = useMemo(() => histogram && severityChartData(histogram), [histogram]);
+  const zoom = (fromMs: number, toMs: number): void =>
+    setParams({ from: new Date(fromMs).toISOString(), to: new Date(toMs).toISOString(), live: undefined });
+  return (
+    <Panel
+      title="Volume"
+      className="events-volume"
+      description={data && `Events per ${formatDuration(data.intervalMs)}. Drag to zoom.`}
+      actions={data && <Legend series={data.series} />}
+      query={query}
+    >
+      {() =>
+        data ? (
+          <Chart label="Events over time by severity" data={data} height={116} onZoom={zoom} />
+        ) : (
+          <p className="muted">No events in this time range.</p>
+        )
+      }
+    </Panel>
+  );
 }

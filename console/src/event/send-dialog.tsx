@@ -1,0 +1,91 @@
+import { useMutation } from "@connectrpc/connect-query";
+import { useState } from "react";
+import { useLocation } from "wouter";
+
+import { cloudEvent, IngestService, Stage } from "#sdk/index.ts";
+import { href } from "../lib/url-state.ts";
+import { Button } from "../ui/button.tsx";
+import { Dialog } from "../ui/dialog.tsx";
+import { ErrorNotice } from "../ui/feedback.tsx";
+import { Select, TextArea, TextField } from "../ui/fields.tsx";
+
+const SEVERITIES = ["", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"].map((value) => ({
+  value,
+  label: value || "None",
+}));
+
+/** Sends an event and opens its page. */
+export default function SendDialog({ onClose }: { readonly onClose: () => void }) {
+  const [, navigate] = useLocation();
+  const [type, setType] = useState("com.example.test");
+  const [source, setSource] = useState("/console");
+  const [subject, setSubject] = useState("");
+  const [severity, setSeverity] = useState("INFO");
+  const [data, setData] = useState('{\n  "message": "Hello from the console"\n}');
+  // A retry keeps the ID and time, so that the event is stored once.
+  const [identity] = useState(() => ({
+    id: `test-${crypto.getRandomValues(new Uint32Array(2)).join("")}`,
+    time: new Date(),
+  }));
+  const { mutate, isPending, error } = useMutation(IngestService.method.createEvent, {
+    onSuccess({ receipt }) {
+      const { topic, partition, offset } = receipt?.position ?? {};
+      onClose();
+      navigate(
+        href("/event", {
+          name: receipt?.name,
+          topic,
+          partition: partition?.toString(),
+          offset: offset?.toString(),
+        }),
+      );
+    },
+  });
+  const dataError = jsonError(data);
+  const send = (): void => {
+    const event = cloudEvent({
+      ...identity,
+      type: type.trim(),
+      source: source.trim(),
+      subject: subject.trim() || undefined,
+      extensions: severity === "" ? {} : { severitytext: severity },
+      ...(data.trim() !== "" && { datacontenttype: "application/json", data }),
+    });
+    mutate({ event, waitFor: Stage.STORED });
+  };
+  const footer = (
+    <>
+      <Button onClick={onClose}>Cancel</Button>
+      <Button type="submit" variant="primary" busy={isPending} disabledReason={dataError}>
+        Send
+      </Button>
+    </>
+  );
+  return (
+    <Dialog
+      title="Send a test event"
+      description="It is a real event: Weir stores it and delivers it to matching subscriptions."
+      onClose={onClose}
+      onSubmit={send}
+      footer={footer}
+    >
+      <div className="field-row">
+        <TextField label="Type" required mono value={type} onChange={setType} />
+        <TextField label="Source" required mono value={source} onChange={setSource} />
+        <TextField label="Subject" placeholder="Optional" mono value={subject} onChange={setSubject} />
+        <Select label="Severity" options={SEVERITIES} value={severity} onChange={setSeverity} />
+      </div>
+      <TextArea label="Payload (JSON)" rows={7} mono value={data} onChange={setData} error={dataError} />
+      <ErrorNotice error={error} />
+    </Dialog>
+  );
+}
+
+function jsonError(text: string): string | undefined {
+  try {
+    if (text.trim() !== "") JSON.parse(text);
+    return undefined;
+  } catch (error) {
+    return `Invalid JSON: ${(error as Error).message}`;
+  }
+}

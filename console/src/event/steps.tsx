@@ -1,0 +1,140 @@
+import { Ban, Check, Clock, Copy, type LucideIcon, RotateCw, Split, X } from "lucide-react";
+import { type ReactNode } from "react";
+import { Link } from "wouter";
+
+import { type Delivery, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { type Station_Recorded } from "#gen/weir/v1/search_pb.ts";
+import { type InFlight, type LogPosition, type Station } from "#sdk/index.ts";
+import { plural } from "../lib/format.ts";
+import { href } from "../lib/url-state.ts";
+import { type Tone } from "../ui/feedback.tsx";
+import { Time } from "../ui/time.tsx";
+
+/** How one step of a journey is shown. */
+export interface Step {
+  readonly icon: LucideIcon;
+  readonly tone: Tone;
+  readonly title: ReactNode;
+  readonly notes: readonly ReactNode[];
+}
+
+const DONE = { icon: Check, tone: "success" } as const;
+const FAILED = { icon: X, tone: "danger" } as const;
+const WAITING = { icon: Clock, tone: "info" } as const;
+
+/** Describes a station. */
+export function stepOf({ station, position }: Station): Step {
+  const place = position && describePosition(position);
+  switch (station.case) {
+    case "recorded":
+      return outboxStep(station.value);
+    case "accepted":
+      return {
+        ...DONE,
+        title: station.value.principal ? `Accepted from ${station.value.principal}` : "Written to Kafka",
+        notes: [place],
+      };
+    case "stored":
+      return { ...DONE, title: "Stored", notes: [] };
+    case "duplicate":
+      return station.value.differs
+        ? {
+            icon: Copy,
+            tone: "warning",
+            title: "Conflicting duplicate",
+            notes: ["It differs from the stored event and was not stored.", place],
+          }
+        : { icon: Copy, tone: "neutral", title: "Duplicate ignored", notes: [place] };
+    case "deadLettered": {
+      const { reason, detail, deadLetter } = station.value;
+      const link = <Link href={href("/dead-letters", { name: deadLetter })}>View the dead letter</Link>;
+      return { ...FAILED, title: "Dead-lettered", notes: [`${reason}: ${detail}`, link] };
+    }
+    case "replayed":
+      return {
+        icon: RotateCw,
+        tone: "info",
+        title: station.value.principal ? `Replayed by ${station.value.principal}` : "Replayed",
+        notes: [station.value.cause, place],
+      };
+    case "skipped": {
+      const { kind, fromOffset, toOffset } = station.value;
+      return {
+        icon: Ban,
+        tone: "warning",
+        title: "Skipped by the consumer",
+        notes: [`${kind}: offsets ${fromOffset} to ${toOffset - 1n}`],
+      };
+    }
+    case "fannedOut":
+      return {
+        icon: Split,
+        tone: "success",
+        title: `Matched ${plural(station.value.deliveryCount, "subscription")}`,
+        notes: [],
+      };
+    case "delivery":
+      return deliveryStep(station.value);
+    default:
+      return {
+        icon: Clock,
+        tone: "neutral",
+        title: "Unknown step",
+        notes: ["Reload the page to update the console."],
+      };
+  }
+}
+
+/** Describes a record that is in Kafka and has not been consumed. */
+export function inFlightStep({ position, highWater }: InFlight): Step {
+  const ahead =
+    position && highWater !== undefined && `${plural(position.offset - highWater, "record")} ahead of it`;
+  return {
+    ...WAITING,
+    title: "Waiting to be stored",
+    notes: [position && describePosition(position), ahead],
+  };
+}
+
+function describePosition({ topic, partition, offset }: LogPosition): string {
+  return `${topic} · partition ${partition} · offset ${offset}`;
+}
+
+function outboxStep({ entry, state, lastError }: Station_Recorded): Step {
+  const outbox = entry.split("/").slice(0, 2).join("/");
+  const link = (label: string) => <Link href={href("/outboxes", { name: outbox, entry })}>{label}</Link>;
+  if (state === "POISONED")
+    return {
+      ...FAILED,
+      title: "Poisoned in the outbox",
+      notes: [lastError, link("Inspect, requeue or discard")],
+    };
+  if (state === "PENDING")
+    return { ...WAITING, title: "Waiting in the outbox", notes: [lastError, link(entry)] };
+  return { ...DONE, title: "Recorded in the outbox", notes: [link(entry)] };
+}
+
+const DELIVERY_STATES = new Map<DeliveryState, readonly [string, Pick<Step, "icon" | "tone">]>([
+  [DeliveryState.PENDING, ["Queued for", WAITING]],
+  [DeliveryState.RETRYING, ["Retrying delivery to", { icon: RotateCw, tone: "warning" }]],
+  [DeliveryState.DELIVERED, ["Delivered to", DONE]],
+  [DeliveryState.FAILED, ["Failed to deliver to", FAILED]],
+  [DeliveryState.CANCELLED, ["Cancelled for", { icon: Ban, tone: "neutral" }]],
+  [DeliveryState.COALESCED, ["Replaced by a later event for", { icon: Copy, tone: "neutral" }]],
+]);
+
+function deliveryStep({ name, state, failureReason, nextAttemptTime }: Delivery): Step {
+  const [verb, look] = DELIVERY_STATES.get(state) ?? ["Delivery to", WAITING];
+  const id = name.split("/")[1] ?? name;
+  const title = (
+    <>
+      {verb} <Link href={href("/subscriptions", { name: `subscriptions/${id}`, delivery: name })}>{id}</Link>
+    </>
+  );
+  const next = nextAttemptTime && (
+    <>
+      Next attempt: <Time value={nextAttemptTime} relative />
+    </>
+  );
+  return { ...look, title, notes: [failureReason, next] };
+}

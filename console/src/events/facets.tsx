@@ -1,0 +1,88 @@
+import { Minus } from "lucide-react";
+import { useState } from "react";
+
+import { type Facet } from "#sdk/index.ts";
+import { equals, not, requires, withCondition, withoutCondition } from "../filter/conditions.ts";
+import { formatCompact } from "../lib/format.ts";
+import { setParams } from "../lib/url-state.ts";
+import { columnLabel } from "./table.tsx";
+
+const COLLAPSED_VALUES = 5;
+
+/** The most frequent values of each field. A click includes a value, and its minus button excludes it. */
+export function Facets({ facets, filter }: { readonly facets: readonly Facet[]; readonly filter: string }) {
+  const filled = facets.filter(({ values }) => values.length > 0);
+  if (filled.length === 0) return <p className="muted facet-note">Frequent values appear here.</p>;
+  return (
+    <div className="facets">
+      {filled.map((facet) => (
+        <FacetValues key={facet.field} facet={facet} filter={filter} />
+      ))}
+      {filled.some(({ capped }) => capped) && (
+        <p className="muted facet-note">Counts cover only the newest events.</p>
+      )}
+    </div>
+  );
+}
+
+function FacetValues({
+  facet: { field, values },
+  filter,
+}: {
+  readonly facet: Facet;
+  readonly filter: string;
+}) {
+  const [isExpanded, setExpanded] = useState(false);
+  const largest = Number(values[0]?.count ?? 1);
+  const items = values.map(({ value, count }) => {
+    const condition = equals(field, value);
+    return {
+      value,
+      count,
+      condition,
+      isIncluded: requires(filter, condition),
+      isExcluded: requires(filter, not(condition)),
+    };
+  });
+  const visible = items.filter(
+    (item, index) => isExpanded || index < COLLAPSED_VALUES || item.isIncluded || item.isExcluded,
+  );
+  const toggle = (condition: string, isOn: boolean, base = filter): void =>
+    setParams({ filter: isOn ? withoutCondition(filter, condition) : withCondition(base, condition) });
+  // An event has one value of every field except tags, so including a value replaces the previous one.
+  const previous = field === "tags" ? undefined : items.find(({ isIncluded }) => isIncluded);
+  const withoutPrevious = previous ? withoutCondition(filter, previous.condition) : filter;
+  return (
+    <div role="group" aria-label={columnLabel(field)}>
+      <h3>{columnLabel(field)}</h3>
+      {visible.map(({ value, count, condition, isIncluded, isExcluded }) => (
+        <div key={value} className="facet-value" data-excluded={isExcluded || undefined}>
+          <button
+            type="button"
+            aria-pressed={isIncluded}
+            title={value}
+            onClick={() => toggle(condition, isIncluded, withoutPrevious)}
+          >
+            <span className="facet-bar" style={{ width: `${(100 * Number(count)) / largest}%` }} />
+            <span className="truncate grow">{value}</span>
+            <span className="muted">{formatCompact(count)}</span>
+          </button>
+          <button
+            type="button"
+            aria-pressed={isExcluded}
+            aria-label={`Exclude ${value}`}
+            title="Exclude"
+            onClick={() => toggle(not(condition), isExcluded)}
+          >
+            <Minus />
+          </button>
+        </div>
+      ))}
+      {values.length > COLLAPSED_VALUES && (
+        <button type="button" className="facet-more" onClick={() => setExpanded(!isExpanded)}>
+          {isExpanded ? "Show fewer" : "Show more"}
+        </button>
+      )}
+    </div>
+  );
+}

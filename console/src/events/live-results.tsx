@@ -1,0 +1,119 @@
+import { ArrowUp, Pause, Play, Radio } from "lucide-react";
+import { useEffect, useRef, useState } from "react";
+
+import { messageOf } from "../api/errors.ts";
+import { formatCount, plural } from "../lib/format.ts";
+import { Button } from "../ui/button.tsx";
+import { Badge, EmptyState, ErrorNotice, Notice } from "../ui/feedback.tsx";
+import { Panel } from "../ui/panel.tsx";
+import { ColumnPicker } from "./column-picker.tsx";
+import { dataColumns } from "./rows.ts";
+import { EventTable } from "./table.tsx";
+import { CONNECTING, followEvents, MAX_TAIL_ROWS, type TailState } from "./tail.ts";
+import { type View } from "./view.ts";
+
+const STATUS = {
+  connecting: { tone: "neutral", label: "Connecting" },
+  live: { tone: "success", label: "Connected" },
+  reconnecting: { tone: "warning", label: "Reconnecting" },
+  failed: { tone: "danger", label: "Stopped" },
+} as const;
+
+/** The live tail. Its rows hold still while the user points at them, selects one, scrolls or pauses. */
+export function LiveResults({ view: { filter, columns } }: { readonly view: View }) {
+  const [attempt, setAttempt] = useState(0);
+  const [latest, setLatest] = useState(CONNECTING);
+  const [shown, setShown] = useState<TailState>(CONNECTING);
+  const [isPaused, setPaused] = useState(false);
+  const [isPointing, setPointing] = useState(false);
+  const [isAtTop, setAtTop] = useState(true);
+  const [selected, setSelected] = useState<string>();
+  const scroller = useRef<HTMLDivElement>(null);
+
+  const paths = JSON.stringify(dataColumns(columns));
+  useEffect(() => {
+    const stop = new AbortController();
+    setLatest(CONNECTING);
+    setShown(CONNECTING);
+    setAtTop(true);
+    setSelected(undefined);
+    void followEvents({
+      filter,
+      paths: JSON.parse(paths) as string[],
+      signal: stop.signal,
+      onUpdate: setLatest,
+    });
+    return () => stop.abort();
+  }, [filter, paths, attempt]);
+
+  const isHeld = isPaused || (shown.rows.length > 0 && (isPointing || !isAtTop || selected !== undefined));
+  if (!isHeld && shown !== latest) setShown(latest);
+  const waiting = latest.received - shown.received;
+  const resume = (): void => {
+    setPaused(false);
+    setSelected(undefined);
+    scroller.current?.scrollTo({ top: 0 });
+  };
+
+  const { tone, label } = STATUS[latest.status];
+  const description = (
+    <span className="row" data-testid="tail-status" data-received={latest.received}>
+      <span role="status" title={latest.error === undefined ? undefined : messageOf(latest.error)}>
+        <Badge tone={tone}>{label}</Badge>
+      </span>
+      <span className="truncate tail-count">
+        {formatCount(latest.received)} received
+        {latest.received > MAX_TAIL_ROWS && `, keeping the latest ${formatCount(MAX_TAIL_ROWS)}`}
+      </span>
+    </span>
+  );
+  const actions = (
+    <>
+      {waiting > 0 && (
+        <Button size="small" variant="primary" icon={ArrowUp} className="tail-count" onClick={resume}>
+          {plural(waiting, "new event")}
+        </Button>
+      )}
+      <Button
+        size="small"
+        variant="ghost"
+        icon={isPaused ? Play : Pause}
+        onClick={isPaused ? resume : () => setPaused(true)}
+      >
+        {isPaused ? "Resume" : "Pause"}
+      </Button>
+      <ColumnPicker columns={columns} />
+    </>
+  );
+  return (
+    <Panel title="Live tail" className="events-results" description={description} actions={actions} flush>
+      {latest.status === "failed" && (
+        <ErrorNotice error={latest.error} onRetry={() => setAttempt(attempt + 1)} />
+      )}
+      {latest.status === "reconnecting" && shown.rows.length === 0 && (
+        <Notice tone="warning">{messageOf(latest.error)}</Notice>
+      )}
+      <div
+        className="tail-rows"
+        onPointerEnter={() => setPointing(true)}
+        onPointerLeave={() => setPointing(false)}
+      >
+        {shown.rows.length > 0 && (
+          <EventTable
+            rows={shown.rows}
+            columns={columns}
+            scroller={scroller}
+            selected={selected}
+            onSelect={setSelected}
+            onScroll={setAtTop}
+          />
+        )}
+        {shown.rows.length === 0 && latest.status === "live" && (
+          <EmptyState icon={Radio} title="Waiting for events">
+            Matching events appear here as soon as they are stored.
+          </EmptyState>
+        )}
+      </div>
+    </Panel>
+  );
+}

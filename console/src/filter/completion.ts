@@ -1,0 +1,68 @@
+import { type Completion, type CompletionContext, type CompletionResult } from "@codemirror/autocomplete";
+
+import { type Facet } from "#sdk/index.ts";
+import { formatCompact } from "../lib/format.ts";
+import { quote } from "./conditions.ts";
+
+const FIELDS: readonly Completion[] = [
+  { label: "type", apply: "type = ", detail: "What happened", boost: 4 },
+  { label: "source", apply: "source = ", detail: "Where it happened", boost: 3 },
+  { label: "subject", apply: "subject = ", detail: "What it happened to", boost: 2 },
+  { label: "severity", apply: "severity >= ", detail: "TRACE to FATAL", boost: 1 },
+  { label: "tags", apply: "tags:", detail: "One of the tags" },
+  { label: "id", apply: "id = ", detail: "The event ID" },
+  { label: "data.", detail: "A path in the payload" },
+  { label: "ext.", detail: "An extension attribute" },
+  { label: "time", apply: "time >= ", detail: "When it happened" },
+  { label: "receive_time", apply: "receive_time >= ", detail: "When Weir accepted it" },
+  ...["datacontenttype", "dataschema", "partition", "offset"].map((label) => ({
+    label,
+    apply: `${label} = `,
+    boost: -1,
+  })),
+  ...["AND", "OR", "NOT"].map((label) => ({ label, apply: `${label} `, boost: -2 })),
+];
+
+const TIMES = ["now-15m", "now-1h", "now-1d", "now-1w"];
+const FIXED_VALUES = new Map([
+  ["severity", ["TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"]],
+  ["time", TIMES],
+  ["receive_time", TIMES],
+]);
+
+/** Completes a field name, or after an operator one of the field's frequent values. */
+export function complete(context: CompletionContext, facets: readonly Facet[]): CompletionResult | null {
+  const before = context.state.sliceDoc(0, context.pos);
+  const [, field, opening = "", typed = ""] =
+    /([\w.]+)\s*(?:!=|<=|>=|[=<>:])\s*("?)([^\s"()]*)$/.exec(before) ?? [];
+  if (field !== undefined) {
+    const options = valuesOf(field, facets).filter(({ label }) =>
+      label.toLowerCase().includes(typed.toLowerCase()),
+    );
+    const hasClosing = opening !== "" && context.state.sliceDoc(context.pos, context.pos + 1) === '"';
+    return {
+      from: context.pos - typed.length - opening.length,
+      to: context.pos + Number(hasClosing),
+      options,
+      filter: false,
+    };
+  }
+  const word = /[\w.]*$/.exec(before)?.[0] ?? "";
+  const isInString = before.replaceAll(/\\.|"(?:[^"\\]|\\.)*"/g, "").includes('"');
+  if (isInString || (word === "" && !context.explicit)) return null;
+  const extensions = facets
+    .filter((facet) => facet.field.startsWith("ext."))
+    .map((facet) => ({ label: facet.field, apply: `${facet.field} = ` }));
+  return { from: context.pos - word.length, options: [...FIELDS, ...extensions] };
+}
+
+function valuesOf(field: string, facets: readonly Facet[]): Completion[] {
+  const fixed = FIXED_VALUES.get(field);
+  if (fixed !== undefined) return fixed.map((label) => ({ label, apply: `${label} ` }));
+  const values = facets.find((facet) => facet.field === field)?.values ?? [];
+  return values.map(({ value, count }) => ({
+    label: value,
+    apply: `${quote(value)} `,
+    detail: formatCompact(count),
+  }));
+}

@@ -1,0 +1,27 @@
+import { expect, test } from "vitest";
+
+import { equals, not, problemsOf, requires, withCondition, withoutCondition } from "./conditions.ts";
+
+test("a value with quotes and wildcards stays one literal value", () => {
+  expect(equals("subject", 'a" OR type = "*')).toBe(String.raw`subject = "a\" OR type = \"\*"`);
+});
+
+test("adding a condition keeps the user's text and replaces the opposite condition", () => {
+  const condition = equals("type", "a");
+  expect(withCondition("x1  OR y1", condition)).toBe('x1  OR y1 AND type = "a"');
+  expect(withCondition("type=a", condition)).toBe("type=a");
+  expect(withCondition("type=a tags:eu", not(condition))).toBe('tags:"eu" AND type != "a"');
+});
+
+test("only a condition that every match needs can be removed", () => {
+  expect(requires("type=a OR type=b", equals("type", "a"))).toBe(false);
+  expect(withoutCondition("type=a OR type=b severity=warn", equals("severity", "WARN"))).toBe(
+    '(type = "a" OR type = "b")',
+  );
+});
+
+test("a problem covers the token that caused it", () => {
+  expect(problemsOf("tags:eu typ = x")).toEqual([
+    { from: 8, to: 11, message: 'Unknown field "typ". Did you mean type?' },
+  ]);
+});
