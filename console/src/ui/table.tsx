@@ -13,6 +13,8 @@ export interface Column<Row> {
   readonly align?: "right";
   /** Shows the header only to screen readers. */
   readonly hideHeader?: boolean;
+  /** Shown instead of the header's text. A column with a control never holds the row's link. */
+  readonly control?: ReactNode;
 }
 
 interface TableProps<Row> {
@@ -45,15 +47,16 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
     if (rowHref && !target.closest("a, button, input, label") && getSelection()?.isCollapsed)
       navigate(rowHref(row));
   };
+  const linkColumn = columns.findIndex(({ control }) => control === undefined);
   const minWidth = columns.reduce((sum, { width = MIN_COLUMN_WIDTH }) => sum + width, 0);
   return (
     <div className="table-scroll" tabIndex={0} role="group" aria-label={label}>
       <table className="table" aria-label={label} style={{ minWidth }}>
         <thead>
           <tr>
-            {columns.map(({ header, width, align, hideHeader }) => (
+            {columns.map(({ header, width, align, hideHeader, control }) => (
               <th key={header} scope="col" style={{ width }} data-align={align}>
-                <span className={hideHeader ? "visually-hidden" : ""}>{header}</span>
+                {control ?? <span className={hideHeader ? "visually-hidden" : ""}>{header}</span>}
               </th>
             ))}
           </tr>
@@ -63,7 +66,7 @@ export function Table<Row>({ label, columns, rows, rowKey, rowHref, empty }: Tab
             <tr key={rowKey(row)} data-link={rowHref && true} onClick={(event) => open(event, row)}>
               {columns.map(({ header, cell, align }, index) => (
                 <td key={header} data-align={align}>
-                  {index === 0 && rowHref ? (
+                  {index === linkColumn && rowHref ? (
                     <Link className="row-link" href={rowHref(row)}>
                       {cell(row)}
                     </Link>
