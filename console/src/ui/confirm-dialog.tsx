@@ -7,7 +7,7 @@ import { ErrorNotice } from "./feedback.tsx";
 import { TextField } from "./fields.tsx";
 import { Loaded } from "./panel.tsx";
 
-interface ConfirmDialogProps<Plan> {
+interface ConfirmDialogProps<Plan, Result> {
   readonly title: string;
   readonly description?: ReactNode;
   /** Asks the server what would happen. It is called once, when the dialog opens. */
@@ -21,13 +21,15 @@ interface ConfirmDialogProps<Plan> {
   /** The label of the confirming button. */
   readonly action: string;
   /** Carries out the plan. The dialog closes if it succeeds, and shows the error if it fails. */
-  readonly run: (plan: Plan) => Promise<unknown>;
+  readonly run: (plan: Plan) => Promise<Result>;
+  /** Called on success instead of `onClose`, for an action whose result must be shown. */
+  readonly onSuccess?: (result: Result) => void;
   readonly onClose: () => void;
   readonly wide?: boolean;
 }
 
 /** Guards an irreversible action: shows the server's dry-run plan, then asks for a typed confirmation. */
-export function ConfirmDialog<Plan>(props: ConfirmDialogProps<Plan>) {
+export function ConfirmDialog<Plan, Result>(props: ConfirmDialogProps<Plan, Result>) {
   const { title, description, phrase, action, onClose, wide = false } = props;
   const [typed, setTyped] = useState("");
   // The plan must not change between reading and confirming.
@@ -37,7 +39,7 @@ export function ConfirmDialog<Plan>(props: ConfirmDialogProps<Plan>) {
     staleTime: "static",
     gcTime: 0,
   });
-  const mutation = useMutation({ mutationFn: props.run, onSuccess: onClose });
+  const mutation = useMutation({ mutationFn: props.run, onSuccess: props.onSuccess ?? onClose });
   const { data } = query;
   const blocked = data === undefined ? "The plan has not loaded." : props.blocked?.(data.plan);
   const reason = blocked ?? (typed.trim() === phrase ? undefined : `Type ${phrase} to confirm.`);
@@ -46,11 +48,13 @@ export function ConfirmDialog<Plan>(props: ConfirmDialogProps<Plan>) {
       title={title}
       description={description}
       wide={wide}
-      onClose={onClose}
+      onClose={() => mutation.isPending || onClose()}
       onSubmit={() => data && reason === undefined && !mutation.isPending && mutation.mutate(data.plan)}
       footer={
         <>
-          <Button onClick={onClose}>Cancel</Button>
+          <Button disabled={mutation.isPending} onClick={onClose}>
+            Cancel
+          </Button>
           <Button type="submit" variant="danger" disabledReason={reason} busy={mutation.isPending}>
             {action}
           </Button>
