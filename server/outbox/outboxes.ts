@@ -75,8 +75,11 @@ export function openOutboxes(process: ProcessContext<"outbox" | "database" | "ad
 
   async function watch(db: OutboxDatabase, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      await check(db);
-      await sleep(CHECK_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+      const start = performance.now();
+      const result = await check(db);
+      // Counting a large backlog is slow, and must not become a load on the application's database.
+      const countMs = result instanceof OutboxError ? 0 : performance.now() - start;
+      await sleep(Math.max(CHECK_INTERVAL_MS, countMs * 20), undefined, { signal }).catch(() => undefined);
     }
   }
 

@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { formatOutboxName } from "#core/outbox/name.ts";
@@ -32,6 +33,8 @@ export interface Relay {
 
 /** How long a stopping relay waits for acknowledgements, so that a normal shutdown publishes no duplicates. */
 const STOP_GRACE_MS = 2_000;
+/** How long it waits for a database that does not respond. */
+const STOP_TIMEOUT_MS = 4_000;
 const RETENTION_INTERVAL_MS = 60_000;
 
 /** Creates a relay, which connects when it runs. */
@@ -61,19 +64,16 @@ export function createRelay(options: RelayOptions): Relay {
   }
 
   async function relay(signal: AbortSignal): Promise<void> {
-    const giveUp = new AbortController();
-    signal.addEventListener("abort", () => setTimeout(() => giveUp.abort(), STOP_GRACE_MS).unref());
+    const giveUp = abortAfter(signal, STOP_GRACE_MS);
     // Each pass starts at the next bucket, so that a busy one cannot starve the others.
     let firstBucket = Math.floor(Math.random() * BUCKETS);
     let failures = 0;
     while (!signal.aborted) {
       firstBucket = (firstBucket + 1) % BUCKETS;
       const limit = failures === 0 ? options.batchSize : 1;
-      const { claimed, published, outage } = await runPass(
-        options,
-        { firstBucket, limit },
-        giveUp.signal,
-      ).catch(({ message }: Error) => ({ claimed: 0, published: 0, outage: message }));
+      const { claimed, published, outage } = await runPass(options, { firstBucket, limit }, giveUp).catch(
+        ({ message }: Error) => ({ claimed: 0, published: 0, outage: message }),
+      );
       if (signal.aborted) return;
       // An empty claim does not show that Kafka is back: another relay may hold the entries.
       const error =
@@ -108,10 +108,19 @@ export function createRelay(options: RelayOptions): Relay {
               log,
             });
       listener?.open();
-      await Promise.all([relay(signal), report.run(signal), retention.run(signal)]);
+      const finished = Promise.all([relay(signal), report.run(signal), retention.run(signal)]).then(() =>
+        // If this fails, the report expires by itself.
+        removeRelay(db, workerId).catch(() => undefined),
+      );
+      await Promise.race([finished, once(abortAfter(signal, STOP_TIMEOUT_MS), "abort")]);
       listener?.close();
-      // If this fails, the report expires by itself.
-      if (report.error === undefined) await removeRelay(db, workerId).catch(() => undefined);
     },
   };
+}
+
+/** Returns a signal that is aborted `delayMs` after the given one. */
+function abortAfter(signal: AbortSignal, delayMs: number): AbortSignal {
+  const later = new AbortController();
+  signal.addEventListener("abort", () => setTimeout(() => later.abort(), delayMs).unref(), { once: true });
+  return later.signal;
 }
