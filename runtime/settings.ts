@@ -1,4 +1,5 @@
 import { ADMIN } from "./settings/admin.ts";
+import { CONSOLE } from "./settings/console.ts";
 import { DATABASE } from "./settings/database.ts";
 import { DELIVERY_TOPICS } from "./settings/delivery-topics.ts";
 import { DELIVERY } from "./settings/delivery.ts";
@@ -38,6 +39,7 @@ export const SETTINGS: {
   readonly facets: typeof FACETS;
   readonly tail: typeof TAIL;
   readonly admin: typeof ADMIN;
+  readonly console: typeof CONSOLE;
   readonly workers: typeof WORKERS;
   readonly maintenance: typeof MAINTENANCE;
   readonly webhooks: typeof WEBHOOKS;
@@ -59,6 +61,7 @@ export const SETTINGS: {
   facets: FACETS,
   tail: TAIL,
   admin: ADMIN,
+  console: CONSOLE,
   workers: WORKERS,
   maintenance: MAINTENANCE,
   webhooks: WEBHOOKS,

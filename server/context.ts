@@ -23,6 +23,7 @@ export const SETTINGS = [
   "facets",
   "tail",
   "admin",
+  "console",
   "kafka",
   "topics",
   "producer",

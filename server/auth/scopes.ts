@@ -29,7 +29,14 @@ const OPEN_SERVICES: ReadonlySet<string> = new Set([
   "grpc.reflection.v1.ServerReflection",
   "grpc.reflection.v1alpha.ServerReflection",
 ]);
-const OPEN_PATHS: ReadonlySet<string> = new Set(["/healthz", "/readyz", "/metrics"]);
+const OPEN_PATHS: ReadonlySet<string> = new Set([
+  "/healthz",
+  "/readyz",
+  "/metrics",
+  "/",
+  "/console",
+  "/console/*",
+]);
 
 /** Whether the service with this full name can be called without a token. */
 export function isOpenService(name: string): boolean {

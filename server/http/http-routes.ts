@@ -15,6 +15,8 @@ import { routeAccess, type Scope } from "../auth/scopes.ts";
 
 /** An HTTP request whose token has been verified and whose body has been read. */
 export interface HttpCall {
+  /** As requested, not decoded, without the query. */
+  readonly path: string;
   /** In the order received, with lower-case names. Repeated headers stay separate. */
   readonly headers: readonly (readonly [name: string, value: string])[];
   readonly query: URLSearchParams;
@@ -29,7 +31,7 @@ export interface HttpCall {
 /** A plain HTTP route. A GET route also serves HEAD. */
 export interface HttpRoute {
   readonly method: "GET" | "POST";
-  /** Matched exactly. */
+  /** Matched exactly, except that "/name/*" matches everything under "/name/". */
   readonly path: string;
   /** The required scope. Only the open paths in auth/scopes.ts have none. */
   readonly scope?: Scope;
@@ -69,7 +71,9 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
   const withDeadline = createCallDeadlines(options.shutdown);
   const paths = Map.groupBy(options.routes, ({ path }) => path);
   return (request, response) => {
-    const [path = "", query = ""] = (request.url ?? "").split(/\?(.*)/s, 2);
+    const [requested = "", query = ""] = (request.url ?? "").split(/\?(.*)/s, 2);
+    // The route's own path names spans and metrics, so that a request cannot create label values.
+    const path = paths.has(requested) ? requested : `${requested.slice(0, requested.indexOf("/", 1) + 1)}*`;
     const routes = paths.get(path);
     if (routes === undefined) return false;
     const method = request.method === "HEAD" ? "GET" : request.method;
@@ -92,6 +96,7 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
             ? NO_BODY
             : await readBody(request, { maxBytes: route.maxBodyBytes, bodies: options.bodies }, signal);
         return await route.handle({
+          path: requested,
           headers: headersOf(request, span?.context),
           get query() {
             return new URLSearchParams(query);

@@ -1,0 +1,72 @@
+import { flag, listOf, origin, text, url } from "./schemas.ts";
+import { type Group } from "./setting.ts";
+
+/** The web console and how people sign in to it. */
+export interface ConsoleConfig {
+  readonly enabled: boolean;
+  readonly oidcIssuer: string | undefined;
+  readonly oidcClientId: string | undefined;
+  readonly oidcScope: string;
+  readonly oidcAudience: string | undefined;
+  readonly oidcOrigins: readonly string[] | undefined;
+  readonly traceUrl: string | undefined;
+}
+
+/** The settings behind {@link ConsoleConfig}. */
+export const CONSOLE: Group<ConsoleConfig> = {
+  title: "Server: console",
+  settings: {
+    enabled: {
+      name: "WEIR_CONSOLE",
+      schema: flag,
+      default: "true",
+      unit: "true or false",
+      description: "Whether the server serves the web console at /console/.",
+    },
+    oidcIssuer: {
+      name: "WEIR_CONSOLE_OIDC_ISSUER",
+      schema: url("https:", "http:"),
+      unit: "URL",
+      description: "The OpenID Connect provider that people sign in with. Unset: they paste a token.",
+    },
+    oidcClientId: {
+      name: "WEIR_CONSOLE_OIDC_CLIENT_ID",
+      schema: text,
+      unit: "text",
+      description: "The id of a public client (PKCE, no secret) whose redirect URI is the console's address.",
+    },
+    oidcScope: {
+      name: "WEIR_CONSOLE_OIDC_SCOPE",
+      schema: text,
+      default:
+        "openid events.read events.write admin.read admin.write subscriptions.read subscriptions.write",
+      unit: "scopes, separated by spaces",
+      description: "The scopes that the console asks the provider for.",
+    },
+    oidcAudience: {
+      name: "WEIR_CONSOLE_OIDC_AUDIENCE",
+      schema: text,
+      unit: "text",
+      description:
+        "The audience parameter of the sign-in request, for providers that need one, such as Auth0.",
+    },
+    oidcOrigins: {
+      name: "WEIR_CONSOLE_OIDC_ORIGINS",
+      schema: listOf(origin),
+      unit: "list of origins",
+      description:
+        "Further origins that the console may contact, if the provider's token endpoint is not on the issuer's host.",
+    },
+    traceUrl: {
+      name: "WEIR_CONSOLE_TRACE_URL",
+      schema: url("https:", "http:"),
+      unit: "URL",
+      description: "The link from an event to its trace, with {traceId} and {spanId} as placeholders.",
+    },
+  },
+  build(values, report) {
+    if (values.oidcIssuer !== undefined && values.oidcClientId === undefined)
+      report("WEIR_CONSOLE_OIDC_CLIENT_ID", "is required with WEIR_CONSOLE_OIDC_ISSUER");
+    return values;
+  },
+};
