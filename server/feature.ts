@@ -14,6 +14,8 @@ export interface FeatureParts {
   readonly httpRoutes?: readonly HttpRoute[];
   /** Background tasks. They start before the port opens and stop after it closes. */
   readonly tasks?: readonly Service[];
+  /** A warning for operators, if there is one. /readyz shows it, but it does not affect readiness. */
+  readonly note?: () => string | undefined;
   /** Wraps the router on which the RPC services of all features are registered. */
   readonly wrapRouter?: (router: ConnectRouter) => ConnectRouter;
   /** Serves one of its services without connect-node where possible. Meant for ingest, where the saving matters. */

@@ -3,12 +3,15 @@ import { runProcess } from "#runtime/process.ts";
 import { accountingFeature } from "./accounting/feature.ts";
 import { auditFeature } from "./audit/feature.ts";
 import { createCluster } from "./cluster.ts";
+import { consoleFeature } from "./console/feature.ts";
 import { consumersFeature } from "./consumers/feature.ts";
 import { SETTINGS } from "./context.ts";
 import { deadLettersFeature } from "./dead-letters/feature.ts";
 import { deliveriesFeature } from "./deliveries/feature.ts";
+import { deliveryMonitorFeature } from "./deliveries/monitor.ts";
 import { type Feature } from "./feature.ts";
 import { ingestFeature } from "./ingest/feature.ts";
+import { outboxFeature } from "./outbox/feature.ts";
 import { searchFeature } from "./search/feature.ts";
 import { createServer } from "./server.ts";
 import { subscriptionsFeature } from "./subscriptions/feature.ts";
@@ -24,6 +27,9 @@ const FEATURES: readonly Feature[] = [
   deadLettersFeature,
   subscriptionsFeature,
   deliveriesFeature,
+  consoleFeature,
+  deliveryMonitorFeature,
+  outboxFeature,
 ];
 
 await runProcess({

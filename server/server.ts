@@ -33,7 +33,8 @@ export async function createServer(process: ServerProcess, features: readonly Fe
   });
   const parts = features.map((feature) => feature(context));
   const rpcServices = parts.flatMap((part) => part.rpcServices ?? []);
-  const health = createHealth(context, { rpcServices, topics, keys });
+  const notes = () => parts.flatMap((part) => part.note?.() ?? []);
+  const health = createHealth(context, { rpcServices, topics, keys, notes });
 
   const shutdown = new AbortController();
   const bodies = createBodyBudget(http.bodyMemoryBytes);

@@ -28,6 +28,9 @@ export interface Topic {
   readonly maxMessageBytes: number;
 }
 
+/** What is needed to create a topic. */
+export type TopicLayout = Omit<Topic, "key" | "format">;
+
 /** A topic as it exists on the brokers. */
 export interface FoundTopic extends Topic {
   /** The actual replication factor. With 1, losing a disk loses the log. */
@@ -117,12 +120,7 @@ export async function ensureTopics(
   let found = await findTopics(admin, settings);
   const missing = topics.filter(({ name }) => !found.some((each) => each.name === name));
   if (missing.length > 0) {
-    const replication = await replicationForNewTopics(admin, settings);
-    for (const topic of missing) {
-      const { name, partitions } = topic;
-      const config = topicConfig(topic, defaultMinInSync(replication));
-      await admin.createTopic({ name, partitions, replication, config });
-    }
+    await createTopics(admin, missing, settings);
     found = await findTopics(admin, settings);
   }
   const mismatches: string[] = [];
@@ -149,6 +147,40 @@ export async function ensureTopics(
     minInSync: topic.wantedMinInSync,
     created: missing.some(({ name }) => name === topic.name),
   }));
+}
+
+/**
+ * Creates those of the topics that do not exist and leaves the others as they are. Returns each one's partition count.
+ *
+ * @throws KafkaError as {@link ensureTopics} does. The caller should retry.
+ */
+export async function createMissingTopics(
+  admin: Admin,
+  topics: readonly TopicLayout[],
+  settings: TopicSettings,
+): Promise<ReadonlyMap<string, number>> {
+  const names = topics.map(({ name }) => name);
+  const existing = await admin.describeTopics(names);
+  const missing = topics.filter(({ name }) => !existing.has(name));
+  await createTopics(admin, missing, settings);
+  const found = missing.length === 0 ? existing : await admin.describeTopics(names);
+  const unknown = names.find((name) => !found.has(name));
+  if (unknown !== undefined)
+    throw new KafkaError(`topic ${unknown} was created, but not all brokers know it yet`);
+  return new Map([...found].map(([name, { partitions }]) => [name, partitions]));
+}
+
+async function createTopics(
+  admin: Admin,
+  topics: readonly TopicLayout[],
+  settings: TopicSettings,
+): Promise<void> {
+  const replication = await replicationForNewTopics(admin, settings);
+  for (const topic of topics) {
+    const { name, partitions } = topic;
+    const config = topicConfig(topic, defaultMinInSync(replication));
+    await admin.createTopic({ name, partitions, replication, config });
+  }
 }
 
 async function replicationForNewTopics(admin: Admin, { replication }: TopicSettings): Promise<number> {
@@ -184,7 +216,7 @@ export function describeUnderReplication(topics: readonly FoundTopic[]): string 
   );
 }
 
-function topicConfig(topic: Topic, minInSync: number): Readonly<Record<string, string>> {
+function topicConfig(topic: TopicLayout, minInSync: number): Readonly<Record<string, string>> {
   return {
     "cleanup.policy": topic.cleanup,
     "retention.ms": String(topic.retentionMs),

@@ -1,14 +1,43 @@
-import { type AttemptOutcome } from "#core/deliveries/delivery.ts";
+import { type AttemptOutcome, type DeliveryState } from "#core/deliveries/delivery.ts";
 
-import { type Instruments, SECONDS } from "./instrument.ts";
+import { type Instruments, SECONDS, type Unlabelled } from "./instrument.ts";
+
+interface BySubscriptionState {
+  readonly state: "active" | "paused" | "disabled";
+}
+
+const BY_SUBSCRIPTION_STATE = { state: ["active", "paused", "disabled"] } as const;
+
+export interface DeliveryCounters {
+  "weir.deliveries.finished": { readonly state: Exclude<DeliveryState, "PENDING" | "RETRYING"> };
+  "weir.deliveries.notices.dropped": { readonly kind: "changes" | "event" };
+}
 
 export interface DeliveryHistograms {
   "weir.webhook.duration": { readonly outcome: AttemptOutcome };
 }
 
 export interface DeliveryGauges {
+  "weir.subscriptions": BySubscriptionState;
+  "weir.subscriptions.open_circuits": BySubscriptionState;
+  "weir.deliveries.backlog": BySubscriptionState;
+  "weir.deliveries.oldest.age": BySubscriptionState;
+  "weir.deliveries.workers": Unlabelled;
   "weir.webhook.slots": { readonly lane: "fast" | "slow" };
 }
+
+export const DELIVERY_COUNTERS: Instruments<DeliveryCounters> = {
+  "weir.deliveries.finished": {
+    unit: "{delivery}",
+    help: "Webhook and pull deliveries that finished, by state. Each is counted by the worker that publishes it to the delivery topics, so the count waits for Kafka unless they are off.",
+    labels: { state: ["DELIVERED", "FAILED", "CANCELLED", "COALESCED"] },
+  },
+  "weir.deliveries.notices.dropped": {
+    unit: "{notice}",
+    help: "Notices that were dropped unpublished after WEIR_TOPIC_DELIVERY_MAX_DELAY. changes: a batch of records for the delivery topics; event: a weir.subscription event.",
+    labels: { kind: ["changes", "event"] },
+  },
+};
 
 export const DELIVERY_HISTOGRAMS: Instruments<DeliveryHistograms, { readonly buckets: readonly number[] }> = {
   "weir.webhook.duration": {
@@ -20,6 +49,31 @@ export const DELIVERY_HISTOGRAMS: Instruments<DeliveryHistograms, { readonly buc
 };
 
 export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
+  "weir.subscriptions": {
+    unit: "{subscription}",
+    help: "Subscriptions, by state. Every server reports the same totals for this gauge and the next four, so aggregate them with max.",
+    labels: BY_SUBSCRIPTION_STATE,
+  },
+  "weir.subscriptions.open_circuits": {
+    unit: "{subscription}",
+    help: "Subscriptions whose circuit is open or half open, by the subscription's state.",
+    labels: BY_SUBSCRIPTION_STATE,
+  },
+  "weir.deliveries.backlog": {
+    unit: "{delivery}",
+    help: "Pending and retrying deliveries, by their subscription's state. Counting stops at 1,000,000.",
+    labels: BY_SUBSCRIPTION_STATE,
+  },
+  "weir.deliveries.oldest.age": {
+    unit: "s",
+    help: "The age of the oldest pending or retrying delivery, by its subscription's state; 0 if there is none.",
+    labels: BY_SUBSCRIPTION_STATE,
+  },
+  "weir.deliveries.workers": {
+    unit: "{worker}",
+    help: "Live workers that have the deliver role. Alert if it is 0 while subscriptions exist.",
+    labels: {},
+  },
   "weir.webhook.slots": {
     unit: "{request}",
     help: "Webhook requests that this worker has in flight, by lane. A request counts once for each 256 KiB of payload.",

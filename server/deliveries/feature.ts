@@ -3,6 +3,7 @@ import { createDatabase } from "#postgres/db/pool.ts";
 import { QUEUE_SETTINGS } from "#postgres/deliveries/queue.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
+import { createRecoveryMethods } from "../recoveries/methods.ts";
 import { createAdminLimiter } from "../rpc/admin-limiter.ts";
 import { createSemaphore } from "../semaphore.ts";
 import { createPullWaiters } from "./pull-waiters.ts";
@@ -28,6 +29,7 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
   );
   const service = {
     ...createRecordMethods(adminDatabase, adminLimiter),
+    ...createRecoveryMethods(adminDatabase, adminLimiter),
     ...createPullMethods({
       database: pullDatabase,
       withPermit: createAdminLimiter(createSemaphore(PULL_POOL), schema, pullCapacityReached),

@@ -24,12 +24,14 @@ export interface HealthSubjects {
   readonly rpcServices: readonly RpcService[];
   readonly topics: TopicSetup;
   readonly keys: TokenKeys;
+  /** The current warnings of the features. */
+  readonly notes: () => readonly string[];
 }
 
 /** Wires health and readiness. They report on the other features, so the server creates them after those. */
 export function createHealth(
   context: ServerContext,
-  { rpcServices, topics, keys }: HealthSubjects,
+  { rpcServices, topics, keys, notes }: HealthSubjects,
 ): HealthParts {
   const { kafkaAdmin, producer, eventsTopic, schema } = context;
   const readiness = createReadiness({
@@ -46,6 +48,7 @@ export function createHealth(
     everywhere: keys.probe ? ["issuer"] : [],
     services: Object.fromEntries(rpcServices.map(({ name, dependencies }) => [name, dependencies])),
     notes: { kafka: () => topics.note },
+    generalNotes: notes,
     stopping: context.stopping,
     log: context.log.scope("readiness"),
   });

@@ -12,6 +12,8 @@ export interface ReadinessOptions {
   readonly everywhere?: readonly string[];
   /** By dependency: a warning for operators that does not affect readiness, or undefined. */
   readonly notes?: Readonly<Record<string, () => string | undefined>>;
+  /** Such warnings that concern no single dependency. */
+  readonly generalNotes?: () => readonly string[];
   /** Aborted when the process begins to stop. Nothing is ready after that. */
   readonly stopping: AbortSignal;
   readonly log: Logger;
@@ -38,6 +40,8 @@ export interface ReadinessReport {
   readonly status: "ready" | "partial" | "not_ready" | "stopping";
   readonly services: Readonly<Record<string, ServiceReadiness>>;
   readonly dependencies: Readonly<Record<string, DependencyState>>;
+  /** Warnings that do not affect the status. Absent if there are none. */
+  readonly notes?: readonly string[];
 }
 
 /** Whether the process should receive traffic: at least one of its services is ready. */
@@ -116,12 +120,14 @@ export function createReadiness(options: ReadinessOptions): Readiness {
     get report() {
       const each = Object.entries(services).map(([name, needed]) => [name, readinessOf(needed)] as const);
       const readyOnes = each.filter(([, { ready }]) => ready).length;
+      const notes = options.generalNotes?.() ?? [];
       return {
         status: stopping.aborted ? "stopping" : statusOf(readyOnes, each.length),
         services: Object.fromEntries(each),
         dependencies: Object.fromEntries(
           [...reasonsByName].map(([name, reason]) => [name, stateOf(reason, options.notes?.[name]?.())]),
         ),
+        ...(notes.length > 0 && { notes }),
       };
     },
     async changed(signal) {

@@ -3,6 +3,8 @@ import { QUEUE_SETTINGS } from "#postgres/deliveries/queue.ts";
 import { createWebhooks } from "#webhooks/index.ts";
 
 import { type WorkerContext } from "../context.ts";
+import { createNoticeTasks } from "../notices/tasks.ts";
+import { createRecoveryTasks } from "../recoveries/tasks.ts";
 import { type Role } from "../role.ts";
 import { createHousekeeping } from "./housekeeping.ts";
 import { createDeliverRole } from "./role.ts";
@@ -13,7 +15,8 @@ import { createSlotPool } from "./slots.ts";
 const RESERVED_SLOTS = 4;
 
 /** The deliver role: sends webhooks, and looks after the deliveries of all subscriptions. */
-export function deliverFeature({ config, resources, telemetry, workerId, ...context }: WorkerContext): Role {
+export function deliverFeature(context: WorkerContext): Role {
+  const { config, resources, telemetry, workerId } = context;
   const settings = config.delivery;
   const log = context.log.scope("deliver");
   const db = resources.use(
@@ -41,7 +44,11 @@ export function deliverFeature({ config, resources, telemetry, workerId, ...cont
   const { leaseMs } = settings;
   return createDeliverRole({
     scheduler: createScheduler({ db, webhooks, lanes, settings, workerId, leaseMs, telemetry, log }),
-    tasks: createHousekeeping(db, settings, webhooks.keyring, log),
+    tasks: [
+      ...createHousekeeping(db, settings, webhooks.keyring, log),
+      ...createRecoveryTasks(db, log),
+      ...createNoticeTasks(context, db, log),
+    ],
     databaseUrl: config.database.url,
     pollMs: Math.min(1_000, leaseMs / 5),
     drainMs: config.process.drainTimeoutMs,

@@ -1,11 +1,15 @@
 import { exec, execFile, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { type Receiver, startReceiver } from "../../deliveries/receiver.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { publish, sql } from "../dead-letters/poison.ts";
+import { OUTBOX_METHODS, poisonedOutbox } from "./outbox-methods.ts";
+import { DELIVERY_METHODS, deliverySetup, type MethodCase } from "./delivery-methods.ts";
 
 const ROOT = join(import.meta.dirname, "../../..");
 const BUF = join(ROOT, "node_modules/.bin/buf");
@@ -22,14 +26,28 @@ const NAME = "events/%2Fbuf-curl:1";
 
 let weir: Weir;
 let token: string;
+let receiver: Receiver;
+let outbox: Awaited<ReturnType<typeof poisonedOutbox>>;
 /** The ids of two redrives. */
 const [OPEN, ENDED] = [1, 2].map((last) => `00000000-0000-4000-8000-00000000000${last}`);
 /** A dead letter's name. */
 let deadLetter: string;
 beforeAll(async () => {
-  // No redrive role, so that the redrives stay as the tests leave them.
-  weir = await startWeir({ workers: true, env: { WEIR_WORKER_ROLES: "persist,index,maintain" } });
+  outbox = await poisonedOutbox();
+  // No redrive or deliver role, so that the redrives and recoveries stay as the tests leave them.
+  weir = await startWeir({
+    workers: true,
+    env: {
+      WEIR_OUTBOXES: `shop=${outbox.relayUrl}`,
+      WEIR_WORKER_ROLES: "persist,index,maintain",
+      WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+      WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
+    },
+  });
   token = await weir.token();
+  receiver = await startReceiver();
+  for (const [method, message] of deliverySetup(EVENT.source, receiver.url))
+    await curl(["--reflect"], method, message);
   await curl(["--reflect"], "weir.v1.IngestService/CreateEvent", { event: EVENT });
   await vi.waitFor(() => curl(["--reflect"], "weir.v1.SearchService/GetEvent", { name: NAME }), {
     timeout: 20_000,
@@ -49,7 +67,11 @@ beforeAll(async () => {
     [OPEN, ENDED, weir.topic.replace("events", "persist")],
   );
 });
-afterAll(() => weir[Symbol.asyncDispose]());
+afterAll(async () => {
+  await weir[Symbol.asyncDispose]();
+  await outbox[Symbol.asyncDispose]();
+  await receiver[Symbol.asyncDispose]();
+});
 
 /** Runs buf curl from the repository root, as a user would, and returns its output. */
 async function buf(...args: readonly string[]): Promise<string> {
@@ -74,7 +96,9 @@ function consumer(): string {
 }
 
 /** Every unary method, with a request and the expected response. */
-const METHODS: Readonly<Record<string, readonly [message: object | (() => object), response: object]>> = {
+const METHODS: Readonly<Record<string, MethodCase>> = {
+  ...DELIVERY_METHODS,
+  ...OUTBOX_METHODS,
   "grpc.health.v1.Health/Check": [{ service: "weir.v1.IngestService" }, { status: "SERVING" }],
   "grpc.health.v1.Health/List": [{}, { statuses: { "": { status: "SERVING" } } }],
   "weir.admin.v1.AuditService/ListAuditEntries": [{}, {}],
@@ -182,6 +206,10 @@ const METHODS: Readonly<Record<string, readonly [message: object | (() => object
         expect.objectContaining({ stored: {} }),
       ]) as unknown,
     },
+  ],
+  "weir.v1.SearchService/WaitForEvent": [
+    { name: NAME, stage: "STAGE_FANNED_OUT" },
+    { stage: "STAGE_FANNED_OUT", deliveries: ["subscriptions/queue/deliveries/1"] },
   ],
   "weir.v1.SearchService/SearchEvents": [
     { pageSize: 1, filter: 'source = "/buf-curl" time >= now-1h' },

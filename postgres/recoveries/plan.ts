@@ -1,0 +1,146 @@
+import { and, eq, gt, sql } from "drizzle-orm";
+
+import { createEvaluator } from "#core/filter/evaluate.ts";
+import { examine } from "#core/filter/examine.ts";
+import { parseFilter } from "#core/filter/parse.ts";
+
+import { encodeTimestamptz } from "../db/binary-format.ts";
+import { INFINITE_MICROS } from "../db/columns.ts";
+import { orm } from "../db/orm.ts";
+import { type Tx } from "../db/tx.ts";
+import { type SubscriptionRow } from "../deliveries/queue.ts";
+import { deliveries, queues } from "../schema/tables/deliveries.ts";
+import { recoveries } from "../schema/tables/recoveries.ts";
+import { type EventRef, loadMissing, STEP_ROWS, withinStep } from "./missing-events.ts";
+import { type RecoveryRange } from "./store.ts";
+
+/** A delivery to retry or create. See the table recovery_item. */
+export interface PlanItem extends EventRef {
+  readonly storedAt: bigint;
+  readonly sequence: bigint;
+  readonly mayRepeat: boolean;
+}
+
+/** The sort key of the last row read; null before the first page. */
+export type PlanCursor = readonly string[] | null;
+
+/** One page of a plan. It may be empty although more follow. */
+export interface PlanPage {
+  readonly items: readonly PlanItem[];
+  /** Where the next page starts; undefined after the last. */
+  readonly next: PlanCursor | undefined;
+}
+
+/** Reads a limited number of rows, and returns what a recovery would do for them. It changes nothing. */
+export function planPage(
+  tx: Tx,
+  subscription: SubscriptionRow,
+  range: RecoveryRange,
+  cursor: PlanCursor,
+): Promise<PlanPage> {
+  return (range.mode === "FAILED" ? planFailed : planMissing)(tx, subscription, range, cursor);
+}
+
+async function planFailed(
+  tx: Tx,
+  { key }: SubscriptionRow,
+  range: RecoveryRange,
+  cursor: PlanCursor,
+): Promise<PlanPage> {
+  const { id, createdAt, storedAt, occurredAt, source, eventId, dataSize } = deliveries;
+  const isLater =
+    cursor && sql`(${createdAt}, ${id}) > (${sql.param(BigInt(cursor[0]!), createdAt)}, ${cursor[1]})`;
+  const rows = await orm(tx)
+    .select({ createdAt, item: { sequence: id, storedAt, occurredAt, source, eventId, dataSize } })
+    .from(deliveries)
+    .where(and(eq(deliveries.subscription, key), eq(deliveries.state, "FAILED"), isLater ?? undefined))
+    .orderBy(createdAt, id)
+    .limit(STEP_ROWS);
+  const last = rows[STEP_ROWS - 1];
+  return {
+    // The range is applied here, because in SQL one page could read any number of rows outside it.
+    items: rows.flatMap(({ item }) =>
+      contains(range, item.occurredAt) ? { ...item, mayRepeat: false } : [],
+    ),
+    next: last && [String(last.createdAt), String(last.item.sequence)],
+  };
+}
+
+const EVENTS = `
+select (extract(epoch from occurred_at) * 1000000)::int8 as occurred_micros, source, id, data_size,
+  (extract(epoch from stored_at) * 1000000)::int8 as stored_micros
+from events.event
+where occurred_at >= $1::timestamptz and (occurred_at, source, id) > ($1::timestamptz, $2, $3) and occurred_at < $4::timestamptz
+order by occurred_at, source, id limit ${STEP_ROWS}`;
+
+interface EventKeyRow {
+  readonly occurred_micros: string;
+  readonly stored_micros: string;
+  readonly source: string;
+  readonly id: string;
+  readonly data_size: number;
+}
+
+async function planMissing(
+  tx: Tx,
+  subscription: SubscriptionRow,
+  { since, until }: RecoveryRange,
+  cursor: PlanCursor,
+): Promise<PlanPage> {
+  const filter = parseFilter(subscription.filter);
+  if (!filter.ok) throw new Error("This version of Weir cannot parse the subscription's filter. Upgrade it.");
+  const matches = createEvaluator(filter.value);
+  const [time = since, source = "", id = ""] = cursor ?? [];
+  const { rows } = await tx.query<EventKeyRow>({
+    text: EVENTS,
+    values: [encodeTimestamptz(BigInt(time)), source, id, encodeTimestamptz(until ?? INFINITE_MICROS)],
+  });
+  const page = withinStep(
+    rows.map((row) => ({
+      occurredAt: BigInt(row.occurred_micros),
+      storedAt: BigInt(row.stored_micros),
+      source: row.source,
+      eventId: row.id,
+      dataSize: row.data_size,
+    })),
+  );
+  const missing = await loadMissing(tx, subscription.key, page);
+  // After the deliveries were looked up, so that a purge in between is seen.
+  const mayRepeat = await readPurges(tx, subscription);
+  const last = rows.length === STEP_ROWS || page.length < rows.length ? page.at(-1) : undefined;
+  return {
+    items: missing.flatMap(({ stored, ...event }) =>
+      matches(examine(stored), 0)
+        ? { ...event, sequence: stored.position.offset, mayRepeat: mayRepeat(event) }
+        : [],
+    ),
+    next: last && [String(last.occurredAt), last.source, last.eventId],
+  };
+}
+
+/**
+ * Returns a test of whether an event may have had a delivery that retention has removed. An event older than the
+ * subscription can only have had one from an earlier backfill.
+ */
+async function readPurges(
+  tx: Tx,
+  { key, createdAt }: SubscriptionRow,
+): Promise<(event: Pick<PlanItem, "occurredAt" | "storedAt">) => boolean> {
+  const [queue] = await orm(tx)
+    .select({ purgedUntil: queues.purgedUntil })
+    .from(queues)
+    .where(eq(queues.id, key));
+  const purgedUntil = queue?.purgedUntil ?? null;
+  if (purgedUntil === null) return () => false;
+  const backfills = await orm(tx)
+    .selectDistinct({ since: recoveries.since, until: recoveries.until })
+    .from(recoveries)
+    .where(and(eq(recoveries.subscription, key), gt(recoveries.created, 0n)));
+  return ({ occurredAt, storedAt }) =>
+    storedAt <= purgedUntil &&
+    (storedAt >= createdAt || backfills.some((range) => contains(range, occurredAt)));
+}
+
+function contains({ since, until }: Omit<RecoveryRange, "mode">, time: bigint): boolean {
+  return time >= since && (until === null || time < until);
+}

@@ -1,0 +1,136 @@
+import { and, eq, inArray, sql } from "drizzle-orm";
+import { type PgUpdateSetSource } from "drizzle-orm/pg-core";
+
+import { orm } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { transaction, type Tx } from "../db/tx.ts";
+import { createDeliveries } from "../deliveries/create.ts";
+import { type LockedQueue, lockQueue, type SubscriptionRow } from "../deliveries/queue.ts";
+import { requeue } from "../deliveries/transitions.ts";
+import { wakeQueues } from "../deliveries/wakeups.ts";
+import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
+import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
+import { loadMissing, STEP_ROWS, withinStep } from "./missing-events.ts";
+import { type PlanItem, planPage } from "./plan.ts";
+import { IS_RUNNING, type RecoveryRow } from "./store.ts";
+
+// A recovery first writes its whole plan to recovery_item and then queues it. The range is searched by event time, but
+// deliveries must be queued in log order, and only a complete plan can be sorted.
+//
+// Each step is one transaction that locks the recovery's row and commits its work together with its progress. So any
+// worker can take the next step, and a crash neither loses nor repeats anything.
+
+type Progress = PgUpdateSetSource<typeof recoveries>;
+
+const CANCELLED: Progress = { state: "CANCELLED", endedAt: sql`now()` };
+const COMPLETED: Progress = { state: "COMPLETED", endedAt: sql`now()` };
+
+/** The ids of the running recoveries. */
+export async function listRunning(db: Database): Promise<readonly bigint[]> {
+  const rows = await orm(db.pool).select({ id: recoveries.id }).from(recoveries).where(IS_RUNNING);
+  return rows.map(({ id }) => id);
+}
+
+/** Takes one step of a recovery. Returns false if it has ended or another worker is taking a step. */
+export async function takeStep(db: Database, id: bigint): Promise<boolean> {
+  const before = await transaction(db, async (tx) => {
+    const [found] = await orm(tx)
+      .select()
+      .from(recoveries)
+      .where(and(eq(recoveries.id, id), IS_RUNNING))
+      .for("no key update", { skipLocked: true });
+    if (found === undefined) return undefined;
+    await orm(tx)
+      .update(recoveries)
+      .set({ ...(await advance(tx, found)), error: null, updatedAt: sql`now()` })
+      .where(eq(recoveries.id, id));
+    return found;
+  });
+  if (before?.planned) wakeQueues(db, [before.subscription]);
+  return before !== undefined;
+}
+
+/** Records why a step failed, until the next one succeeds. */
+export async function recordFailure(db: Database, id: bigint, error: string): Promise<void> {
+  await orm(db.pool)
+    .update(recoveries)
+    .set({ error })
+    .where(and(eq(recoveries.id, id), IS_RUNNING));
+}
+
+const DISCARD = `
+delete from delivery.recovery_item where ctid = any(array(
+  select ctid from delivery.recovery_item
+  where recovery = any(array(select id from delivery.recovery where state = 'CANCELLED')) limit 10000 for update skip locked))`;
+
+/** Removes a batch of the items that cancelled recoveries left. Returns whether there were any. */
+export async function discardCancelledItems(db: Database): Promise<boolean> {
+  const { rowCount } = await db.pool.query(DISCARD);
+  return rowCount !== 0;
+}
+
+async function advance(tx: Tx, recovery: RecoveryRow): Promise<Progress> {
+  const [subscription] = await orm(tx)
+    .select()
+    .from(subscriptions)
+    .where(eq(subscriptions.key, recovery.subscription));
+  if (subscription?.deletedAt !== null) return CANCELLED;
+  if (!recovery.planned) return plan(tx, subscription, recovery);
+  const locked = await lockQueue(tx, recovery.subscription);
+  return locked?.subscription.deletedAt === null ? queue(locked, recovery) : CANCELLED;
+}
+
+async function plan(tx: Tx, subscription: SubscriptionRow, recovery: RecoveryRow): Promise<Progress> {
+  const { items, next } = await planPage(tx, subscription, recovery, recovery.cursor);
+  if (items.length > 0)
+    await orm(tx)
+      .insert(recoveryItems)
+      .values(items.map((item) => ({ ...item, recovery: recovery.id })));
+  return { cursor: next ?? null, planned: next === undefined };
+}
+
+async function queue(locked: LockedQueue, recovery: RecoveryRow): Promise<Progress> {
+  const { storedAt, sequence, id } = recoveryItems;
+  const isOwn = eq(recoveryItems.recovery, recovery.id);
+  const front = await orm(locked.tx)
+    .select()
+    .from(recoveryItems)
+    .where(isOwn)
+    .orderBy(storedAt, sequence, id)
+    .limit(STEP_ROWS);
+  const items = recovery.mode === "FAILED" ? front : withinStep(front);
+  const last = items.at(-1);
+  if (last === undefined) return COMPLETED;
+  const isTaken = sql`(${storedAt}, ${sequence}, ${id}) <= (${sql.param(last.storedAt, storedAt)}, ${last.sequence}, ${last.id})`;
+  await orm(locked.tx).delete(recoveryItems).where(and(isOwn, isTaken));
+  return (recovery.mode === "FAILED" ? retry : backfill)(locked, recovery, items);
+}
+
+async function retry(
+  locked: LockedQueue,
+  { retried }: RecoveryRow,
+  items: readonly PlanItem[],
+): Promise<Progress> {
+  const ids = items.map(({ sequence }) => sequence);
+  const current = await orm(locked.tx)
+    .select({ id: deliveries.id, state: deliveries.state })
+    .from(deliveries)
+    .where(inArray(deliveries.id, ids));
+  // Some may have been retried by hand, and delivered, since they were planned.
+  const failed = current.flatMap(({ id, state }) => (state === "FAILED" ? id : []));
+  return { retried: retried + BigInt(failed.length === 0 ? 0 : await requeue(locked, failed)) };
+}
+
+async function backfill(
+  { tx, subscription }: LockedQueue,
+  { created, mayRepeat }: RecoveryRow,
+  items: readonly PlanItem[],
+): Promise<Progress> {
+  const missing = await loadMissing(tx, subscription.key, items);
+  await createDeliveries(
+    tx,
+    missing.map(({ stored, storedAt }) => ({ stored, storedAt, recipients: [subscription] })),
+  );
+  const repeats = missing.filter((item) => item.mayRepeat).length;
+  return { created: created + BigInt(missing.length - repeats), mayRepeat: mayRepeat + BigInt(repeats) };
+}

@@ -1,0 +1,93 @@
+import { and, desc, eq, isNull, lt, type SQL, sql } from "drizzle-orm";
+
+import { type ChildName } from "#core/subscriptions/name.ts";
+
+import { orm, ormRead } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { type LockedQueue } from "../deliveries/queue.ts";
+import { subscriptions } from "../schema/tables/deliveries.ts";
+import { recoveries } from "../schema/tables/recoveries.ts";
+
+export type RecoveryRow = typeof recoveries.$inferSelect;
+
+/** What to recover. The range is of event times, and a null `until` means no limit. */
+export type RecoveryRange = Pick<RecoveryRow, "mode" | "since" | "until">;
+
+/** A recovery, with the id of its subscription. */
+export type RecoveryView = RecoveryRow & { readonly subscriptionId: string };
+
+/** SQL: a recovery that has not ended. */
+export const IS_RUNNING: SQL = sql`${recoveries.state} = 'RUNNING'`;
+
+/** Starts a recovery. If one is already running, returns that one with `isNew` false. */
+export async function startRecovery(
+  { tx, subscription: { key, id: subscriptionId } }: LockedQueue,
+  range: RecoveryRange,
+  startedBy: string,
+): Promise<{ readonly recovery: RecoveryView; readonly isNew: boolean }> {
+  // Not left to the unique index: the insert would wait for a step that is itself waiting for the queue lock.
+  const [running] = await orm(tx)
+    .select()
+    .from(recoveries)
+    .where(and(eq(recoveries.subscription, key), IS_RUNNING));
+  if (running !== undefined) return { recovery: { ...running, subscriptionId }, isNew: false };
+  const [row] = await orm(tx)
+    .insert(recoveries)
+    .values({ ...range, subscription: key, startedBy })
+    .returning();
+  return { recovery: { ...row!, subscriptionId }, isNew: true };
+}
+
+/** Cancels a recovery, unless it has ended. Once this resolves, it queues nothing more. */
+export async function cancelRecovery(db: Database, id: bigint): Promise<void> {
+  await orm(db.pool)
+    .update(recoveries)
+    .set({ state: "CANCELLED", error: null, endedAt: sql`now()` })
+    .where(and(eq(recoveries.id, id), IS_RUNNING));
+}
+
+/** Returns one recovery, even if its subscription was deleted. */
+export async function getRecovery(
+  db: Database,
+  name: ChildName,
+  signal?: AbortSignal,
+): Promise<RecoveryView | undefined> {
+  const isNamed = and(eq(recoveries.id, name.id), eq(subscriptions.id, name.subscription));
+  const [view] = await selectViews(db, isNamed, 1, signal);
+  return view;
+}
+
+/** Lists the recoveries of one subscription or of all, newest first, starting below the id `before`. */
+export function listRecoveries(
+  db: Database,
+  query: {
+    readonly subscription: number | undefined;
+    readonly before: bigint | undefined;
+    readonly limit: number;
+  },
+  signal?: AbortSignal,
+): Promise<readonly RecoveryView[]> {
+  const { subscription, before, limit } = query;
+  const condition = and(
+    isNull(subscriptions.deletedAt),
+    subscription === undefined ? undefined : eq(recoveries.subscription, subscription),
+    before === undefined ? undefined : lt(recoveries.id, before),
+  );
+  return selectViews(db, condition, limit, signal);
+}
+
+async function selectViews(
+  db: Database,
+  condition: SQL | undefined,
+  limit: number,
+  signal: AbortSignal | undefined,
+): Promise<readonly RecoveryView[]> {
+  const rows = await ormRead(db, signal)
+    .select({ recovery: recoveries, subscriptionId: subscriptions.id })
+    .from(recoveries)
+    .innerJoin(subscriptions, eq(subscriptions.key, recoveries.subscription))
+    .where(condition)
+    .orderBy(desc(recoveries.id))
+    .limit(limit);
+  return rows.map(({ recovery, subscriptionId }) => ({ ...recovery, subscriptionId }));
+}

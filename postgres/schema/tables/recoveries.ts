@@ -1,0 +1,55 @@
+import { sql } from "drizzle-orm";
+import { boolean, integer, jsonb, pgSchema, primaryKey, text } from "drizzle-orm/pg-core";
+
+import { int8, timestampMicros } from "../../db/columns.ts";
+import { leaseColumns } from "../../db/lease.ts";
+import { type notices } from "./deliveries.ts";
+
+// migrations/0039_recoveries.sql describes the columns.
+
+const schema = pgSchema("delivery");
+const defaultNow = (name: string) =>
+  timestampMicros(name)
+    .notNull()
+    .default(sql`now()`);
+
+export const recoveries = schema.table("recovery", {
+  id: int8().primaryKey().generatedAlwaysAsIdentity(),
+  subscription: integer().notNull(),
+  mode: text().$type<"FAILED" | "MISSING">().notNull(),
+  state: text().$type<"RUNNING" | "COMPLETED" | "CANCELLED">().notNull().default("RUNNING"),
+  since: timestampMicros().notNull(),
+  until: timestampMicros(),
+  cursor: jsonb().$type<readonly string[]>(),
+  planned: boolean().notNull().default(false),
+  retried: int8().notNull().default(0n),
+  created: int8().notNull().default(0n),
+  mayRepeat: int8("may_repeat").notNull().default(0n),
+  error: text(),
+  startedBy: text("started_by").notNull(),
+  startedAt: defaultNow("started_at"),
+  updatedAt: defaultNow("updated_at"),
+  endedAt: timestampMicros("ended_at"),
+});
+
+export const recoveryItems = schema.table(
+  "recovery_item",
+  {
+    recovery: int8().notNull(),
+    id: int8().notNull().generatedAlwaysAsIdentity(),
+    storedAt: timestampMicros("stored_at").notNull(),
+    sequence: int8().notNull(),
+    occurredAt: timestampMicros("occurred_at").notNull(),
+    dataSize: integer("data_size").notNull(),
+    mayRepeat: boolean("may_repeat").notNull(),
+    source: text().notNull(),
+    eventId: text("event_id").notNull(),
+  },
+  (table) => [primaryKey({ columns: [table.recovery, table.storedAt, table.sequence, table.id] })],
+);
+
+/** One lease for each kind of notice. */
+export const publishers = schema.table("publisher", {
+  id: text("kind").$type<typeof notices.$inferSelect.kind>().primaryKey(),
+  ...leaseColumns(),
+});

@@ -1,0 +1,56 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { countDeliveryWorkers } from "#postgres/deliveries/dispatch.ts";
+import { readStatistics, type StateStatistics } from "#postgres/deliveries/statistics.ts";
+import { openReadPool, type ServerContext } from "../context.ts";
+import { type FeatureParts } from "../feature.ts";
+
+const INTERVAL_MS = 5_000;
+const STATE_LABELS = { ACTIVE: "active", PAUSED: "paused", DISABLED: "disabled" } as const;
+const NO_WORKER =
+  "Subscriptions exist, but no worker has the deliver role, so no webhook is sent. Start a worker, or add deliver to WEIR_WORKER_ROLES.";
+
+/** Reports the state of delivery in gauges and /readyz. It runs in the server, because it must work with no worker. */
+export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
+  const { config, resources, telemetry } = context;
+  const log = context.log.scope("deliveries");
+  const database = openReadPool(context, {
+    applicationName: "weir server monitor",
+    poolSize: 1,
+    statementTimeoutMs: config.search.statementTimeoutMs,
+  });
+  // Unknown values are left out rather than reported stale.
+  let workers: number | undefined;
+  let states: readonly StateStatistics[] = [];
+
+  for (const [gauge, field] of [
+    ["weir.subscriptions", "subscriptions"],
+    ["weir.subscriptions.open_circuits", "openCircuits"],
+    ["weir.deliveries.backlog", "backlog"],
+    ["weir.deliveries.oldest.age", "oldestSeconds"],
+  ] as const)
+    resources.use(
+      telemetry.observe(gauge, () => states.map((row) => [{ state: STATE_LABELS[row.state] }, row[field]])),
+    );
+  resources.use(
+    telemetry.observe("weir.deliveries.workers", () => (workers === undefined ? [] : [[{}, workers]])),
+  );
+
+  async function run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      try {
+        [workers, states] = [await countDeliveryWorkers(database), await readStatistics(database, signal)];
+      } catch (error) {
+        if (workers !== undefined && !signal.aborted)
+          log.warn("Failed to read the delivery statistics", { error });
+        [workers, states] = [undefined, []];
+      }
+      await sleep(INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+    }
+  }
+
+  return {
+    tasks: [{ name: "delivery monitor", ready: Promise.resolve(), run }],
+    note: () =>
+      workers === 0 && states.some(({ subscriptions }) => subscriptions > 0) ? NO_WORKER : undefined,
+  };
+}

@@ -1,0 +1,188 @@
+import { create } from "@bufbuild/protobuf";
+import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
+import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
+import {
+  type ChildName,
+  formatChildName,
+  formatSubscriptionName,
+  parseChildName,
+  parseSubscriptionName,
+} from "#core/subscriptions/name.ts";
+import { createViolationCollector } from "#core/violations.ts";
+import {
+  type DeliveryService,
+  type Recovery,
+  RecoveryMode,
+  RecoverySchema,
+  RecoveryState,
+  type StartRecoveryRequest,
+} from "#gen/weir/v1/delivery_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { type PlanCursor, planPage, type PlanPage } from "#postgres/recoveries/plan.ts";
+import {
+  cancelRecovery,
+  getRecovery,
+  listRecoveries,
+  type RecoveryRange,
+  type RecoveryView,
+  startRecovery,
+} from "#postgres/recoveries/store.ts";
+import { findSubscription } from "#postgres/subscriptions/read.ts";
+import { lockSubscription } from "#postgres/subscriptions/store.ts";
+import { principalKey, requireScope } from "../auth/auth.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
+import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
+import { readPageSize } from "../rpc/page-size.ts";
+import { failedPrecondition, found } from "../subscriptions/errors.ts";
+
+type Methods = "startRecovery" | "getRecovery" | "listRecoveries" | "cancelRecovery";
+
+/** A dry run stops after this long, or after half the time left until the call's deadline. */
+const MAX_DRY_RUN_MS = 10_000;
+
+/** The methods of DeliveryService for recoveries. */
+export function createRecoveryMethods(
+  database: Database,
+  withPermit: AdminLimiter,
+): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
+  async function find(name: ChildName, signal?: AbortSignal): Promise<RecoveryView> {
+    const recovery = await getRecovery(database, name, signal);
+    if (recovery !== undefined) return recovery;
+    const message = "There is no such recovery. ListRecoveries shows those that exist.";
+    throw toConnectError({ code: Code.NotFound, reason: "RECOVERY_NOT_FOUND", message });
+  }
+
+  async function dryRun(id: string, range: RecoveryRange, { signal, timeoutMs, values }: HandlerContext) {
+    const endsAt = performance.now() + Math.min(MAX_DRY_RUN_MS, (timeoutMs() ?? Infinity) / 2);
+    const subscription = found(await findSubscription(database, id, signal), id);
+    const counts = { retried: 0n, created: 0n, mayRepeat: 0n };
+    let cursor: PlanCursor | undefined = null;
+    do {
+      signal.throwIfAborted();
+      const from: PlanCursor = cursor;
+      const page: PlanPage = await transaction(database, (tx) => planPage(tx, subscription, range, from));
+      for (const { mayRepeat } of page.items)
+        counts[range.mode === "FAILED" ? "retried" : mayRepeat ? "mayRepeat" : "created"] += 1n;
+      cursor = page.next;
+    } while (cursor !== undefined && performance.now() < endsAt);
+    const startedBy = values.get(principalKey);
+    return {
+      recovery: {
+        ...toRangeFields(id, range),
+        state: RecoveryState.COMPLETED,
+        dryRun: true,
+        counts,
+        startedBy,
+      },
+      truncated: cursor !== undefined,
+    };
+  }
+
+  async function start(id: string, range: RecoveryRange, { values }: HandlerContext): Promise<Recovery> {
+    const { recovery, isNew } = await transaction(database, async (tx) =>
+      startRecovery(found(await lockSubscription(tx, id), id), range, values.get(principalKey)),
+    );
+    const message = toRecoveryMessage(recovery);
+    if (isNew) return message;
+    throw failedPrecondition("RECOVERY_OPEN", `${message.name} is still running. Wait for it, or cancel it.`);
+  }
+
+  return {
+    startRecovery(request, context) {
+      requireScope(context, "events.read");
+      const { id, range } = readStart(request);
+      return withPermit(context.signal, async () =>
+        request.dryRun === false ? { recovery: await start(id, range, context) } : dryRun(id, range, context),
+      );
+    },
+
+    async getRecovery({ name }, { signal }) {
+      const parsed = valueOf(parseChildName("recoveries", name));
+      return { recovery: toRecoveryMessage(await withPermit(signal, () => find(parsed, signal))) };
+    },
+
+    async listRecoveries({ parent, pageSize, pageToken }, { signal }) {
+      const size = readPageSize(pageSize);
+      throwIfInvalid(size.violations);
+      const isAll = parent === "" || parent === "subscriptions/-";
+      const id = isAll ? undefined : valueOf(parseSubscriptionName(parent, "parent"));
+      const tokenQuery = { filter: id ?? "", order: "recoveries" };
+      const before = pageToken === "" ? undefined : valueOf(decodePageToken(pageToken, tokenQuery)).offset;
+      const rows = await withPermit(signal, async () => {
+        const subscription =
+          id === undefined ? undefined : found(await findSubscription(database, id, signal), id).key;
+        return listRecoveries(database, { subscription, before, limit: size.value + 1 }, signal);
+      });
+      const page = rows.slice(0, size.value);
+      const last = rows.length > page.length ? page.at(-1) : undefined;
+      return {
+        recoveries: page.map(toRecoveryMessage),
+        nextPageToken: last ? encodePageToken({ time: 0n, partition: 0, offset: last.id }, tokenQuery) : "",
+      };
+    },
+
+    async cancelRecovery({ name }, { signal }) {
+      const parsed = valueOf(parseChildName("recoveries", name));
+      const recovery = await withPermit(signal, async () => {
+        await cancelRecovery(database, (await find(parsed, signal)).id);
+        return find(parsed);
+      });
+      if (recovery.state === "COMPLETED")
+        throw failedPrecondition("RECOVERY_ENDED", "The recovery has already completed.");
+      return { recovery: toRecoveryMessage(recovery) };
+    },
+  };
+}
+
+/** @throws ConnectError listing every violation in the request. */
+function readStart(request: StartRecoveryRequest): { readonly id: string; readonly range: RecoveryRange } {
+  const violations = createViolationCollector();
+  const invalid = (field: string, description: string): void =>
+    violations.add(field, "INVALID_REQUEST", description);
+  const id = parseSubscriptionName(request.subscription, "subscription");
+  if (!id.ok)
+    for (const { field, reason, description } of id.violations) violations.add(field, reason, description);
+  const [since, until] = (["since", "until"] as const).map((field) => {
+    const micros = request[field] && toMicros(request[field]);
+    if (request[field] !== undefined && micros === undefined)
+      invalid(field, "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.");
+    return micros;
+  });
+  if (request.since === undefined) invalid("since", "Set since to the earliest event time to recover.");
+  if (since !== undefined && until !== undefined && until <= since)
+    invalid("until", "Must be later than since.");
+  const mode = (["FAILED", "MISSING"] as const).find((each) => RecoveryMode[each] === request.mode);
+  if (mode === undefined) invalid("mode", "Use RECOVERY_MODE_FAILED or RECOVERY_MODE_MISSING.");
+  return valueOf(
+    violations.result(() => ({
+      id: valueOf(id),
+      range: { mode: mode!, since: since!, until: until ?? null },
+    })),
+  );
+}
+
+function toRangeFields(subscriptionId: string, { mode, since, until }: RecoveryRange) {
+  return {
+    subscription: formatSubscriptionName(subscriptionId),
+    mode: RecoveryMode[mode],
+    since: fromMicros(since),
+    until: fromOptionalMicros(until),
+  };
+}
+
+function toRecoveryMessage(recovery: RecoveryView): Recovery {
+  const { id, subscriptionId, retried, created, mayRepeat, startedBy } = recovery;
+  return create(RecoverySchema, {
+    ...toRangeFields(subscriptionId, recovery),
+    name: formatChildName("recoveries", subscriptionId, id),
+    state: RecoveryState[recovery.state],
+    counts: { retried, created, mayRepeat },
+    startedBy,
+    startTime: fromMicros(recovery.startedAt),
+    updateTime: fromMicros(recovery.updatedAt),
+    endTime: fromOptionalMicros(recovery.endedAt),
+    error: recovery.error ?? "",
+  });
+}

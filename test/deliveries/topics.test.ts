@@ -1,0 +1,136 @@
+import { randomUUID } from "node:crypto";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { afterAll, beforeAll, expect, it } from "vitest";
+
+import { formatEventName } from "#core/event-name.ts";
+
+import { sql } from "../server/dead-letters/poison.ts";
+import { deleteTopics, readTopic } from "../support/topic.ts";
+import { type DeliveryFixture, millis, startDeliveryFixture } from "./fixture.ts";
+import { startReceiver } from "./receiver.ts";
+
+const suite = randomUUID().slice(0, 8);
+const [RESULTS, DEAD_LETTERS, STATE] = [
+  `test.results.${suite}`,
+  `test.failed.${suite}`,
+  `test.state.${suite}`,
+];
+
+let fixture: DeliveryFixture;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture({
+    env: {
+      WEIR_WORKER_ROLES: "persist",
+      WEIR_TOPIC_DELIVERY_RESULTS: RESULTS,
+      WEIR_TOPIC_DELIVERY_DEAD_LETTERS: DEAD_LETTERS,
+      WEIR_TOPIC_DELIVERY_STATE: STATE,
+    },
+  });
+});
+afterAll(async () => {
+  await fixture[Symbol.asyncDispose]();
+  await deleteTopics(fixture.weir.brokers, [RESULTS, DEAD_LETTERS, STATE]);
+});
+
+const SLOWLY = { timeout: 25_000, interval: 200 };
+const get = (path: string) => fetch(`${fixture.weir.baseUrl}${path}`);
+const waitingNotices = async () => (await sql(fixture.weir, "select from delivery.notice")).length;
+const notes = async () => ((await (await get("/readyz")).json()) as { notes?: string[] }).notes;
+
+/** The CloudEvents with this key, in order. A tombstone is null. */
+async function eventsOf(topic: string, key: string): Promise<unknown[]> {
+  const records = await readTopic(fixture.weir.brokers, topic);
+  return records
+    .filter((record) => String(record.key) === key)
+    .map(({ value }) => value && (JSON.parse(String(value)) as unknown));
+}
+
+// The tests share their workers and run in order: no worker delivers, then one without Kafka, then two with it.
+
+it("reports subscriptions that no worker serves, and stays ready", async () => {
+  expect(await notes()).toBeUndefined();
+  const [active, paused] = [await fixture.pull(), await fixture.pull()];
+  await fixture.clients.subscriptions.pauseSubscription({ name: paused.name });
+  await active.publish("1", "2");
+
+  const metrics = async () => (await get("/metrics")).text();
+  await expect.poll(metrics, SLOWLY).toContain('weir_deliveries_backlog{state="active"} 2\n');
+  const page = await metrics();
+  expect(page).toContain('weir_subscriptions{state="paused"} 1\n');
+  expect(page).toContain('weir_subscriptions_open_circuits{state="active"} 0\n');
+  expect(page).toContain("weir_deliveries_workers 0\n");
+  expect(Number(/weir_deliveries_oldest_age\w*\{state="active"\} (\S+)/.exec(page)![1])).toBeGreaterThan(0);
+  expect(await notes()).toEqual([expect.stringContaining("no worker has the deliver role")]);
+  expect((await get("/readyz")).status).toBe(200);
+}, 40_000);
+
+it("delivers without Kafka, and publishes the changes in order once it is back", async () => {
+  await using receiver = await startReceiver(({ eventId }) => {
+    if (eventId === "rejected") return 400;
+    return receiver.eventIds().filter((id) => id === eventId).length === 1 ? 503 : 200;
+  });
+  const hook = await fixture.webhook({ url: receiver.url }, { retry: { delays: [millis(10)] } });
+  await hook.publish("flaky", "rejected");
+  await using notKafka = await startUnresponsiveBroker();
+  const cutOff = await fixture.weir.startWorker({
+    WEIR_WORKER_ROLES: "deliver",
+    WEIR_KAFKA_BROKERS: notKafka.address,
+  });
+  await expect.poll(() => receiver.requests.length, SLOWLY).toBe(3);
+  const [flaky, rejected] = [await hook.until("flaky", "DELIVERED"), await hook.until("rejected", "FAILED")];
+  expect(await waitingNotices()).toBeGreaterThan(0);
+  cutOff.kill();
+  await cutOff.exited;
+
+  // Saves waiting for the leases of the killed worker.
+  await sql(fixture.weir, "update delivery.queue set owner = null, lease_until = null");
+  await Promise.all([1, 2].map(() => fixture.weir.startWorker({ WEIR_WORKER_ROLES: "deliver" })));
+  await expect.poll(waitingNotices, SLOWLY).toBe(0);
+  const [results, deadLetters, state] = await Promise.all([
+    eventsOf(RESULTS, flaky.name),
+    eventsOf(DEAD_LETTERS, rejected.name),
+    eventsOf(STATE, flaky.name),
+  ]);
+  const attempted = {
+    specversion: "1.0",
+    source: "/weir",
+    type: "weir.delivery.attempted",
+    subject: flaky.name,
+  };
+  expect(results).toMatchObject([
+    { ...attempted, data: { event: flaky.event, state: "RETRYING", attempt: { httpStatus: 503 } } },
+    { ...attempted, data: { event: flaky.event, state: "DELIVERED", attempt: { httpStatus: 200 } } },
+  ]);
+  expect(deadLetters).toMatchObject([{ type: "weir.delivery.failed", data: { failureReason: "REJECTED" } }]);
+  expect(state).toMatchObject([{ data: { state: "RETRYING", nextAttemptTime: expect.any(String) } }, null]);
+  await expect.poll(notes, SLOWLY).toBeUndefined();
+}, 90_000);
+
+it("publishes a disabled subscription as an event that others can subscribe to", async () => {
+  await using receiver = await startReceiver(() => 410);
+  const hook = await fixture.webhook({ url: receiver.url });
+  const alerts = await fixture.pull(
+    {},
+    { filter: `type = "weir.subscription.disabled" subject = "${hook.name}"` },
+  );
+  await hook.publish("1");
+
+  const request = { subscription: alerts.name, wait: millis(20_000) };
+  const { deliveries } = await fixture.clients.deliveries.pullDeliveries(request, { timeoutMs: 25_000 });
+  const { name, cloudEvent } = deliveries[0]!.event!;
+  expect(name).toBe(formatEventName("/weir", cloudEvent!.id));
+  const payload = cloudEvent!.data.value as string | Uint8Array;
+  expect(JSON.parse(String(Buffer.from(payload)))).toEqual({
+    subscription: hook.name,
+    reason: expect.stringContaining("410"),
+  });
+}, 40_000);
+
+/** A loopback port that closes every connection. */
+async function startUnresponsiveBroker(): Promise<AsyncDisposable & { readonly address: string }> {
+  const server = createServer((socket) => socket.destroy());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return { address, [Symbol.asyncDispose]: () => server[Symbol.asyncDispose]() };
+}

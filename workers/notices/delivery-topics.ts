@@ -1,0 +1,101 @@
+import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
+import { DELIVERY_TOPICS, type DeliveryTopic, messagesOf } from "#core/deliveries/change-events.ts";
+import { type DeliveryChange } from "#core/deliveries/change.ts";
+import { encodeUtf8 } from "#core/encoding/utf8.ts";
+import { partitionFor } from "#core/partition-key.ts";
+import { createMissingTopics, type TopicLayout } from "#kafka/admin/topics.ts";
+import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
+import { type Notice } from "#postgres/deliveries/publishing.ts";
+import { OperatorError } from "#runtime/service.ts";
+
+import { type WorkerContext } from "../context.ts";
+import { type Destination } from "./publisher.ts";
+
+const DAY_MS = 86_400_000;
+
+/**
+ * The results, dead-letter and state topics. They are created when the first change is published.
+ *
+ * @throws OperatorError if a topic has the name of another of Weir's topics.
+ */
+export function createDeliveryTopics(context: WorkerContext): Destination {
+  const { config, kafka, admin, resources, telemetry, log } = context;
+  const topics = layoutsOf(config);
+  const layouts = [...topics.values()];
+  const names = [config.topics.events, config.topics.deadLetters, ...layouts.map(({ name }) => name)];
+  const repeated = layouts.find(({ name }) => names.indexOf(name) !== names.lastIndexOf(name));
+  if (repeated !== undefined)
+    throw new OperatorError(
+      `The topic ${repeated.name} is configured twice. Give each WEIR_TOPIC_DELIVERY_* setting its own topic, or set it to off.`,
+    );
+
+  let producer: Producer | undefined;
+  let partitions: ReadonlyMap<string, number> | undefined;
+
+  function* recordsOf({ id, timeMs, body }: Notice): Generator<OutgoingRecord> {
+    for (const [index, change] of (JSON.parse(body) as readonly DeliveryChange[]).entries()) {
+      for (const { topic: kind, key, event } of messagesOf(change, `${id}-${index}`, timeMs)) {
+        const topic = topics.get(kind)?.name;
+        if (topic === undefined) continue;
+        yield {
+          topic,
+          partition: partitionFor(key, partitions!.get(topic)!),
+          key: encodeUtf8(key),
+          value: event && encodeStructuredJson(event),
+          headers: event === null ? [] : [["content-type", STRUCTURED_JSON]],
+          timestamp: Date.now(),
+        };
+      }
+    }
+  }
+
+  return {
+    async connect(hasFailed) {
+      if (layouts.length === 0) return undefined;
+      // After a failure, in case a topic was deleted.
+      if (hasFailed || partitions === undefined)
+        partitions = await createMissingTopics(admin, layouts, config.topics);
+      // Its own producer, so that these records cannot fill the queue that dead letters need. The queue gauges
+      // describe that one.
+      producer ??= resources.use(
+        kafka.createProducer({
+          connection: config.kafka,
+          compression: config.producer.compression,
+          topics: layouts,
+          log,
+          telemetry: { ...telemetry, observe: () => new DisposableStack() },
+        }),
+      );
+      return producer;
+    },
+    recordsOf,
+    onPublished({ body }) {
+      const finished = (JSON.parse(body) as readonly DeliveryChange[]).flatMap(({ state }) =>
+        state === "PENDING" || state === "RETRYING" ? [] : state,
+      );
+      for (const [state, { length }] of Map.groupBy(finished, (each) => each))
+        telemetry.count("weir.deliveries.finished", { state }, length);
+    },
+  };
+}
+
+function layoutsOf({
+  deliveryTopics,
+  delivery,
+}: WorkerContext["config"]): ReadonlyMap<DeliveryTopic, TopicLayout> {
+  const policies = {
+    results: { cleanup: "delete", retentionMs: 7 * DAY_MS },
+    deadLetters: { cleanup: "delete", retentionMs: 30 * DAY_MS },
+    // No delivery is retrying for longer than the expiry, so an older snapshot is one whose tombstone was dropped.
+    state: { cleanup: "compact,delete", retentionMs: delivery.expiryMs + DAY_MS },
+  } as const;
+  const { partitions } = deliveryTopics;
+  return new Map(
+    DELIVERY_TOPICS.flatMap((kind) => {
+      const name = deliveryTopics[kind];
+      return name === null
+        ? []
+        : [[kind, { ...policies[kind], name, partitions, maxMessageBytes: 1024 * 1024 }]];
+    }),
+  );
+}

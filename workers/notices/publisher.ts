@@ -1,0 +1,66 @@
+import { KafkaError, type OutgoingRecord, type Producer } from "#kafka/ports.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import {
+  claimNotices,
+  completeNotices,
+  hasNotices,
+  type Notice,
+  type NoticeKind,
+} from "#postgres/deliveries/publishing.ts";
+
+/** Where the notices of one kind go. */
+export interface Destination {
+  /** Prepares for publishing. Returns undefined if the topics are turned off. Rejects if Kafka is unavailable. */
+  connect(hasFailed: boolean): Promise<Producer | undefined>;
+  recordsOf(notice: Notice): Iterable<OutgoingRecord>;
+  /** Called once for each notice, after it has been deleted. */
+  onPublished?(notice: Notice): void;
+}
+
+/** A publisher gives up well before its lease ends, so that its records cannot land after those of its successor. */
+const PUBLISH_MS = 10_000;
+const LEASE_MS = 25_000;
+/** Well below the producer's queue limits. */
+const MAX_IN_FLIGHT = 1_000;
+
+/**
+ * Returns a step that publishes the oldest notices of a kind and then deletes them, and returns true if more may be
+ * waiting. A batch that fails is published again from its start, so the last record of each key is the newest.
+ */
+export function createPublisher(
+  db: Database,
+  kind: NoticeKind,
+  owner: string,
+  destination: Destination,
+): (signal: AbortSignal) => Promise<boolean> {
+  let hasFailed = false;
+  return async (signal) => {
+    if (!(await hasNotices(db, kind))) return false;
+    const isRetry = hasFailed;
+    hasFailed = true;
+    const producer = await destination.connect(isRetry);
+    const deadline = AbortSignal.any([signal, AbortSignal.timeout(PUBLISH_MS)]);
+    const batch = await claimNotices(db, kind, { owner, leaseMs: LEASE_MS });
+    if (batch !== undefined && producer !== undefined) {
+      const records = batch.notices.flatMap((notice) => [...destination.recordsOf(notice)]);
+      await publishAll(producer, records, deadline);
+    }
+    hasFailed = false;
+    if (batch === undefined || !(await completeNotices(db, batch))) return false;
+    for (const notice of batch.notices) destination.onPublished?.(notice);
+    return batch.isCutOff;
+  };
+}
+
+async function publishAll(
+  producer: Producer,
+  records: readonly OutgoingRecord[],
+  signal: AbortSignal,
+): Promise<void> {
+  for (let from = 0; from < records.length; from += MAX_IN_FLIGHT) {
+    const chunk = records.slice(from, from + MAX_IN_FLIGHT);
+    const results = await Promise.all(chunk.map((record) => producer.publish(record, signal)));
+    const failure = results.find((result) => result.outcome !== "acknowledged");
+    if (failure !== undefined) throw new KafkaError(`Kafka did not acknowledge a record: ${failure.detail}`);
+  }
+}

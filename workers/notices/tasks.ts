@@ -1,0 +1,64 @@
+import { toSubscriptionEvent } from "#core/deliveries/change-events.ts";
+import { type SubscriptionEvent } from "#core/deliveries/change.ts";
+import { encodeRecord } from "#kafka/record.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { dropOldNotices } from "#postgres/deliveries/publishing.ts";
+import { type Logger } from "#runtime/log.ts";
+
+import { type WorkerContext } from "../context.ts";
+import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
+import { createDeliveryTopics } from "./delivery-topics.ts";
+import { createPublisher, type Destination } from "./publisher.ts";
+
+const POLL_MS = 500;
+const DROP_INTERVAL_MS = 60_000;
+
+/** The tasks that empty delivery.notice into Kafka. They use Kafka only when there is something to publish. */
+export function createNoticeTasks(
+  context: WorkerContext,
+  db: Database,
+  log: Logger,
+): readonly PeriodicTask[] {
+  const { config, workerId, telemetry } = context;
+  const { maxDelayMs } = config.deliveryTopics;
+
+  async function dropOld(): Promise<boolean> {
+    let hasMore = false;
+    for (const kind of ["changes", "event"] as const) {
+      const count = await dropOldNotices(db, kind, maxDelayMs);
+      if (count === 0) continue;
+      hasMore = true;
+      telemetry.count("weir.deliveries.notices.dropped", { kind }, count);
+      log.warn("Dropped notices that waited for Kafka longer than WEIR_TOPIC_DELIVERY_MAX_DELAY", {
+        kind,
+        count,
+      });
+    }
+    return hasMore;
+  }
+
+  const publishChanges = createPublisher(db, "changes", workerId, createDeliveryTopics(context));
+  const publishEvents = createPublisher(db, "event", workerId, eventsTopic(context));
+  return [
+    createPeriodicTask("Publishing to the delivery topics", POLL_MS, log, publishChanges),
+    createPeriodicTask("Publishing subscription events", POLL_MS, log, publishEvents),
+    createPeriodicTask("Dropping old notices", Math.min(DROP_INTERVAL_MS, maxDelayMs), log, dropOld),
+  ];
+}
+
+function eventsTopic({ config: { topics }, producer }: WorkerContext): Destination {
+  return {
+    connect: () => Promise.resolve(producer()),
+    recordsOf({ body, timeMs }) {
+      const event = toSubscriptionEvent(JSON.parse(body) as SubscriptionEvent, timeMs);
+      const accepted = {
+        event,
+        acceptTime: Date.now(),
+        principal: "",
+        traceParent: undefined,
+        traceState: undefined,
+      };
+      return [encodeRecord(accepted, topics.events, topics.eventsPartitions)];
+    },
+  };
+}

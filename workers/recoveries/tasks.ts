@@ -1,0 +1,36 @@
+import { type Database } from "#postgres/db/pool.ts";
+import { discardCancelledItems, listRunning, recordFailure, takeStep } from "#postgres/recoveries/steps.ts";
+import { type Logger } from "#runtime/log.ts";
+
+import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
+
+const POLL_MS = 1_000;
+const DISCARD_INTERVAL_MS = 10_000;
+
+/** The tasks that run recoveries, one step of each in turn. Any number of workers can run them. */
+export function createRecoveryTasks(db: Database, log: Logger): readonly PeriodicTask[] {
+  async function stepAll(signal: AbortSignal): Promise<boolean> {
+    let hasMore = false;
+    const failures: Error[] = [];
+    for (const id of await listRunning(db)) {
+      if (signal.aborted) break;
+      try {
+        hasMore = (await takeStep(db, id)) || hasMore;
+      } catch (cause) {
+        const error = cause instanceof Error ? cause : new Error(String(cause));
+        failures.push(error);
+        await recordFailure(db, id, error.message);
+      }
+    }
+    // A recovery that keeps failing must not slow down the others.
+    if (!hasMore && failures[0] !== undefined) throw failures[0];
+    return hasMore;
+  }
+
+  return [
+    createPeriodicTask("Running recoveries", POLL_MS, log, stepAll),
+    createPeriodicTask("Discarding the plans of cancelled recoveries", DISCARD_INTERVAL_MS, log, () =>
+      discardCancelledItems(db),
+    ),
+  ];
+}
