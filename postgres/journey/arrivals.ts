@@ -67,6 +67,14 @@ export async function arrivalsOf(
   events: readonly AwaitedEvent[],
   signal: AbortSignal,
 ): Promise<readonly (Arrival | undefined)[]> {
+  const rows = await read<Row>(db, arrivalsStatement(group, events), signal);
+  const arrivals: (Arrival | undefined)[] = events.map(() => undefined);
+  for (const row of rows) arrivals[row.nth - 1] = toArrival(row, group);
+  return arrivals;
+}
+
+/** Exported so that tests can check the query plan. */
+export function arrivalsStatement(group: string, events: readonly AwaitedEvent[]) {
   const times = events.map(({ time }) => time);
   const values = [
     group,
@@ -76,10 +84,7 @@ export async function arrivalsOf(
     events.map(({ id }) => idTerm(id)),
     events.map((event) => eventHash(event)),
   ];
-  const rows = await read<Row>(db, { name: "journey.arrivals", text: ARRIVALS, values }, signal);
-  const arrivals: (Arrival | undefined)[] = events.map(() => undefined);
-  for (const row of rows) arrivals[row.nth - 1] = toArrival(row, group);
-  return arrivals;
+  return { name: "journey.arrivals", text: ARRIVALS, values };
 }
 
 function toArrival(

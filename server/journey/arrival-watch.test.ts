@@ -33,7 +33,7 @@ function setUp(capacity = 10) {
     state,
     followers,
     join: (id: string) => watch.join({ source: "/a", id, time: undefined }),
-    async report(offset: bigint) {
+    report: async (offset: bigint) => {
       for (const follower of followers)
         follower({ passed: new Map([[0, offset]]), began: new Map(), since: 0 });
       await settled();

@@ -1,0 +1,49 @@
+import { expect, test } from "vitest";
+
+import { transaction } from "#postgres/db/tx.ts";
+import { arrivalsOf, arrivalsStatement } from "#postgres/journey/arrivals.ts";
+import { insertEvents } from "#postgres/persist/events.ts";
+import { SEARCH_SETTINGS } from "#postgres/search/search.ts";
+import { mergeTerms } from "#postgres/search/term-index.ts";
+
+import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
+import { plansOf } from "../plans.ts";
+
+const suite = useDatabase();
+const NOW = Date.now();
+
+test("looks up several names at once without reading the other events of their source", async () => {
+  await using db = openDatabase(suite.url, { settings: SEARCH_SETTINGS });
+  const events = Array.from({ length: 5_000 }, (_, index) =>
+    sketchEvent({
+      source: "/a",
+      id: `id${index}`,
+      offset: BigInt(index),
+      time: new Date(NOW - index).toISOString(),
+    }),
+  );
+  await transaction(suite.db, (tx) => insertEvents(tx, events));
+  await mergeTerms(suite.db);
+  await suite.db.pool.query(`
+    insert into consumer.dead_letter (time, record_time, "offset", partition, attempt, replays, group_id, topic, letter_topic, reason, detail, source, id)
+    select now(), now(), n, 1, 0, n % 2, 'g', 'events', 'dlq', 'UNPERSISTABLE', '', '/a', 'bad' || n from generate_series(1, 5000) as n;
+    analyze events.event, consumer.dead_letter`);
+
+  const byName = ["id15", "none", "bad2", "bad3"].map((id) => ({ source: "/a", id, time: undefined }));
+  const awaited = [...byName, { source: "/a", id: "id0", time: BigInt(NOW) * 1_000n }];
+  const stored = { stage: "stored", deliveries: [], truncated: false };
+  expect(await arrivalsOf(db, "g", awaited, AbortSignal.timeout(20_000))).toEqual([
+    stored,
+    undefined,
+    { stage: "dead_lettered", deadLetter: "deadLetters/g:events:1:2" },
+    // Its replay is still on the way.
+    undefined,
+    stored,
+  ]);
+
+  const nodes = await plansOf(db, [arrivalsStatement("g", awaited)]);
+  const used = nodes.filter((node) => node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0) > 0);
+  expect(used.map((node) => node["Index Name"])).toContainEqual(expect.stringMatching(/_terms_/));
+  for (const node of used)
+    expect(node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0)).toBeLessThan(100);
+}, 60_000);
