@@ -6,4 +6,5 @@ import { prepare, root, run } from "./install.mjs";
 
 const node = await prepare();
 if (node === realpathSync(process.execPath)) await import("./start.ts");
-else process.exitCode = await run(node, [join(root, "dev", "start.ts"), "--relayed"]);
+else
+  process.exitCode = await run(node, [join(root, "dev", "start.ts"), "--relayed", ...process.argv.slice(2)]);

@@ -13,7 +13,7 @@ import { chooseKafkaRuntime, thisMachine } from "./broker/choose-runtime.ts";
 import { acquireLock, type Lock } from "./launcher/lock.ts";
 import { panel } from "./launcher/panel.ts";
 import { type NamedPort, requireFree } from "./launcher/check-ports.ts";
-import { choosePorts, startPlatform } from "./launcher/platform.ts";
+import { choosePorts, startDemo, startPlatform } from "./launcher/platform.ts";
 import { freePort } from "./process/ports.ts";
 import { createProgress } from "./launcher/progress.ts";
 import { onShutdownRequest } from "./launcher/signals.ts";
@@ -32,6 +32,8 @@ await launch().catch(report);
 
 /** Starts Weir, and stops it when requested or when one of its processes fails. */
 async function launch(): Promise<void> {
+  const args = process.argv.slice(2).filter((arg) => arg !== "--relayed");
+  if (args.some((arg) => arg !== "--demo")) throw new Error("Usage: npm start [-- --demo]");
   const dataFolder = openDataFolder();
   const secret = devSecret(dataFolder);
   const secretKey = Buffer.from(readOrCreateSecret(join(dataFolder, "secret-key")), "hex").toString("base64");
@@ -74,6 +76,7 @@ async function launch(): Promise<void> {
             workersUrl,
             ports,
             logsInfo: ["debug", "info"].includes(listen.logLevel),
+            hasConsole: config.console.enabled,
             supervisor,
             progress,
             journal,
@@ -83,9 +86,12 @@ async function launch(): Promise<void> {
       const token = await signDevToken(secret, { scopes: ALL_SCOPES, subject: "dev", ttlMs: TOKEN_LIFE_MS });
       const logs = join(dataFolder, "log");
       writeEnvFile(envFile, { ...env, WEIR_URL: url, WEIR_WORKERS_URL: workersUrl }, overridden);
+      if (args.includes("--demo"))
+        await startDemo({ dataFolder, journal, supervisor }, { ...env, WEIR_URL: url, WEIR_TOKEN: token });
       write(
         panel({
           url,
+          hasConsole: config.console.enabled,
           workersUrl,
           token,
           tokenLife: "24 hours",

@@ -59,6 +59,7 @@ describe("the panel's commands for a TLS server", () => {
 describe("the panel", () => {
   const more = {
     ...facts,
+    hasConsole: true,
     workersUrl: "http://127.0.0.1:9",
     tokenLife: "24 hours",
     problems: [],

@@ -4,6 +4,7 @@ export interface PanelFacts {
   readonly url: string;
   /** The workers' base URL. */
   readonly workersUrl: string;
+  readonly hasConsole: boolean;
   readonly token: string;
   /** How long the token is valid, such as "24 hours". */
   readonly tokenLife: string;
@@ -25,7 +26,7 @@ export function panel(facts: PanelFacts): string {
     : "";
   return `
   Weir is running at ${facts.url}
-${copies === "" ? "" : `  ${copies}\n`}${describeProblems(facts)}
+${copies === "" ? "" : `  ${copies}\n`}${describeProblems(facts)}${consoleLink(facts)}
   A token with every scope, valid for ${facts.tokenLife} (npm run token creates more):
 
 ${facts.token}
@@ -44,6 +45,11 @@ ${searchLine(facts)}
   Ctrl-C stops everything.
 
 `;
+}
+
+/** The token is in the fragment, which a browser does not send to the server. */
+function consoleLink({ hasConsole, url, token }: PanelFacts): string {
+  return hasConsole ? `\n  Open the console, signed in:\n\n${url}/console/#token=${token}\n` : "";
 }
 
 /** Describes the workers' problems and what to do about them. */

@@ -1,6 +1,7 @@
 import { join } from "node:path";
 
 import { describeExit, startChild, untilReady, type Child } from "../process/child.ts";
+import { buildConsole } from "./console.ts";
 import { root } from "./data-folder.ts";
 import { isServing } from "./http-probe.ts";
 import { type Journal } from "../process/journal.ts";
@@ -44,6 +45,8 @@ export interface PlatformOptions {
   readonly ports: PlatformPorts;
   /** Whether the log level includes the "Started" message. */
   readonly logsInfo: boolean;
+  /** Whether the server serves the console, which must then be built. */
+  readonly hasConsole: boolean;
   readonly supervisor: Supervisor;
   readonly progress: Progress;
   readonly journal: Journal;
@@ -107,6 +110,11 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     );
   }
   await supervisor.start(...services);
+  if (options.hasConsole)
+    await progress.step(
+      () => buildConsole({ journal: options.journal, signal: supervisor.signal }),
+      () => "console ready",
+    );
 
   await progress.step(
     async () => {
@@ -139,6 +147,17 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     ({ problems } = status);
     return status.isSettled || performance.now() - servingSince > ROLES_TIMEOUT_MS;
   }
+}
+
+/** Starts generated traffic and the example in examples/demo. `env` must have WEIR_URL and WEIR_TOKEN. */
+export async function startDemo(
+  options: Pick<PlatformOptions, "dataFolder" | "journal" | "supervisor">,
+  env: NodeJS.ProcessEnv,
+): Promise<void> {
+  await options.supervisor.start(
+    () => spawnEntry(options, "demo", ["examples/demo/main.ts"], env),
+    () => spawnEntry(options, "demo-traffic", ["cli/weir.mjs", "generate", "--rate", "20"], env),
+  );
 }
 
 async function startBroker(
@@ -193,7 +212,7 @@ async function startProcess(
 }
 
 function spawnEntry(
-  { dataFolder, journal }: PlatformOptions,
+  { dataFolder, journal }: Pick<PlatformOptions, "dataFolder" | "journal">,
   name: string,
   [script, ...args]: Entry,
   env: NodeJS.ProcessEnv,

@@ -1,0 +1,56 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { type AddressInfo } from "node:net";
+
+import { causeDeadLetters } from "./dead-letters.ts";
+
+// `npm start -- --demo` runs this beside `weir generate`, so that every page of the console has something to show.
+
+const { WEIR_URL: baseUrl, WEIR_TOKEN: token } = process.env;
+
+const FAILURE_RATES: Readonly<Record<string, number>> = { "/steady": 0, "/flaky": 0.3 };
+
+const receiver = createServer((request, response) => {
+  request.resume();
+  const fails = Math.random() < (FAILURE_RATES[request.url ?? ""] ?? 1);
+  const respond = (): void =>
+    void response.writeHead(fails ? 503 : 200).end(fails ? "upstream timed out" : "ok");
+  setTimeout(respond, 20 + Math.random() * 150);
+});
+await once(receiver.listen(0, "127.0.0.1"), "listening");
+const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}`;
+
+async function call(method: string, request: object): Promise<Response> {
+  return fetch(`${baseUrl}/weir.v1.SubscriptionService/${method}`, {
+    method: "POST",
+    headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
+    body: JSON.stringify(request),
+  });
+}
+
+/** The receiver's port changes with every start, so a subscription from an earlier start is updated. */
+async function subscribe(id: string, subscription: object): Promise<void> {
+  let response = await call("CreateSubscription", { subscriptionId: id, subscription });
+  if (response.status === 409)
+    response = await call("UpdateSubscription", {
+      subscription: { ...subscription, name: `subscriptions/${id}` },
+    });
+  if (!response.ok) throw new Error(`The subscription ${id} could not be set up: ${await response.text()}`);
+}
+
+await subscribe("demo-analytics", {
+  description: "Demo: a healthy endpoint",
+  webhook: { url: `${url}/steady` },
+});
+await subscribe("demo-alerts", {
+  description: "Demo: an endpoint that fails three times in ten",
+  filter: "severity >= WARN",
+  webhook: { url: `${url}/flaky` },
+  retry: { delays: ["5s", "30s"] },
+});
+await subscribe("demo-legacy-crm", {
+  description: "Demo: an endpoint that is down",
+  filter: "severity >= ERROR",
+  webhook: { url: `${url}/down` },
+});
+await causeDeadLetters();

@@ -1,0 +1,67 @@
+import { once } from "node:events";
+import { get } from "node:http";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { buildConsole } from "../../../dev/launcher/console.ts";
+import { startWeir, type Weir } from "../../support/weir.ts";
+
+let weir: Weir;
+beforeAll(async () => {
+  await buildConsole();
+  weir = await startWeir({
+    env: { WEIR_CONSOLE_OIDC_ISSUER: "https://login.example/realm", WEIR_CONSOLE_OIDC_CLIENT_ID: "weir" },
+  });
+}, 180_000);
+afterAll(() => weir[Symbol.asyncDispose]());
+
+const open = (path: string) => fetch(`${weir.baseUrl}${path}`, { redirect: "manual" });
+
+describe("without a token, the server", () => {
+  it.each(["/", "/console"])("redirects %s to the console with a relative link", async (path) => {
+    const { status, headers } = await open(path);
+    expect([status, headers.get("location")]).toEqual([302, "console/"]);
+  });
+
+  it("serves the page with a strict policy and a new nonce each time", async () => {
+    const [first, second] = [await open("/console/events?filter=x"), await open("/console/")];
+    const policy = first.headers.get("content-security-policy")!;
+    expect(policy).toContain("default-src 'none'; script-src 'self';");
+    expect(policy).toContain("connect-src 'self' https://login.example;");
+    expect(await first.text()).toContain(`content="${/'nonce-([^']+)'/.exec(policy)![1]}"`);
+    expect(second.headers.get("content-security-policy")).not.toBe(policy);
+  });
+
+  it("serves hashed assets compressed, to be cached for good", async () => {
+    const script = /src="\.\/(assets\/[^"]+\.js)"/.exec(await (await open("/console/")).text())![1];
+    expect(Object.fromEntries((await open(`/console/${script}`)).headers)).toMatchObject({
+      "content-type": "text/javascript; charset=utf-8",
+      "content-encoding": "gzip",
+      "cache-control": expect.stringContaining("immutable"),
+    });
+  });
+
+  it("serves the sign-in configuration", async () => {
+    expect(await (await open("/console/config.json")).json()).toMatchObject({
+      oidc: { issuer: "https://login.example/realm", clientId: "weir" },
+    });
+  });
+
+  it.each(["assets/missing.js", "assets/../../src/shell/logo.svg", "assets/..%2Findex.html", "a/b"])(
+    "has nothing at /console/%s",
+    async (path) => {
+      // Not fetch, which would normalise the path.
+      const { hostname, port } = new URL(weir.baseUrl);
+      const [response] = await once(
+        get({ hostname, port, path: `/console/${path}`, agent: false }),
+        "response",
+      );
+      expect(response.resume().statusCode).toBe(404);
+    },
+  );
+});
+
+it("WEIR_CONSOLE=false turns the console off", async () => {
+  await using off = await startWeir({ env: { WEIR_CONSOLE: "false" }, until: "listening" });
+  for (const path of ["/", "/console/", "/console/config.json"])
+    expect((await fetch(`${off.baseUrl}${path}`)).status).toBe(404);
+});
