@@ -68,7 +68,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
   const [topic, deadLetterTopic] = [`test.events.${suite}`, `test.dlq.${suite}`];
   if (isShared) stack.defer(() => deleteTopics(brokers, [topic, deadLetterTopic]));
 
-  const secret = randomBytes(32).toString("hex");
+  const secret = options.env?.["WEIR_JWT_SECRET"] ?? randomBytes(32).toString("hex");
   const env = {
     PATH: process.env["PATH"],
     WEIR_LOG_FORMAT: "json",
