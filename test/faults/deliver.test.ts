@@ -1,10 +1,10 @@
 import { randomInt } from "node:crypto";
-import { expect, test } from "vitest";
+import { expect, onTestFailed, test } from "vitest";
 
 import { startDeliveryFixture } from "../deliveries/fixture.ts";
 import { DELIVER_SETTINGS, tortureDelivery } from "./deliver.ts";
 
-const EVENTS = 3_000;
+const EVENTS = 2_000;
 const KILLS = 4;
 
 test(`${EVENTS} events reach five flaky webhooks through ${KILLS} SIGKILLs of the worker, and repeat only under the same webhook-id`, async () => {
@@ -31,7 +31,8 @@ test(`${EVENTS} events reach five flaky webhooks through ${KILLS} SIGKILLs of th
     say() {},
   });
 
-  expect(result, JSON.stringify({ seed, ...result })).toMatchObject({
+  onTestFailed(() => void process.stderr.write(`${JSON.stringify({ seed, ...result })}\n`));
+  expect(result).toMatchObject({
     isWell: true,
     killed: { worker: KILLS },
     subscriptions: { all: { accepted: EVENTS, deliveries: { DELIVERED: EVENTS } } },

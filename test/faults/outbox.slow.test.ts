@@ -1,5 +1,5 @@
 import { randomInt } from "node:crypto";
-import { expect, test } from "vitest";
+import { expect, onTestFailed, test } from "vitest";
 
 import { OUTBOX_PARTS, tortureOutbox } from "./outbox.ts";
 
@@ -11,7 +11,8 @@ test(`stored events equal committed rows after ${TRANSACTIONS} transactions and 
 
   const result = await tortureOutbox({ events: TRANSACTIONS, kills, parts: OUTBOX_PARTS, seed, say() {} });
 
-  expect(result, JSON.stringify({ seed, ...result })).toMatchObject({
+  onTestFailed(() => void process.stderr.write(`${JSON.stringify({ seed, ...result })}\n`));
+  expect(result).toMatchObject({
     isWell: true,
     stored: result.orders,
     killed: Object.fromEntries(OUTBOX_PARTS.map((part) => [part, 1])),
