@@ -4,9 +4,11 @@ import { type CommandEntry, INTERNAL_ERROR, runProgram } from "./command/program
 
 /** To add a command or a group of commands, write a module that exports `define` and list it here. */
 export const COMMANDS: readonly CommandEntry[] = [
+  ["publish", "Publish one event", () => import("./publish/publish.ts")],
   ["send", "Send events from a file or standard input", () => import("./ingest/send.ts")],
   ["generate", "Send realistic sample events", () => import("./ingest/generate.ts")],
   ["search", "Search stored events", () => import("./search/search.ts")],
+  ["get", "Show one event with its data", () => import("./search/get.ts")],
   ["tail", "Follow events as they are stored", () => import("./tail/tail.ts")],
   ["export", "Export stored events with their data", () => import("./search/export.ts")],
   ["where", "Show where an event is and how it got there", () => import("./journey/where.ts")],
@@ -21,9 +23,15 @@ export const COMMANDS: readonly CommandEntry[] = [
     "Forward events to a local server as signed webhooks",
     () => import("./subscriptions/listen.ts"),
   ],
+  ["status", "Check the server, workers and subscriptions", () => import("./status/status.ts")],
   ["audit", "Check that every event is accounted for", () => import("./accounting/audit.ts")],
   ["consumers", "Show and control consumer groups", () => import("./consumers/consumers.ts")],
   ["outbox", "Install, inspect and repair transactional outboxes", () => import("./outbox/outbox.ts")],
+  [
+    "completion",
+    "Print a shell completion script",
+    async () => (await import("./command/completion.ts")).completionOf(COMMANDS),
+  ],
 ];
 
 /** Runs the `weir` command, and resolves with its exit code. */

@@ -44,10 +44,21 @@ export class WeirCommand extends Command {
 
   override parseOptions(args: string[]): ParseOptionsResult {
     this.#rejectAmbiguousDashes(args);
-    const parsed = super.parseOptions(args);
+    const takesFilter = this.registeredArguments[0]?.name() === "filter";
+    const filters = takesFilter ? args.filter((arg) => this.#isNegatedFilter(arg)) : [];
+    const parsed = super.parseOptions(args.filter((arg) => !filters.includes(arg)));
+    parsed.operands.push(...filters);
     if (parsed.operands.length === 0 && this.#defaultSubcommand !== undefined)
       parsed.operands.push(this.#defaultSubcommand);
     return parsed;
+  }
+
+  /** Whether an argument is a filter such as "-tags:noise", and not a mistyped option such as "-n10" or "-json". */
+  #isNegatedFilter(arg: string): boolean {
+    const isMistyped =
+      /^-[a-z]\d*$/i.test(arg) ||
+      ["--help", ...this.options.map(({ long }) => long)].includes(`-${arg.split("=")[0]}`);
+    return /^-[a-z("']/i.test(arg) && !isMistyped;
   }
 
   /**
@@ -60,7 +71,8 @@ export class WeirCommand extends Command {
       if (this.commands.length === 0 && /^-\.?\d/.test(arg))
         this.error(`error: unknown option '${arg}'. To pass it as an argument, put -- before it.`);
       const option = this.options.find(({ long, required }) => required && long === arg);
-      if (option !== undefined && /^-./.test(args[index + 1] ?? ""))
+      const value = args[index + 1] ?? "";
+      if (option !== undefined && /^-./.test(value) && !(arg === "--filter" && this.#isNegatedFilter(value)))
         this.error(
           `error: option '${option.flags}' needs a value. If it starts with a dash, write ${arg}=VALUE.`,
         );

@@ -10,12 +10,15 @@ export const Code = {
   DeadlineExceeded: 4,
   NotFound: 5,
   AlreadyExists: 6,
+  PermissionDenied: 7,
   ResourceExhausted: 8,
   FailedPrecondition: 9,
   Aborted: 10,
   OutOfRange: 11,
+  Unimplemented: 12,
   Internal: 13,
   Unavailable: 14,
+  Unauthenticated: 16,
 } as const;
 
 /** Whether an error has one of these codes. */
@@ -46,4 +49,10 @@ export function reportWeirError(error: WeirError, what: string): number {
   // A message can quote an event or an endpoint's response.
   process.stderr.write(`${what} failed:\n${lines.split("\n").map(withoutControls).join("\n")}`);
   return hasCode(error, Code.InvalidArgument) ? 2 : 3;
+}
+
+/** Says why a fetch failed. Node.js reports only "fetch failed", with the real error, or one per address, as its cause. */
+export function networkErrorMessage(error: Error): string {
+  const cause: unknown = error instanceof AggregateError ? error.errors[0] : error.cause;
+  return cause instanceof Error ? networkErrorMessage(cause) : error.message;
 }

@@ -5,7 +5,7 @@ import { integer, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { type Timestamp } from "../command/time.ts";
 import { describeDeliveries, describeDelivery, describeRecoveries, describeRecovery } from "./format.ts";
-import { choicesOf, valueOf } from "./layout.ts";
+import { choicesOf, valueOf } from "../command/layout.ts";
 import {
   type Context,
   EXIT_CODES,

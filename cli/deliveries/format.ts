@@ -9,7 +9,7 @@ import {
 } from "../../sdk/deliveries.ts";
 import { formatDuration } from "../command/duration.ts";
 import { formatCount } from "../output/progress.ts";
-import { excerpt, type Field, fields, nameOf, table, time } from "./layout.ts";
+import { excerpt, type Field, fields, nameOf, table, time } from "../command/layout.ts";
 
 /** Formats deliveries as a table whose names can be pasted into other commands. */
 export function describeDeliveries(deliveries: readonly Delivery[]): string {

@@ -3,7 +3,7 @@ import { weirErrorOf } from "../../sdk/index.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { Code, hasCode, reportFailure } from "../command/failure.ts";
-import { escapeControls } from "../output/control-characters.ts";
+import { jsonLine } from "../command/json.ts";
 import { openOutput } from "../output/output.ts";
 
 // What the subcommands of `weir subscriptions` and `weir deliveries` have in common.
@@ -57,12 +57,6 @@ export function handle<Options, Args extends unknown[]>(
         return 1;
       }
     });
-}
-
-/** Formats a value as one line of JSON that has no raw control or bidirectional formatting characters. */
-export function jsonLine(value: unknown): string {
-  const escape = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
-  return `${escapeControls(JSON.stringify(value)).replace(/\p{Bidi_Control}/gu, escape)}\n`;
 }
 
 /** Returns the resource name for a subscription's id or name. */

@@ -42,6 +42,7 @@ export function define(command: WeirCommand): void {
     .addArgument(filterArgument('type = "com.acme.order.*" time >= now-7d'))
     .option("--oldest", "export the oldest events first")
     .option("--resume <token>", "resume an interrupted export with the same filter and order")
+    .option("--json", "print JSON lines, which is also the default")
     .connectionOptions("the scope events.read")
     .exitCodes({
       0: "all events were written",

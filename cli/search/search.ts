@@ -3,9 +3,9 @@ import { filterArgument, integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { toJsonLine } from "../output/event-json.ts";
-import { createEventTable } from "../output/event-table.ts";
 import { openOutput } from "../output/output.ts";
 import { formatCount } from "../output/progress.ts";
+import { createResultTable, type ResultTable } from "./table.ts";
 
 interface Options extends ConnectionOptions {
   readonly limit: number;
@@ -19,7 +19,7 @@ const MAX_PAGE_SIZE = 500;
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Search stored events, newest first. To include their data, use weir export.\n\n" +
+      "Search stored events, newest first. To see their data, use weir get or weir export.\n\n" +
         "On a terminal, prints a table and the total number of matches. Otherwise prints one JSON CloudEvent per line.",
     )
     .addArgument(filterArgument("severity >= ERROR time >= now-1h"))
@@ -39,16 +39,20 @@ async function search(options: Options, filter = ""): Promise<number> {
   const { client } = connect(options, createWeirClient);
   const output = openOutput();
   const isTable = output.isTerminal && !options.json;
-  const format = isTable ? createEventTable(process.stdout.columns).row : toJsonLine;
   const orderBy = options.oldest ? "time" : "time desc";
   let [pageToken, shown] = ["", 0];
   let total: Total | undefined;
+  let table: ResultTable | undefined;
   do {
     const summaries = [isTable && pageToken === "" ? Summary.TOTAL : Summary.NONE];
     const pageSize = Math.min(options.limit - shown, MAX_PAGE_SIZE);
     const page = await client.search.searchEvents({ filter, orderBy, pageSize, pageToken, summaries });
     total ??= page.total;
-    if (page.events.length > 0) await output.write(page.events.map(format).join(""));
+    if (isTable && table === undefined && page.events.length > 0) {
+      table = createResultTable(page.events);
+      await output.write(table.header);
+    }
+    if (page.events.length > 0) await output.write(page.events.map(table?.row ?? toJsonLine).join(""));
     shown += page.events.length;
     pageToken = page.nextPageToken;
   } while (pageToken !== "" && shown < options.limit && !output.closed.aborted);

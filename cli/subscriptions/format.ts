@@ -7,7 +7,7 @@ import {
   WebhookFormat,
 } from "../../sdk/deliveries.ts";
 import { formatDuration } from "../command/duration.ts";
-import { excerpt, type Field, fields, nameOf, table, time } from "../deliveries/layout.ts";
+import { excerpt, type Field, fields, nameOf, table, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 
 /** Formats subscriptions as a table. It shows only a webhook's origin, because the rest of a URL often holds a token. */

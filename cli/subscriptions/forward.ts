@@ -2,6 +2,7 @@ import { createHmac, hash, randomBytes } from "node:crypto";
 
 import { encodeWebhook, type WebhookFormat } from "../../sdk/deliveries.ts";
 import { type ConsumedDelivery } from "../../sdk/index.ts";
+import { networkErrorMessage } from "../command/failure.ts";
 import { UsageError } from "../command/usage-error.ts";
 
 /** Where and how `weir listen` posts events. */
@@ -80,7 +81,9 @@ export async function forward(
   } catch (error) {
     return {
       ...ended(),
-      error: timeout.aborted ? `No response within ${target.timeoutMs} ms.` : describe(error as Error),
+      error: timeout.aborted
+        ? `No response within ${target.timeoutMs} ms.`
+        : networkErrorMessage(error as Error),
     };
   }
 }
@@ -100,10 +103,4 @@ async function readStart({ body }: Response): Promise<string> {
     // The status decides the outcome, however the body ends.
   }
   return start.toString("utf8", 0, MAX_RESPONSE_BYTES);
-}
-
-/** Node.js reports every network error as "fetch failed", with the real one, or one per address, as its cause. */
-function describe(error: Error): string {
-  const cause: unknown = error instanceof AggregateError ? error.errors[0] : error.cause;
-  return cause instanceof Error ? describe(cause) : error.message;
 }

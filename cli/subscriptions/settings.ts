@@ -10,7 +10,7 @@ import { duration, integer, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { fromMillis } from "../command/duration.ts";
 import { UsageError } from "../command/usage-error.ts";
-import { choicesOf, valueOf } from "../deliveries/layout.ts";
+import { choicesOf, valueOf } from "../command/layout.ts";
 import { type HeaderOptions, readHeaders } from "./headers.ts";
 
 // The options of `create` and `update`, and the request that they stand for.

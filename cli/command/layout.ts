@@ -1,4 +1,4 @@
-import { type Timestamp, toDate } from "../command/time.ts";
+import { type Timestamp, toDate } from "./time.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { toTable } from "../output/table.ts";
 
@@ -11,7 +11,9 @@ export type Field = readonly [label: string, value: string | false | undefined];
 export function fields(all: readonly Field[]): string {
   const present = all.flatMap(([label, value]) => (value ? [[label, value] as const] : []));
   const width = Math.max(...present.map(([label]) => label.length));
-  return present.map(([label, value]) => `${label.padEnd(width)}  ${withoutControls(value)}\n`).join("");
+  return present
+    .map(([label, value]) => `${withoutControls(label).padEnd(width)}  ${withoutControls(value)}\n`)
+    .join("");
 }
 
 /** Lays out a table, or says `ifEmpty`. A column is right-aligned unless its title ends with a space. */

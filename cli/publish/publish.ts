@@ -1,0 +1,119 @@
+import { randomUUID } from "node:crypto";
+
+import { type CloudEvent, cloudEvent, createWeirClient, Stage, weirErrorOf } from "../../sdk/index.ts";
+import { repeated, timestamp } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { Code, hasCode, reportFailure } from "../command/failure.ts";
+import { formatTimestamp, type Timestamp } from "../command/time.ts";
+import { UsageError } from "../command/usage-error.ts";
+import { jsonLine } from "../command/json.ts";
+import { openOutput } from "../output/output.ts";
+
+interface Options extends ConnectionOptions {
+  readonly source: string;
+  readonly type: string;
+  readonly data?: string;
+  readonly contentType?: string;
+  readonly subject?: string;
+  readonly id?: string;
+  readonly time?: Timestamp;
+  readonly ext?: readonly string[];
+  readonly wait?: true;
+  readonly json?: true;
+}
+
+/** After these, the event may be on the log. */
+const UNCERTAIN_CODES = [Code.Unknown, Code.DeadlineExceeded, Code.Internal, Code.Unavailable];
+
+/** Defines `weir publish`. */
+export function define(command: WeirCommand): void {
+  command
+    .description("Publish one event, and print its name. To publish many, use weir send.")
+    .requiredOption("--source <source>", "where it happened, such as /shop")
+    .requiredOption("--type <type>", "what happened, such as com.acme.order.placed")
+    .option("--data <text>", "the payload, which is kept byte for byte")
+    .option("--content-type <type>", "the payload's media type (default: application/json)")
+    .option("--subject <subject>", "what it happened to")
+    .option("--id <id>", "the event's id (default: a random UUID)")
+    .option("--time <time>", "when it happened: RFC 3339, or now-1h (default: now)", timestamp)
+    .option("--ext <name=value>", "an extension attribute, such as severitytext=WARN (repeatable)", repeated)
+    .option("--wait", "wait until the event is stored and can be searched")
+    .option("--json", "print the receipt as JSON")
+    .connectionOptions("the scope events.write")
+    .exitCodes({
+      0: "the event was accepted",
+      1: "the event was accepted, but --wait ended before it was stored",
+      2: "invalid arguments or event",
+      3: "publishing failed",
+    })
+    .handler(publish);
+}
+
+async function publish(options: Options): Promise<number> {
+  const id = options.id ?? randomUUID();
+  const time = options.time === undefined ? new Date().toISOString() : formatTimestamp(options.time);
+  const event = eventOf(options, id, time);
+  const { url, client } = connect(options, createWeirClient);
+  try {
+    const { receipt } = await client.ingest.createEvent({
+      event,
+      ...(options.wait && { waitFor: Stage.STORED }),
+    });
+    const { name, position, stage } = receipt!;
+    const { topic, partition, offset } = position!;
+    const json = { name, time, position: { topic, partition, offset: String(offset) } };
+    await openOutput().write(options.json ? jsonLine(json) : `${name}\n`);
+    if (!options.wait || stage >= Stage.STORED) return 0;
+    process.stderr.write(`The event is not stored yet. To follow it, run: weir where ${name}\n`);
+    return 1;
+  } catch (error) {
+    const code = reportFailure(error, `weir publish at ${url}`);
+    if (hasCode(weirErrorOf(error), ...UNCERTAIN_CODES)) {
+      const sameId = options.id === undefined ? `--id ${id} ` : "";
+      process.stderr.write(`To retry without storing the event twice, add: ${sameId}--time ${time}\n`);
+    }
+    return code;
+  }
+}
+
+function eventOf(
+  { source, type, subject, data, contentType, ext = [] }: Options,
+  id: string,
+  time: string,
+): CloudEvent {
+  if (data !== undefined && contentType === undefined && !isJson(data))
+    throw new UsageError("--data is not valid JSON. For other text, add --content-type text/plain.");
+  const extensions = new Map<string, string>();
+  for (const given of ext) {
+    const [, name, value] = /^([a-z\d]+)=(.*)$/s.exec(given) ?? [];
+    if (name === undefined)
+      throw new UsageError("Write --ext NAME=VALUE, with a name of lower-case letters and digits.");
+    if (extensions.has(name)) throw new UsageError(`The extension ${name} is given more than once.`);
+    extensions.set(name, value!);
+  }
+  const datacontenttype = contentType ?? (data === undefined ? undefined : "application/json");
+  try {
+    return cloudEvent({
+      id,
+      source,
+      type,
+      time,
+      subject,
+      data,
+      datacontenttype,
+      extensions: Object.fromEntries(extensions),
+    });
+  } catch (error) {
+    throw new UsageError(`${(error as TypeError).message}.`);
+  }
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}

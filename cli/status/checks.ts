@@ -1,0 +1,66 @@
+import { type Consumer, ConsumerState } from "../../sdk/admin.ts";
+import { type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
+import { nameOf } from "../command/layout.ts";
+import { formatCount } from "../output/progress.ts";
+import { backlogOf, problemsOf } from "../subscriptions/format.ts";
+
+/** The state of one part of Weir. "skipped" means that the token may not read it. */
+export interface Check {
+  readonly name: string;
+  readonly status: "ok" | "problem" | "skipped";
+  readonly detail: string;
+}
+
+/** The parts of /readyz that are shown. */
+export interface Readiness {
+  readonly status: string;
+  readonly dependencies: Readonly<Record<string, { ready: boolean; reason?: string; note?: string }>>;
+  readonly notes?: readonly string[];
+}
+
+/** Checks the server and each of its dependencies. */
+export function checkServer({ status, dependencies, notes = [] }: Readiness): Check[] {
+  return [
+    check(
+      "server",
+      status === "ready" && notes.length === 0,
+      [status.replace("_", " "), ...notes].join(". "),
+    ),
+    ...Object.entries(dependencies).map(([name, { ready, reason, note }]) =>
+      check(name, ready, [reason ?? "available", note ?? []].flat().join(". ")),
+    ),
+  ];
+}
+
+/** Checks that events are being stored. */
+export function checkConsumers(consumers: readonly Consumer[]): Check[] {
+  if (consumers.length === 0)
+    return [check("consumers", false, "No worker has started, so no event is stored.")];
+  return consumers.map(({ name, observedState, members, lag }) => {
+    const workers = members.filter(({ gone }) => !gone).length;
+    const state =
+      workers === 0 ? "no workers" : `${nameOf(ConsumerState, observedState)}, workers: ${workers}`;
+    const detail = `${state}, lag: ${lag === undefined ? "unknown" : formatCount(Number(lag))}`;
+    return check(name, observedState === ConsumerState.RUNNING, detail);
+  });
+}
+
+/** Counts the subscriptions, and lists those that are disabled or failing. */
+export function checkSubscriptions(subscriptions: readonly Subscription[]): Check[] {
+  const states = subscriptions.map(({ state }) => nameOf(SubscriptionState, state));
+  const counts = [...Map.groupBy(states, String)].map(
+    ([state, all]) => `${formatCount(all.length)} ${state}`,
+  );
+  const failing = subscriptions.flatMap((each) => {
+    if (each.state === SubscriptionState.PAUSED) return [];
+    const problems = each.state === SubscriptionState.DISABLED ? ["disabled"] : problemsOf(each);
+    return problems.length === 0
+      ? []
+      : check(each.name, false, `${problems.join(", ")}, backlog: ${backlogOf(each)}`);
+  });
+  return [check("subscriptions", failing.length === 0, counts.join(", ") || "none"), ...failing];
+}
+
+function check(name: string, isOk: boolean, detail: string): Check {
+  return { name, status: isOk ? "ok" : "problem", detail };
+}

@@ -1,0 +1,75 @@
+import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { Code, hasCode, networkErrorMessage } from "../command/failure.ts";
+import { jsonLine } from "../command/json.ts";
+import { table } from "../command/layout.ts";
+import { openOutput } from "../output/output.ts";
+import { listSubscriptions } from "../subscriptions/list.ts";
+import { type Check, checkConsumers, checkServer, checkSubscriptions, type Readiness } from "./checks.ts";
+
+interface Options extends ConnectionOptions {
+  readonly json?: true;
+}
+
+const TIMEOUT_MS = 10_000;
+
+/** Defines `weir status`. */
+export function define(command: WeirCommand): void {
+  command
+    .description(
+      "Check the server, its dependencies, the consumer groups and the subscriptions. Parts that the token may not read are skipped.",
+    )
+    .option("--json", "print the checks as JSON")
+    .connectionOptions("the scopes admin.read and subscriptions.read")
+    .exitCodes({
+      0: "no problem was found",
+      1: "something needs attention",
+      2: "invalid arguments",
+      3: "Weir is unreachable, or rejected the token",
+    })
+    .handler(status);
+}
+
+async function status(options: Options): Promise<number> {
+  const { url, client } = connect(options, createWeirClient);
+  let readiness: Readiness;
+  try {
+    readiness = await readReadiness(url);
+  } catch (error) {
+    process.stderr.write(`Cannot reach Weir at ${url}: ${networkErrorMessage(error as Error)}\n`);
+    return 3;
+  }
+  const admin = await client.admin();
+  const parts = await Promise.all([
+    admin.consumers
+      .listConsumers({})
+      .then(({ consumers }) => checkConsumers(consumers), failedCheck("consumers")),
+    listSubscriptions(client).then(checkSubscriptions, failedCheck("subscriptions")),
+  ]);
+  const checks = [...checkServer(readiness), ...parts.flat()];
+  const ok = checks.every((check) => check.status !== "problem");
+  const rows = checks.map((check) => [check.name, check.status, check.detail]);
+  await openOutput().write(
+    options.json ? jsonLine({ url, ok, checks }) : table(["PART ", "STATUS ", "DETAIL "], rows, ""),
+  );
+  return ok ? 0 : 1;
+}
+
+async function readReadiness(url: string): Promise<Readiness> {
+  const response = await fetch(`${url.replace(/\/+$/, "")}/readyz`, {
+    signal: AbortSignal.timeout(TIMEOUT_MS),
+  });
+  const body = (await response.json().catch(() => null)) as Partial<Readiness> | null;
+  if (typeof body?.status === "string" && body.dependencies !== undefined) return body as Readiness;
+  throw new Error(`/readyz returned status ${response.status} without a readiness report. Check the URL.`);
+}
+
+function failedCheck(name: string): (error: unknown) => Check[] {
+  return (error) => {
+    const weirError = weirErrorOf(error);
+    if (weirError === undefined || hasCode(weirError, Code.Unauthenticated)) throw error;
+    const isSkipped = hasCode(weirError, Code.PermissionDenied, Code.Unimplemented);
+    return [{ name, status: isSkipped ? "skipped" : "problem", detail: weirError.message }];
+  };
+}

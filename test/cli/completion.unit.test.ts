@@ -1,0 +1,25 @@
+import { execFileSync } from "node:child_process";
+import { beforeAll, expect, test } from "vitest";
+
+import { runInProcess } from "./command.ts";
+
+let script: string;
+beforeAll(async () => {
+  script = (await runInProcess(["completion", "bash"])).stdout;
+}, 30_000);
+
+test.each([
+  ["sub", "subscriptions"],
+  ["subscriptions ro", "rotate-secret"],
+  ["subscriptions create orders --header-", "--header-env --header-file"],
+  ["deliveries list orders --state c", "cancelled coalesced"],
+  ["deliveries list --limit ", ""],
+  ["completion ", "bash zsh"],
+  ["send ", ""],
+])("bash completes %j with %j", (line, expected) => {
+  const complete = 'COMP_WORDS=(weir "$@"); COMP_CWORD=$#; _weir; echo "${COMPREPLY[*]}"';
+  const output = execFileSync("bash", ["-c", script + complete, "bash", ...line.split(" ")], {
+    encoding: "utf8",
+  });
+  expect(output).toBe(`${expected}\n`);
+});
