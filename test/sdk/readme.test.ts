@@ -5,7 +5,7 @@ import { installPackedSdk, readmeSnippets, type ScratchProject } from "./install
 
 // Runs the README's snippets unchanged, in a customer's project, against a real Weir.
 
-const [first, second, third, fourth, ...more] = readmeSnippets();
+const [quickStart, first, second, third, fourth, consuming, ...more] = readmeSnippets();
 
 let project: ScratchProject;
 let weir: Weir;
@@ -18,13 +18,13 @@ afterAll(async () => {
   await weir[Symbol.asyncDispose]();
 });
 
-async function run(snippet = ""): Promise<readonly string[]> {
+async function run(snippet = "", scope = "events.write events.read"): Promise<readonly string[]> {
   project.write("snippet.ts", snippet);
-  const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope: "events.write events.read" }) };
+  const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope }) };
   return (await project.run("node", ["snippet.ts"], env)).trimEnd().split("\n");
 }
 
-test("the README has four snippets", () => expect(more).toEqual([]));
+test("the README has six snippets", () => expect(more).toEqual([]));
 
 test("an event is published and read back", async () => {
   const lines = await run(first);
@@ -59,4 +59,15 @@ test("events are followed, and the tail has a cursor to resume from", async () =
     expect.stringMatching(/^followed: events\/%2Fshop:[0-9a-f-]{36}$/),
     expect.stringMatching(/^cursor: [\w-]+$/),
   ]);
+});
+
+test("the quick start publishes JSON and reads it back as plain objects", async () => {
+  const [amount, listed, ...rest] = await run(quickStart);
+  expect([amount, rest]).toEqual(["amount: 120", []]);
+  expect(JSON.parse(listed!)).toMatchObject({ source: "/billing", data: { amount: 120 } });
+});
+
+test("a subscription is consumed, and the process ends after the signal", async () => {
+  const scope = "events.write events.read subscriptions.write deliveries.pull";
+  expect(await run(consuming, scope)).toEqual(["invoice: 120, attempt 1"]);
 });

@@ -1,0 +1,57 @@
+import { create } from "@bufbuild/protobuf";
+import { expect, test } from "vitest";
+import { EventSchema } from "../gen/weir/v1/event_pb.ts";
+import { attributeOf, dataOf } from "./cloud-event.ts";
+import { fromNewEvent, type NewEvent, toPlainEvent } from "./plain-event.ts";
+
+const BASE = { source: "/shop", type: "t" };
+
+test("fills in a new UUID and the time", () => {
+  const [first, second] = [fromNewEvent(BASE), fromNewEvent(BASE)];
+  expect(first.id).toMatch(/^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/);
+  expect(second.id).not.toBe(first.id);
+  expect(attributeOf(first, "time")).toMatch(/^\d{4}-.*Z$/);
+});
+
+test.each([
+  [{ amount: 120 }, '{"amount":120}', "application/json"],
+  [null, "null", "application/json"],
+  [0, "0", "application/json"],
+  ['{ "a": 1 }', '{ "a": 1 }', undefined],
+  [new Uint8Array([0x61]).buffer, "a", undefined],
+])("sends %j as %s", (data, text, type) => {
+  const event = fromNewEvent({ ...BASE, data });
+  expect([new TextDecoder().decode(dataOf(event)), attributeOf(event, "datacontenttype")]).toEqual([
+    text,
+    type,
+  ]);
+});
+
+test.each([
+  [{ ...BASE, payload: {} }, 'Unknown key "payload"'],
+  [{ type: "t" }, "source must be a string"],
+  [{ ...BASE, id: 17 }, "id must be a string"],
+  [{ ...BASE, data: new Map() }, "data must be a string, bytes or a JSON value"],
+  [{ ...BASE, data: {}, datacontenttype: "text/csv" }, "not a JSON media type"],
+])("rejects %j", (event, message) => {
+  expect(() => fromNewEvent(event as NewEvent)).toThrow(message);
+});
+
+test.each([
+  [{ data: { a: [1] } }, { data: { a: [1] } }],
+  [{ data: null }, { data: null }],
+  [{ data: "[1]" }, { data: [1] }],
+  [{ data: "[1]", datacontenttype: "text/plain" }, { dataText: "[1]" }],
+  [{ data: "{", datacontenttype: "application/json" }, { dataText: "{" }],
+  [{ data: new Uint8Array([0xff]) }, { dataBase64: "/w==" }],
+  [{}, {}],
+])("reads %j as %j, which survives JSON", (given, payload) => {
+  const cloudEvent = fromNewEvent({ ...BASE, ...given, extensions: { tenant: "eu" } });
+  const timeText = "2026-11-01T10:30:00+01:00";
+  const event = toPlainEvent(create(EventSchema, { cloudEvent, timeText, receiveTime: { seconds: 1n } }));
+  const { data, dataText, dataBase64 } = event;
+  expect({ data, dataText, dataBase64 }).toEqual(payload);
+  expect(event).toMatchObject({ ...BASE, time: timeText, receiveTime: "1970-01-01T00:00:01.000Z" });
+  expect(event.extensions).toEqual({ tenant: "eu" });
+  expect(JSON.parse(JSON.stringify(event))).toStrictEqual(event);
+});
