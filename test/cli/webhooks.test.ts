@@ -1,0 +1,281 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { Webhook } from "standardwebhooks";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
+
+import { freePort } from "../../dev/process/ports.ts";
+import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
+import { startReceiver } from "../deliveries/receiver.ts";
+import { type Run, runInProcess, startCommand } from "./command.ts";
+
+const ROOT = join(import.meta.dirname, "../..");
+const HOSTILE = "\u001b[2J\u009b\u202e";
+
+let fixture: DeliveryFixture;
+let env: Record<string, string>;
+beforeAll(async () => {
+  fixture = await startDeliveryFixture();
+  env = { WEIR_URL: fixture.weir.baseUrl, WEIR_TOKEN: await fixture.weir.token() };
+}, 60_000);
+afterAll(() => fixture[Symbol.asyncDispose]());
+
+/** Runs a command. The first argument is split at spaces. */
+function weir(words: string, ...args: readonly string[]): Promise<Run> {
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+  return runInProcess([...words.split(" "), ...args]).finally(() => vi.unstubAllEnvs());
+}
+
+async function json<T = unknown>(words: string, ...args: readonly string[]): Promise<T> {
+  const { code, stdout, stderr } = await weir(words, ...args, "--json");
+  if (code !== 0) throw new Error(`weir ${words} exited with ${code}: ${stderr}`);
+  return JSON.parse(stdout) as T;
+}
+
+describe("weir subscriptions", () => {
+  test("creates, changes, pauses and deletes a webhook, and never shows a header value", async () => {
+    await using receiver = await startReceiver();
+    vi.stubEnv("HOOK_AUTH", "Bearer s3cret");
+    const created = await weir(
+      `subscriptions create shop --webhook ${receiver.url} --header-env Authorization=HOOK_AUTH --header X-Old:1 --retry-delays 1s,5m,5m`,
+      "--filter",
+      "-tags:noise source = /none",
+    );
+    expect(created.stdout).toMatch(/^Retry delays +1s, 5m × 2$.*^Secret +whsec_/ms);
+    expect(created.stdout).not.toContain("s3cret");
+    expect(await weir("subscriptions create shop --pull")).toMatchObject({ code: 1 });
+
+    expect(
+      await json("subscriptions update shop --header X-New:2 --remove-header x-old --timeout 2s"),
+    ).toMatchObject({
+      filter: "-tags:noise source = /none",
+      retry: { delays: ["1s", "300s", "300s"] },
+      webhook: { url: receiver.url, timeout: "2s" },
+    });
+    const { secret } = await json<{ secret: string }>("subscriptions rotate-secret shop --overlap 0");
+    expect(await json("subscriptions test shop")).toMatchObject({ httpStatus: 200 });
+    const { headers, body } = receiver.requests[0]!;
+    expect([headers.authorization, headers["x-new"], headers["x-old"]]).toEqual([
+      "Bearer s3cret",
+      "2",
+      undefined,
+    ]);
+    expect(new Webhook(secret).verify(body, headers as Record<string, string>)).toMatchObject({
+      type: "weir.subscription.test",
+    });
+
+    expect(await json("subscriptions pause shop")).toMatchObject({ state: "SUBSCRIPTION_STATE_PAUSED" });
+    expect((await weir("subscriptions")).stdout).toMatch(
+      /^shop +paused +0 +http:\/\/127\.0\.0\.1:\d+ +-tags/m,
+    );
+    expect(await json("subscriptions resume shop")).toMatchObject({ state: "SUBSCRIPTION_STATE_ACTIVE" });
+
+    expect(await weir("subscriptions delete shop")).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("--yes") as string,
+    });
+    expect(await weir("subscriptions delete shop --yes")).toMatchObject({ code: 0 });
+    expect(await weir("subscriptions get shop")).toMatchObject({ code: 1 });
+  });
+
+  test("checks a pull subscription without creating it, and names an invalid field", async () => {
+    expect(await json("subscriptions create queue --pull --lease 1m --coalesce --dry-run")).toMatchObject({
+      subscription: { pull: { lease: "60s", coalesce: true } },
+    });
+    expect(await weir("subscriptions get queue")).toMatchObject({ code: 1 });
+    expect(await weir("subscriptions create queue --pull --filter typ=1")).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("subscription.filter") as string,
+    });
+  });
+});
+
+describe("weir deliveries", () => {
+  test("shows a failure without the endpoint's control characters, and retries it", async () => {
+    await using receiver = await startReceiver(
+      (_, response) => void response.writeHead(400).end(`bad${HOSTILE}`),
+    );
+    const subscription = await fixture.webhook({ url: receiver.url });
+    await subscription.publish("a");
+    const { name } = await subscription.until("a", "FAILED");
+    expect((await weir(`deliveries list ${subscription.name} --state failed`)).stdout).toContain(
+      `${name}  failed (REJECTED)`,
+    );
+    expect((await weir(`deliveries list ${subscription.name} --state pending`)).stdout).toBe(
+      "No deliveries.\n",
+    );
+    expect((await weir(`deliveries get ${name}`)).stdout).toMatch(
+      /rejected +400 +\d+m?s +bad\ufffd\[2J\ufffd\ufffd\n$/,
+    );
+    expect((await weir(`deliveries get ${name} --json`)).stdout).toContain(
+      String.raw`"bad\u001b[2J\u009b\u202e"`,
+    );
+    expect(await weir(`subscriptions test ${subscription.name}`)).toMatchObject({ code: 1 });
+    expect(await weir("status")).toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(`${subscription.name} +problem +failing`) as string,
+    });
+
+    receiver.respond = () => 200;
+    expect(await weir(`deliveries retry ${name}`)).toMatchObject({ code: 0 });
+    await subscription.until("a", "DELIVERED");
+    expect(await weir(`deliveries cancel ${name}`)).toMatchObject({ code: 1 });
+  });
+
+  test("plans a recovery unless --yes is given, and cancels a delivery", async () => {
+    const subscription = await fixture.pull({}, { filter: "source = /none" });
+    await subscription.publish("a");
+    await weir(`subscriptions update ${subscription.name} --filter source=${subscription.source}`);
+    const recover = `deliveries recover ${subscription.name} --mode missing --since now-30d`;
+    expect(await weir(recover)).toMatchObject({
+      stdout: expect.stringMatching(/^To create +1$/m) as string,
+      stderr: expect.stringContaining("Add --yes") as string,
+    });
+    expect((await weir(`deliveries recoveries ${subscription.name}`)).stdout).toBe("No recoveries.\n");
+
+    const { recovery } = await json<{ recovery: { name: string } }>(`${recover} --yes`);
+    await expect
+      .poll(async () => (await weir("deliveries recoveries")).stdout)
+      .toMatch(new RegExp(`${recovery.name} +completed +missing +1 `));
+    expect(await weir(`deliveries cancel-recovery ${recovery.name}`)).toMatchObject({ code: 1 });
+    expect(await json(`deliveries cancel ${(await subscription.delivery("a")).name}`)).toMatchObject({
+      state: "DELIVERY_STATE_CANCELLED",
+    });
+  });
+});
+
+describe("weir listen", () => {
+  const listeners = async (): Promise<string[]> =>
+    (await fixture.clients.subscriptions.listSubscriptions({})).subscriptions
+      .map(({ name }) => name)
+      .filter((name) => name.includes("/listen-"));
+
+  test.each(["SIGINT", "SIGHUP"] as const)(
+    "posts what a webhook would get, retries a failure, and cleans up on %s",
+    async (signal) => {
+      await using remote = await startReceiver();
+      await using local = await startReceiver(() => (local.requests.length === 1 ? 500 : 204));
+      const subscription = await fixture.webhook({ url: remote.url });
+      const running = startCommand(
+        ["listen", `source = "${subscription.source}"`, "--forward-to", local.url],
+        { cwd: tmpdir(), env },
+      );
+      await expect.poll(listeners, { timeout: 30_000 }).toHaveLength(1);
+      const data = '{\n  "big": 12345678901234567890, "text": "grün"\n}';
+      const time = new Date().toISOString().replace("Z", "+00:00");
+      await subscription.publish({
+        id: "a",
+        type: "t\u202e",
+        time,
+        datacontenttype: "application/json",
+        data,
+      });
+      await expect
+        .poll(() => running.written)
+        .toMatch(/ 500 .* t\ufffd {2}events\/.*\n.* 204 .*\(attempt 2\)\n$/);
+      running.kill(signal);
+      const { code, stderr } = await running.ended;
+      expect([code, await listeners()]).toEqual([0, []]);
+
+      await subscription.until("a", "DELIVERED");
+      const [first, { headers, body }] = [local.requests[0]!, local.requests[1]!];
+      expect(String(body)).toContain(data);
+      expect(String(body)).toBe(String(remote.requests[0]!.body));
+      expect(headers["webhook-id"]).toBe(first.headers["webhook-id"]);
+      const secret = /^Signing secret: (\S+)$/m.exec(stderr)![1]!;
+      expect(new Webhook(secret).verify(body, headers as Record<string, string>)).toMatchObject({ id: "a" });
+    },
+    60_000,
+  );
+});
+
+describe("weir publish, get, search and status", () => {
+  test("publishes one event from flags, and finds it by the name in the search table", async () => {
+    const published = await weir(
+      "publish --source /flags --type t --ext tenant=eu --time now-1m --wait --data",
+      '{"a": 1.0}',
+    );
+    const name = published.stdout.trim();
+    expect((await weir(`get ${name} --json`)).stdout).toMatch(/"tenant":"eu","data":\{"a": 1\.0\}\}\n$/);
+    expect(await weir("get /flags none")).toMatchObject({ code: 1 });
+    expect(await json("search", "-tags:noise source = /flags", "--limit", "5")).toMatchObject({
+      source: "/flags",
+    });
+
+    for (const [args, expected] of [
+      [
+        ["search", "source = /flags"],
+        new RegExp(`TIME +LEVEL +TYPE +SUBJECT +EVENT.*\r\n.* ${name}\r\n1 of 1`),
+      ],
+      [["get", name], /^tenant +eu\r$.*^\{"a": 1\.0\}\r$/ms],
+    ] as const) {
+      const running = startCommand(args, { cwd: tmpdir(), env, isOnTerminal: true });
+      await expect.poll(() => running.written, { timeout: 30_000 }).toMatch(expected);
+      running.type("");
+      await running.ended;
+    }
+  }, 60_000);
+
+  test("reports the status, and skips what the token may not read", async () => {
+    expect((await weir("status")).stdout).toMatch(/^consumers\/\S+ +ok +running/m);
+    const { stdout } = await weir(
+      "status --json --token",
+      await fixture.weir.token({ scope: "events.read" }),
+    );
+    expect((JSON.parse(stdout) as { checks: unknown[] }).checks.slice(-2)).toMatchObject([
+      { name: "consumers", status: "skipped" },
+      { name: "subscriptions", status: "skipped" },
+    ]);
+    expect(await weir("status --token invalid")).toMatchObject({ code: 3 });
+  });
+});
+
+describe("docs/webhooks.md", () => {
+  const page = readFileSync(join(ROOT, "docs/webhooks.md"), "utf8");
+  const receivers = [...page.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code!);
+
+  /** Runs the page's first command that starts with these words. */
+  function runFromPage(start: string, port: string, ...more: readonly string[]): Promise<Run> {
+    const line = new RegExp(`^npx weir (${start}.*)$`, "m").exec(page)![1]!.replace("3000", port);
+    const [first, ...rest] = [...line.matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word);
+    return weir(first!, ...rest, ...more);
+  }
+
+  test("has two receivers", () => expect(receivers).toHaveLength(2));
+
+  test.each([
+    ["hmac", 0, "WEBHOOK_SECRET"],
+    ["ed25519", 1, "WEBHOOK_PUBLIC_KEY"],
+  ])(
+    "the %s receiver verifies a webhook, and rejects a wrong key",
+    async (scheme, index, variable) => {
+      const port = String(await freePort());
+      await weir("subscriptions delete orders --yes");
+      const { stdout } = await runFromPage("subscriptions create", port, "--signature", scheme);
+      const code = receivers[index]!.replace("3000", port);
+      const receiver = spawn(process.execPath, ["--input-type=module", "--eval", code], {
+        cwd: ROOT,
+        env: { [variable]: /\bwh(sec|pk)_\S+/.exec(stdout)![0] },
+        stdio: ["ignore", "pipe", "inherit"],
+      });
+      onTestFinished(() => void receiver.kill());
+      let printed = "";
+      await once(
+        receiver.stdout.on("data", (chunk: Buffer) => (printed += String(chunk))),
+        "data",
+      );
+
+      await runFromPage("publish", port);
+      await expect.poll(() => printed).toBe(`listening\n${/The receiver prints `(.*?)`/.exec(page)![1]}\n`);
+      await expect
+        .poll(async () => (await runFromPage("deliveries list", port)).stdout)
+        .toContain("delivered");
+      expect(await runFromPage("subscriptions test", port)).toMatchObject({ code: 0 });
+      await weir("subscriptions rotate-secret orders --overlap 0");
+      expect((await runFromPage("subscriptions test", port)).stdout).toMatch(/rejected +401/);
+    },
+    30_000,
+  );
+});
