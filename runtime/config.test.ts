@@ -368,7 +368,15 @@ describe("secrets", () => {
       (setting) => "secret" in setting && setting.secret,
     );
     expect(new Set<string>(secrets.map((setting) => setting.name))).toEqual(
-      new Set(["WEIR_DATABASE_URL", "WEIR_JWT_SECRET", "WEIR_KAFKA_PASSWORD", "WEIR_READ_DATABASE_URL"]),
+      new Set([
+        "WEIR_DATABASE_URL",
+        "WEIR_JWT_SECRET",
+        "WEIR_KAFKA_PASSWORD",
+        "WEIR_OUTBOXES",
+        "WEIR_READ_DATABASE_URL",
+        "WEIR_SECRET_KEYS",
+        "WEIR_WEBHOOK_PROXY",
+      ]),
     );
     const env = { ...MINIMAL, ...Object.fromEntries(secrets.map((setting) => [setting.name, secret])) };
     const problems = problemsOf(ALL, env);
