@@ -117,25 +117,39 @@ async function selectViews(
   limit: number,
   signal: AbortSignal | undefined,
 ): Promise<readonly DeliveryView[]> {
-  const { id: subscriptionId, uid: subscriptionUid, deletedAt } = subscriptions;
   const rows = await ormRead(db, signal)
-    .select({ delivery: deliveries, subscriptionId, subscriptionUid, deletedAt })
+    .select(VIEW_FIELDS)
     .from(deliveries)
     .innerJoin(subscriptions, eq(subscriptions.key, deliveries.subscription))
     .where(condition)
     .orderBy(desc(deliveries.createdAt), desc(deliveries.id))
     .limit(limit);
-  return rows.map(({ delivery, deletedAt: finishedAt, ...names }) => ({
-    ...delivery,
-    ...names,
-    // Workers cancel a deleted subscription's deliveries in batches. Until then they are shown as they will be.
-    ...(finishedAt !== null &&
-      delivery.finishedAt === null && {
-        state: "CANCELLED" as const,
-        failureReason: "SUBSCRIPTION_DELETED" as const,
-        finishedAt,
-        dueAt: null,
-        leasedAt: null,
-      }),
-  }));
+  return rows.map(toView);
+}
+
+/** What to select for {@link toView}, from deliveries joined with their subscriptions. */
+export const VIEW_FIELDS = {
+  delivery: deliveries,
+  names: { subscriptionId: subscriptions.id, subscriptionUid: subscriptions.uid },
+  deletedAt: subscriptions.deletedAt,
+};
+
+interface ViewRow {
+  readonly delivery: typeof deliveries.$inferSelect;
+  readonly names: Pick<DeliveryView, "subscriptionId" | "subscriptionUid">;
+  readonly deletedAt: bigint | null;
+}
+
+/** Workers cancel a deleted subscription's deliveries in batches. Until then they are shown as they will be. */
+export function toView({ delivery, names, deletedAt }: ViewRow): DeliveryView {
+  const view = { ...delivery, ...names };
+  if (deletedAt === null || delivery.finishedAt !== null) return view;
+  return {
+    ...view,
+    state: "CANCELLED",
+    failureReason: "SUBSCRIPTION_DELETED",
+    finishedAt: deletedAt,
+    dueAt: null,
+    leasedAt: null,
+  };
 }

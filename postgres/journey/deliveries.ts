@@ -6,7 +6,7 @@ import { type EventIdentity } from "#core/event-name.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { eventHash } from "../deliveries/keys.ts";
-import { type DeliveryView, readAttempts } from "../deliveries/read.ts";
+import { type DeliveryView, readAttempts, toView, VIEW_FIELDS } from "../deliveries/read.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { MAX_ROWS } from "./facts.ts";
 
@@ -29,11 +29,10 @@ export async function deliveriesOf(
   event: EventIdentity & { readonly time: bigint },
   signal: AbortSignal,
 ): Promise<DeliveryFacts> {
-  const { id: subscriptionId, uid: subscriptionUid, deletedAt } = subscriptions;
   // A delivery that a recovery created is younger than its event's row.
   const fannedOut = sql<number>`(count(*) filter (where ${deliveries.createdAt} = ${deliveries.storedAt}) over ())::int4`;
   const rows = await ormRead(db, signal)
-    .select({ delivery: deliveries, names: { subscriptionId, subscriptionUid }, deletedAt, fannedOut })
+    .select({ ...VIEW_FIELDS, fannedOut })
     .from(deliveries)
     .innerJoin(subscriptions, eq(subscriptions.key, deliveries.subscription))
     .where(and(eq(deliveries.occurredAt, event.time), eq(deliveries.eventHash, eventHash(event))))
@@ -46,21 +45,11 @@ export async function deliveriesOf(
   const ids = shown.map(({ delivery }) => delivery.id);
   const attempts = await readAttempts(db, ids, { limit: MAX_ATTEMPTS + 1, signal });
   return {
-    deliveries: shown.map(({ delivery, names, deletedAt: finishedAt }) => ({
-      ...delivery,
-      ...names,
-      // Workers cancel a deleted subscription's deliveries in batches, and may not have reached this one.
-      ...(finishedAt !== null && delivery.finishedAt === null && { ...CANCELLED_BY_DELETION, finishedAt }),
-      attempts: attempts.get(delivery.id)?.slice(-MAX_ATTEMPTS) ?? [],
+    deliveries: shown.map((row) => ({
+      ...toView(row),
+      attempts: attempts.get(row.delivery.id)?.slice(-MAX_ATTEMPTS) ?? [],
     })),
     fanOut: first.fannedOut === 0 ? undefined : { time: first.delivery.storedAt, count: first.fannedOut },
     truncated: rows.length > MAX_ROWS || [...attempts.values()].some(({ length }) => length > MAX_ATTEMPTS),
   };
 }
-
-const CANCELLED_BY_DELETION = {
-  state: "CANCELLED",
-  failureReason: "SUBSCRIPTION_DELETED",
-  dueAt: null,
-  leasedAt: null,
-} as const;
