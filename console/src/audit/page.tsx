@@ -1,5 +1,133 @@
-import { Page } from "../ui/page.tsx";
+import { useQuery } from "@connectrpc/connect-query";
+import { History } from "lucide-react";
+import { Link } from "wouter";
 
-export default function RoutePage() {
-  return <Page title="Audit log" />;
+import { type AuditEntry, AuditService } from "#gen/weir/admin/v1/audit_pb.ts";
+import { Pager, useHrefWith, usePageToken } from "../admin/navigation.tsx";
+import { humanize, idOf, Text } from "../admin/values.tsx";
+import { href, useUrlState } from "../lib/url-state.ts";
+import { CodeBlock, Details } from "../ui/details.tsx";
+import { Dialog } from "../ui/dialog.tsx";
+import { Badge, EmptyState } from "../ui/feedback.tsx";
+import { Checkbox } from "../ui/fields.tsx";
+import { Page } from "../ui/page.tsx";
+import { Panel } from "../ui/panel.tsx";
+import { type Column, Table } from "../ui/table.tsx";
+import { Time } from "../ui/time.tsx";
+
+const PAGES = new Map([
+  ["consumers", "/consumers"],
+  ["deadLetters", "/dead-letters"],
+  ["outboxes", "/outboxes"],
+  ["redrives", "/dead-letters"],
+  ["subscriptions", "/subscriptions"],
+]);
+
+const COLUMNS: readonly Column<AuditEntry>[] = [
+  { header: "Time", width: 170, cell: ({ time }) => <Time value={time} /> },
+  { header: "User", width: 150, cell: ({ principal }) => <Text>{principal}</Text> },
+  {
+    header: "Action",
+    width: 250,
+    cell: ({ method, dryRun }) => (
+      <>
+        {humanize(idOf(method))} {dryRun && <Badge>Dry run</Badge>}
+      </>
+    ),
+  },
+  { header: "Resource", cell: ({ resource }) => <Resource name={resource} /> },
+  { header: "Result", width: 220, cell: ({ result }) => <Result result={result} /> },
+];
+
+/** Who changed what, newest first. */
+export default function AuditPage() {
+  const [name, setName] = useUrlState("name");
+  const [dryRuns, setDryRuns] = useUrlState("dryRuns", "show");
+  const hrefWith = useHrefWith();
+  const request = { pageSize: 100, pageToken: usePageToken() };
+  const query = useQuery(AuditService.method.listAuditEntries, request, { refetchInterval: 10_000 });
+  return (
+    <Page
+      title="Audit log"
+      description="Every administrative change, including dry runs and rejected calls."
+      actions={
+        <Checkbox
+          label="Show dry runs"
+          checked={dryRuns === "show"}
+          onChange={(isOn) => setDryRuns(isOn ? "show" : "hide")}
+        />
+      }
+    >
+      <Panel flush query={query}>
+        {({ auditEntries, nextPageToken }) => (
+          <>
+            <Table
+              label="Audit entries"
+              columns={COLUMNS}
+              rows={auditEntries.filter(({ dryRun }) => dryRuns === "show" || !dryRun)}
+              rowKey={(entry) => entry.name}
+              rowHref={(entry) => hrefWith({ name: entry.name })}
+              empty={
+                <EmptyState
+                  icon={History}
+                  title={auditEntries.length > 0 ? "This page has only dry runs" : "No changes yet"}
+                >
+                  Replays, restarts and changes to subscriptions are recorded here.
+                </EmptyState>
+              }
+            />
+            <Pager next={nextPageToken} />
+            {name !== "" && (
+              <EntryDialog
+                entry={auditEntries.find((entry) => entry.name === name)}
+                onClose={() => setName("")}
+              />
+            )}
+          </>
+        )}
+      </Panel>
+    </Page>
+  );
+}
+
+function EntryDialog({
+  entry,
+  onClose,
+}: {
+  readonly entry: AuditEntry | undefined;
+  readonly onClose: () => void;
+}) {
+  if (entry === undefined) {
+    return (
+      <Dialog title="This entry is not on this page" onClose={onClose}>
+        <p>Newer entries have been added. Look for it on the next pages.</p>
+      </Dialog>
+    );
+  }
+  return (
+    <Dialog wide title={humanize(idOf(entry.method))} description={entry.name} onClose={onClose}>
+      <Details
+        items={[
+          ["Time", <Time value={entry.time} precise />],
+          ["User", entry.principal],
+          ["Method", <code>{entry.method}</code>],
+          ["Resource", entry.resource && <Resource name={entry.resource} />],
+          ["Dry run", entry.dryRun ? "Yes, nothing was changed" : "No"],
+          ["Result", <Result result={entry.result} />],
+        ]}
+      />
+      <CodeBlock label="Request and outcome" text={JSON.stringify(entry.detail ?? {}, null, 2)} />
+    </Dialog>
+  );
+}
+
+function Resource({ name }: { readonly name: string }) {
+  const path = PAGES.get(name.split("/")[0] ?? "");
+  const text = <Text className="mono">{name}</Text>;
+  return path === undefined ? text : <Link href={href(path, { name })}>{text}</Link>;
+}
+
+function Result({ result }: { readonly result: string }) {
+  if (result === "STARTED") return <Badge tone="warning">Running or interrupted</Badge>;
+  return <Badge tone={result === "OK" ? "success" : "danger"}>{result}</Badge>;
 }

@@ -1,5 +1,106 @@
-import { Page } from "../ui/page.tsx";
+import { useQuery } from "@connectrpc/connect-query";
+import { Plus, Webhook } from "lucide-react";
+import { lazy } from "react";
 
-export default function RoutePage() {
-  return <Page title="Subscriptions" />;
+import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { Pager, usePageToken } from "../admin/navigation.tsx";
+import { idOf, Text } from "../admin/values.tsx";
+import { useMissingScope } from "../auth/session.ts";
+import { href, setParams, useParams } from "../lib/url-state.ts";
+import { Button } from "../ui/button.tsx";
+import { EmptyState } from "../ui/feedback.tsx";
+import { Page } from "../ui/page.tsx";
+import { Panel } from "../ui/panel.tsx";
+import { type Column, Table } from "../ui/table.tsx";
+import { Time } from "../ui/time.tsx";
+import { DeliveryDetail } from "./delivery.tsx";
+import { SubscriptionDetail } from "./detail.tsx";
+import { destinationOf, formatBacklog, StatusBadge } from "./status.tsx";
+
+// The form brings the filter editor, which is large.
+const SubscriptionForm = lazy(() => import("./form.tsx"));
+
+const COLUMNS: readonly Column<Subscription>[] = [
+  {
+    header: "Subscription",
+    cell: ({ name, description }) => <span title={description}>{idOf(name)}</span>,
+  },
+  { header: "Status", width: 116, cell: (subscription) => <StatusBadge subscription={subscription} /> },
+  {
+    header: "Destination",
+    cell: (subscription) => <Text className="mono muted">{destinationOf(subscription)}</Text>,
+  },
+  {
+    header: "Filter",
+    cell: ({ filter }) => (
+      <Text className={filter === "" ? "muted" : "mono muted"}>{filter || "Every event"}</Text>
+    ),
+  },
+  { header: "Backlog", width: 90, align: "right", cell: formatBacklog },
+  {
+    header: "Last success",
+    width: 124,
+    align: "right",
+    cell: ({ health }) => <Time value={health?.lastSuccessTime} relative />,
+  },
+];
+
+/** The subscriptions, or the subscription, delivery or form that the URL names. */
+export default function SubscriptionsPage() {
+  const params = useParams();
+  const name = params.get("name") ?? "";
+  if (params.has(name === "" ? "new" : "edit"))
+    return <SubscriptionForm key={name} name={name} filter={params.get("filter") ?? ""} />;
+  if (name === "") return <SubscriptionList />;
+  return name.split("/")[2] === "deliveries" ? (
+    <DeliveryDetail key={name} name={name} />
+  ) : (
+    <SubscriptionDetail key={name} name={name.split("/", 2).join("/")} />
+  );
+}
+
+function SubscriptionList() {
+  const query = useQuery(
+    SubscriptionService.method.listSubscriptions,
+    { pageToken: usePageToken() },
+    { refetchInterval: 5000 },
+  );
+  return (
+    <Page
+      title="Subscriptions"
+      description="Send matching events to a webhook, or let clients pull them."
+      actions={
+        <Button
+          variant="primary"
+          icon={Plus}
+          scope="subscriptions.write"
+          disabledReason={useMissingScope("events.read")}
+          onClick={() => setParams({ new: "1" })}
+        >
+          New subscription
+        </Button>
+      }
+    >
+      <Panel flush query={query}>
+        {({ subscriptions, nextPageToken }) => (
+          <>
+            <Table
+              label="Subscriptions"
+              columns={COLUMNS}
+              rows={subscriptions}
+              rowKey={({ name }) => name}
+              rowHref={({ name }) => href("/subscriptions", { name })}
+              empty={
+                <EmptyState icon={Webhook} title="No subscriptions yet">
+                  A subscription gets one delivery for each matching event, with signatures, retries and a
+                  record of every attempt.
+                </EmptyState>
+              }
+            />
+            <Pager next={nextPageToken} />
+          </>
+        )}
+      </Panel>
+    </Page>
+  );
 }

@@ -1,0 +1,59 @@
+import { useMutation } from "@tanstack/react-query";
+import { type ComponentProps, type ReactNode, useState } from "react";
+
+import { Button } from "../ui/button.tsx";
+import { Dialog } from "../ui/dialog.tsx";
+import { ErrorNotice } from "../ui/feedback.tsx";
+import { toast } from "../ui/toast.tsx";
+
+interface ActionButtonProps extends Omit<ComponentProps<typeof Button>, "children" | "onClick" | "busy"> {
+  readonly run: () => Promise<unknown>;
+  /** The toast shown on success. */
+  readonly done: string;
+  /** Asks first, with this explanation of the consequences. */
+  readonly warning?: ReactNode;
+  readonly children: string;
+}
+
+/** A button for an action that can be undone. A failure opens a dialog, so that it cannot be missed. */
+export function ActionButton({ run, done, warning, children, ...button }: ActionButtonProps) {
+  const [isAsking, setAsking] = useState(false);
+  const { mutate, reset, error, isPending } = useMutation({
+    mutationFn: () => run(),
+    onSuccess: () => toast(done),
+    onSettled: () => setAsking(false),
+  });
+  const dismiss = (): void => setAsking(false);
+  return (
+    <>
+      <Button
+        {...button}
+        busy={isPending}
+        onClick={() => (warning === undefined ? mutate() : setAsking(true))}
+      >
+        {children}
+      </Button>
+      {isAsking && (
+        <Dialog
+          title="Are you sure?"
+          onClose={dismiss}
+          footer={
+            <>
+              <Button onClick={dismiss}>Cancel</Button>
+              <Button variant="primary" busy={isPending} onClick={() => mutate()}>
+                {children}
+              </Button>
+            </>
+          }
+        >
+          <p>{warning}</p>
+        </Dialog>
+      )}
+      {error && (
+        <Dialog title={`${children} failed`} onClose={reset} footer={<Button onClick={reset}>OK</Button>}>
+          <ErrorNotice error={error} />
+        </Dialog>
+      )}
+    </>
+  );
+}

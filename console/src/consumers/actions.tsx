@@ -1,0 +1,127 @@
+import { Ellipsis, Eraser, Pause, Play, RotateCcw, Square } from "lucide-react";
+import { useState } from "react";
+
+import { type Consumer, DesiredState } from "#gen/weir/admin/v1/consumer_pb.ts";
+import { ActionButton } from "../admin/action-button.tsx";
+import { api } from "../admin/clients.ts";
+import { PlanTable } from "../admin/plan.tsx";
+import { Count, idOf } from "../admin/values.tsx";
+import { Button } from "../ui/button.tsx";
+import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { Menu, MenuItem } from "../ui/menu.tsx";
+import { toast } from "../ui/toast.tsx";
+import { RestartDialog } from "./restart-dialog.tsx";
+
+/** The controls of a consumer group. */
+export function ConsumerActions({ consumer }: { readonly consumer: Consumer }) {
+  const { name, desiredState } = consumer;
+  const [dialog, setDialog] = useState<"restart" | "clear">();
+  const close = (): void => setDialog(undefined);
+  const isStopped = desiredState === DesiredState.STOPPED;
+  const restarting = desiredState === DesiredState.RESTARTING ? "A restart is in progress." : undefined;
+  return (
+    <>
+      {desiredState === DesiredState.PAUSED && (
+        <ActionButton
+          variant="primary"
+          icon={Play}
+          scope="admin.write"
+          run={() => api.consumers.resumeConsumer({ name })}
+          done="The group is resuming."
+        >
+          Resume
+        </ActionButton>
+      )}
+      {(desiredState === DesiredState.RUNNING || restarting !== undefined) && (
+        <ActionButton
+          icon={Pause}
+          scope="admin.write"
+          disabledReason={restarting}
+          warning="While the group is paused, Weir accepts events but does not store them or create their deliveries. They wait in Kafka until you resume it."
+          run={() => api.consumers.pauseConsumer({ name })}
+          done="The group is pausing."
+        >
+          Pause
+        </ActionButton>
+      )}
+      {isStopped ? (
+        <ActionButton
+          key="start"
+          variant="primary"
+          icon={Play}
+          scope="admin.write"
+          run={() => api.consumers.startConsumer({ name })}
+          done="The group is starting."
+        >
+          Start
+        </ActionButton>
+      ) : (
+        <ActionButton
+          key="stop"
+          icon={Square}
+          scope="admin.write"
+          warning="While the group is stopped, Weir accepts events but does not store them. Stopping also abandons a restart that is in progress."
+          run={() => api.consumers.stopConsumer({ name })}
+          done="The group is stopping."
+        >
+          Stop
+        </ActionButton>
+      )}
+      <Button
+        icon={RotateCcw}
+        scope="admin.write"
+        disabledReason={restarting}
+        onClick={() => setDialog("restart")}
+      >
+        Restart…
+      </Button>
+      <Menu trigger={<Button icon={Ellipsis} aria-label="More actions" />}>
+        <MenuItem
+          danger
+          icon={Eraser}
+          scope="admin.write"
+          disabledReason={isStopped ? undefined : "Stop the group first."}
+          onSelect={() => setDialog("clear")}
+        >
+          Clear checkpoints…
+        </MenuItem>
+      </Menu>
+      {dialog === "restart" && <RestartDialog consumer={consumer} onClose={close} />}
+      {dialog === "clear" && <ClearDialog name={name} onClose={close} />}
+    </>
+  );
+}
+
+function ClearDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
+  return (
+    <ConfirmDialog
+      title={`Clear the checkpoints of ${idOf(name)}`}
+      description="Use this for a group that is being retired. Kafka's offsets, events and dead letters remain."
+      plan={() => api.consumers.clearCheckpoints({ name, dryRun: true })}
+      blocked={({ cleared }) => (cleared.length === 0 ? "The group has no checkpoints." : undefined)}
+      phrase={idOf(name)}
+      action="Clear checkpoints"
+      run={() =>
+        api.consumers.clearCheckpoints({ name, dryRun: false }).then(() => toast("Checkpoints cleared."))
+      }
+      onClose={onClose}
+    >
+      {({ cleared }) => (
+        <PlanTable
+          label="Plan"
+          rows={cleared}
+          rowKey={({ topic, partition }) => `${topic}:${partition}`}
+          columns={[
+            { header: "Partition", cell: ({ partition }) => partition },
+            { header: "Checkpoint", align: "right", cell: ({ stored }) => <Count value={stored} /> },
+            {
+              header: "Resumes at",
+              align: "right",
+              cell: ({ committed }) => (committed === undefined ? "Log start" : <Count value={committed} />),
+            },
+          ]}
+        />
+      )}
+    </ConfirmDialog>
+  );
+}

@@ -1,0 +1,136 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { CircleCheck, RotateCcw, SearchX } from "lucide-react";
+import { useState } from "react";
+
+import { type DeadLetter, DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
+import { useSelection } from "../admin/selection.tsx";
+import { Dash, humanize, Text } from "../admin/values.tsx";
+import { formatBytes, formatCount, plural } from "../lib/format.ts";
+import { useUrlState } from "../lib/url-state.ts";
+import { Button } from "../ui/button.tsx";
+import { EmptyState, Notice } from "../ui/feedback.tsx";
+import { Select, TextField } from "../ui/fields.tsx";
+import { Panel } from "../ui/panel.tsx";
+import { type Column, Table } from "../ui/table.tsx";
+import { Time } from "../ui/time.tsx";
+import { REASONS, ReplayBadge } from "./labels.tsx";
+import { ReplayDialog } from "./replay-dialog.tsx";
+
+const REASON_OPTIONS = [
+  { value: "", label: "All reasons" },
+  ...[...REASONS.keys()].map((value) => ({ value, label: humanize(value) })),
+];
+
+const COLUMNS: readonly Column<DeadLetter>[] = [
+  { header: "Time", width: 160, cell: ({ time }) => <Time value={time} /> },
+  { header: "Reason", width: 140, cell: ({ reason }) => humanize(reason || "FOREIGN_RECORD") },
+  { header: "Problem", cell: ({ detail }) => <Text className="muted">{detail}</Text> },
+  { header: "Partition", width: 76, align: "right", cell: ({ origin }) => origin.value?.position?.partition },
+  { header: "Offset", width: 96, align: "right", cell: ({ origin }) => origin.value?.position?.offset },
+  {
+    header: "Size",
+    width: 84,
+    align: "right",
+    cell: ({ valueSize }) => (valueSize === undefined ? <Dash /> : formatBytes(valueSize)),
+  },
+  { header: "Status", width: 130, cell: (letter) => <ReplayBadge letter={letter} /> },
+];
+
+/** The dead letters that match the filter in the URL, with a bulk replay. */
+export function DeadLetterList() {
+  const [[filter], [reason]] = [useUrlState("filter"), useUrlState("reason")];
+  const pageToken = usePageToken();
+  const hrefWith = useHrefWith();
+  const query = useQuery(
+    DeadLetterAdminService.method.listDeadLetters,
+    { filter, reason, pageToken },
+    { refetchInterval: 10_000 },
+  );
+  const selection = useSelection(query.data?.deadLetters.filter(({ origin }) => origin.case === "log") ?? []);
+  const [replaying, setReplaying] = useState<readonly string[]>();
+  const count = selection.names.length;
+  return (
+    <>
+      <div className="admin-toolbar">
+        <FilterForm key={filter} filter={filter} />
+        <Select
+          hideLabel
+          label="Reason"
+          options={REASON_OPTIONS}
+          value={reason}
+          onChange={(value) => setListParams({ reason: value })}
+        />
+        <Button
+          icon={RotateCcw}
+          scope="admin.write"
+          disabledReason={count === 0 ? "Select the dead letters to replay." : undefined}
+          onClick={() => setReplaying(selection.names)}
+        >
+          Replay {count > 0 && formatCount(count)} selected…
+        </Button>
+      </div>
+      <Panel flush query={query}>
+        {({ deadLetters, nextPageToken, truncated, scanned }) => (
+          <>
+            {truncated && (
+              <Notice tone="warning">
+                The search reached its time limit after {plural(scanned, "dead letter")}. The next page
+                continues it.
+              </Notice>
+            )}
+            <Table
+              label="Dead letters"
+              columns={[selection.column, ...COLUMNS]}
+              rows={deadLetters}
+              rowKey={({ name }) => name}
+              rowHref={({ name }) => hrefWith({ name })}
+              empty={
+                filter + reason + pageToken === "" && !truncated ? (
+                  <EmptyState icon={CircleCheck} title="No dead letters">
+                    A record that cannot be stored is kept here, so that you can inspect and replay it.
+                  </EmptyState>
+                ) : (
+                  <EmptyState icon={SearchX} title="No matching dead letters on this page" />
+                )
+              }
+            />
+            <Pager next={nextPageToken} />
+          </>
+        )}
+      </Panel>
+      {replaying && (
+        <ReplayDialog
+          names={replaying}
+          onReplayed={selection.clear}
+          onClose={() => setReplaying(undefined)}
+        />
+      )}
+    </>
+  );
+}
+
+function FilterForm({ filter }: { readonly filter: string }) {
+  const [draft, setDraft] = useState(filter);
+  const apply = (): void => {
+    if (draft.trim() !== filter) setListParams({ filter: draft.trim() });
+  };
+  return (
+    <form
+      onSubmit={(event) => {
+        event.preventDefault();
+        apply();
+      }}
+    >
+      <TextField
+        hideLabel
+        mono
+        label="Filter"
+        placeholder="Filter, such as time >= now-1h AND partition = 3"
+        value={draft}
+        onChange={setDraft}
+        onBlur={apply}
+      />
+    </form>
+  );
+}

@@ -1,0 +1,20 @@
+import { type Outbox, RelayState } from "#gen/weir/admin/v1/outbox_pb.ts";
+import { labelOf } from "../admin/values.tsx";
+import { Badge } from "../ui/feedback.tsx";
+
+/** Whether an outbox is being relayed. */
+export function RelayBadge({ outbox: { relayState } }: { readonly outbox: Outbox }) {
+  if (relayState === RelayState.RUNNING) return <Badge tone="success">Relaying</Badge>;
+  return <Badge tone="danger">{labelOf(RelayState, relayState)}</Badge>;
+}
+
+/** Why an outbox is not being relayed, or undefined if it is. */
+export function relayProblemOf({ relayState, lastError }: Outbox): string | undefined {
+  if (relayState === RelayState.RUNNING) return undefined;
+  return lastError || "No worker with the relay role has reported in the last minute.";
+}
+
+/** An outbox's counts, which are absent if it cannot be read. */
+export function countsOf(outbox: Outbox): Partial<Pick<Outbox, "pending" | "poisoned">> {
+  return outbox.relayState === RelayState.UNAVAILABLE ? {} : outbox;
+}

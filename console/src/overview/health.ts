@@ -1,0 +1,153 @@
+import { useQuery } from "@connectrpc/connect-query";
+
+import { ConsumerAdminService, type ListConsumersResponse } from "#gen/weir/admin/v1/consumer_pb.ts";
+import {
+  DeadLetterAdminService,
+  type GetDeadLetterDepthResponse,
+} from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { type ListOutboxesResponse, OutboxAdminService } from "#gen/weir/admin/v1/outbox_pb.ts";
+import { type ListSubscriptionsResponse, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { idOf } from "../admin/values.tsx";
+import { messageOf } from "../api/errors.ts";
+import { useMissingScope } from "../auth/session.ts";
+import { formatOldestAge, isBehind, statusOf as consumerStatus } from "../consumers/status.tsx";
+import { formatCount, plural } from "../lib/format.ts";
+import { href } from "../lib/url-state.ts";
+import { countsOf, relayProblemOf } from "../outboxes/status.tsx";
+import { formatBacklog, statusOf as subscriptionStatus } from "../subscriptions/status.tsx";
+import { type Tone } from "../ui/feedback.tsx";
+
+/** Something that an operator should look at. */
+export interface Problem {
+  readonly tone: Tone;
+  readonly title: string;
+  readonly detail: string;
+  readonly href: string;
+}
+
+/** One number about the health of the platform, and the problems behind it. */
+export interface Figure {
+  readonly label: string;
+  readonly href: string;
+  readonly value: string;
+  readonly note: string;
+  readonly problems: readonly Problem[];
+}
+
+type Reading = Pick<Figure, "value" | "note" | "problems">;
+
+/** The health figures. Each loads and fails alone, and a failure is itself a problem. */
+export function useHealth(): readonly Figure[] {
+  const [noAdmin, noSubscriptions] = [useMissingScope("admin.read"), useMissingScope("subscriptions.read")];
+  const options = (missing: string | undefined) => ({
+    enabled: missing === undefined,
+    refetchInterval: 10_000,
+  });
+  const consumers = useQuery(ConsumerAdminService.method.listConsumers, {}, options(noAdmin));
+  const depth = useQuery(DeadLetterAdminService.method.getDeadLetterDepth, {}, options(noAdmin));
+  const subscriptions = useQuery(
+    SubscriptionService.method.listSubscriptions,
+    { pageSize: 200 },
+    options(noSubscriptions),
+  );
+  const outboxes = useQuery(OutboxAdminService.method.listOutboxes, {}, options(noAdmin));
+  return [
+    figureOf("Consumer lag", "/consumers", noAdmin, consumers, readConsumers),
+    figureOf("Dead letters", "/dead-letters", noAdmin, depth, readDepth),
+    figureOf("Failing subscriptions", "/subscriptions", noSubscriptions, subscriptions, readSubscriptions),
+    figureOf("Outbox backlog", "/outboxes", noAdmin, outboxes, readOutboxes),
+  ];
+}
+
+function figureOf<T>(
+  label: string,
+  path: string,
+  missingScope: string | undefined,
+  { data, error }: { readonly data: T | undefined; readonly error: unknown },
+  read: (data: T) => Reading,
+): Figure {
+  const figure = { label, href: path, value: "—", problems: [] };
+  if (missingScope !== undefined) return { ...figure, note: missingScope };
+  if (error) {
+    const problem = {
+      tone: "danger",
+      title: `${label} could not be checked`,
+      detail: messageOf(error),
+      href: path,
+    } as const;
+    return { ...figure, value: "Unknown", note: "Could not be checked", problems: [problem] };
+  }
+  return data === undefined ? { ...figure, note: "Loading…" } : { ...figure, ...read(data) };
+}
+
+function readConsumers({ consumers }: ListConsumersResponse): Reading {
+  const isKnown = consumers.every(({ lag }) => lag !== undefined);
+  const problems = consumers.flatMap((consumer): Problem[] => {
+    const { name, lag, unknown } = consumer;
+    const { label, tone } = consumerStatus(consumer);
+    const detail = lag === undefined ? unknown : `${plural(lag, "record")} waiting.`;
+    const problem = { tone: "warning", detail, href: href("/consumers", { name }) } as const;
+    const group = `Consumer ${idOf(name)}`;
+    if (tone !== "success")
+      return [
+        { ...problem, tone: tone === "danger" ? tone : "warning", title: `${group}: ${label.toLowerCase()}` },
+      ];
+    if (lag === undefined) return [{ ...problem, title: `${group}: lag unknown` }];
+    return isBehind(consumer)
+      ? [{ ...problem, title: `${group} is ${formatOldestAge(consumer)} behind` }]
+      : [];
+  });
+  const total = consumers.reduce((sum, { lag = 0n }) => sum + lag, 0n);
+  return { value: isKnown ? formatCount(total) : "Unknown", note: "Records not yet stored", problems };
+}
+
+function readDepth({ total, replayed }: GetDeadLetterDepthResponse): Reading {
+  const waiting = total - replayed;
+  const problem = {
+    tone: "warning",
+    title: `${plural(waiting, "dead letter")} not replayed`,
+    detail: "These records could not be stored.",
+    href: "/dead-letters",
+  } as const;
+  return { value: formatCount(waiting), note: "Not replayed", problems: waiting > 0n ? [problem] : [] };
+}
+
+function readSubscriptions({ subscriptions, nextPageToken }: ListSubscriptionsResponse): Reading {
+  const problems = subscriptions
+    .filter((subscription) => subscriptionStatus(subscription).tone === "danger")
+    .map((subscription): Problem => ({
+      tone: "danger",
+      title: `Subscription ${idOf(subscription.name)}: ${subscriptionStatus(subscription).label.toLowerCase()}`,
+      detail: subscription.disabledReason || `Backlog of ${formatBacklog(subscription)}.`,
+      href: href("/subscriptions", { name: subscription.name }),
+    }));
+  const note = `Of ${nextPageToken === "" ? "" : "the first "}${plural(subscriptions.length, "subscription")}`;
+  return {
+    value: formatCount(problems.length),
+    note: subscriptions.length === 0 ? "No subscriptions" : note,
+    problems,
+  };
+}
+
+function readOutboxes({ outboxes }: ListOutboxesResponse): Reading {
+  const problems = outboxes.flatMap((outbox): Problem[] => {
+    const { name, poisoned } = outbox;
+    const [link, detail] = [href("/outboxes", { name }), relayProblemOf(outbox)];
+    if (detail !== undefined)
+      return [{ tone: "danger", title: `Outbox ${idOf(name)} is not being relayed`, detail, href: link }];
+    const title = `Outbox ${idOf(name)}: ${plural(poisoned, "poisoned entry", "poisoned entries")}`;
+    return poisoned > 0n
+      ? [{ tone: "warning", title, detail: "These events were not published.", href: link }]
+      : [];
+  });
+  const pending = outboxes.reduce((sum, outbox) => sum + outbox.pending, 0n);
+  const poisoned = outboxes.reduce((sum, outbox) => sum + outbox.poisoned, 0n);
+  const isKnown = outboxes.every((outbox) => countsOf(outbox).pending !== undefined);
+  if (outboxes.length === 0) return { value: "0", note: "No outboxes", problems };
+  if (!isKnown) return { value: "Unknown", note: "An outbox cannot be read", problems };
+  return {
+    value: formatCount(pending + poisoned),
+    note: `${formatCount(pending)} pending, ${formatCount(poisoned)} poisoned`,
+    problems,
+  };
+}

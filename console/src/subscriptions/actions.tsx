@@ -1,0 +1,140 @@
+import { useMutation } from "@tanstack/react-query";
+import { Ellipsis, History, KeyRound, Pause, Pencil, Play, Send, Trash2 } from "lucide-react";
+import { useState } from "react";
+import { useLocation } from "wouter";
+
+import { type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { ActionButton } from "../admin/action-button.tsx";
+import { api } from "../admin/clients.ts";
+import { idOf } from "../admin/values.tsx";
+import { useMissingScope } from "../auth/session.ts";
+import { href } from "../lib/url-state.ts";
+import { Button } from "../ui/button.tsx";
+import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { Details } from "../ui/details.tsx";
+import { Dialog } from "../ui/dialog.tsx";
+import { ErrorNotice } from "../ui/feedback.tsx";
+import { Menu, MenuItem } from "../ui/menu.tsx";
+import { toast } from "../ui/toast.tsx";
+import { AttemptView } from "./attempt.tsx";
+import { RecoverDialog } from "./recover-dialog.tsx";
+import { RotateDialog } from "./secret.tsx";
+import { destinationOf, formatBacklog } from "./status.tsx";
+
+const WRITE = "subscriptions.write";
+
+/** The controls of a subscription. */
+export function SubscriptionActions({ subscription }: { readonly subscription: Subscription }) {
+  const { name, state } = subscription;
+  const [dialog, setDialog] = useState<"recover" | "rotate" | "delete">();
+  const [, navigate] = useLocation();
+  const cannotRead = useMissingScope("events.read");
+  const isWebhook = subscription.destination.case === "webhook";
+  const close = (): void => setDialog(undefined);
+  return (
+    <>
+      {state === SubscriptionState.ACTIVE ? (
+        <ActionButton
+          icon={Pause}
+          scope={WRITE}
+          run={() => api.subscriptions.pauseSubscription({ name })}
+          done="Paused. Deliveries are still collected."
+        >
+          Pause
+        </ActionButton>
+      ) : (
+        <ActionButton
+          variant="primary"
+          icon={Play}
+          scope={WRITE}
+          run={() => api.subscriptions.resumeSubscription({ name })}
+          done="Subscription resumed."
+        >
+          Resume
+        </ActionButton>
+      )}
+      {isWebhook && <TestButton subscription={subscription} />}
+      <Button icon={History} scope={WRITE} disabledReason={cannotRead} onClick={() => setDialog("recover")}>
+        Recover…
+      </Button>
+      <Button
+        icon={Pencil}
+        scope={WRITE}
+        disabledReason={cannotRead}
+        onClick={() => navigate(href("/subscriptions", { name, edit: "1" }))}
+      >
+        Edit
+      </Button>
+      <Menu trigger={<Button icon={Ellipsis} aria-label="More actions" />}>
+        {isWebhook && (
+          <MenuItem icon={KeyRound} scope={WRITE} onSelect={() => setDialog("rotate")}>
+            Rotate signing key…
+          </MenuItem>
+        )}
+        <MenuItem danger icon={Trash2} scope={WRITE} onSelect={() => setDialog("delete")}>
+          Delete…
+        </MenuItem>
+      </Menu>
+      {dialog === "recover" && <RecoverDialog name={name} onClose={close} />}
+      {dialog === "rotate" && <RotateDialog name={name} onClose={close} />}
+      {dialog === "delete" && <DeleteDialog name={name} onClose={close} />}
+    </>
+  );
+}
+
+function TestButton({ subscription }: { readonly subscription: Subscription }) {
+  const { mutate, reset, data, error, isPending } = useMutation({
+    // A webhook's timeout can be up to 60 s.
+    mutationFn: () => api.subscriptions.testSubscription({ name: subscription.name }, { timeoutMs: 70_000 }),
+  });
+  return (
+    <>
+      <Button icon={Send} scope={WRITE} busy={isPending} onClick={() => mutate()}>
+        Send test
+      </Button>
+      {(data ?? error) && (
+        <Dialog
+          wide
+          title="Test result"
+          description={destinationOf(subscription)}
+          onClose={reset}
+          footer={<Button onClick={reset}>Done</Button>}
+        >
+          {data?.attempt && <AttemptView attempt={data.attempt} />}
+          <ErrorNotice error={error} />
+          <p className="muted">The test event is signed like any other, but it is not stored or retried.</p>
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+function DeleteDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
+  const [, navigate] = useLocation();
+  return (
+    <ConfirmDialog
+      title={`Delete ${idOf(name)}`}
+      description="Its unfinished deliveries are cancelled, and its signing keys are lost. This cannot be undone."
+      plan={() => api.subscriptions.deleteSubscription({ name, validateOnly: true })}
+      phrase={idOf(name)}
+      action="Delete subscription"
+      run={() => api.subscriptions.deleteSubscription({ name })}
+      onSuccess={() => {
+        toast("Subscription deleted.");
+        navigate("/subscriptions", { replace: true });
+      }}
+      onClose={onClose}
+    >
+      {({ subscription }) =>
+        subscription && (
+          <Details
+            items={[
+              ["Destination", <code>{destinationOf(subscription)}</code>],
+              ["Deliveries to cancel", <strong>{formatBacklog(subscription)}</strong>],
+            ]}
+          />
+        )
+      }
+    </ConfirmDialog>
+  );
+}

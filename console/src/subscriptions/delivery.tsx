@@ -1,0 +1,137 @@
+import { toJson } from "@bufbuild/protobuf";
+import { TimestampSchema } from "@bufbuild/protobuf/wkt";
+import { useQuery } from "@connectrpc/connect-query";
+import { Ban, Clock, RotateCcw } from "lucide-react";
+import { useState } from "react";
+
+import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { ActionButton } from "../admin/action-button.tsx";
+import { api, LIVE } from "../admin/clients.ts";
+import { DetailPage, useHrefWith } from "../admin/navigation.tsx";
+import { EventLink, EventName, humanize, idOf, labelOf } from "../admin/values.tsx";
+import { Button } from "../ui/button.tsx";
+import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { Details } from "../ui/details.tsx";
+import { EmptyState } from "../ui/feedback.tsx";
+import { Panel } from "../ui/panel.tsx";
+import { Time } from "../ui/time.tsx";
+import { toast } from "../ui/toast.tsx";
+import { AttemptView } from "./attempt.tsx";
+import { DeliveryBadge } from "./deliveries.tsx";
+
+const WRITE = "subscriptions.write";
+
+/** One delivery with the response to each attempt. */
+export function DeliveryDetail({ name }: { readonly name: string }) {
+  const query = useQuery(DeliveryService.method.getDelivery, { name }, LIVE);
+  const subscription = name.split("/", 2).join("/");
+  const current = query.data?.delivery;
+  return (
+    <DetailPage
+      title={`Delivery ${idOf(name)}`}
+      parent={{ label: idOf(subscription), href: useHrefWith()({ name: subscription }) }}
+      status={current && <DeliveryBadge delivery={current} />}
+      actions={current && <Actions delivery={current} />}
+    >
+      <div className="admin-split">
+        <Panel title="Attempts" description="Newest first" query={query}>
+          {({ delivery }) =>
+            delivery?.attempts.length ? (
+              <div className="stack">
+                {delivery.attempts
+                  .map((attempt, index) => <AttemptView key={index} attempt={attempt} />)
+                  .toReversed()}
+              </div>
+            ) : (
+              <EmptyState icon={Clock} title="No attempts yet" />
+            )
+          }
+        </Panel>
+        {current && (
+          <Panel title="Delivery">
+            <Details
+              items={[
+                [
+                  "Event",
+                  <EventLink
+                    name={current.event}
+                    time={current.eventTime && toJson(TimestampSchema, current.eventTime)}
+                  />,
+                ],
+                ["Ended because", current.failureReason && humanize(current.failureReason)],
+                ["Attempts used", current.attemptCount],
+                [
+                  current.leased ? "Lease ends" : "Next attempt",
+                  current.nextAttemptTime && <Time value={current.nextAttemptTime} relative />,
+                ],
+                ["Created", <Time value={current.createTime} precise />],
+                ["Finished", current.endTime && <Time value={current.endTime} precise />],
+                ["Webhook ID", current.webhookId && <code>{current.webhookId}</code>],
+              ]}
+            />
+          </Panel>
+        )}
+      </div>
+    </DetailPage>
+  );
+}
+
+function Actions({ delivery: { name, state } }: { readonly delivery: Delivery }) {
+  const [isResending, setResending] = useState(false);
+  const retry = () => api.deliveries.retryDelivery({ name });
+  // The receiver already has this event, or a later one that replaced it.
+  const isSettled = state === DeliveryState.DELIVERED || state === DeliveryState.COALESCED;
+  return (
+    <>
+      {(state === DeliveryState.PENDING || state === DeliveryState.RETRYING) && (
+        <ActionButton
+          icon={Ban}
+          scope={WRITE}
+          warning="Weir stops trying to deliver this event, unless you retry it later. A request that is in flight may still arrive."
+          run={() => api.deliveries.cancelDelivery({ name })}
+          done="Delivery cancelled."
+        >
+          Cancel delivery
+        </ActionButton>
+      )}
+      {isSettled && (
+        <Button icon={RotateCcw} scope={WRITE} onClick={() => setResending(true)}>
+          Send again…
+        </Button>
+      )}
+      {!isSettled && state !== DeliveryState.PENDING && (
+        <ActionButton
+          variant="primary"
+          icon={RotateCcw}
+          scope={WRITE}
+          run={retry}
+          done="The delivery is queued."
+        >
+          Retry now
+        </ActionButton>
+      )}
+      {isResending && (
+        <ConfirmDialog
+          title="Send this event again"
+          description="The receiver already has this event or a later one. The webhook-id stays the same."
+          plan={() => api.deliveries.getDelivery({ name })}
+          phrase="send"
+          action="Send again"
+          run={() => retry().then(() => toast("The delivery is queued."))}
+          onClose={() => setResending(false)}
+        >
+          {({ delivery }) =>
+            delivery && (
+              <Details
+                items={[
+                  ["Event", <EventName name={delivery.event} />],
+                  [labelOf(DeliveryState, delivery.state), <Time value={delivery.endTime} />],
+                ]}
+              />
+            )
+          }
+        </ConfirmDialog>
+      )}
+    </>
+  );
+}

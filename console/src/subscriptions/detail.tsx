@@ -1,0 +1,155 @@
+import { useQuery } from "@connectrpc/connect-query";
+
+import {
+  CircuitState,
+  Lane,
+  type Subscription,
+  SubscriptionService,
+  SubscriptionState,
+} from "#gen/weir/v1/subscription_pb.ts";
+import { LIVE } from "../admin/clients.ts";
+import { DetailPage, setListParams } from "../admin/navigation.tsx";
+import { idOf, labelOf } from "../admin/values.tsx";
+import { useUrlState } from "../lib/url-state.ts";
+import { Stat } from "../ui/details.tsx";
+import { Notice } from "../ui/feedback.tsx";
+import { Segmented } from "../ui/fields.tsx";
+import { Loaded } from "../ui/panel.tsx";
+import { Time } from "../ui/time.tsx";
+import { SubscriptionActions } from "./actions.tsx";
+import { Deliveries, StateFilter } from "./deliveries.tsx";
+import { Recoveries } from "./recoveries.tsx";
+import { Settings } from "./settings.tsx";
+import { destinationOf, formatBacklog, StatusBadge } from "./status.tsx";
+
+const TABS = [
+  { value: "", label: "Deliveries" },
+  { value: "recoveries", label: "Recoveries" },
+  { value: "settings", label: "Settings" },
+];
+
+const CIRCUIT_NOTES: Partial<Record<CircuitState, string>> = {
+  [CircuitState.CLOSED]: "Requests are sent normally",
+  [CircuitState.OPEN]: "Only probes are sent",
+  [CircuitState.HALF_OPEN]: "One more success closes it",
+};
+
+/** One subscription: its health, deliveries, recoveries and settings. */
+export function SubscriptionDetail({ name }: { readonly name: string }) {
+  const query = useQuery(SubscriptionService.method.getSubscription, { name }, LIVE);
+  const [tab] = useUrlState("tab");
+  const current = query.data?.subscription;
+  return (
+    <DetailPage
+      title={idOf(name)}
+      parent={{ label: "Subscriptions", href: "/subscriptions" }}
+      status={current && <StatusBadge subscription={current} />}
+      description={current && destinationOf(current)}
+      actions={current && <SubscriptionActions subscription={current} />}
+    >
+      <Loaded query={query}>
+        {({ subscription }) =>
+          subscription && (
+            <>
+              <Condition subscription={subscription} />
+              <Health subscription={subscription} />
+            </>
+          )
+        }
+      </Loaded>
+      <div className="admin-toolbar spread">
+        <Segmented
+          label="View"
+          options={TABS}
+          value={tab}
+          onChange={(value) => setListParams({ tab: value })}
+        />
+        {tab === "" && <StateFilter />}
+      </div>
+      {tab === "" && <Deliveries parent={name} />}
+      {tab === "recoveries" && <Recoveries parent={name} />}
+      {tab === "settings" && current && <Settings subscription={current} />}
+    </DetailPage>
+  );
+}
+
+function Condition({ subscription }: { readonly subscription: Subscription }) {
+  const { state, disabledReason, disableTime, health } = subscription;
+  if (state === SubscriptionState.DISABLED) {
+    return (
+      <Notice tone="danger">
+        <strong>
+          Weir disabled this subscription <Time value={disableTime} relative />.
+        </strong>{" "}
+        {disabledReason} Deliveries are still collected, and are sent when you resume it.
+      </Notice>
+    );
+  }
+  if (state === SubscriptionState.PAUSED)
+    return (
+      <Notice tone="warning">
+        This subscription is paused. Deliveries are still collected, and are sent when you resume it.
+      </Notice>
+    );
+  if (health?.failingSince === undefined && health?.holdTime === undefined) return null;
+  return (
+    <Notice tone={health.failingSince ? "danger" : "warning"}>
+      {health.failingSince && (
+        <strong>
+          Every attempt has failed since <Time value={health.failingSince} />.{" "}
+        </strong>
+      )}
+      {health.holdTime ? (
+        <>
+          Nothing is sent before <Time value={health.holdTime} />.
+        </>
+      ) : (
+        "Open a delivery to see the response."
+      )}
+    </Notice>
+  );
+}
+
+function Health({ subscription }: { readonly subscription: Subscription }) {
+  const { health, destination } = subscription;
+  if (health === undefined) return null;
+  const { circuit, lane, oldestPendingTime, lastSuccessTime } = health;
+  return (
+    <div className="stats">
+      <Stat
+        label="Backlog"
+        value={formatBacklog(subscription)}
+        note={
+          oldestPendingTime ? (
+            <>
+              Oldest queued <Time value={oldestPendingTime} relative />
+            </>
+          ) : (
+            "No unfinished deliveries"
+          )
+        }
+      />
+      <Stat
+        label="Last success"
+        value={lastSuccessTime ? <Time value={lastSuccessTime} relative /> : "Never"}
+        note={lastSuccessTime ? <Time value={lastSuccessTime} /> : "No attempt has succeeded"}
+      />
+      {destination.case === "webhook" && (
+        <>
+          <Stat
+            label="Circuit"
+            value={labelOf(CircuitState, circuit)}
+            tone={circuit === CircuitState.OPEN ? "danger" : undefined}
+            note={CIRCUIT_NOTES[circuit]}
+          />
+          <Stat
+            label="Lane"
+            value={labelOf(Lane, lane)}
+            tone={lane === Lane.SLOW ? "warning" : undefined}
+            note={lane === Lane.SLOW ? "Limited until it responds faster" : "Full share of connections"}
+          />
+        </>
+      )}
+    </div>
+  );
+}

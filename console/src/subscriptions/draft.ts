@@ -1,0 +1,144 @@
+import { type MessageInitShape } from "@bufbuild/protobuf";
+import { type Duration, durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
+
+import {
+  Signature,
+  type Subscription,
+  type SubscriptionSchema,
+  WebhookFormat,
+} from "#gen/weir/v1/subscription_pb.ts";
+import { idOf } from "../admin/values.tsx";
+
+/** A custom request header. An empty value keeps the stored one. */
+export interface Header {
+  readonly name: string;
+  readonly value: string;
+}
+
+/** A subscription as it is typed into the form. An empty text means the server's default. */
+export interface Draft {
+  readonly id: string;
+  readonly description: string;
+  readonly filter: string;
+  readonly kind: "webhook" | "pull";
+  readonly ordered: boolean;
+  readonly delays: string;
+  readonly retryStatuses: string;
+  readonly url: string;
+  readonly headers: readonly Header[];
+  readonly format: WebhookFormat;
+  readonly signature: Signature;
+  readonly timeout: string;
+  readonly maxInFlight: string;
+  readonly maxPerSecond: string;
+  readonly handshake: boolean;
+  readonly lease: string;
+  readonly coalesce: boolean;
+}
+
+const UNITS = new Map([
+  ["h", 3_600_000],
+  ["m", 60_000],
+  ["s", 1000],
+  ["ms", 1],
+]);
+
+/** Formats a duration without rounding, such as "90s". */
+export function formatExact(duration: Duration | undefined): string {
+  if (duration === undefined) return "";
+  const ms = durationMs(duration);
+  const [unit, size] = [...UNITS].find(([, each]) => ms >= each && ms % each === 0) ?? ["s", 1000];
+  return `${ms / size}${unit}`;
+}
+
+/** The draft of an existing subscription, or an empty one. */
+export function draftOf(subscription?: Subscription): Draft {
+  const {
+    name = "",
+    description = "",
+    filter = "",
+    ordered = false,
+    retry,
+    destination,
+  } = subscription ?? {};
+  const webhook = destination?.case === "webhook" ? destination.value : undefined;
+  const pull = destination?.case === "pull" ? destination.value : undefined;
+  return {
+    id: idOf(name),
+    description,
+    filter,
+    kind: pull ? "pull" : "webhook",
+    ordered,
+    delays: retry?.delays.map(formatExact).join(", ") ?? "",
+    retryStatuses: retry?.retryStatuses.join(", ") ?? "",
+    url: webhook?.url ?? "",
+    headers: Object.keys(webhook?.headers ?? {}).map((header) => ({ name: header, value: "" })),
+    format: webhook?.format || WebhookFormat.STRUCTURED,
+    signature: webhook?.signature || Signature.HMAC,
+    timeout: formatExact(webhook?.timeout),
+    maxInFlight: String(webhook?.maxInFlight || ""),
+    maxPerSecond: String(webhook?.maxPerSecond || ""),
+    handshake: webhook?.handshake ?? false,
+    lease: formatExact(pull?.lease),
+    coalesce: pull?.coalesce ?? false,
+  };
+}
+
+/**
+ * Converts a draft to a message. `problems` has the texts that cannot be parsed, by the field paths that the server
+ * uses in its violations. All other checks are the server's.
+ */
+export function readDraft(draft: Draft) {
+  const problems = new Map<string, string>();
+  const integer = (path: string, text: string): number => {
+    if (!/^\d{0,9}$/.test(text.trim())) problems.set(path, "Use whole numbers.");
+    return Number(text);
+  };
+  const duration = (path: string, text: string): Duration => {
+    const [, amount = 0, unit = ""] = /^(\d{1,9}(?:\.\d+)?) ?(ms|s|m|h)$/.exec(text.trim()) ?? [];
+    if (unit === "") problems.set(path, "Use a number with ms, s, m or h, such as 30s.");
+    return durationFromMs(Math.round(Number(amount) * (UNITS.get(unit) ?? 0)));
+  };
+  const items = (text: string): string[] => text.split(",").filter((item) => item.trim() !== "");
+  const headers = draft.headers
+    .filter(({ name, value }) => name + value !== "")
+    .map(({ name, value }) => [name.trim(), value] as const);
+  if (draft.kind === "webhook" && new Map(headers).size < headers.length)
+    problems.set("webhook.headers", "Two headers have the same name. Keep one.");
+
+  const subscription = {
+    description: draft.description,
+    filter: draft.filter.trim(),
+    ordered: draft.ordered,
+    retry: {
+      delays: items(draft.delays).map((item) => duration("retry.delays", item)),
+      retryStatuses:
+        draft.kind === "pull"
+          ? []
+          : items(draft.retryStatuses).map((item) => integer("retry.retry_statuses", item)),
+    },
+    destination:
+      draft.kind === "pull"
+        ? {
+            case: "pull",
+            value: {
+              coalesce: draft.coalesce,
+              ...(draft.lease !== "" && { lease: duration("pull.lease", draft.lease) }),
+            },
+          }
+        : {
+            case: "webhook",
+            value: {
+              url: draft.url.trim(),
+              headers: Object.fromEntries(headers),
+              format: draft.format,
+              signature: draft.signature,
+              maxInFlight: integer("webhook.max_in_flight", draft.maxInFlight),
+              maxPerSecond: integer("webhook.max_per_second", draft.maxPerSecond),
+              handshake: draft.handshake,
+              ...(draft.timeout !== "" && { timeout: duration("webhook.timeout", draft.timeout) }),
+            },
+          },
+  } satisfies MessageInitShape<typeof SubscriptionSchema>;
+  return { subscription, problems };
+}

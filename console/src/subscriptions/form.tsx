@@ -1,0 +1,217 @@
+import "../admin/admin.css";
+
+import { useQuery } from "@connectrpc/connect-query";
+import { useMutation } from "@tanstack/react-query";
+import { useId, useState } from "react";
+import { Link, useLocation } from "wouter";
+
+import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
+import { weirErrorOf } from "#sdk/index.ts";
+import { api } from "../admin/clients.ts";
+import { idOf } from "../admin/values.tsx";
+import { useMissingScope } from "../auth/session.ts";
+import { FilterBox } from "../filter/filter-box.tsx";
+import { href } from "../lib/url-state.ts";
+import { Button } from "../ui/button.tsx";
+import { ErrorNotice } from "../ui/feedback.tsx";
+import { Checkbox, Segmented, TextField } from "../ui/fields.tsx";
+import { Page } from "../ui/page.tsx";
+import { Loaded, Panel } from "../ui/panel.tsx";
+import { toast } from "../ui/toast.tsx";
+import { type FieldsProps, PullFields, WebhookFields } from "./destination-fields.tsx";
+import { type Draft, draftOf, readDraft } from "./draft.ts";
+import { Preview } from "./preview.tsx";
+import { SecretDialog } from "./secret.tsx";
+
+const KINDS = [
+  { value: "webhook", label: "Webhook" },
+  { value: "pull", label: "Pull" },
+] as const;
+
+/** The form for a new subscription or, given a name, for an existing one. */
+export default function SubscriptionForm({
+  name,
+  filter,
+}: {
+  readonly name: string;
+  readonly filter: string;
+}) {
+  // The form keeps the version that it opened with, so that its etag detects a concurrent change.
+  const query = useQuery(SubscriptionService.method.getSubscription, { name }, { enabled: name !== "" });
+  if (name === "") return <Form initial={{ ...draftOf(), filter }} />;
+  const subscription = query.isFetchedAfterMount ? query.data?.subscription : undefined;
+  if (subscription !== undefined) return <Form original={subscription} initial={draftOf(subscription)} />;
+  return (
+    <Page title="Edit" parent={{ label: idOf(name), href: href("/subscriptions", { name }) }}>
+      <Loaded query={{ data: undefined, error: query.error, refetch: query.refetch }}>{() => null}</Loaded>
+    </Page>
+  );
+}
+
+function Form(props: { readonly initial: Draft; readonly original?: Subscription }) {
+  const [original] = useState(props.original);
+  const [draft, setDraft] = useState(props.initial);
+  const [isChecked, setChecked] = useState(false);
+  const [, navigate] = useLocation();
+  const formId = useId();
+  const { subscription, problems } = readDraft(draft);
+  const back = href("/subscriptions", { name: original?.name });
+  const open = (): void =>
+    navigate(href("/subscriptions", { name: `subscriptions/${draft.id}` }), { replace: true });
+  const save = useMutation({
+    gcTime: 0,
+    async mutationFn(): Promise<string> {
+      if (original === undefined)
+        return (await api.subscriptions.createSubscription({ subscriptionId: draft.id, subscription }))
+          .secret;
+      await api.subscriptions.updateSubscription({
+        subscription: { ...subscription, name: original.name, etag: original.etag },
+        updateMask: { paths: ["description", "filter", "retry", draft.kind] },
+      });
+      return "";
+    },
+    onSuccess(secret) {
+      if (secret !== "") return;
+      toast("Subscription saved.");
+      open();
+    },
+  });
+  const violations = weirErrorOf(save.error)?.violations ?? [];
+  const fields: FieldsProps = {
+    draft,
+    isNew: original === undefined,
+    change: (changes) => setDraft((current) => ({ ...current, ...changes })),
+    errorAt: (path) =>
+      (isChecked ? problems.get(path) : undefined) ??
+      violations.find(({ field }) => field.replace(/^subscription\./, "").startsWith(path))?.description,
+  };
+  return (
+    <Page
+      title={original ? "Edit" : "New subscription"}
+      parent={{ label: original ? draft.id : "Subscriptions", href: back }}
+      actions={
+        <>
+          <Link className="button button-default" href={back}>
+            Cancel
+          </Link>
+          <Button
+            type="submit"
+            form={formId}
+            variant="primary"
+            scope="subscriptions.write"
+            disabledReason={useMissingScope("events.read")}
+            busy={save.isPending}
+          >
+            {original ? "Save changes" : "Create subscription"}
+          </Button>
+        </>
+      }
+    >
+      <ErrorNotice
+        error={isChecked && problems.size > 0 ? new Error("Correct the marked fields below.") : save.error}
+      />
+      <div className="admin-split">
+        <form
+          id={formId}
+          className="stack"
+          onSubmit={(event) => {
+            event.preventDefault();
+            setChecked(problems.size > 0);
+            if (problems.size === 0) save.mutate();
+          }}
+        >
+          <EventFields {...fields} />
+          <Panel
+            title={
+              original
+                ? `${original.destination.case === "pull" ? "Pull" : "Webhook"} destination`
+                : "Destination"
+            }
+            actions={
+              fields.isNew && (
+                <Segmented
+                  label="Kind of destination"
+                  options={KINDS}
+                  value={draft.kind}
+                  onChange={(kind) => fields.change({ kind })}
+                />
+              )
+            }
+          >
+            {draft.kind === "webhook" ? <WebhookFields {...fields} /> : <PullFields {...fields} />}
+          </Panel>
+          <RetryFields {...fields} />
+        </form>
+        <Preview filter={draft.filter} />
+      </div>
+      {save.data && <SecretDialog secret={save.data} onDone={open} />}
+    </Page>
+  );
+}
+
+function EventFields({ draft, isNew, change, errorAt }: FieldsProps) {
+  const filterError = errorAt("filter");
+  return (
+    <Panel title="Subscription">
+      <div className="field-row">
+        <TextField
+          mono
+          label="ID"
+          placeholder="billing-sync"
+          disabled={!isNew}
+          value={draft.id}
+          onChange={(id) => change({ id })}
+          error={errorAt("subscription_id")}
+        />
+        <TextField
+          label="Description"
+          placeholder="Optional"
+          value={draft.description}
+          onChange={(description) => change({ description })}
+          error={errorAt("description")}
+        />
+      </div>
+      <div className="field">
+        <label>Filter</label>
+        <FilterBox label="Filter" value={draft.filter} onChange={(filter) => change({ filter })} />
+        <p className={filterError === undefined ? "muted" : "text-danger"}>
+          {filterError ?? "Applies to events stored from now on. An empty filter matches every event."}
+        </p>
+      </div>
+    </Panel>
+  );
+}
+
+function RetryFields({ draft, isNew, change, errorAt }: FieldsProps) {
+  return (
+    <Panel title="Retries and order">
+      <div className="field-row">
+        <TextField
+          label="Retry delays"
+          placeholder="5s, 5m, 30m, 2h, 5h, 10h, …"
+          hint="One for each retry. The default is 18 attempts."
+          value={draft.delays}
+          onChange={(delays) => change({ delays })}
+          error={errorAt("retry.delays")}
+        />
+        {draft.kind === "webhook" && (
+          <TextField
+            label="4xx statuses to retry"
+            placeholder="None"
+            hint="408, 429 and 5xx are always retried."
+            value={draft.retryStatuses}
+            onChange={(retryStatuses) => change({ retryStatuses })}
+            error={errorAt("retry.retry_statuses")}
+          />
+        )}
+      </div>
+      {isNew && (
+        <Checkbox
+          label="Deliver in order for each partition key (cannot be changed later)"
+          checked={draft.ordered}
+          onChange={(ordered) => change({ ordered })}
+        />
+      )}
+    </Panel>
+  );
+}

@@ -1,0 +1,76 @@
+import { durationFromMs } from "@bufbuild/protobuf/wkt";
+import { useState } from "react";
+
+import { api } from "../admin/clients.ts";
+import { idOf } from "../admin/values.tsx";
+import { Button } from "../ui/button.tsx";
+import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
+import { CodeBlock, Details } from "../ui/details.tsx";
+import { Dialog } from "../ui/dialog.tsx";
+import { Notice } from "../ui/feedback.tsx";
+import { Select } from "../ui/fields.tsx";
+import { toast } from "../ui/toast.tsx";
+import { destinationOf } from "./status.tsx";
+
+const OVERLAPS = [
+  { value: "0", label: "Not at all (the key has leaked)" },
+  { value: "1", label: "1 hour" },
+  { value: "24", label: "24 hours" },
+  { value: "168", label: "7 days" },
+];
+
+/** Shows a new signing secret. Only its button closes it, so that the secret is not lost by accident. */
+export function SecretDialog({ secret, onDone }: { readonly secret: string; readonly onDone: () => void }) {
+  return (
+    <Dialog
+      title="Save the signing secret"
+      description="The endpoint needs it to verify requests, with any Standard Webhooks library."
+      footer={
+        <Button variant="primary" onClick={onDone}>
+          I have saved it
+        </Button>
+      }
+    >
+      <CodeBlock label="Signing secret" text={secret} />
+      <Notice tone="warning">It is shown only once. If you lose it, rotate the key.</Notice>
+    </Dialog>
+  );
+}
+
+/** Replaces a webhook's signing key, and shows the new secret. */
+export function RotateDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
+  const [hours, setHours] = useState("24");
+  const [newSecret, setNewSecret] = useState<string>();
+  if (newSecret !== undefined) return <SecretDialog secret={newSecret} onDone={onClose} />;
+  return (
+    <ConfirmDialog
+      title={`Rotate the signing key of ${idOf(name)}`}
+      description="During the overlap, requests are signed with both the old and the new key."
+      plan={() => api.subscriptions.getSubscription({ name })}
+      phrase={idOf(name)}
+      action="Rotate key"
+      run={() => api.subscriptions.rotateSecret({ name, overlap: durationFromMs(Number(hours) * 3_600_000) })}
+      onSuccess={({ secret }) => {
+        if (secret !== "") return setNewSecret(secret);
+        toast("Key rotated. The new public key is under Settings.");
+        onClose();
+      }}
+      onClose={onClose}
+    >
+      {({ subscription }) => (
+        <>
+          <Details items={[["Endpoint", subscription && <code>{destinationOf(subscription)}</code>]]} />
+          <Select
+            label="Keep signing with the old key for"
+            options={OVERLAPS}
+            value={hours}
+            onChange={setHours}
+          />
+          {hours === "0" && (
+            <Notice tone="warning">The endpoint cannot verify requests until it has the new key.</Notice>
+          )}
+        </>
+      )}
+    </ConfirmDialog>
+  );
+}

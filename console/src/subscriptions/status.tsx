@@ -1,0 +1,30 @@
+import { CircuitState, Lane, type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { formatCount } from "../lib/format.ts";
+import { Badge, type Tone } from "../ui/feedback.tsx";
+
+/** A subscription's most pressing condition. The tone is "danger" if its endpoint is failing. */
+export function statusOf({ state, health }: Subscription): { label: string; tone: Tone } {
+  if (state === SubscriptionState.DISABLED) return { label: "Disabled", tone: "danger" };
+  if (state === SubscriptionState.PAUSED) return { label: "Paused", tone: "warning" };
+  if (health?.circuit === CircuitState.OPEN) return { label: "Circuit open", tone: "danger" };
+  if (health?.circuit === CircuitState.HALF_OPEN) return { label: "Recovering", tone: "warning" };
+  if (health?.failingSince !== undefined) return { label: "Failing", tone: "danger" };
+  if (health?.lane === Lane.SLOW) return { label: "Slow", tone: "warning" };
+  return { label: "Active", tone: "success" };
+}
+
+/** A subscription's status. */
+export function StatusBadge({ subscription }: { readonly subscription: Subscription }) {
+  const { label, tone } = statusOf(subscription);
+  return <Badge tone={tone}>{label}</Badge>;
+}
+
+/** The number of unfinished deliveries, with a plus sign if counting stopped at a limit. */
+export function formatBacklog({ health }: Subscription): string {
+  return `${formatCount(health?.backlog ?? 0)}${health?.backlogCapped ? "+" : ""}`;
+}
+
+/** Where a subscription's deliveries go. */
+export function destinationOf({ destination }: Subscription): string {
+  return destination.case === "webhook" ? destination.value.url : "Pull";
+}
