@@ -231,6 +231,9 @@ describe("globals and other restrictions", () => {
     "core/filter/imports-core.ts": 'export { x } from "../x.ts";\n',
     "core/filter/imports-kafka.ts": 'export { x } from "../../kafka/x.ts";\n',
     "core/filter/imports-node.ts": 'export * from "node:fs";\n',
+    "console/src/imports-filter.ts": 'export * from "#core/filter/parse.ts";\n',
+    "console/src/imports-core.ts": 'export { x } from "#core/x.ts";\n',
+    "console/src/imports-server.ts": 'export { x } from "../../server/x.ts";\n',
     "sdk/buffers.ts": "export const x: unknown = Buffer;\n",
     "kafka/reads-environment.ts": "export const x: unknown = process.env;\n",
     "runtime/config.ts": "export const x: unknown = process.env;\n",
@@ -250,6 +253,8 @@ describe("globals and other restrictions", () => {
     ["core/buffers.ts", "TS2591"],
     ["core/filter/imports-kafka.ts", "no-restricted-imports"],
     ["core/filter/imports-node.ts", "no-restricted-imports"],
+    ["console/src/imports-core.ts", "no-restricted-imports"],
+    ["console/src/imports-server.ts", "no-restricted-imports"],
     ["sdk/buffers.ts", "TS2591"],
     ["kafka/reads-environment.ts", "no-process-env"],
     ["server/imports-planner.ts", "no-restricted-imports"],
@@ -260,6 +265,10 @@ describe("globals and other restrictions", () => {
 
   it("a subfolder of core may import core", () => {
     expect(errors.filter((error) => error.startsWith("core/filter/imports-core.ts "))).toEqual([]);
+  });
+
+  it("the console may import the filter code of core", () => {
+    expect(errors.filter((error) => error.startsWith("console/src/imports-filter.ts "))).toEqual([]);
   });
 
   it("only runtime/config.ts reads the environment", () => {

@@ -20,10 +20,11 @@ interface Config {
   readonly traceUrlTemplate: string | null;
 }
 
+const DEFAULTS: Config = { oidc: null, traceUrlTemplate: null };
+
 /** The server's settings for the console. If they cannot be loaded, a pasted token still works. */
 export const config: Promise<Config> = fetch(new URL("config.json", CONSOLE_URL), {
   signal: AbortSignal.timeout(10_000),
 })
-  .then((response) => response.json() as Promise<Config>)
-  .then(({ oidc = null, traceUrlTemplate = null }) => ({ oidc, traceUrlTemplate }))
-  .catch(() => ({ oidc: null, traceUrlTemplate: null }));
+  .then((response) => (response.ok ? (response.json() as Promise<Config>) : DEFAULTS))
+  .catch(() => DEFAULTS);

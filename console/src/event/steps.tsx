@@ -7,6 +7,7 @@ import { type Station_Recorded } from "#gen/weir/v1/search_pb.ts";
 import { type InFlight, type LogPosition, type Station } from "#sdk/index.ts";
 import { plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
+import { OutboxEntryActions } from "../outboxes/entry-actions.tsx";
 import { type Tone } from "../ui/feedback.tsx";
 import { Time } from "../ui/time.tsx";
 
@@ -101,13 +102,17 @@ function describePosition({ topic, partition, offset }: LogPosition): string {
 }
 
 function outboxStep({ entry, state, lastError }: Station_Recorded): Step {
-  const outbox = entry.split("/").slice(0, 2).join("/");
-  const link = (label: string) => <Link href={href("/outboxes", { name: outbox, entry })}>{label}</Link>;
+  const link = (label: string) => <Link href={href("/outboxes", { name: entry })}>{label}</Link>;
+  const actions = (
+    <span className="row journey-actions">
+      <OutboxEntryActions name={entry} size="small" />
+    </span>
+  );
   if (state === "POISONED")
     return {
       ...FAILED,
       title: "Poisoned in the outbox",
-      notes: [lastError, link("Inspect, requeue or discard")],
+      notes: [lastError, link(entry), actions],
     };
   if (state === "PENDING")
     return { ...WAITING, title: "Waiting in the outbox", notes: [lastError, link(entry)] };
@@ -128,7 +133,7 @@ function deliveryStep({ name, state, failureReason, nextAttemptTime }: Delivery)
   const id = name.split("/")[1] ?? name;
   const title = (
     <>
-      {verb} <Link href={href("/subscriptions", { name: `subscriptions/${id}`, delivery: name })}>{id}</Link>
+      {verb} <Link href={href("/subscriptions", { name })}>{id}</Link>
     </>
   );
   const next = nextAttemptTime && (

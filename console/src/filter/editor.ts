@@ -12,9 +12,12 @@ import { type Facet } from "#sdk/index.ts";
 import { CSP_NONCE } from "../api/environment.ts";
 import { complete } from "./completion.ts";
 import { problemsOf } from "./conditions.ts";
+import { PLACEHOLDER, tokenize } from "./syntax.ts";
 
 interface EditorOptions {
   readonly label: string;
+  /** The input whose text, selection and focus the editor takes over. */
+  readonly input: HTMLTextAreaElement;
   readonly facets: () => readonly Facet[];
   readonly onChange: (text: string) => void;
   readonly onSubmit: (text: string) => void;
@@ -23,7 +26,7 @@ interface EditorOptions {
 /** Creates a one-line filter editor with highlighting, completion and underlined errors. */
 export function createEditor(
   parent: HTMLElement,
-  { label, facets, onChange, onSubmit }: EditorOptions,
+  { label, input, facets, onChange, onSubmit }: EditorOptions,
 ): EditorView {
   const submit = (view: EditorView): boolean => {
     closeCompletion(view);
@@ -34,8 +37,11 @@ export function createEditor(
     view.contentDOM.blur();
     return true;
   };
-  return new EditorView({
+  const hadFocus = document.activeElement === input;
+  const editor = new EditorView({
     parent,
+    doc: input.value,
+    selection: { anchor: input.selectionStart, head: input.selectionEnd },
     extensions: [
       EditorView.cspNonce.of(CSP_NONCE),
       EditorView.contentAttributes.of({ "aria-label": label, "aria-multiline": "false", tabindex: "0" }),
@@ -44,7 +50,7 @@ export function createEditor(
       EditorView.decorations.compute(["doc"], highlight),
       EditorView.decorations.compute(["doc"], underline),
       EditorView.updateListener.of(({ docChanged, state }) => docChanged && onChange(state.doc.toString())),
-      placeholder('Filter, such as type = "com.acme.*" severity >= WARN'),
+      placeholder(PLACEHOLDER),
       history(),
       autocompletion({
         override: [(context) => complete(context, facets())],
@@ -66,18 +72,14 @@ export function createEditor(
       ]),
     ],
   });
+  if (hadFocus) editor.focus();
+  return editor;
 }
 
-const TOKENS =
-  /(?<string>"(?:[^"\\]|\\.)*"?|'(?:[^'\\]|\\.)*'?)|(?<keyword>\b(?:AND|OR|NOT)\b)|(?<field>[a-z_][\w.[\]*-]*(?=\s*[=!<>:]))|(?<number>-?\d[\w.:+-]*)|[\w.*/-]+/g;
-
 function highlight({ doc }: EditorState): DecorationSet {
-  const marks = [...doc.toString().matchAll(TOKENS)].flatMap(({ 0: text, index, groups = {} }) => {
-    const kind = Object.keys(groups).find((name) => groups[name] !== undefined);
-    return kind === undefined
-      ? []
-      : [Decoration.mark({ class: `syntax-${kind}` }).range(index, index + text.length)];
-  });
+  const marks = tokenize(doc.toString()).flatMap(({ from, text, className }) =>
+    className === undefined ? [] : [Decoration.mark({ class: className }).range(from, from + text.length)],
+  );
   return Decoration.set(marks);
 }
 

@@ -1,13 +1,13 @@
 import "./filter-box.css";
 
-import { type EditorView } from "@codemirror/view";
+import type { EditorView } from "@codemirror/view";
 import { Search } from "lucide-react";
 import { useEffect, useEffectEvent, useRef, useState } from "react";
 
 import { type Facet } from "#sdk/index.ts";
 import { useKeys } from "../lib/keys.ts";
 import { problemsOf } from "./conditions.ts";
-import { createEditor } from "./editor.ts";
+import { PLACEHOLDER, tokenize } from "./syntax.ts";
 
 interface FilterBoxProps {
   readonly label: string;
@@ -23,53 +23,108 @@ interface FilterBoxProps {
 /** How long typing must pause before an error is spelled out. */
 const PROBLEM_DELAY_MS = 900;
 
-/** An input for a filter. The key / focuses it. */
+/**
+ * An input for a filter. The key / focuses it. The editor is large, so it loads only when the user points at the box or
+ * focuses it. Until then a plain input stands in.
+ */
 export function FilterBox({ label, value, facets = [], onChange, onSubmit }: FilterBoxProps) {
   const container = useRef<HTMLDivElement>(null);
-  const editor = useRef<EditorView>(undefined);
+  const input = useRef<HTMLTextAreaElement>(null);
+  const [editor, setEditor] = useState<EditorView>();
+  const [isWanted, setWanted] = useState(false);
+  const [text, setText] = useState(value);
   const [problem, setProblem] = useState<string>();
-  const latest = useEffectEvent(() => ({ facets, onChange, onSubmit }));
+
+  const change = (next: string): void => {
+    setText(next);
+    setProblem(undefined);
+    onChange?.(next);
+  };
+  const submit = (filter: string): void => {
+    const [first] = problemsOf(filter);
+    setProblem(first?.message);
+    if (first === undefined) onSubmit?.(filter);
+  };
+  const latest = useEffectEvent(() => ({ label, text, editor, facets, change, submit }));
 
   useEffect(() => {
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const view = createEditor(container.current as HTMLElement, {
-      label,
-      facets: () => latest().facets,
-      onChange(text) {
-        latest().onChange?.(text);
-        setProblem(undefined);
-        clearTimeout(timer);
-        timer = setTimeout(() => setProblem(problemsOf(text)[0]?.message), PROBLEM_DELAY_MS);
+    if (!isWanted) return undefined;
+    const created = import("./editor.ts").then(
+      ({ createEditor }) => {
+        if (container.current === null || input.current === null) return undefined;
+        const view = createEditor(container.current, {
+          label: latest().label,
+          input: input.current,
+          facets: () => latest().facets,
+          onChange: (typed) => latest().change(typed),
+          onSubmit: (filter) => latest().submit(filter),
+        });
+        setEditor(view);
+        return view;
       },
-      onSubmit(text) {
-        const [first] = problemsOf(text);
-        setProblem(first?.message);
-        if (first === undefined) latest().onSubmit?.(text);
-      },
-    });
-    editor.current = view;
-    return () => {
-      clearTimeout(timer);
-      view.destroy();
-    };
-  }, [label]);
+      // If the editor cannot be loaded, the plain input keeps working.
+      () => undefined,
+    );
+    return () => void created.then((view) => view?.destroy());
+  }, [isWanted]);
 
   useEffect(() => {
-    const view = editor.current;
-    if (view === undefined || view.state.doc.toString().trim() === value.trim()) return;
-    const text = view.state.toText(value);
-    view.dispatch({
-      changes: { from: 0, to: view.state.doc.length, insert: text },
-      selection: { anchor: text.length },
-    });
-  }, [label, value]);
+    const current = latest();
+    if (current.text.trim() === value.trim()) return;
+    if (current.editor === undefined) current.change(value);
+    else
+      current.editor.dispatch({ changes: { from: 0, to: current.editor.state.doc.length, insert: value } });
+  }, [value]);
 
-  useKeys({ "/": () => editor.current?.focus() });
+  useEffect(() => {
+    const timer = setTimeout(() => setProblem(problemsOf(text)[0]?.message), PROBLEM_DELAY_MS);
+    return () => clearTimeout(timer);
+  }, [text]);
+
+  useKeys({
+    "/"() {
+      input.current?.setSelectionRange(text.length, text.length);
+      editor?.dispatch({ selection: { anchor: editor.state.doc.length } });
+      (editor ?? input.current)?.focus();
+    },
+  });
+  const load = (): void => setWanted(true);
   return (
     <div className="filter-box">
-      <div className="filter-input" data-invalid={problem !== undefined || undefined}>
+      <div
+        className="filter-input"
+        data-invalid={problem !== undefined || undefined}
+        onPointerEnter={load}
+        onFocus={load}
+      >
         <Search />
-        <div ref={container} className="grow" />
+        <div ref={container} className="grow">
+          {editor === undefined && (
+            <div className="filter-plain">
+              <div aria-hidden>
+                {tokenize(text).map((token) => (
+                  <span key={token.from} className={token.className}>
+                    {token.text}
+                  </span>
+                ))}
+              </div>
+              <textarea
+                ref={input}
+                aria-label={label}
+                rows={1}
+                spellCheck={false}
+                placeholder={PLACEHOLDER}
+                value={text}
+                onChange={({ target }) => change(target.value)}
+                onKeyDown={(event) => {
+                  if (event.key !== "Enter") return;
+                  event.preventDefault();
+                  submit(text.trim());
+                }}
+              />
+            </div>
+          )}
+        </div>
         <kbd aria-hidden>/</kbd>
       </div>
       <p className="text-danger" role="status">
