@@ -1,12 +1,11 @@
-import { execFile } from "node:child_process";
-import { mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
 
 import axe from "axe-core";
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from "vitest";
 
+import { buildConsole } from "../../dev/launcher/console.ts";
 import { startWeir, type Weir, type WeirOptions } from "../support/weir.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
@@ -63,6 +62,7 @@ async function open(browser: Browser, weir: Weir, path: string, options: OpenOpt
   const context = await browser.newContext({
     viewport: { width: 1440, height: 900 },
     reducedMotion: "reduce",
+    locale: "en-US",
     timezoneId: "Europe/Berlin",
     permissions: ["clipboard-read", "clipboard-write"],
   });
@@ -109,10 +109,10 @@ export async function expectAccessible(page: Page): Promise<void> {
   });
 }
 
-/** Saves NAME-light.png and NAME-dark.png in the folder WEIR_TEST_SCREENSHOTS. Does nothing if that is not set. */
+/** Saves NAME-light.png and NAME-dark.png in console/screenshots, if that folder exists. */
 export async function screenshot(page: Page, name: string): Promise<void> {
-  const folder = process.env["WEIR_TEST_SCREENSHOTS"];
-  if (folder === undefined) return;
+  const folder = join(ROOT, "console/screenshots");
+  if (!existsSync(folder)) return;
   await inBothThemes(page, (theme) => page.screenshot({ path: join(folder, `${name}-${theme}.png`) }));
 }
 
@@ -128,30 +128,10 @@ async function launch(): Promise<Browser> {
   const executablePath =
     INSTALLED_CHROMIUM ?? (await (await import("@sparticuz/chromium")).default.executablePath());
   // The sandbox does not work as root.
-  return await chromium.launch({ executablePath, args: ["--no-sandbox", "--font-render-hinting=none"] });
-}
-
-/** Builds console/dist unless it is up to date. Test files run in parallel, so a folder serves as a lock. */
-async function buildConsole(): Promise<void> {
-  const lock = join(ROOT, `node_modules/.cache/console-build-${String(process.ppid)}`);
-  await vi.waitUntil(() => mkdirSync(lock, { recursive: true }) !== undefined, {
-    timeout: 90_000,
-    interval: 200,
+  const args = ["--no-sandbox", "--font-render-hinting=none"];
+  // Another test file may still be unpacking the executable.
+  return await vi.waitFor(() => chromium.launch({ executablePath, args }), {
+    timeout: 60_000,
+    interval: 500,
   });
-  try {
-    const modified = (path: string): number =>
-      statSync(join(ROOT, path), { throwIfNoEntry: false })?.mtimeMs ?? 0;
-    const sources = ["console/src", "sdk/gen"].flatMap((folder) =>
-      readdirSync(join(ROOT, folder), { recursive: true, encoding: "utf8" }).map((file) =>
-        join(folder, file),
-      ),
-    );
-    // A build by another file of this run is never replaced, because its server is reading it.
-    const built = modified("console/dist/index.html");
-    if (built > performance.timeOrigin || sources.every((file) => modified(file) < built)) return;
-    const env = { ...process.env, NODE_ENV: "production" };
-    await promisify(execFile)(join(ROOT, "node_modules/.bin/vite"), ["build", "console"], { cwd: ROOT, env });
-  } finally {
-    rmSync(lock, { recursive: true });
-  }
 }
