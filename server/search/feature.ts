@@ -27,7 +27,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     exportSemaphore: createSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }),
     facetExtensions: config.facets.extensions,
     telemetry,
-    funnel: context.mapError,
+    mapError: context.mapError,
     log: { ...context.persist, admin: context.kafkaAdmin, partitions: context.eventsTopic.partitions },
     outboxes: context.outboxes,
     waits: { progress: context.progress, capacity: config.progress.nameWaits, stopping: context.streamsEnd },

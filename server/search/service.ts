@@ -39,7 +39,7 @@ export interface SearchServiceOptions {
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
   readonly telemetry: Telemetry;
-  readonly funnel: ErrorMapper;
+  readonly mapError: ErrorMapper;
   /** The events topic and the consumer group that stores it, for GetEventJourney. */
   readonly log: Pick<JourneyOptions, "admin" | "topic" | "partitions" | "group">;
   readonly outboxes: JourneyOptions["outboxes"];

@@ -52,7 +52,7 @@ export interface SummariesOptions {
   /** Read-only. */
   readonly database: Database;
   readonly runRead: RunRead;
-  readonly funnel: ErrorMapper;
+  readonly mapError: ErrorMapper;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
 }
@@ -68,7 +68,7 @@ export type SummariesMessage = Pick<
  * summary that fails is listed in `missing` and does not affect the others. Never rejects.
  */
 export async function summarize(
-  { database, runRead, funnel, facetExtensions }: SummariesOptions,
+  { database, runRead, mapError, facetExtensions }: SummariesOptions,
   query: Pick<SearchQuery, "filter" | "now">,
   wanted: readonly SummaryKind[],
   signal: AbortSignal,
@@ -83,7 +83,7 @@ export async function summarize(
     try {
       return await runRead({ method, signal, priority: "later", advice: adviceFor(query) }, work);
     } catch (cause) {
-      const error: ConnectError = funnel(cause, `weir.v1.SearchService/SearchEvents ${method}`);
+      const error: ConnectError = mapError(cause, `weir.v1.SearchService/SearchEvents ${method}`);
       missing.push({ summary, reason: reasonOf(error) ?? "INTERNAL", message: error.rawMessage });
       return undefined;
     }

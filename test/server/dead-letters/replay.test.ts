@@ -121,7 +121,6 @@ describe("a replay", () => {
 
   test("of a record that keeps failing creates a new dead letter each time, up to the limit", async () => {
     await suite.untilListed(3);
-    // Use the SDK, whose calls take the fast path (server/rpc/fast-path.ts).
     const sdk = createWeirAdminClient({ baseUrl: suite.weir.baseUrl, token: () => suite.weir.token() });
     for (const attempt of [1, 2, 3]) {
       const run = await sdk.deadLetters.replayDeadLetters({

@@ -84,7 +84,7 @@ async function serve(
             exportSemaphore: createSemaphore({ concurrency: 1, queue: 0, waitMs: 0 }),
             facetExtensions: options.facetExtensions ?? [],
             telemetry: silentTelemetry,
-            funnel: createErrorMapper(log, 1),
+            mapError: createErrorMapper(log, 1),
             log: { admin: noLog, topic: "events", partitions: 1, group: "group" },
             waits: {
               progress: { follow: () => new DisposableStack() },
@@ -97,7 +97,6 @@ async function serve(
     }),
   );
   const token = await createToken("events.read");
-  // With fetch, this is a plain unary call, so the service must detect its end by itself.
   const transport = createConnectTransport({
     baseUrl: server.url,
     useBinaryFormat: true,
