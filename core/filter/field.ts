@@ -20,6 +20,11 @@ const FIELDS: Readonly<Record<string, Field>> = {
 };
 const NAMES = [...Object.keys(FIELDS), "ext", "data"];
 
+/** Whether a word is the name of a field, or starts like the path of one. */
+export function isFieldName(word: string): boolean {
+  return Object.hasOwn(FIELDS, word) || /^(?:data|ext)\../.test(word);
+}
+
 /** Reads a field name and its path. Reports an error and returns undefined if the field is invalid. */
 export function takeField(scanner: Scanner): Field | undefined {
   const position = scanner.at;

@@ -1,5 +1,6 @@
 import { quote } from "../violations.ts";
 import { type SourceOperator } from "./condition.ts";
+import { reportForeignQuotes } from "./foreign-syntax.ts";
 import { peek, type Scanner, skipSpace, take, takeQuoted, type Literal, bareLiteral } from "./scanner.ts";
 
 /** The list of operators, for error messages. */
@@ -38,6 +39,7 @@ export function takeValue(scanner: Scanner): Literal | undefined {
   const value = peek(scanner, VALUE);
   if (value !== undefined && !/^(?:AND|OR|NOT)$/.test(value)) {
     scanner.at += value.length;
+    if (reportForeignQuotes(scanner, value, position)) return undefined;
     const rest = value === "now" ? peek(scanner, /\s+[+-]\s*\d+[a-z]\b|[+-]\s+\d+[a-z]\b/y) : undefined;
     if (rest === undefined) return bareLiteral(value, position);
     scanner.at += rest.length;

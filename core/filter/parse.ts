@@ -3,6 +3,7 @@ import { type Result } from "../reason.ts";
 import { utf8Length } from "../encoding/utf8.ts";
 import { filterOf } from "./condition.ts";
 import { takeField } from "./field.ts";
+import { reportForeignWord } from "./foreign-syntax.ts";
 import { OPERATORS, takeOperator, takeValue } from "./operand.ts";
 import { printFilter } from "./print.ts";
 import {
@@ -187,7 +188,10 @@ function takeSimple(scanner: Scanner, depth: number): Filter | undefined {
   const isField =
     peek(scanner, /\[|\s*(?:[=<>:~]|!=)/y) !== undefined ||
     (word.endsWith(".") && peek(scanner, /["']/y) !== undefined);
-  if (!isField) return textFilter(scanner, bareLiteral(word, position));
+  if (!isField)
+    return reportForeignWord(scanner, word, position)
+      ? undefined
+      : textFilter(scanner, bareLiteral(word, position));
   scanner.at = position;
   return takeCondition(scanner);
 }
