@@ -1,12 +1,13 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { CircleCheck, RotateCcw, SearchX } from "lucide-react";
-import { useState } from "react";
+import { useRef, useState } from "react";
 
 import { type DeadLetter, DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { useSelection } from "../admin/selection.tsx";
 import { Dash, humanize, Text } from "../admin/values.tsx";
 import { formatBytes, formatCount, plural } from "../lib/format.ts";
+import { useKeys } from "../lib/keys.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { EmptyState, Notice } from "../ui/feedback.tsx";
@@ -112,6 +113,8 @@ export function DeadLetterList() {
 
 function FilterForm({ filter }: { readonly filter: string }) {
   const [draft, setDraft] = useState(filter);
+  const input = useRef<HTMLInputElement>(null);
+  useKeys({ "/": () => input.current?.focus() });
   const apply = (): void => {
     if (draft.trim() !== filter) setListParams({ filter: draft.trim() });
   };
@@ -125,6 +128,7 @@ function FilterForm({ filter }: { readonly filter: string }) {
       <TextField
         hideLabel
         mono
+        ref={input}
         label="Filter"
         placeholder="Filter, such as time >= now-1h AND partition = 3"
         value={draft}

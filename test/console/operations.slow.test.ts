@@ -1,0 +1,320 @@
+import { type Page } from "playwright-core";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { DesiredState, RestartStep } from "#gen/weir/admin/v1/consumer_pb.ts";
+import { RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { Stage } from "#gen/weir/v1/event_pb.ts";
+
+import { type Application, createApplication } from "../outbox/application.ts";
+import { type Clients, createClients } from "../server/clients.ts";
+import { publish, publishRejected, sql } from "../server/dead-letters/poison.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { button, confirm, expectNeedsScope, expectText, goTo, review, rows } from "./admin.ts";
+import { HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+
+let application: Application;
+let clients: Clients;
+// Hooks run in reverse order, so this one runs after Weir has stopped.
+afterAll(() => application?.[Symbol.asyncDispose]());
+const suite = useConsole(async () => {
+  application = await createApplication();
+  return {
+    env: {
+      WEIR_OUTBOXES: `shop=${application.relayUrl}`,
+      WEIR_OUTBOX_RETRY_DELAY: "10ms",
+      WEIR_OUTBOX_POLL: "50ms",
+    },
+  };
+});
+beforeAll(async () => {
+  if (suite.weir !== undefined) clients = createClients(suite.weir.baseUrl, await suite.weir.token());
+});
+
+const KINDS = [
+  ["com.acme.order.placed", "/shop", "INFO"],
+  ["com.acme.order.placed", "/shop/eu", "INFO"],
+  ["com.acme.order.placed", "/shop", "INFO"],
+  ["com.acme.payment.captured", "/billing", "INFO"],
+  ["com.acme.stock.low", "/warehouse", "WARN"],
+  ["com.acme.payment.captured", "/billing", "INFO"],
+  ["com.acme.cart.updated", "/shop", "DEBUG"],
+  ["com.acme.payment.declined", "/billing", "ERROR"],
+] as const;
+
+async function send(events: readonly Record<string, string>[], waitFor: Stage = Stage.STORED): Promise<void> {
+  const batch = { events: events.map((each) => toMessage(sketch(each))), waitFor };
+  await clients.ingest.batchCreateEvents(batch, { timeoutMs: 25_000 });
+}
+
+const consumer = async () => (await clients.consumers.listConsumers({})).consumers[0]!;
+const depth = () => clients.deadLetters.getDeadLetterDepth({});
+const figure = (page: Page, label: string) =>
+  page.locator(".stat").filter({ has: page.getByText(label, { exact: true }) });
+const valueOf = (page: Page, label: string) =>
+  expect.poll(() => figure(page, label).locator("strong").textContent());
+
+describe("a new installation", () => {
+  it("explains each empty page", async () => {
+    const page = await suite.open("");
+    await expectText(page, "Send your first event");
+    await screenshot(page, "overview-empty");
+    for (const [name, text] of [
+      ["Dead letters", "No dead letters"],
+      ["Audit log", "No changes yet"],
+    ] as const) {
+      await goTo(page, name);
+      await expectText(page, text);
+      await screenshot(page, `${name.toLowerCase().replace(" ", "-")}-empty`);
+    }
+  });
+});
+
+describe("outboxes", () => {
+  it("inspects, requeues and discards poisoned entries", async () => {
+    const record = "select weir.record_event('com.acme.order.placed', '/shop', $1, $2, $3, $4)";
+    for (const id of ["bad-1", "bad-2"])
+      await application.app.query(record, [
+        JSON.stringify({ note: HOSTILE_HTML }),
+        id,
+        id,
+        JSON.stringify({ "Not Valid": HOSTILE_HTML }),
+      ]);
+    await expect.poll(() => application.count("poisoned")).toBe(2);
+
+    const page = await suite.open("outboxes");
+    await rows(page, "Outboxes").first().waitFor();
+    await screenshot(page, "outboxes");
+    await page.getByRole("link", { name: "shop" }).click();
+    await expect.poll(() => rows(page, "Entries").count()).toBe(2);
+    await review(page, "outbox");
+    await rows(page, "Entries").first().getByRole("link").click();
+    await expectText(page, "Rejected 5 times.");
+    await expectText(page, HOSTILE_HTML);
+    await screenshot(page, "outbox-entry");
+
+    await application.owner.query("update weir.poisoned set extensions = null where id = 'bad-1'");
+    await button(page, "Requeue…").click();
+    await confirm(page, "requeue", "Requeue");
+    const { stage } = await clients.search.waitForEvent({ name: "events/%2Fshop:bad-1" });
+    expect(stage).toBe(Stage.STORED);
+
+    await page.getByRole("link", { name: "Outbox shop" }).click();
+    await button(page, "Discard all…").click();
+    await expectText(page, "1 entry will be deleted permanently.");
+    await screenshot(page, "outbox-discard");
+    await application.app.query(record, ["{}", "late", "late", JSON.stringify({ "Not Valid": "x" })]);
+    await expect.poll(() => application.count("poisoned")).toBe(2);
+    await confirm(page, "discard", "Discard");
+    const poisoned = async () => (await application.owner.query("select id from weir.poisoned")).rows;
+    await expect
+      .poll(poisoned, { message: "Only the entry in the plan is discarded." })
+      .toEqual([{ id: "late" }]);
+    // The relay reports each poisoned entry with an event, which must not arrive during later tests.
+    const reports = () => clients.search.searchEvents({ filter: 'type = "weir.outbox.poisoned"' });
+    await expect.poll(async () => (await reports()).events.length).toBe(3);
+  });
+});
+
+describe("dead letters", () => {
+  it("shows the original record as text, and replays the selected dead letters", async () => {
+    const value = Buffer.from(HOSTILE_HTML);
+    await publish(suite.weir, [
+      { key: Buffer.from([0xff, 0]), value, headers: [["link", Buffer.from("javascript:alert(3)")]] },
+    ]);
+    const repair = await publishRejected(suite.weir, 8);
+    await expect
+      .poll(
+        async () =>
+          (await clients.deadLetters.listDeadLetters({ filter: 'source = "/one"' })).deadLetters.length,
+      )
+      .toBe(8);
+    await repair();
+
+    const page = await suite.open("dead-letters");
+    await rows(page, "Dead letters").first().waitFor();
+    await review(page, "dead-letters");
+    await page.getByLabel("Reason").selectOption("UNKNOWN_MODE");
+    await expect.poll(() => rows(page, "Dead letters").count()).toBe(1);
+    await rows(page, "Dead letters").getByRole("link").click();
+    await page.reload();
+    expect(await page.getByRole("group", { name: "Value" }).textContent()).toBe(HOSTILE_HTML);
+    await expectText(page, "javascript:alert(3)");
+    expect(await page.locator("a[href^=javascript]").count()).toBe(0);
+    await review(page, "dead-letter");
+    await page.keyboard.press("Escape");
+    expect(await page.getByLabel("Reason", { exact: true }).inputValue()).toBe("UNKNOWN_MODE");
+
+    await page.getByLabel("Reason", { exact: true }).selectOption("");
+    await page.getByLabel("Filter").fill('id = "0" OR id = "1"');
+    await page.keyboard.press("Enter");
+    await expect.poll(() => rows(page, "Dead letters").count()).toBe(2);
+    await page.getByRole("checkbox", { name: "Select all on this page" }).check();
+    await button(page, "Replay 2 selected…").click();
+    await expect.poll(() => rows(page, "Plan").count()).toBe(2);
+    expect((await depth()).replayed).toBe(0n);
+    await review(page, "dead-letters-replay");
+    await confirm(page, "replay", "Replay");
+    await expectText(page, "Published 2 of 2 records.");
+    await expect
+      .poll(async () => (await clients.search.searchEvents({ filter: 'source = "/one"' })).events.length)
+      .toBe(2);
+  });
+
+  it("starts, pauses and cancels a redrive", async () => {
+    // Each of these fails again, and at one per second the redrive outlasts the test.
+    await publish(
+      suite.weir,
+      Array.from({ length: 90 }, () => ({ value: Buffer.from("no event") })),
+    );
+    await expect
+      .poll(
+        async () =>
+          (await clients.deadLetters.listDeadLetters({ reason: "UNKNOWN_MODE", pageSize: 200 })).deadLetters
+            .length,
+      )
+      .toBe(91);
+    const page = await suite.open("dead-letters?reason=UNKNOWN_MODE");
+    await button(page, "Start redrive…").click();
+    await page.getByLabel("Records per second").fill("1");
+    await button(page, "Review plan").click();
+    await expectText(page.getByRole("dialog"), /^91$/);
+    await confirm(page, "redrive", "Start redrive");
+    await expectText(page, /^[1-9]\d* of 91 planned/);
+    await button(page, "Pause").click();
+    await button(page, "Resume").waitFor();
+    await screenshot(page, "redrive");
+    await button(page, "Cancel redrive…").click();
+    await confirm(page, "cancel", "Cancel redrive");
+    await expect
+      .poll(async () => (await clients.deadLetters.listRedrives({})).redrives[0]?.state)
+      .toBe(RedriveState.CANCELLED);
+  });
+});
+
+describe("the overview", () => {
+  it("summarizes traffic and problems, and links each figure to its page", async () => {
+    const events = Array.from({ length: 240 }, (_, n) => {
+      const [type, source, severitytext] = KINDS[n % KINDS.length]!;
+      const time = new Date(Date.now() - (n / 240) ** 1.3 * 23 * 3_600_000).toISOString();
+      return { type, source, severitytext, time, subject: `order-${n}` };
+    });
+    await send([...events, { type: HOSTILE_HTML, source: "javascript:alert(3)", severitytext: "FATAL" }]);
+    const { count, errorCount } = await clients.overview.getOverview({});
+
+    const page = await suite.open("");
+    await valueOf(page, "Events").toBe(String(count));
+    await valueOf(page, "Errors").toBe(String(errorCount));
+    await valueOf(page, "Outbox backlog").toBe("1");
+    await expectText(page.getByRole("region", { name: "Needs attention" }), "Outbox shop: 1 poisoned entry");
+    await expectText(page.getByRole("region", { name: "Latest errors" }), HOSTILE_HTML);
+    await expectText(page.getByRole("region", { name: "Top sources" }), "javascript:alert(3)");
+    expect(await page.locator("a[href^=javascript]").count()).toBe(0);
+    await review(page, "overview");
+
+    await button(page, "1 hour").click();
+    await page.reload();
+    await expectText(page, "Last hour");
+    await page.setViewportSize({ width: 1024, height: 900 });
+    await screenshot(page, "overview-narrow");
+    await page.getByRole("region", { name: "Top types" }).getByText("com.acme.order.placed").click();
+    const { searchParams } = new URL(page.url());
+    expect(Object.fromEntries(searchParams)).toEqual({
+      filter: 'type = "com.acme.order.placed"',
+      from: "now-1h",
+    });
+    await page.goBack();
+    await figure(page, "Dead letters").click();
+    await page.getByRole("heading", { name: "Dead letters" }).waitFor();
+  });
+
+  it("keeps the other panels when one cannot load", async () => {
+    await sql(suite.weir, "alter table consumer.dead_letter rename to hidden");
+    try {
+      const page = await suite.open("");
+      await expectText(page, "Dead letters could not be checked");
+      await expectText(page.getByRole("region", { name: "Top types" }), "com.acme.order.placed");
+      await screenshot(page, "overview-failing");
+      await goTo(page, "Dead letters");
+      await expect.poll(() => page.getByRole("alert").count()).toBe(2);
+      await screenshot(page, "dead-letters-failing");
+      await button(page, "Redrives").click();
+      await expect.poll(() => rows(page, "Redrives").count()).toBe(1);
+    } finally {
+      await sql(suite.weir, "alter table consumer.hidden rename to dead_letter");
+    }
+  });
+});
+
+describe("consumers", () => {
+  it("pauses a group, shows its lag, and skips only the records in the confirmed plan", async () => {
+    const page = await suite.open("consumers");
+    await valueOf(page, "Lag").toBe("0");
+    await button(page, "Pause").click();
+    await button(page.getByRole("dialog"), "Pause").click();
+    await expectText(page, "This group is not storing events.");
+    await page.locator(".page-title").getByText("Paused").waitFor();
+    await send(
+      Array.from({ length: 12 }, (_, n) => ({ subject: `skipped-${n}` })),
+      Stage.ACCEPTED,
+    );
+    await valueOf(page, "Lag").toBe("12");
+    await review(page, "consumer");
+
+    await button(page, "Restart…").click();
+    await page.getByLabel("The end of the log").check();
+    await screenshot(page, "consumer-restart");
+    await button(page, "Review plan").click();
+    await expectText(page, "Up to 12 records will be skipped");
+    await screenshot(page, "consumer-restart-plan");
+    await send([{ id: "after-the-plan" }], Stage.ACCEPTED);
+    await confirm(page, (await consumer()).name.replace("consumers/", ""), "Restart");
+    await expect.poll(async () => (await consumer()).restart?.step).toBe(RestartStep.COMPLETED);
+    expect((await consumer()).desiredState).toBe(DesiredState.RUNNING);
+    const { stage } = await clients.search.waitForEvent({ name: "events/%2Ftest%2Fserver:after-the-plan" });
+    expect(stage).toBe(Stage.STORED);
+    await page.getByRole("region", { name: "Last restart" }).waitFor();
+  });
+});
+
+describe("the audit log", () => {
+  it("lists who did what, and shows each request as text", async () => {
+    const mallory = createClients(suite.weir.baseUrl, await suite.weir.token({ sub: HOSTILE_HTML }));
+    await expect(mallory.deadLetters.replayDeadLetters({ filter: "bogus =", dryRun: false })).rejects.toThrow(
+      "invalid_argument",
+    );
+    const page = await suite.open("audit");
+    await expectText(rows(page, "Audit entries").first(), HOSTILE_HTML);
+    await expectText(rows(page, "Audit entries"), "Restart consumer");
+    await review(page, "audit");
+    await page.keyboard.press("j");
+    await page.keyboard.press("Enter");
+    await page.getByRole("dialog").waitFor();
+    await page.reload();
+    await expectText(page.getByRole("dialog"), '"filter": "bogus ="');
+    await screenshot(page, "audit-entry");
+  });
+});
+
+describe("every page", () => {
+  it("disables actions that the token does not allow, with the reason", async () => {
+    const page = await suite.open("", { scope: "events.read admin.read" });
+    await expectText(figure(page, "Failing subscriptions"), "subscriptions.read");
+    await goTo(page, "Dead letters");
+    await expectNeedsScope(page, "Start redrive…", "admin.write");
+    await goTo(page, "Consumers");
+    await expectNeedsScope(page, "Restart…", "admin.write");
+    await goTo(page, "Outboxes");
+    await page.getByRole("link", { name: "shop" }).click();
+    await expectNeedsScope(page, "Discard all…", "admin.write");
+  });
+
+  it.each([
+    ["consumers", "name=consumers/nobody", "CONSUMER_NOT_FOUND"],
+    ["outboxes", "name=outboxes/nowhere", "OUTBOX_NOT_FOUND"],
+    ["audit", "page=bogus", "INVALID_PAGE_TOKEN"],
+  ])("shows the server's error on %s?%s", async (path, query, reason) => {
+    const page = await suite.open(`${path}?${query}`);
+    await expectText(page.getByRole("alert"), reason);
+    await screenshot(page, `${path}-failing`);
+  });
+});

@@ -1,0 +1,169 @@
+import { randomBytes } from "node:crypto";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { Stage } from "#gen/weir/v1/event_pb.ts";
+
+import { type Receiver, type Respond, startReceiver } from "../deliveries/receiver.ts";
+import { type Clients, createClients } from "../server/clients.ts";
+import { sketch, toMessage } from "../server/events.ts";
+import { button, confirm, expectNeedsScope, expectText, goTo, review, rows } from "./admin.ts";
+import { HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
+
+const NAME = "subscriptions/billing-sync";
+const PATH = `subscriptions?name=${NAME}`;
+const HOSTILE_RESPONSE = `${HOSTILE_HTML}<a href="javascript:alert(3)">Details</a>`;
+
+const suite = useConsole({
+  env: { WEIR_SECRET_KEYS: randomBytes(32).toString("base64"), WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8" },
+});
+let clients: Clients;
+let receiver: Receiver;
+beforeAll(async () => {
+  receiver = await startReceiver();
+  if (suite.weir !== undefined) clients = createClients(suite.weir.baseUrl, await suite.weir.token());
+});
+afterAll(() => receiver[Symbol.asyncDispose]());
+
+const failWith =
+  (status: number): Respond =>
+  (_, response) =>
+    void response.writeHead(status, { "content-type": "text/html" }).end(HOSTILE_RESPONSE);
+
+async function send(source: string, ...ids: readonly string[]): Promise<void> {
+  const events = ids.map((id) => toMessage(sketch({ id, source, type: "com.acme.invoice.paid" })));
+  await clients.ingest.batchCreateEvents({ events, waitFor: Stage.STORED }, { timeoutMs: 25_000 });
+}
+
+const countOf = (state: DeliveryState) =>
+  expect.poll(
+    async () => (await clients.deliveries.listDeliveries({ parent: NAME, state })).deliveries.length,
+  );
+
+describe("subscriptions", () => {
+  it("creates one with a preview of matching events, and shows its secret once", async () => {
+    await send("/billing", "old-1", "old-2", "old-3");
+    await send("/shop", "other");
+    const page = await suite.open("outboxes");
+    await expectText(page, "No outboxes");
+    await screenshot(page, "outboxes-empty");
+    await goTo(page, "Subscriptions");
+    await expectText(page, "No subscriptions yet");
+    await screenshot(page, "subscriptions-empty");
+    await button(page, "New subscription").click();
+    await expectText(page, "4 events in the last 24 hours");
+    await page.getByRole("textbox", { name: "Filter" }).fill('source = "/billing"');
+    await expectText(page, "3 events in the last 24 hours");
+    await page.getByLabel("ID", { exact: true }).fill("billing-sync");
+    await page.getByLabel("Description").fill(HOSTILE_HTML);
+    await page.getByLabel("Endpoint URL").fill("javascript:alert(3)");
+    await button(page, "Add header").click();
+    await page.getByLabel("Name of header 1").fill("x-api-key");
+    await page.getByLabel("Value of header 1").fill("open sesame");
+    await button(page, "Create subscription").click();
+    await expect.poll(() => page.getByLabel("Endpoint URL").getAttribute("aria-invalid")).toBe("true");
+    await review(page, "subscription-form");
+
+    await page.getByLabel("Endpoint URL").fill(receiver.url);
+    await button(page, "Create subscription").click();
+    expect(await page.getByRole("group", { name: "Signing secret" }).textContent()).toMatch(/^whsec_/);
+    await screenshot(page, "subscription-secret");
+    await button(page, "I have saved it").click();
+    await expectText(page, "No deliveries yet");
+    await button(page, "Settings").click();
+    await expectText(page, HOSTILE_HTML);
+    await screenshot(page, "subscription-settings");
+    expect(await page.content()).not.toMatch(/whsec_|open sesame/);
+  });
+
+  it("edits one without losing its stored header values, and sends a test", async () => {
+    const page = await suite.open(PATH);
+    await button(page, "Edit").click();
+    await page.getByLabel("Retry delays").fill("soon");
+    await button(page, "Save changes").click();
+    await expectText(page, "such as 30s");
+    await page.getByLabel("Retry delays").fill("90s, 2h");
+    await button(page, "Save changes").click();
+    await button(page, "Send test").click();
+    await expectText(page.getByRole("dialog"), "HTTP 200");
+    expect(receiver.requests.at(-1)?.headers["x-api-key"]).toBe("open sesame");
+    const { subscription } = await clients.subscriptions.getSubscription({ name: NAME });
+    expect(subscription?.retry?.delays.map(({ seconds }) => seconds)).toEqual([90n, 7200n]);
+  });
+
+  it("shows each attempt's response as text, and retries a delivery", async () => {
+    await send("/billing", "invoice-1", "invoice-2", "invoice-3");
+    await countOf(DeliveryState.DELIVERED).toBe(3);
+    receiver.respond = failWith(422);
+    await send("/billing", "invoice-4", "invoice-5");
+    await countOf(DeliveryState.FAILED).toBe(2);
+    receiver.respond = failWith(503);
+    await send("/billing", HOSTILE_HTML);
+    await countOf(DeliveryState.RETRYING).toBe(1);
+    await clients.subscriptions.createSubscription({
+      subscriptionId: "search-index",
+      subscription: { destination: { case: "pull", value: {} } },
+    });
+
+    const page = await suite.open("subscriptions");
+    await expectText(rows(page, "Subscriptions").first(), "Failing");
+    await review(page, "subscriptions");
+    await page.getByRole("link", { name: "billing-sync" }).click();
+    await expectText(rows(page, "Deliveries"), HOSTILE_HTML);
+    await review(page, "subscription");
+    await button(page, "Retrying").click();
+    await expect.poll(() => rows(page, "Deliveries").count()).toBe(1);
+    await rows(page, "Deliveries").getByRole("link").click();
+    expect(await page.getByRole("group", { name: "Response body" }).textContent()).toBe(HOSTILE_RESPONSE);
+    expect(await page.locator("a[href^=javascript]").count()).toBe(0);
+    receiver.respond = () => 200;
+    await button(page, "Retry now").click();
+    await expectText(page, "HTTP 200");
+    await review(page, "delivery");
+  });
+
+  it("recovers failed deliveries after showing how many there are", async () => {
+    const page = await suite.open(PATH);
+    await button(page, "Recover…").click();
+    await screenshot(page, "subscription-recover");
+    await button(page, "Review plan").click();
+    await expectText(page.getByRole("dialog"), /^2$/);
+    await countOf(DeliveryState.FAILED).toBe(2);
+    await confirm(page, "recover", "Start recovery");
+    await expectText(rows(page, "Recoveries"), "Completed");
+    await screenshot(page, "subscription-recoveries");
+    await countOf(DeliveryState.DELIVERED).toBe(6);
+  });
+
+  it("disables actions that the token does not allow, with the reason", async () => {
+    const page = await suite.open(PATH, { scope: "subscriptions.read" });
+    for (const name of ["Pause", "Send test", "Recover…", "Edit"])
+      await expectNeedsScope(page, name, "subscriptions.write");
+    await page.setViewportSize({ width: 390, height: 800 });
+    await screenshot(page, "subscription-phone");
+  });
+
+  it("rotates the key, and deletes the subscription after showing what that cancels", async () => {
+    const page = await suite.open(PATH);
+    await button(page, "More actions").click();
+    await page.getByRole("menuitem", { name: "Rotate signing key…" }).click();
+    await confirm(page, "billing-sync", "Rotate key");
+    await button(page, "I have saved it").click();
+    await button(page, "Send test").click();
+    await button(page, "Done").click();
+    expect(String(receiver.requests.at(-1)?.headers["webhook-signature"]).split(" ")).toHaveLength(2);
+
+    await button(page, "Pause").click();
+    await button(page, "Resume").waitFor();
+    await send("/billing", "never-1", "never-2", "never-3");
+    await button(page, "More actions").click();
+    await page.getByRole("menuitem", { name: "Delete…" }).click();
+    await expectText(page.getByRole("dialog"), /^3$/);
+    await screenshot(page, "subscription-delete");
+    await confirm(page, "billing-sync", "Delete subscription");
+    await expect.poll(() => rows(page, "Subscriptions").count()).toBe(1);
+    await page.goto(`${suite.weir.baseUrl}/console/${PATH}`);
+    await expectText(page.getByRole("alert"), "SUBSCRIPTION_NOT_FOUND");
+    await screenshot(page, "subscription-failing");
+  });
+});
