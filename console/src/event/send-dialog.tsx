@@ -1,8 +1,10 @@
-import { useMutation } from "@connectrpc/connect-query";
+import { createClient } from "@connectrpc/connect";
+import { useMutation } from "@tanstack/react-query";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
-import { cloudEvent, IngestService, Stage } from "#sdk/index.ts";
+import { type CloudEvent, cloudEvent, IngestService, Stage } from "#sdk/index.ts";
+import { transport } from "../api/client.ts";
 import { href } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { Dialog } from "../ui/dialog.tsx";
@@ -13,6 +15,9 @@ const SEVERITIES = ["", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"].map((value) =
   value,
   label: value || "None",
 }));
+
+/** If storing takes longer, the event's page shows where it is waiting. */
+const WAIT_MS = 5000;
 
 /** Sends an event and opens its page. */
 export default function SendDialog({ onClose }: { readonly onClose: () => void }) {
@@ -27,7 +32,12 @@ export default function SendDialog({ onClose }: { readonly onClose: () => void }
     id: `test-${crypto.getRandomValues(new Uint32Array(2)).join("")}`,
     time: new Date(),
   }));
-  const { mutate, isPending, error } = useMutation(IngestService.method.createEvent, {
+  const { mutate, isPending, error } = useMutation({
+    mutationFn: (event: CloudEvent) =>
+      createClient(IngestService, transport).createEvent(
+        { event, waitFor: Stage.STORED },
+        { timeoutMs: WAIT_MS },
+      ),
     onSuccess({ receipt }) {
       const { topic, partition, offset } = receipt?.position ?? {};
       onClose();
@@ -51,7 +61,7 @@ export default function SendDialog({ onClose }: { readonly onClose: () => void }
       extensions: severity === "" ? {} : { severitytext: severity },
       ...(data.trim() !== "" && { datacontenttype: "application/json", data }),
     });
-    mutate({ event, waitFor: Stage.STORED });
+    mutate(event);
   };
   const footer = (
     <>
@@ -64,7 +74,7 @@ export default function SendDialog({ onClose }: { readonly onClose: () => void }
   return (
     <Dialog
       title="Send a test event"
-      description="It is a real event: Weir stores it and delivers it to matching subscriptions."
+      description="Weir stores and delivers it like any other event."
       onClose={onClose}
       onSubmit={send}
       footer={footer}

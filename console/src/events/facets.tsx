@@ -3,15 +3,18 @@ import { useState } from "react";
 
 import { type Facet } from "#sdk/index.ts";
 import { equals, not, requires, withCondition, withoutCondition } from "../filter/conditions.ts";
-import { formatCompact } from "../lib/format.ts";
+import { formatCompact, formatCount } from "../lib/format.ts";
 import { setParams } from "../lib/url-state.ts";
 import { columnLabel } from "./table.tsx";
 
 const COLLAPSED_VALUES = 5;
 
+/** Severity has the fewest values and comes first. Subject has the most and comes last. */
+const rank = ({ field }: Facet): number => Number(field === "subject") - Number(field === "severity");
+
 /** The most frequent values of each field. A click includes a value, and its minus button excludes it. */
 export function Facets({ facets, filter }: { readonly facets: readonly Facet[]; readonly filter: string }) {
-  const filled = facets.filter(({ values }) => values.length > 0);
+  const filled = facets.filter(({ values }) => values.length > 0).toSorted((a, b) => rank(a) - rank(b));
   if (filled.length === 0) return <p className="muted facet-note">Frequent values appear here.</p>;
   return (
     <div className="facets">
@@ -65,7 +68,7 @@ function FacetValues({
           >
             <span className="facet-bar" style={{ width: `${(100 * Number(count)) / largest}%` }} />
             <span className="truncate grow">{value}</span>
-            <span className="muted">{formatCompact(count)}</span>
+            <span className="muted">{count < 10_000 ? formatCount(count) : formatCompact(count)}</span>
           </button>
           <button
             type="button"

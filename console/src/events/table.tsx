@@ -90,7 +90,7 @@ export function EventTable({
     return width === undefined ? `minmax(0, ${column === "type" ? 1.7 : 1}fr)` : `${width}px`;
   });
   const minWidth = columns.reduce((sum, column) => sum + (FIXED_WIDTHS.get(column) ?? 130), TIME_WIDTH);
-  const style = { minWidth, "--tracks": `${TIME_WIDTH}px ${tracks.join(" ")}` };
+  const style = { minWidth, "--tracks": tracks.join(" ") };
   return (
     <div
       ref={scroller}
@@ -140,7 +140,7 @@ export function EventTable({
                 <Cells row={row} columns={columns} />
               ) : (
                 <>
-                  <div role="cell">
+                  <div role="cell" className="mono">
                     <Time value={row.timeMs} precise />
                   </div>
                   <div role="cell">{row.note}</div>
@@ -164,7 +164,7 @@ const Cells = memo(function Cells({
   return (
     <>
       <div role="cell">
-        <Link href={eventHref(row.event)} className="muted">
+        <Link href={eventHref(row.event)} className="muted mono">
           <Time value={timeOf(row.event)} precise />
         </Link>
       </div>

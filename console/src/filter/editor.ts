@@ -51,6 +51,7 @@ export function createEditor(
       EditorView.decorations.compute(["doc"], underline),
       EditorView.updateListener.of(({ docChanged, state }) => docChanged && onChange(state.doc.toString())),
       placeholder(PLACEHOLDER),
+      EditorView.domEventHandlers({ beforeinput: replaceSelection }),
       history(),
       autocompletion({
         override: [(context) => complete(context, facets())],
@@ -74,6 +75,16 @@ export function createEditor(
   });
   if (hadFocus) editor.focus();
   return editor;
+}
+
+/** Chromium would type over a selection by adding a style attribute, which the Content-Security-Policy forbids. */
+function replaceSelection({ inputType, data }: InputEvent, view: EditorView): boolean {
+  const isEdit = inputType === "insertText" || inputType.startsWith("deleteContent");
+  if (!isEdit || view.state.selection.main.empty) return false;
+  view.dispatch(view.state.replaceSelection(data ?? ""), {
+    userEvent: data === null ? "delete" : "input.type",
+  });
+  return true;
 }
 
 function highlight({ doc }: EditorState): DecorationSet {

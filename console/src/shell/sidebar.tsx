@@ -42,6 +42,7 @@ export function Sidebar({ session }: { readonly session: Session }) {
               <Link
                 key={path}
                 href={path}
+                title={label}
                 className="nav-item"
                 aria-current={path === section ? "page" : undefined}
               >
@@ -79,8 +80,11 @@ const ZONES = [
 function Account({ session: { subject, scopes, expiresAt } }: { readonly session: Session }) {
   const [chosenTheme, chosenZone] = [useStore(theme), useStore(zone)];
   const trigger = (
-    <button type="button" className="nav-item account" aria-label={`Account and settings: ${subject}`}>
-      <span className="avatar">{Array.from(subject)[0]}</span>
+    <button type="button" className="nav-item account">
+      <span className="visually-hidden">Account and settings: </span>
+      <span className="avatar" aria-hidden>
+        {Array.from(subject)[0]}
+      </span>
       <span className="grow truncate">
         {subject}
         <small>{chosenZone === "utc" ? "Times in UTC" : "Local time"}</small>

@@ -135,6 +135,8 @@ function stack({ times, intervalMs, series }: ChartData): uPlot.AlignedData {
   return [times.map((time) => time + intervalMs / 2), ...layers.toReversed()];
 }
 
+const DAY = new Intl.DateTimeFormat("en", { month: "short", day: "numeric", timeZone: "UTC" });
+
 function plotOptions(
   element: HTMLElement,
   data: () => ChartData,
@@ -153,7 +155,7 @@ function plotOptions(
   const tick = (ms: number, stepMs: number): string => {
     const text = formatTime(ms, isUtc ? "utc" : "local");
     if (stepMs >= 86_400_000 || text.endsWith("00:00:00"))
-      return text.slice(stepMs > 86_400_000 * 27 ? 0 : 5, 10);
+      return stepMs > 86_400_000 * 27 ? text.slice(0, 7) : DAY.format(Date.parse(text.slice(0, 10)));
     return text.slice(11, stepMs < 60_000 ? 19 : 16);
   };
   const bars = uPlot.paths.bars?.({ size: [0.82, 48, 1] }) as uPlot.Series.PathBuilder;

@@ -1,3 +1,4 @@
+import { Code } from "@connectrpc/connect";
 import { CircleAlert, CircleCheck, Inbox, Info, type LucideIcon, TriangleAlert } from "lucide-react";
 import { type ReactNode } from "react";
 
@@ -55,8 +56,8 @@ export function ErrorNotice({
 }) {
   if (error === null || error === undefined) return null;
   const message = messageOf(error);
-  const { reason, violations = [] } = weirErrorOf(error) ?? {};
-  const retry = onRetry && (
+  const { code, reason, violations = [] } = weirErrorOf(error) ?? {};
+  const retry = onRetry && code !== Code.InvalidArgument && (
     <Button size="small" onClick={() => void onRetry()}>
       Retry
     </Button>

@@ -1,0 +1,127 @@
+import { once } from "node:events";
+import { createServer, request as forward } from "node:http";
+import { type AddressInfo } from "node:net";
+import { gzipSync } from "node:zlib";
+
+import { afterAll, expect, onTestFinished, test, vi } from "vitest";
+
+import { type Provider, startProvider } from "./shell-provider.ts";
+import { type ConsoleSuite, expectAccessible, screenshot, useConsole } from "./support.ts";
+
+vi.setConfig({ testTimeout: 60_000 });
+
+let provider: Provider | undefined;
+const suite: ConsoleSuite = useConsole(async () => {
+  provider = await startProvider(() => suite.weir.token({ sub: "olivia" }));
+  return {
+    workers: false,
+    env: { WEIR_CONSOLE_OIDC_ISSUER: provider.issuer, WEIR_CONSOLE_OIDC_CLIENT_ID: "console" },
+  };
+});
+afterAll(() => provider?.[Symbol.asyncDispose]());
+
+test("a link signs in, leaves no token in the address bar, and lasts until signing out", async () => {
+  const page = await suite.open("events?filter=x1");
+  const account = page.getByRole("button", { name: "Account and settings: alice" });
+  await account.waitFor();
+  expect(page.url()).toBe(`${suite.weir.baseUrl}/console/events?filter=x1`);
+  await page.reload();
+  await account.click();
+  await page.getByRole("button", { name: "UTC", exact: true }).click();
+  await screenshot(page, "account");
+  await page.getByRole("button", { name: "Dark" }).click();
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await page.getByRole("heading", { name: "Sign in to Weir" }).waitFor();
+  expect(await page.locator("html").getAttribute("data-theme")).toBe("dark");
+});
+
+test("a pasted token signs in, and what its scopes do not allow is disabled with the reason", async () => {
+  const page = await suite.open("events", { token: null });
+  await page.getByLabel("Access token").fill("not a token");
+  await screenshot(page, "sign-in");
+  await page.keyboard.press("Enter");
+  await page.getByRole("alert").getByText("This is not a valid token.").waitFor();
+  await expectAccessible(page);
+  await page.getByLabel("Access token").fill(await suite.weir.token({ scope: "events.read" }));
+  await page.keyboard.press("Enter");
+
+  await page.getByRole("button", { name: "Send a test event", disabled: true }).first().hover();
+  expect(await page.getByRole("tooltip").textContent()).toBe(
+    "Your token does not have the events.write scope.",
+  );
+  await page.getByRole("link", { name: "Consumers" }).click();
+  await page.getByText("Your token does not have the admin.read scope.").waitFor();
+  await page.keyboard.press("?");
+  await page.getByRole("dialog", { name: "Help" }).waitFor();
+  await screenshot(page, "help");
+  await page.keyboard.press("Escape");
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+});
+
+test("single sign-on returns to the page that was asked for", async () => {
+  const page = await suite.open("events?filter=x1", { token: null, allowOrigin: provider!.issuer });
+  await page.getByRole("button", { name: "Continue with single sign-on" }).click();
+  await page.getByRole("button", { name: "Account and settings: olivia" }).waitFor();
+  expect(page.url()).toBe(`${suite.weir.baseUrl}/console/events?filter=x1`);
+});
+
+test("an expired token asks to sign in again and loses nothing that was typed", async () => {
+  const page = await suite.open("events", { allowOrigin: provider!.issuer });
+  await page.getByText("Send your first event").waitFor();
+  await page.getByRole("textbox", { name: "Filter" }).fill("subject = unfinished");
+  await page.getByRole("button", { name: "Send a test event" }).first().click();
+  await page.getByLabel("Subject").fill("half written");
+
+  await page.evaluate(`location.hash = "token=${await suite.weir.token({ lifetime: "-1h" })}"`);
+  const dialog = page.getByRole("dialog", { name: "Sign in again" });
+  await dialog.waitFor();
+  await screenshot(page, "expired");
+  await dialog.getByRole("button", { name: "Continue with single sign-on" }).click();
+  await dialog.waitFor({ state: "detached" });
+  expect(await page.getByLabel("Subject").inputValue()).toBe("half written");
+  await page.getByRole("button", { name: "Cancel" }).click();
+  expect(await page.getByRole("search").textContent()).toContain("subject = unfinished");
+});
+
+test("the console works behind a proxy with a path prefix", async () => {
+  const outsidePrefix: string[] = [];
+  const proxy = createServer((request, response) => {
+    const { url = "", method, headers } = request;
+    if (!url.startsWith("/tools/weir/")) outsidePrefix.push(url);
+    const upstream = forward(
+      suite.weir.baseUrl,
+      { path: url.replace("/tools/weir", ""), method, headers },
+      (answer) => {
+        answer.pipe(response.writeHead(answer.statusCode ?? 502, answer.headers));
+      },
+    );
+    request.pipe(upstream.on("error", () => response.destroy()));
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => proxy.close().closeAllConnections());
+  const origin = `http://127.0.0.1:${String((proxy.address() as AddressInfo).port)}`;
+
+  const page = await suite.open("", { token: null, allowOrigin: origin });
+  await page.goto(`${origin}/tools/weir/#token=${await suite.weir.token()}`);
+  await page.getByRole("link", { name: "Events", exact: true }).click();
+  await page.reload();
+  await page.getByText(`curl ${origin}/tools/weir/v1/events`).waitFor();
+  expect(page.url()).toBe(`${origin}/tools/weir/console/events`);
+  expect(outsidePrefix).toEqual([]);
+});
+
+test.each(["", "events"])(
+  "the first load of /console/%s has at most 300 KB of gzipped script",
+  async (path) => {
+    const page = await suite.open(path);
+    await page.getByRole("heading", { level: 1 }).waitFor();
+    const urls = await page.evaluate<string[]>(
+      "performance.getEntriesByType('resource').map(({ name }) => name)",
+    );
+    let total = 0;
+    for (const url of new Set(urls.filter((each) => each.endsWith(".js"))))
+      total += gzipSync(await (await fetch(url)).bytes()).length;
+    expect(total).toBeGreaterThan(0);
+    expect(total).toBeLessThanOrEqual(300_000);
+  },
+);
