@@ -1,67 +1,108 @@
-/** The row's cells or a syntax error. It has neither while a quoted cell continues on the next line. */
-export interface CsvStep {
-  readonly cells?: readonly string[];
-  readonly error?: string;
+import { isUtf8 } from "node:buffer";
+
+import { UsageError } from "../command/usage-error.ts";
+import {
+  type Cells,
+  type Header,
+  isHeaderRow,
+  parseHeader,
+  parseRow,
+  splitRow,
+  UNCLOSED_QUOTE,
+} from "./csv-row.ts";
+import { type TimeZone } from "./csv-time.ts";
+import { type Line, readLines } from "./lines.ts";
+import { ENCODING_ADVICE, type InputRecord, MAX_RECORD_BYTES } from "./record.ts";
+
+const MAX_TITLE_LINES = 20;
+const HEADER_ADVICE =
+  "CSV needs a row of attribute names, including id, source and type, separated by commas, semicolons, tabs or |.";
+
+/**
+ * Yields one record per row, skipping empty rows, and reporting each line above the header to `onTitle`. Throws a
+ * UsageError if there is no valid header.
+ *
+ * If quotes are unbalanced, the end of the row is unknown, so only its first line is rejected and parsing restarts on
+ * the next. That way one stray quote cannot swallow the rest of the file.
+ */
+export async function* readCsv(
+  input: AsyncIterable<Buffer>,
+  zone: TimeZone | undefined,
+  onTitle: (line: number) => void,
+): AsyncGenerator<InputRecord> {
+  const lines = readLines(input);
+  let header = await findHeader(lines, onTitle);
+  let open: Line[] = [];
+  let bytes = 0;
+
+  function* add(line: Line): Generator<InputRecord> {
+    open.push(line);
+    bytes += line.bytes.length + line.ending.length;
+    if (line.isTruncated || bytes > MAX_RECORD_BYTES)
+      return yield* reject("The row is longer than 16 MiB. Check for a missing quote.");
+    if (!isUtf8(line.bytes)) return yield* reject(`The row is not UTF-8. ${ENCODING_ADVICE}`);
+    const text = line.bytes.toString();
+    const isContinued = open.length > 1;
+    if (isContinued && !text.includes('"')) return;
+    // A continued line starts inside a quoted cell.
+    const step = splitRow(isContinued ? `"${text}` : text, header);
+    if (step.error === UNCLOSED_QUOTE) return;
+    if (step.error !== undefined) return yield* reject(step.error);
+    const row = end();
+    const split = isContinued ? splitRow(join(row).toString(), header) : step;
+    if (!isContinued && step.cells.every((cell) => cell.trim() === "")) return;
+    if (!isContinued && isHeaderRow(step.cells)) header = parseHeader(text) ?? header;
+    else yield recordOf(row, header, split, zone);
+  }
+  function* reject(error: string): Generator<InputRecord> {
+    const [first, ...rest] = end();
+    yield recordOf([first!], header, { error }, zone);
+    for (const line of rest) yield* add(line);
+  }
+  function end(): readonly Line[] {
+    const ended = open;
+    [open, bytes] = [[], 0];
+    return ended;
+  }
+
+  for await (const line of lines) yield* add(line);
+  while (open.length > 0) yield* reject(UNCLOSED_QUOTE);
 }
 
-/** Parses one CSV row (RFC 4180) line by line. Lines may end with "\n" or "\r\n". */
-export interface CsvRow {
-  /** Adds the next line, without its "\n". */
-  add(line: string): CsvStep;
+async function findHeader(lines: AsyncIterator<Line>, onTitle: (line: number) => void): Promise<Header> {
+  const titles: number[] = [];
+  while (titles.length <= MAX_TITLE_LINES) {
+    const next = await lines.next();
+    if (next.done === true) break;
+    const text = next.value.bytes.toString().replace(/^\ufeff/, "");
+    const header = parseHeader(text);
+    if (header !== undefined) {
+      for (const title of titles) onTitle(title);
+      return header;
+    }
+    if (!/^(sep=.|[\s,;|"]*)$/.test(text)) titles.push(next.value.number);
+  }
+  throw new UsageError(
+    `${titles.length === 0 ? "The input is empty" : "No CSV header found"}. ${HEADER_ADVICE}`,
+  );
 }
 
-/** Starts a new row. */
-export function createCsvRow(): CsvRow {
-  const cells: string[] = [];
-  /** The text so far of an unclosed quoted cell. */
-  let quoted: string | undefined;
-
+function recordOf(
+  lines: readonly Line[],
+  header: Header,
+  cells: Cells,
+  zone: TimeZone | undefined,
+): InputRecord {
+  const { number, position } = lines.at(-1)!;
   return {
-    add(line) {
-      let at = 0;
-      if (quoted !== undefined) quoted += "\n";
-      for (;;) {
-        if (quoted === undefined) {
-          if (line[at] === '"') {
-            quoted = "";
-            at += 1;
-            continue;
-          }
-          const comma = line.indexOf(",", at);
-          const cell = withoutReturn(comma < 0 ? line.slice(at) : line.slice(at, comma), comma < 0);
-          if (cell.includes('"')) return { error: ERRORS.inside };
-          cells.push(cell);
-          if (comma < 0) return { cells };
-          at = comma + 1;
-          continue;
-        }
-        const quote = line.indexOf('"', at);
-        if (quote < 0) {
-          quoted += line.slice(at);
-          return {};
-        }
-        quoted += line.slice(at, quote);
-        at = quote + 1;
-        if (line[at] === '"') {
-          quoted += '"';
-          at += 1;
-          continue;
-        }
-        cells.push(quoted);
-        quoted = undefined;
-        if (at === line.length || line.slice(at) === "\r") return { cells };
-        if (line[at] !== ",") return { error: ERRORS.afterQuote };
-        at += 1;
-      }
-    },
+    line: number,
+    raw: join(lines),
+    position,
+    header: header.text,
+    parse: () => parseRow(header, cells, zone),
   };
 }
 
-const ERRORS = {
-  inside: "An unquoted cell contains a quote. Enclose the cell in quotes, and double each quote inside it.",
-  afterQuote: "Unexpected text after a cell's closing quote. Double each quote inside the cell.",
-};
-
-function withoutReturn(cell: string, isLast: boolean): string {
-  return isLast && cell.endsWith("\r") ? cell.slice(0, -1) : cell;
+function join(lines: readonly Line[]): Buffer {
+  return Buffer.concat(lines.flatMap(({ bytes, ending }) => [bytes, ending]).slice(0, -1));
 }

@@ -59,6 +59,8 @@ export interface LedgerRecord {
   readonly line: number;
   /** The byte offset in the input just after this record. */
   readonly position: number;
+  /** The header of a CSV row, without which the row could not be sent again from the refused file. */
+  readonly header?: string | undefined;
 }
 
 /** A record waiting for its outcome. The methods throw if the refused file cannot be written. */
@@ -192,10 +194,11 @@ export function openLedger(files: LedgerFiles): Ledger {
         return undefined;
       }
       const done = Promise.withResolvers<void>();
-      const { raw, line } = record;
+      const { raw, line, header } = record;
       const entry: PendingRecord = {
         raw,
         line,
+        header,
         position: record.position,
         done,
         rejection: undefined,
@@ -258,7 +261,7 @@ function releaseState(state: StateFile | undefined, last: SendState): void {
   else state?.release(last);
 }
 
-function lineOf({ line, raw }: LedgerRecord, rejection: Rejection): string {
+function lineOf({ line, raw, header }: LedgerRecord, rejection: Rejection): string {
   const record = isUtf8(raw) ? { record: raw.toString("utf8") } : { record_base64: raw.toString("base64") };
-  return `${LINE_START}${String(line)},${JSON.stringify({ ...rejection, ...record }).slice(1)}`;
+  return `${LINE_START}${String(line)},${JSON.stringify({ ...rejection, header, ...record }).slice(1)}`;
 }

@@ -1,7 +1,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { attributeOf, dataOf } from "../../sdk/index.ts";
-import { type Format, type InputRecord, readRecords } from "./records.ts";
+import { type InputRecord } from "./record.ts";
+import { readRecords } from "./records.ts";
 
 /** Yields the input in chunks of `size` bytes. */
 async function* chunks(input: Buffer | string, size: number): AsyncGenerator<Buffer> {
@@ -9,9 +10,10 @@ async function* chunks(input: Buffer | string, size: number): AsyncGenerator<Buf
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }
 
-async function read(input: Buffer | string, format: Format, size = 7): Promise<InputRecord[]> {
+async function read(input: Buffer | string, format: "ndjson" | "csv", size = 7): Promise<InputRecord[]> {
   const records: InputRecord[] = [];
-  for await (const record of readRecords(chunks(input, size), format)) records.push(record);
+  for await (const record of readRecords(chunks(input, size), "-", { format }, () => {}))
+    records.push(record);
   return records;
 }
 
@@ -34,21 +36,17 @@ test("reports invalid UTF-8 instead of replacing it", async () => {
   expect(record?.parse().violations).toMatchObject([{ reason: "MALFORMED" }]);
   const [row] = await read(Buffer.from([0x69, 0x64, 0x0a, 0xff, 0x0a]), "csv");
   expect(row?.parse().violations).toMatchObject([
-    { reason: "MALFORMED", description: "The row is not UTF-8." },
+    { reason: "MALFORMED", description: expect.stringContaining("The row is not UTF-8.") as string },
   ]);
   expect(row?.raw).toEqual(Buffer.from([0xff]));
 });
 
 test("yields the same lines for any chunk size", async () => {
-  const lines = fc.array(fc.string({ unit: "binary" }).map((text) => text.replaceAll(/[\r\n]/g, "")));
+  const lines = fc.array(fc.string({ unit: "binary" }).map((text) => ` ${JSON.stringify({ text })}\t`));
   await fc.assert(
     fc.asyncProperty(lines, fc.integer({ min: 1, max: 9 }), async (texts, size) => {
       const bytes = Buffer.from(texts.join("\n"));
-      const wanted = bytes
-        .toString()
-        .split("\n")
-        .filter((text) => Buffer.from(text).toString("latin1").trim() !== "");
-      expect((await read(bytes, "ndjson", size)).map(({ raw }) => raw.toString())).toEqual(wanted);
+      expect((await read(bytes, "ndjson", size)).map(({ raw }) => raw.toString())).toEqual(texts);
     }),
   );
 });
@@ -101,10 +99,10 @@ test("reads CSV rows, including quoted cells that span lines", async () => {
 
 test.each([
   ["", "The input is empty"],
-  ["id,Source\n", 'found "Source"'],
+  ["id,source,Event Type\n", 'found "Event Type"'],
   ["id,id\n", 'found "id"'],
-  ['id,"source\n1,2\n', "Invalid CSV header"],
-  ['id,sou"rce"\n', "Invalid CSV header"],
+  ['id,"source\n1,2\n', "No CSV header"],
+  ['id,sou"rce"\n', "No CSV header"],
 ])("rejects the CSV %j", async (csv, message) => {
   await expect(read(csv, "csv")).rejects.toThrow(message);
 });

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { cloudEvent, type ParsedEvent, type Receipt } from "../../sdk/index.ts";
+import { createChecker } from "./checker.ts";
 import { openLedger } from "./ledger.ts";
 import { createOutageNotice } from "./outage.ts";
 import { sendRecord } from "./send.ts";
@@ -25,7 +26,13 @@ test.for([
   using stop = stopOnSignals();
   const receipt = Promise.withResolvers<Receipt>();
   const publisher = { ready: () => Promise.resolve(), publish: () => receipt.promise };
-  const to = { ledger, publisher, stop, outage: createOutageNotice(process.stderr, "") };
+  const to = {
+    ledger,
+    publisher,
+    stop,
+    checker: createChecker(() => {}),
+    outage: createOutageNotice(process.stderr, ""),
+  };
   const raw = Buffer.alloc(size, "x");
   const send = (what: ParsedEvent): Promise<void> =>
     sendRecord({ raw, line: 1, position: 0, parse: () => what }, to);

@@ -1,21 +1,28 @@
-import { extname, join, parse } from "node:path";
+import { accessSync, constants } from "node:fs";
+import { join, parse } from "node:path";
 
 import { Option } from "commander";
 
-import { createWeirClient, type PublishError, type Publisher } from "../../sdk/index.ts";
+import { createWeirClient, type PublishError, type Publisher, type WeirClient } from "../../sdk/index.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { Code, hasCode } from "../command/failure.ts";
 import { type Stop, stopOnSignals } from "../command/stop.ts";
+import { UsageError } from "../command/usage-error.ts";
 import { openOutput } from "../output/output.ts";
 import { formatBar, formatCount, formatRate, showProgress } from "../output/progress.ts";
+import { type Checker, createChecker } from "./checker.ts";
+import { timeZone } from "./csv-time.ts";
+import { dryRun } from "./dry-run.ts";
+import { encodingName } from "./encoding.ts";
 import { openInput } from "./input.ts";
-import { type Ledger, openLedger } from "./ledger.ts";
-import { createOutageNotice, type OutageNotice } from "./outage.ts";
-import { type Format, type InputRecord, readRecords } from "./records.ts";
+import { type Ledger, openLedger, type Rejection } from "./ledger.ts";
+import { createOutageNotice, type OutageNotice, printNotice, reportIfUnreachable } from "./outage.ts";
+import { type InputRecord } from "./record.ts";
+import { type ReadOptions, readRecords } from "./records.ts";
 
-interface Options extends ConnectionOptions {
-  readonly format?: Format;
+interface Options extends ConnectionOptions, ReadOptions {
+  readonly dryRun?: true;
   readonly refused?: string;
 }
 
@@ -32,19 +39,31 @@ const SAVE_EVERY_MS = 250;
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Send events from a file or standard input.\n\n" +
-        "NDJSON input (.ndjson, .jsonl) has one JSON CloudEvent per line. CSV input (.csv) has a header row of attribute " +
-        'names, optionally including "data", then one row per event; an empty cell is an absent attribute.\n\n' +
+      "Send events from files or standard input.\n\n" +
+        "JSON input has CloudEvents one per line, indented, or in an array. CSV input (.csv, .tsv) has a header row of " +
+        'attribute names, optionally including "data", then one row per event; an empty cell is an absent attribute. A ' +
+        "file of refused records can be corrected and sent again.\n\n" +
         "Progress is saved in FILE.weir-send.json, so running the same command again resumes an interrupted run. Sending " +
         "an event twice is safe: Weir stores each source, id and time once.",
     )
-    .argument("<file>", 'the file to send, or "-" for standard input')
+    .argument("<file...>", 'the files to send, in order, or "-" for standard input')
     .addOption(
       new Option(
         "--format <format>",
-        "input format; by default csv for .csv files, otherwise ndjson",
-      ).choices(["ndjson", "csv"]),
+        "input format; by default csv for .csv and .tsv files, otherwise json, which includes ndjson",
+      ).choices(["ndjson", "csv", "json"]),
     )
+    .option(
+      "--encoding <name>",
+      "the encoding of input without a byte order mark, such as windows-1252 (default: utf-8)",
+      encodingName,
+    )
+    .option(
+      "--time-zone <zone>",
+      "the zone of CSV times that have none, such as UTC or Europe/Berlin",
+      timeZone,
+    )
+    .option("--dry-run", "check the input without contacting Weir or writing any file")
     .option(
       "--refused <file>",
       "a new file for refused records and their reasons, removed if it stays empty (default: FILE.refused.ndjson, or " +
@@ -60,9 +79,61 @@ export function define(command: WeirCommand): void {
     .handler(send);
 }
 
-async function send(options: Options, name: string): Promise<number> {
-  const format = options.format ?? (extname(name).toLowerCase() === ".csv" ? "csv" : "ndjson");
-  const { url, client } = connect(options, createWeirClient);
+async function send(options: Options, names: readonly string[]): Promise<number> {
+  if (names.length > 1) checkSeveral(options, names);
+  const connection = options.dryRun ? undefined : connect(options, createWeirClient);
+  const checker = createChecker((message) => printNotice(process.stderr, message), options.dryRun);
+  let code = 0;
+  for (const name of names) {
+    checker.startFile(name);
+    const file = { name, label: names.length > 1 ? `${name}: ` : "", options, checker };
+    try {
+      code = Math.max(code, await (connection === undefined ? checkFile(file) : sendFile(file, connection)));
+    } catch (error) {
+      throw error instanceof UsageError ? new UsageError(`${file.label}${error.message}`) : error;
+    }
+    if (code === 3) break;
+  }
+  return code;
+}
+
+/** Finds a mistyped name before anything is sent. */
+function checkSeveral(options: Options, names: readonly string[]): void {
+  if (options.refused !== undefined)
+    throw new UsageError(
+      "--refused takes one input. Omit it, and each file gets its own file of refused records.",
+    );
+  if (names.indexOf("-") !== names.lastIndexOf("-"))
+    throw new UsageError("Standard input can be read only once.");
+  for (const name of names.filter((each) => each !== "-")) {
+    try {
+      accessSync(name, constants.R_OK);
+    } catch (error) {
+      throw new UsageError(`Cannot read ${name}: ${(error as Error).message}`);
+    }
+  }
+}
+
+interface InputFile {
+  readonly name: string;
+  /** What to print before the file's summary. */
+  readonly label: string;
+  readonly options: Options;
+  readonly checker: Checker;
+}
+
+async function checkFile({ name, label, options, checker }: InputFile): Promise<number> {
+  using input = await openInput(name);
+  const records = readRecords(input.read(new AbortController().signal), name, options, checker.reportTitle);
+  const { summary, refused } = await dryRun(records, checker);
+  await openOutput().write(`${label}${summary}\n`);
+  return refused > 0 ? 1 : 0;
+}
+
+async function sendFile(
+  { name, label, options, checker }: InputFile,
+  { url, client }: { readonly url: string; readonly client: WeirClient },
+): Promise<number> {
   using input = await openInput(name);
   const state = input.size === undefined ? undefined : `${name}.weir-send.json`;
   using ledger = openLedger({
@@ -92,10 +163,11 @@ async function send(options: Options, name: string): Promise<number> {
   }, SAVE_EVERY_MS);
   try {
     using _ = showProgress(process.stderr, line);
+    using _probe = reportIfUnreachable(process.stderr, url);
     await using publisher = client.publisher({ signal: stop.signal });
-    for await (const record of readRecords(input.read(stop.signal), format)) {
+    for await (const record of readRecords(input.read(stop.signal), name, options, checker.reportTitle)) {
       if (stop.signal.aborted) break;
-      await sendRecord(record, { ledger, publisher, stop, outage });
+      await sendRecord(record, { ledger, publisher, stop, outage, checker });
     }
   } catch (error) {
     // Only file system errors, from the input or the ledger, are expected here.
@@ -108,7 +180,7 @@ async function send(options: Options, name: string): Promise<number> {
   if (stop.signal.aborted) stopOnError(ledger.save);
   else ledger.finish();
   const where = ledger.counts.refused > 0 ? `Refused records and reasons: ${ledger.refused}\n` : "";
-  await openOutput().write(`${summarize(ledger, performance.now() - started)}\n${where}`);
+  await openOutput().write(`${label}${summarize(ledger, performance.now() - started)}\n${where}`);
   if (!stop.signal.aborted) return ledger.counts.refused > 0 ? 1 : 0;
   const next =
     state === undefined
@@ -126,24 +198,23 @@ export async function sendRecord(
     readonly publisher: Pick<Publisher, "ready" | "publish">;
     readonly stop: Stop;
     readonly outage: OutageNotice;
+    readonly checker: Checker;
   },
 ): Promise<void> {
-  const { ledger, publisher, stop, outage } = to;
+  const { ledger, publisher, stop, outage, checker } = to;
   const isFull = (): boolean => ledger.waiting >= MAX_WAITING || ledger.waitingBytes >= MAX_WAITING_BYTES;
   while (isFull() && !stop.signal.aborted) await ledger.oldestSettled;
   const entry = ledger.open(record);
-  if (entry === undefined) return;
-  const { event, violations } = record.parse();
-  if (event === undefined) {
-    const message = violations.map(({ field, description }) =>
-      field === "" ? description : `${field}: ${description}`,
-    );
-    entry.reject({ reason: violations[0]?.reason ?? "MALFORMED", message: message.join("; "), violations });
-    return;
-  }
+  if (entry === undefined) return checker.remember(record);
+  const reject = (rejection: Rejection): void => {
+    checker.reportRejection(record.line, rejection);
+    entry.reject(rejection);
+  };
+  const result = checker.check(record);
+  if ("rejection" in result) return reject(result.rejection);
   await publisher.ready();
   publisher
-    .publish(event)
+    .publish(result.event)
     .then(
       () => {
         outage.reset();
@@ -153,7 +224,7 @@ export async function sendRecord(
         if (isInvalidEvent(error)) {
           const { answer, reason, message } = error;
           const { violations = [] } = answer ?? {};
-          entry.reject({ reason, message: answer?.message ?? message, violations });
+          reject({ reason, message: answer?.message ?? message, violations });
           return;
         }
         entry.abandon();

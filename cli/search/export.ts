@@ -1,17 +1,31 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { createWeirClient, type WeirClient, type WeirError, weirErrorOf } from "../../sdk/index.ts";
+import { Option } from "commander";
+
+import {
+  createWeirClient,
+  type Event,
+  type WeirClient,
+  type WeirError,
+  weirErrorOf,
+} from "../../sdk/index.ts";
 import { filterArgument } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { Code, hasCode, reportFailure } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
+import { UsageError } from "../command/usage-error.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { openOutput, type Output } from "../output/output.ts";
 import { formatCount, formatRate, showProgress } from "../output/progress.ts";
 import { createResumePoint, type ResumePoint } from "../output/resume-point.ts";
+import { CSV_HEADER, hidesText, toCsvRow, toReadableLine } from "./export-formats.ts";
+
+const FORMATS = { exact: toJsonLine, readable: toReadableLine, csv: toCsvRow };
 
 interface Options extends ConnectionOptions {
+  readonly format: keyof typeof FORMATS;
+  readonly json?: true;
   readonly oldest?: true;
   readonly resume?: string;
 }
@@ -40,6 +54,14 @@ export function define(command: WeirCommand): void {
         "left in a pipe is lost when its reader exits.",
     )
     .addArgument(filterArgument('type = "com.acme.order.*" time >= now-7d'))
+    .addOption(
+      new Option(
+        "--format <format>",
+        "exact keeps every byte of the data, in base64 if needed; readable writes it as JSON or text, for jq; csv is for spreadsheets",
+      )
+        .choices(Object.keys(FORMATS))
+        .default("exact"),
+    )
     .option("--oldest", "export the oldest events first")
     .option("--resume <token>", "resume an interrupted export with the same filter and order")
     .option("--json", "print JSON lines, which is also the default")
@@ -53,6 +75,7 @@ export function define(command: WeirCommand): void {
 }
 
 async function exportEvents(options: Options, filter = ""): Promise<number> {
+  if (options.json && options.format === "csv") throw new UsageError("Use either --json or --format csv.");
   const { url, client } = connect(options, createWeirClient);
   using stop = stopOnSignals();
   const output = openOutput(stop.signal);
@@ -61,15 +84,30 @@ async function exportEvents(options: Options, filter = ""): Promise<number> {
   const started = performance.now();
   let written = 0;
   let error: unknown;
+  let encoded = 0;
+  const format = (event: Event): string => {
+    const line = FORMATS[options.format](event);
+    if (options.format === "exact" && hidesText(event, line)) encoded += 1;
+    return line;
+  };
+  const header = options.format === "csv" && options.resume === undefined ? CSV_HEADER : "";
   {
     const line = (): string =>
       `${formatCount(written)} events written, ${formatRate(written, performance.now() - started)}`;
     // On a terminal, a progress line would be mixed in with the events.
     using _ = output.isTerminal ? undefined : showProgress(process.stderr, line);
     const signal = AbortSignal.any([stop.signal, output.closed]);
-    error = await copy({ client, output, request, resumePoint, signal }, (events) => (written += events));
+    error = await copy(
+      { client, output, request, resumePoint, signal, header, format },
+      (events) => (written += events),
+    );
   }
   if (await output.wasClosedByReader()) return 3;
+  if (encoded > 0) {
+    process.stderr.write(
+      `${formatCount(encoded)} events have their text in data_base64, which keeps every byte. To read it as data, add --format readable.\n`,
+    );
+  }
   if (error === undefined) {
     if (process.stderr.isTTY) process.stderr.write(`${formatCount(written)} events written.\n`);
     return 0;
@@ -96,13 +134,17 @@ interface Copy {
   readonly request: { readonly filter: string; readonly orderBy: string; pageToken: string };
   readonly resumePoint: ResumePoint<string>;
   readonly signal: AbortSignal;
+  /** Written with the first events, so that an export that is rejected writes nothing. */
+  readonly header: string;
+  readonly format: (event: Event) => string;
 }
 
 /** Writes all remaining events, reconnecting as needed. Resolves with the error that stopped it early, if any. */
 async function copy(
-  { client, output, request, resumePoint, signal }: Copy,
+  { client, output, request, resumePoint, signal, header, format }: Copy,
   onWritten: (events: number) => void,
 ): Promise<unknown> {
+  let prefix = header;
   for (let attempts = 0; ;) {
     try {
       // The server limits the lifetime of a stream. Reaching that limit is retried like a broken connection.
@@ -110,13 +152,15 @@ async function copy(
         signal,
         timeoutMs: 0,
       })) {
-        const text = events.map(toJsonLine).join("");
+        const text = prefix + events.map(format).join("");
         if (!(await output.write(text))) return signal.reason;
+        prefix = "";
         request.pageToken = nextPageToken;
         resumePoint.advance(nextPageToken, text);
         onWritten(events.length);
         attempts = 0;
       }
+      if (prefix !== "") await output.write(prefix);
       return undefined;
     } catch (error) {
       attempts += 1;

@@ -128,6 +128,13 @@ describe("weir export", () => {
     };
   }
 
+  test("writes readable JSON, and CSV with a header even if nothing matches", async () => {
+    const run = (format: string, filter: string) => start("export", "--format", format, filter).ended;
+    expect(JSON.parse((await run("readable", "id = e7")).stdout)).toMatchObject({ id: "e7" });
+    expect((await run("csv", "id = e7")).stdout).toMatch(/^\ufeffid,source,.*\r\ne7,.*\r\n$/);
+    expect((await run("csv", "id = none")).stdout).toMatch(/^\ufeffid,source,.*\r\n$/);
+  });
+
   test("writes every event once, with its data byte for byte, across broken connections", async () => {
     const running = start("export");
     for (let cuts = 0; cuts < 3; cuts++) {

@@ -110,7 +110,10 @@ test("sends from a named pipe, as used by process substitution", async () => {
   const running = start("pipe");
   const writer = spawn("sh", ["-c", "cat > pipe"], { cwd: folder, stdio: ["pipe", "ignore", "ignore"] });
   writer.stdin.end(`${lines(300, source)}nonsense\n`);
-  expect(await running.ended).toMatchObject({ code: 1, stderr: "" });
+  expect(await running.ended).toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/^pipe:301: refused: .*\n$/) as string,
+  });
   expect(await numberOf(source)).toBe(300);
   expect(readdirSync(folder).toSorted()).toEqual(["pipe", "stdin.refused.ndjson"]);
 });
@@ -159,7 +162,8 @@ test("sends the records around an oversized or malformed one", async () => {
     ["broken", "2 events acknowledged, 3 refused"],
   ] as const) {
     const run = await send(name === "giant" ? "giant.ndjson" : "broken.csv");
-    expect([run.code, run.stderr]).toEqual([1, ""]);
+    expect(run.code).toBe(1);
+    expect(run.stderr).toMatch(/^(\S+:\d: refused: .*\n)+$/);
     expect(run.stdout).toContain(summary);
   }
   expect(await numberOf(source)).toBe(4);
@@ -172,7 +176,7 @@ test("only one of several concurrent runs sends the file at a time, and all of i
   const [ended, lockedOut] = [runs.filter(({ code }) => code === 1), runs.filter(({ code }) => code === 2)];
   expect(ended.length).toBeGreaterThan(0);
   expect(ended.length + lockedOut.length).toBe(3);
-  for (const { stderr } of ended) expect(stderr).toBe("");
+  for (const { stderr } of ended) expect(stderr).toMatch(/^many\.ndjson:5001: refused: .*\n$/);
   for (const { stderr } of lockedOut) expect(stderr).toMatch(/^error: Another run is sending this file/);
   expect(await numberOf(source)).toBe(5_000);
 });
@@ -186,7 +190,7 @@ test("keeps its exit code if nothing reads its output", async () => {
       env: { ...process.env, ...env },
       encoding: "utf8",
     }).stderr;
-  expect(stderrOf("send orders.ndjson")).toBe("code 1\n");
+  expect(stderrOf("send orders.ndjson")).toMatch(/^orders\.ndjson:1: refused: .*\ncode 1\n$/);
   expect(stderrOf("--help")).toBe("code 0\n");
   expect(stderrOf("nothing 2>&1")).toBe("code 2\n");
 });

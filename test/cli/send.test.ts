@@ -79,7 +79,9 @@ test("sends a file byte for byte, and reports what was rejected and why", async 
     [big, "{ no JSON", line(source, 1), old, line(source, 3, { id: "" }), ""].join("\n"),
   );
   const { code, stdout, stderr } = await weirRun(["send", "orders.ndjson"]);
-  expect(stderr).toBe("");
+  expect(stderr).toMatch(/^orders\.ndjson:2: refused: /);
+  expect(stderr).toMatch(/^orders\.ndjson:4: warning: .*webhooks/m);
+  expect(stderr).toMatch(/^orders\.ndjson:4: refused: /m);
   expect(stdout).toMatch(
     /^2 events acknowledged, 3 refused, [\d,]+\/s\nRefused records and reasons: orders\.refused\.ndjson\n$/,
   );
@@ -126,6 +128,28 @@ test("sends CSV and standard input", async () => {
     stderr: "",
   });
   expect(Object.fromEntries(await logged(source))).toEqual({ a: 'x, "y"', b: "null", 7: '{"number":7}' });
+});
+
+test("reports a conflict across files, and accepts the corrected refused file", async () => {
+  const source = `/cli/${randomUUID()}`;
+  const time = new Date().toISOString();
+  write("a.json", `[${line(source, 1, { time })}]`);
+  write("b.csv", `ID;Source;Type;Time;Data\n1;${source};t;${time.replace("T", " ")};second\n`);
+  const conflict = {
+    code: 1,
+    stderr: expect.stringMatching(/^b\.csv:2: refused: An earlier record/) as string,
+  };
+  expect(await weirRun(["send", "--dry-run", "a.json", "b.csv"], { token: "" })).toMatchObject(conflict);
+  expect(readdirSync(folder).toSorted()).toEqual(["a.json", "b.csv"]);
+
+  const run = await weirRun(["send", "a.json", "b.csv"]);
+  expect(run).toMatchObject(conflict);
+  expect(run.stdout).toMatch(
+    /^a\.json: 1 events acknowledged, 0 refused.*\nb\.csv: 0 events acknowledged, 1 refused/,
+  );
+  write("b.refused.ndjson", read("b.refused.ndjson").replace('"record":"1;', '"record":"2;'));
+  expect(await weirRun(["send", "b.refused.ndjson"])).toMatchObject({ code: 0, stderr: "" });
+  expect(Object.fromEntries(await logged(source))).toEqual({ 1: '{"number":1}', 2: "second" });
 });
 
 test("stops immediately if the token lacks the scope, without writing a refused file", async () => {

@@ -23,7 +23,7 @@ test.each([
   [["help"], "weir [options] [command]"],
   [["-h"], "weir [options] [command]"],
   [["help", "fly"], "weir [options] [command]"],
-  [["help", "send"], "weir send [options] <file>"],
+  [["help", "send"], "weir send [options] <file...>"],
   [["generate", "-h"], "weir generate [options]"],
   [["search", "--limit", "0", "--help"], "weir search [options] [filter]"],
   [["consumers", "--help"], "weir consumers [options] [command]"],

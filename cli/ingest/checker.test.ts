@@ -1,0 +1,61 @@
+import { expect, test } from "vitest";
+import { cloudEvent, type CloudEventInit } from "../../sdk/index.ts";
+import { createChecker } from "./checker.ts";
+import { createConflictDetector } from "./conflicts.ts";
+import { type InputRecord } from "./record.ts";
+
+const SECOND = new Date().toISOString().slice(0, 19);
+const BASE = { id: "1", source: "/", type: "t", time: `${SECOND}Z`, data: "first" };
+
+function recordOf(more: Partial<CloudEventInit> = {}): InputRecord {
+  return {
+    line: 2,
+    raw: Buffer.alloc(0),
+    position: 0,
+    parse: () => ({ event: cloudEvent({ ...BASE, ...more }) }),
+  };
+}
+
+test.each<[Partial<CloudEventInit>, boolean]>([
+  [{}, false],
+  [{ time: `${SECOND}.000+00:00` }, false],
+  [{ data: "second", id: "2" }, false],
+  [{ data: "second", time: `${SECOND}.000001Z` }, false],
+  [{ data: "second" }, true],
+  [{ subject: "s" }, true],
+  [{ data: "second", time: `${SECOND}.0000001+00:00` }, true],
+])("an event that differs by %j is a conflict: %s", (more, isConflict) => {
+  const checker = createChecker(() => {});
+  checker.remember(recordOf());
+  expect("rejection" in checker.check(recordOf(more))).toBe(isConflict);
+});
+
+test("forgets the oldest events when it is full, and says so", () => {
+  let forgotten = 0;
+  const isConflict = createConflictDetector(() => (forgotten += 1), 2);
+  for (const id of "abcde") isConflict(cloudEvent({ ...BASE, id }));
+  expect(forgotten).toBe(1);
+  expect(["c", "a"].map((id) => isConflict(cloudEvent({ ...BASE, id, data: "other" })))).toEqual([
+    true,
+    false,
+  ]);
+});
+
+test.each<[Partial<CloudEventInit>, string]>([
+  [{ datacontenttype: "application/json" }, "is not JSON"],
+  [{ time: "2018-04-05T17:31:00Z" }, "trigger webhooks"],
+  [{ id: "1.23457E+11" }, "rounded"],
+])("accepts %j with a warning", (more, warning) => {
+  const messages: string[] = [];
+  expect(createChecker((message) => messages.push(message)).check(recordOf(more))).toHaveProperty("event");
+  expect(messages).toEqual([expect.stringContaining(warning)]);
+});
+
+test("prints the first five rejections, without control characters", () => {
+  const messages: string[] = [];
+  const checker = createChecker((message) => messages.push(message));
+  checker.startFile("a.csv");
+  for (let line = 1; line < 10; line++)
+    checker.reportRejection(line, { reason: "", message: "\u001b", violations: [] });
+  expect(messages.slice(4)).toEqual(["a.csv:5: refused: \ufffd", "Further refused records are not shown."]);
+});

@@ -1,0 +1,102 @@
+import { attributeOf, type CloudEvent, dataOf } from "../../sdk/index.ts";
+import { withoutControls } from "../output/control-characters.ts";
+import { isJsonType, jsonTextOf } from "../output/payload.ts";
+import { createConflictDetector } from "./conflicts.ts";
+import { type Rejection } from "./ledger.ts";
+import { type InputRecord } from "./record.ts";
+
+/** Checks the records of one run before they are sent, and tells the user what it finds. */
+export interface Checker {
+  /** Names the input that later messages refer to. */
+  startFile(name: string): void;
+  /** Returns the record's event, or why it must not be sent. Prints any warnings. */
+  check(record: InputRecord): { readonly event: CloudEvent } | { readonly rejection: Rejection };
+  /** Takes note of a record that an earlier run settled, so that conflicts with it are found. */
+  remember(record: InputRecord): void;
+  reportRejection(line: number, rejection: Rejection): void;
+  reportTitle(this: void, line: number): void;
+}
+
+/** How many messages of one kind a run prints. A dry run prints every rejection, because it writes no refused file. */
+const MAX_MESSAGES = 5;
+const MAX_MESSAGE_LENGTH = 500;
+const OLD_MS = 24 * 60 * 60 * 1_000;
+
+const CONFLICT: Rejection = {
+  reason: "CONFLICT",
+  message:
+    "An earlier record has the same source, id and time but different content, and Weir stores only the first. Give this event its own id.",
+  violations: [],
+};
+
+/** Creates a checker that passes each message, without a line ending, to `print`. */
+export function createChecker(print: (message: string) => void, isDryRun = false): Checker {
+  let file = "";
+  const counts = new Map<string, number>();
+  const report = (kind: string, max: number, line: number, text: string): void => {
+    const count = (counts.get(kind) ?? 0) + 1;
+    counts.set(kind, count);
+    if (count <= max) print(withoutControls(`${file}:${String(line)}: ${text.slice(0, MAX_MESSAGE_LENGTH)}`));
+    else if (count === max + 1 && max > 1) print(`Further ${kind} are not shown.`);
+  };
+  let hasForgotten = false;
+  const isConflict = createConflictDetector(() => {
+    if (!hasForgotten)
+      print("warning: Conflicts between records more than 500,000 events apart may go unreported.");
+    hasForgotten = true;
+  });
+
+  const warnAbout = (event: CloudEvent, line: number): void => {
+    const [data, type, time] = [
+      dataOf(event),
+      attributeOf(event, "datacontenttype"),
+      attributeOf(event, "time"),
+    ];
+    if (data !== undefined && type !== undefined && isJsonType(type) && jsonTextOf(data) === undefined) {
+      const text = `warning: The data is declared as ${type} but is not JSON. It is sent as it is.`;
+      report("warnings about data", MAX_MESSAGES, line, text);
+    }
+    if (/^\d[.,]\d+E\+\d+$/.test(event.id)) {
+      const text = `warning: The id ${event.id} looks like a number that a spreadsheet has rounded.`;
+      report("warnings about ids", MAX_MESSAGES, line, text);
+    }
+    if (time !== undefined && Date.parse(time) < Date.now() - OLD_MS) {
+      const text =
+        "warning: This event is more than a day old. Old events trigger webhooks just as new ones do.";
+      report("old events", 1, line, text);
+    }
+    if (time === undefined && isDryRun)
+      report("missing times", 1, line, "warning: This event has no time, which Weir requires by default.");
+  };
+
+  return {
+    startFile(name) {
+      file = name === "-" ? "stdin" : name;
+    },
+    check(record) {
+      const { event, violations } = record.parse();
+      if (event === undefined) {
+        const message = violations
+          .map(({ field, description }) => (field === "" ? description : `${field}: ${description}`))
+          .join("; ");
+        return { rejection: { reason: violations[0]?.reason ?? "MALFORMED", message, violations } };
+      }
+      if (isConflict(event)) return { rejection: CONFLICT };
+      warnAbout(event, record.line);
+      return { event };
+    },
+    remember(record) {
+      const { event } = record.parse();
+      if (event !== undefined) isConflict(event);
+    },
+    reportRejection(line, { message, violations }) {
+      const details = violations
+        .map(({ description }) => description)
+        .filter((each) => !message.includes(each));
+      const text = `refused: ${[message, ...details].join(" ")}`;
+      report("refused records", isDryRun ? Infinity : MAX_MESSAGES, line, text);
+    },
+    reportTitle: (line) =>
+      report("skipped lines", MAX_MESSAGES, line, "Skipped, because it is above the header."),
+  };
+}

@@ -1,0 +1,108 @@
+import { CsvError, parse } from "csv-parse/sync";
+
+import { parseCloudEvent, type ParsedEvent } from "../../sdk/index.ts";
+import { UsageError } from "../command/usage-error.ts";
+import { type TimeZone, toRfc3339 } from "./csv-time.ts";
+import { invalid } from "./record.ts";
+
+interface Dialect {
+  readonly delimiter: string;
+  /** Whether spaces around cells are padding, as in "id, source". */
+  readonly trim: boolean;
+}
+
+/** A CSV header, which also determines how its rows are split. */
+export interface Header extends Dialect {
+  readonly text: string;
+  /** The attribute of each column, or "" for a column without a name. */
+  readonly names: readonly string[];
+}
+
+/** A row's cells, or its syntax error. */
+export type Cells =
+  | { readonly cells: readonly string[]; readonly error?: undefined }
+  | { readonly cells?: undefined; readonly error: string };
+
+export const UNCLOSED_QUOTE = "A quoted cell has no closing quote.";
+
+const DELIMITERS = [",", ";", "\t", "|"];
+const REQUIRED = ["id", "source", "type"];
+
+/** Splits one row. */
+export function splitRow(text: string, { delimiter, trim }: Dialect): Cells {
+  // Creating a parser costs far more than a row without quotes.
+  if (!trim && !text.includes('"')) return { cells: text.split(delimiter) };
+  try {
+    const rows = parse(text, { delimiter, trim, record_delimiter: ["\r\n", "\n", "\r"] });
+    return rows.length > 1 ? { error: "The record has more than one row." } : { cells: rows[0] ?? [] };
+  } catch (error) {
+    if (!(error instanceof CsvError)) throw error;
+    if (error.code === "CSV_QUOTE_NOT_CLOSED") return { error: UNCLOSED_QUOTE };
+    return {
+      error:
+        error.code === "INVALID_OPENING_QUOTE"
+          ? "An unquoted cell contains a quote. Enclose the cell in quotes, and double each quote inside it."
+          : "Unexpected text after a cell's closing quote. Double each quote inside the cell.",
+    };
+  }
+}
+
+/** Returns the header if the line is one, rather than a title. Throws a UsageError if a column's name is invalid. */
+export function parseHeader(text: string): Header | undefined {
+  for (const delimiter of DELIMITERS) {
+    const trim = text.includes(`${delimiter} `);
+    const { cells = [] } = splitRow(text, { delimiter, trim });
+    const names = cells.map(nameOf);
+    if (names.filter((name) => REQUIRED.includes(name)).length < 2 && text !== "id") continue;
+    if (names.includes("extensions_json")) {
+      throw new UsageError(
+        "CSV from weir export cannot be sent, because its cells are escaped for spreadsheets. Export without --format.",
+      );
+    }
+    const wrong = names.findIndex(
+      (name, index) => name !== "" && (!/^[a-z0-9]+$/.test(name) || names.indexOf(name) !== index),
+    );
+    if (wrong < 0) return { text, names, delimiter, trim };
+    throw new UsageError(
+      `Invalid CSV header: found ${JSON.stringify(cells[wrong])}. Attribute names must be unique and contain only letters and digits.`,
+    );
+  }
+  return undefined;
+}
+
+/** Whether a row is the header of another table, as in concatenated files. */
+export function isHeaderRow(cells: readonly string[]): boolean {
+  return REQUIRED.every((name) => cells.some((cell) => nameOf(cell) === name));
+}
+
+/** Converts a row to an event. An empty cell is an absent attribute. */
+export function parseRow(
+  { names }: Header,
+  { cells, error }: Cells,
+  zone: TimeZone | undefined,
+): ParsedEvent {
+  if (error !== undefined) return invalid(error);
+  if (cells.length > names.length || names.slice(cells.length).some((name) => name !== ""))
+    return invalid(`The row has ${String(cells.length)} cells, but the header has ${String(names.length)}.`);
+  const members = new Map([["specversion", "1.0"]]);
+  for (const [index, cell] of cells.entries()) {
+    const name = names[index]!;
+    if (cell === "") continue;
+    if (name === "") return invalid(`Column ${String(index + 1)} has a value, but no name in the header.`);
+    if (name === "time") {
+      const result = toRfc3339(cell, zone);
+      if ("error" in result)
+        return { violations: [{ field: "time", description: result.error, reason: "INVALID_ATTRIBUTES" }] };
+      members.set(name, result.time);
+    }
+    // The payload is the cell's text, whatever the content type.
+    else if (name === "data") members.set("data_base64", Buffer.from(cell).toString("base64"));
+    else members.set(name, cell);
+  }
+  return parseCloudEvent(JSON.stringify(Object.fromEntries(members)));
+}
+
+/** `trim` also removes a byte order mark. */
+function nameOf(cell: string): string {
+  return cell.trim().toLowerCase();
+}

@@ -1,0 +1,162 @@
+import { Readable } from "node:stream";
+import { describe, expect, test } from "vitest";
+import { attributeOf, dataOf } from "../../sdk/index.ts";
+import { timeZone, toRfc3339 } from "./csv-time.ts";
+import { type ReadOptions, readRecords } from "./records.ts";
+
+const TIME = new Date().toISOString();
+
+/** Returns "id time data" for each event, and the reason for each other record. */
+async function read(name: string, input: string | Buffer, options: ReadOptions = {}): Promise<string[]> {
+  const bytes = Buffer.from(input);
+  const results: string[][] = [];
+  for (const chunks of [[bytes], [...bytes].map((byte) => Buffer.of(byte))]) {
+    const found: string[] = [];
+    for await (const record of readRecords(Readable.from(chunks), name, options, () => {})) {
+      const { event, violations } = record.parse();
+      const data = Buffer.from(dataOf(event) ?? []).toString();
+      found.push(
+        event ? `${event.id} ${attributeOf(event, "time")} ${data}` : `! ${violations[0]?.description}`,
+      );
+    }
+    results.push(found);
+  }
+  expect(results[1]).toEqual(results[0]);
+  return results[0]!;
+}
+
+const rejected = (text = ""): unknown => expect.stringMatching(new RegExp(`^! .*${text}`));
+const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}`, "utf16le");
+
+describe("CSV", () => {
+  const time = `${TIME.slice(0, 19)}+00:00`;
+  const clean = `id,source,type,time,data\n1,/s,t,${time},grün\n2,/s,t,${time},"a ""b"""\n`;
+  const wanted = [`1 ${time} grün`, `2 ${time} a "b"`];
+
+  test.each<[string, string | Buffer]>([
+    ["semicolons", clean.replaceAll(",", ";")],
+    ["tabs", clean.replaceAll(",", "\t")],
+    ["vertical bars", clean.replaceAll(",", "|")],
+    ["spaces after commas", clean.replaceAll(",", ", ")],
+    ["a header in any case", clean.replace("id,source,type,time", '"ID",Source,Type ,TIME')],
+    ["a title", `sep=,\nOrders; "all",,\nSource,CRM\n,,,\n\n${clean}`],
+    ["empty rows", clean.replaceAll("\n", '\n,,,\n \n"",""\n')],
+    ["empty columns", clean.replaceAll(/^.+$/gm, ",$&,,")],
+    ["CRLF", clean.replaceAll("\n", "\r\n")],
+    ["CR", clean.replaceAll("\n", "\r")],
+    ["doubled carriage returns", clean.replaceAll("\n", "\r\r\n")],
+    ["a byte order mark", `\ufeff${clean}`],
+    ["UTF-16LE", utf16(clean)],
+    ["UTF-16BE", utf16(clean).swap16()],
+    ["a space in the time", clean.replaceAll(/(?<=\d)T/g, " ")],
+    ["a second header", clean.replace("\n2,/s", "\n\ufeffsource,id,type,time,data\n/s,2")],
+  ])("reads %s", async (_, input) => {
+    expect(await read("a.csv", input)).toEqual(wanted);
+  });
+
+  test("reads a legacy encoding only if it is named", async () => {
+    const input = Buffer.from(clean.replace("grün", "grün\x80"), "latin1");
+    expect(await read("a.csv", input)).toEqual([rejected("--encoding"), wanted[1]]);
+    expect(await read("a.csv", input, { encoding: "windows-1252" })).toEqual([`${wanted[0]}€`, wanted[1]]);
+  });
+
+  test("rejects a value in a column without a name", async () => {
+    expect(await read("a.csv", "id,source,type,\n1,/s,t,x\n")).toEqual([rejected("Column 4")]);
+  });
+
+  test("names --format when CSV is read as JSON", async () => {
+    expect(await read("-", "id,source,type\n")).toEqual([rejected("--format csv")]);
+  });
+
+  test.each<[string | Buffer, string]>([
+    [Buffer.from(clean, "utf16le"), "--encoding utf-16le"],
+    [utf16(clean).subarray(0, -1), "not valid utf-16le"],
+    ["PK\x03\x04", "workbook"],
+    ["1,/s,t\n", "No CSV header found"],
+    ["id,source,type,extensions_json\n", "CSV from weir export"],
+  ])("stops at unreadable input %#", async (input, message) => {
+    await expect(read("a.csv", input)).rejects.toThrow(message);
+  });
+
+  test.each([
+    ["2026-07-01 09:30:00.50+02", undefined, "2026-07-01T09:30:00.50+02:00"],
+    ["2026-07-01 09:30:00 -0330", "UTC", "2026-07-01T09:30:00-03:30"],
+    ["2026-07-01 09:30 UTC", undefined, "2026-07-01T09:30:00Z"],
+    ["2026-07-01 09:30:00", "UTC", "2026-07-01T09:30:00+00:00"],
+    ["2026-07-01 09:30:00", "-05:00", "2026-07-01T09:30:00-05:00"],
+    ["2026-03-29 03:30:00", "Europe/Berlin", "2026-03-29T03:30:00+02:00"],
+    ["2026-03-29 02:30:00", "Europe/Berlin", "does not exist"],
+    ["2026-10-25 02:30:00", "Europe/Berlin", "occurs twice"],
+    ["2026-07-01 09:30:00", undefined, "--time-zone"],
+    ["01/02/2026 09:30", "UTC", "not a time in a known format"],
+  ])("the time %s in %s gives %s", (cell, zone, result) => {
+    const converted = toRfc3339(cell, zone === undefined ? undefined : timeZone(zone));
+    expect(Object.values(converted)).toEqual([expect.stringContaining(result)]);
+  });
+});
+
+describe("JSON", () => {
+  const time = `${TIME.slice(0, 19)}Z`;
+  const event = (id: string, data: unknown = '}]"{\\'): object => ({
+    specversion: "1.0",
+    id,
+    source: "/s",
+    type: "t",
+    time,
+    data,
+  });
+  const line = (id: string): string => JSON.stringify(event(id));
+  const indented = (value: unknown): string => JSON.stringify(value, undefined, 2);
+  const ids = async (input: string | Buffer): Promise<string> =>
+    (await read("a.json", input)).map((result) => result.split(" ")[0]).join("");
+  const [a, b] = [line("a"), line("b")];
+
+  test.each<[string, string | Buffer]>([
+    ["an array", `[${a},${b}]`],
+    ["an indented array", indented([event("a"), event("b")]).replaceAll("\n", "\r\n")],
+    ["several arrays", `[]\n[${a}][${b}]\n`],
+    ["indented objects", `${indented(event("a"))}\n${indented(event("b"))}\n`],
+    ["concatenated objects", `${a} ${b}`],
+    ["CR", `${a}\r${b}\r`],
+    ["byte order marks", `\ufeff${a}\n\ufeff${b}`],
+    ["UTF-16", utf16(`[${a},${b}]`)],
+  ])("reads %s", async (_, input) => {
+    expect(await read("a.json", input)).toEqual(await read("a.json", `${a}\n${b}\n`));
+    expect(await ids(input)).toBe("ab");
+  });
+
+  test("keeps the bytes of indented data", async () => {
+    const data = '{\n "n": 12345678901234567890\n}';
+    expect(await read("a.json", indented(event("a", 0)).replace('"data": 0', `"data":${data}`))).toEqual([
+      `a ${time} ${data}`,
+    ]);
+  });
+
+  test("a line that is cut anywhere affects no other line", async () => {
+    const whole = JSON.stringify(event("x", [{ n: 1 }, 2]));
+    for (let length = 1; length < whole.length; length++)
+      expect(await ids(`${whole.slice(0, length)}\n${a}\n${b}`)).toBe("!ab");
+  });
+
+  test.each([
+    ["a log line", `[INFO] started\n${a}`, "!a"],
+    ["an array that ends early", `[${a},${b}`, "ab!"],
+    ["an invalid element", `[${a},{"id":},${b}]`, "a!b"],
+    ["a stray brace", `${a},"subject":"s"}\n${b}`, "!b"],
+    ["a stray brace in an array", `[\n${a},"subject":"s"},\n${b}\n]`, "!b"],
+    [
+      "an event inside a malformed one",
+      indented([event("x", [event("y")]), event("b")]).replace('"x"', '"x'),
+      "!b",
+    ],
+  ])("rejects %s", async (_, input, result) => {
+    expect(await ids(input)).toBe(result);
+  });
+
+  test("reads the records inside a refused file", async () => {
+    const entry = { line: 2, reason: "MALFORMED", message: "", violations: [] };
+    const row = { ...entry, header: "ID;source;type;time", record: `b;/s;t;${time}` };
+    const binary = { ...entry, record_base64: "/w==" };
+    expect(await ids([{ ...entry, record: a }, row, binary].map(indented).join("\n"))).toBe("ab!");
+  });
+});
