@@ -1,7 +1,7 @@
 import { type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { DesiredState, RestartStep } from "#gen/weir/admin/v1/consumer_pb.ts";
+import { ConsumerState, DesiredState, RestartStep } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
@@ -55,11 +55,16 @@ const valueOf = (page: Page, label: string) =>
 
 describe("a new installation", () => {
   it("explains each empty page", async () => {
+    await expect
+      .poll(async () => (await consumer()).observedState, { timeout: 25_000 })
+      .toBe(ConsumerState.RUNNING);
     const page = await suite.open("");
     await expectText(page, "Send your first event");
+    await expectText(page, "No problems found");
     await screenshot(page, "overview-empty");
     for (const [name, text] of [
       ["Dead letters", "No dead letters"],
+      ["Consumers", "Records not yet stored"],
       ["Audit log", "No changes yet"],
     ] as const) {
       await goTo(page, name);

@@ -119,6 +119,7 @@ describe("subscriptions", () => {
     receiver.respond = () => 200;
     await button(page, "Retry now").click();
     await expectText(page, "HTTP 200");
+    await button(page, "Send again…").waitFor();
     await review(page, "delivery");
   });
 

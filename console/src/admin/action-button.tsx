@@ -35,11 +35,11 @@ export function ActionButton({ run, done, warning, children, ...button }: Action
       </Button>
       {isAsking && (
         <Dialog
-          title="Are you sure?"
+          title={`${children}?`}
           onClose={dismiss}
           footer={
             <>
-              <Button onClick={dismiss}>Cancel</Button>
+              <Button onClick={dismiss}>Go back</Button>
               <Button variant="primary" busy={isPending} onClick={() => mutate()}>
                 {children}
               </Button>

@@ -24,7 +24,7 @@ const PAGES = new Map([
 ]);
 
 const COLUMNS: readonly Column<AuditEntry>[] = [
-  { header: "Time", width: 170, cell: ({ time }) => <Time value={time} /> },
+  { header: "Time", width: 184, cell: ({ time }) => <Time value={time} /> },
   { header: "User", width: 150, cell: ({ principal }) => <Text>{principal}</Text> },
   {
     header: "Action",

@@ -51,7 +51,7 @@ export function DeadLetterDetail({ name }: { readonly name: string }) {
             <Details
               items={[
                 ["Reason", <strong>{humanize(deadLetter.reason || "FOREIGN_RECORD")}</strong>],
-                ["Problem", deadLetter.detail && <code>{deadLetter.detail}</code>],
+                ["Problem", deadLetter.detail],
                 ["What to do", REASONS.get(deadLetter.reason)],
               ]}
             />

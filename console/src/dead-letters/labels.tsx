@@ -3,7 +3,7 @@ import { Badge } from "../ui/feedback.tsx";
 
 /** What each reason means, and what to do about it. */
 export const REASONS: ReadonlyMap<string, string> = new Map([
-  ["UNKNOWN_MODE", "The record is not a CloudEvent. Find the producer that writes to the topic directly."],
+  ["UNKNOWN_MODE", "Find the producer that writes to the topic directly, and make it send CloudEvents."],
   ["MALFORMED", "The record cannot be parsed. A replay sends the same bytes, so fix the producer."],
   [
     "INVALID_ATTRIBUTES",

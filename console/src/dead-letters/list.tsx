@@ -24,7 +24,8 @@ const REASON_OPTIONS = [
 ];
 
 const COLUMNS: readonly Column<DeadLetter>[] = [
-  { header: "Time", width: 160, cell: ({ time }) => <Time value={time} /> },
+  { header: "Time", width: 176, cell: ({ time }) => <Time value={time} /> },
+  { header: "Status", width: 130, cell: (letter) => <ReplayBadge letter={letter} /> },
   { header: "Reason", width: 140, cell: ({ reason }) => humanize(reason || "FOREIGN_RECORD") },
   { header: "Problem", cell: ({ detail }) => <Text className="muted">{detail}</Text> },
   { header: "Partition", width: 76, align: "right", cell: ({ origin }) => origin.value?.position?.partition },
@@ -35,7 +36,6 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
     align: "right",
     cell: ({ valueSize }) => (valueSize === undefined ? <Dash /> : formatBytes(valueSize)),
   },
-  { header: "Status", width: 130, cell: (letter) => <ReplayBadge letter={letter} /> },
 ];
 
 /** The dead letters that match the filter in the URL, with a bulk replay. */

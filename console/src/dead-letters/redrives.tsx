@@ -28,7 +28,7 @@ const TONES: Partial<Record<RedriveState, Tone>> = {
 };
 
 const COLUMNS: readonly Column<Redrive>[] = [
-  { header: "Started", width: 170, cell: ({ startTime }) => <Time value={startTime} /> },
+  { header: "Started", width: 184, cell: ({ startTime }) => <Time value={startTime} /> },
   { header: "State", width: 110, cell: (redrive) => <StateBadge redrive={redrive} /> },
   { header: "Covers", cell: (redrive) => <Text>{scopeOf(redrive)}</Text> },
   { header: "Started by", width: 160, cell: ({ startedBy }) => <Text>{startedBy}</Text> },
@@ -96,7 +96,7 @@ export function RedriveDetail({ name }: { readonly name: string }) {
   const current = query.data?.redrive;
   return (
     <DetailPage
-      title={`Redrive ${idOf(name)}`}
+      title={`Redrive ${idOf(name).slice(0, 8)}`}
       parent={{ label: "Redrives", href: href("/dead-letters", { tab: "redrives" }) }}
       status={current && <StateBadge redrive={current} />}
       actions={
@@ -146,6 +146,7 @@ export function RedriveDetail({ name }: { readonly name: string }) {
           <Panel title="History">
             <Details
               items={[
+                ["Name", <code>{name}</code>],
                 ["Started by", current.startedBy],
                 ["Started", <Time value={current.startTime} />],
                 ["Last update", <Time value={current.updateTime} />],

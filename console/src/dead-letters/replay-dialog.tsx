@@ -29,7 +29,7 @@ export function ReplayDialog({ names, onReplayed, onClose }: ReplayDialogProps) 
     <ConfirmDialog
       wide
       title={`Replay ${plural(names.length, "dead letter")}`}
-      description="The original records are published to the events topic again. An event that is already stored counts as a duplicate."
+      description="The original records are published again. Each event is still stored only once."
       plan={() => api.deadLetters.replayDeadLetters({ names: [...names], dryRun: true })}
       blocked={({ skipped }) => (skipped > 0 ? "Some of these dead letters cannot be replayed." : undefined)}
       phrase="replay"
@@ -92,8 +92,8 @@ function Steps({ label, steps }: { readonly label: string; readonly steps: reado
       rows={steps}
       rowKey={({ name }) => name}
       columns={[
-        { header: "Partition", width: 84, align: "right", cell: ({ name }) => name.split(":").at(-2) },
-        { header: "Offset", width: 96, align: "right", cell: ({ name }) => name.split(":").at(-1) },
+        { header: "Partition", width: 90, cell: ({ name }) => name.split(":").at(-2) },
+        { header: "Offset", width: 110, cell: ({ name }) => name.split(":").at(-1) },
         { header: label, width: 150, cell: (step) => <StepBadge step={step} /> },
         { header: "Detail", cell: (step) => <Text className="muted">{detailOf(step)}</Text> },
       ]}

@@ -1,3 +1,4 @@
+import { Code } from "@connectrpc/connect";
 import { useQuery } from "@connectrpc/connect-query";
 
 import {
@@ -44,7 +45,7 @@ const TABS = [
 
 const COLUMNS: readonly Column<OutboxEntry>[] = [
   { header: "Entry", width: 90, cell: ({ name }) => idOf(name) },
-  { header: "Recorded", width: 160, cell: ({ recordTime }) => <Time value={recordTime} /> },
+  { header: "Recorded", width: 176, cell: ({ recordTime }) => <Time value={recordTime} /> },
   { header: "Type", width: 200, cell: ({ type }) => <Text>{type}</Text> },
   { header: "Event", width: 220, cell: ({ event }) => <EventName name={event} /> },
 ];
@@ -68,7 +69,7 @@ export function OutboxDetail({ name }: { readonly name: string }) {
       status={current && <RelayBadge outbox={current} />}
     >
       <Loaded query={query}>{({ outbox }) => outbox && <Figures outbox={outbox} />}</Loaded>
-      <Entries parent={name} />
+      {query.error?.code !== Code.NotFound && <Entries parent={name} />}
     </DetailPage>
   );
 }

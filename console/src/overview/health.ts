@@ -98,7 +98,12 @@ function readConsumers({ consumers }: ListConsumersResponse): Reading {
       : [];
   });
   const total = consumers.reduce((sum, { lag = 0n }) => sum + lag, 0n);
-  return { value: isKnown ? formatCount(total) : "Unknown", note: "Records not yet stored", problems };
+  const halted = consumers.map(consumerStatus).find(({ tone }) => tone !== "success");
+  return {
+    value: isKnown ? formatCount(total) : "Unknown",
+    note: halted?.label ?? "Records not yet stored",
+    problems,
+  };
 }
 
 function readDepth({ total, replayed }: GetDeadLetterDepthResponse): Reading {
@@ -145,6 +150,8 @@ function readOutboxes({ outboxes }: ListOutboxesResponse): Reading {
   const isKnown = outboxes.every((outbox) => countsOf(outbox).pending !== undefined);
   if (outboxes.length === 0) return { value: "0", note: "No outboxes", problems };
   if (!isKnown) return { value: "Unknown", note: "An outbox cannot be read", problems };
+  if (outboxes.some((outbox) => relayProblemOf(outbox) !== undefined))
+    return { value: formatCount(pending + poisoned), note: "Not being relayed", problems };
   return {
     value: formatCount(pending + poisoned),
     note: `${formatCount(pending)} pending, ${formatCount(poisoned)} poisoned`,

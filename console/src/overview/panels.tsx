@@ -10,7 +10,6 @@ import { href } from "../lib/url-state.ts";
 import { Chart, Legend } from "../ui/chart.tsx";
 import { EmptyState } from "../ui/feedback.tsx";
 import { type Loadable, Panel } from "../ui/panel.tsx";
-import { severityChartData } from "../ui/severity.tsx";
 import { Time } from "../ui/time.tsx";
 import { type Problem } from "./health.ts";
 import { ERRORS, type Traffic } from "./traffic.ts";
@@ -57,7 +56,7 @@ export function TrafficChart({
   errorsOnly = false,
 }: TrafficProps & { readonly errorsOnly?: boolean }) {
   const [, navigate] = useLocation();
-  const all = query.data?.histogram && severityChartData(query.data.histogram);
+  const all = query.data?.chart;
   const series =
     all?.series.filter(({ label }) => !errorsOnly || label === "Error" || label === "Fatal") ?? [];
   const title = errorsOnly ? "Errors over time" : "Volume";

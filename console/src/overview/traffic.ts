@@ -3,10 +3,12 @@ import { createClient } from "@connectrpc/connect";
 import { useQuery } from "@tanstack/react-query";
 
 import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
-import { type Event, type Facet, type Histogram, SearchService, Severity, Summary } from "#sdk/index.ts";
+import { type Event, type Facet, SearchService, Severity, Summary } from "#sdk/index.ts";
 import { toIso } from "../admin/values.tsx";
 import { transport } from "../api/client.ts";
 import { formatDuration } from "../lib/format.ts";
+import { type ChartData } from "../ui/chart.tsx";
+import { severityChartData } from "../ui/severity.tsx";
 
 /** The time ranges of the overview. */
 export const RANGES = [
@@ -25,7 +27,7 @@ export interface Traffic {
   readonly range: { readonly from: string; readonly to?: string };
   readonly count: number;
   readonly errorCount: number;
-  readonly histogram: Histogram | undefined;
+  readonly chart: ChartData | undefined;
   readonly types: Pick<Facet, "values" | "capped">;
   readonly sources: Pick<Facet, "values" | "capped">;
   readonly latestErrors: readonly Event[];
@@ -58,7 +60,7 @@ async function readRollups(hours: number, signal: AbortSignal): Promise<Traffic>
     range: { from: toIso(response.startTime ?? 0), to: toIso(response.endTime ?? 0) },
     count: Number(response.count),
     errorCount: Number(response.errorCount),
-    histogram: response.histogram,
+    chart: response.histogram && severityChartData(response.histogram),
     types: { values: response.types, capped: false },
     sources: { values: response.sources, capped: false },
     latestErrors: response.alerts,
@@ -88,9 +90,23 @@ async function searchLastHour(signal: AbortSignal): Promise<Traffic> {
     range: { from: "now-1h" },
     count: countFrom(Severity.UNSPECIFIED),
     errorCount: countFrom(Severity.ERROR),
-    histogram,
+    chart: histogram && perMinute(severityChartData(histogram)),
     types: facetOf("type"),
     sources: facetOf("source"),
     latestErrors: errors.events,
+  };
+}
+
+/** Spreads a chart over the whole last hour. A search's histogram ends at its last event, which would hide an outage. */
+function perMinute({ times, series }: ChartData): ChartData {
+  const minuteOf = (ms: number): number => ms - (ms % 60_000);
+  const last = minuteOf(Math.max(Date.now(), ...times));
+  const minutes = Array.from({ length: 61 }, (_, index) => last - (60 - index) * 60_000);
+  const sumAt = (values: readonly number[], minute: number): number =>
+    times.reduce((sum, time, index) => sum + (minuteOf(time) === minute ? (values[index] ?? 0) : 0), 0);
+  return {
+    times: minutes,
+    intervalMs: 60_000,
+    series: series.map((each) => ({ ...each, values: minutes.map((minute) => sumAt(each.values, minute)) })),
   };
 }

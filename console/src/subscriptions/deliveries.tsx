@@ -29,7 +29,7 @@ const TONES: Partial<Record<DeliveryState, Tone>> = {
 };
 
 const COLUMNS: readonly Column<Delivery>[] = [
-  { header: "Created", width: 170, cell: ({ createTime }) => <Time value={createTime} /> },
+  { header: "Created", width: 184, cell: ({ createTime }) => <Time value={createTime} /> },
   { header: "State", width: 110, cell: (delivery) => <DeliveryBadge delivery={delivery} /> },
   { header: "Event", cell: ({ event }) => <EventName name={event} /> },
   { header: "Detail", width: 220, cell: (delivery) => <Detail delivery={delivery} /> },

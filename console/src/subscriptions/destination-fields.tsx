@@ -1,3 +1,5 @@
+import "./subscriptions.css";
+
 import { Plus, X } from "lucide-react";
 
 import { Signature, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
@@ -113,6 +115,11 @@ function Headers({ draft: { headers }, isNew, change, errorAt }: FieldsProps) {
   const edit = (index: number, header: Header): void => change({ headers: headers.with(index, header) });
   return (
     <>
+      {headers.length > 0 && (
+        <div className="field headers-label">
+          <label>Headers</label>
+        </div>
+      )}
       {headers.map((header, index) => (
         <div key={index} className="row">
           <div className="field-row grow">

@@ -1,3 +1,4 @@
+import { Code } from "@connectrpc/connect";
 import { useQuery } from "@connectrpc/connect-query";
 
 import {
@@ -37,7 +38,6 @@ const CIRCUIT_NOTES: Partial<Record<CircuitState, string>> = {
 /** One subscription: its health, deliveries, recoveries and settings. */
 export function SubscriptionDetail({ name }: { readonly name: string }) {
   const query = useQuery(SubscriptionService.method.getSubscription, { name }, LIVE);
-  const [tab] = useUrlState("tab");
   const current = query.data?.subscription;
   return (
     <DetailPage
@@ -57,6 +57,16 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
           )
         }
       </Loaded>
+      {query.error?.code !== Code.NotFound && <Tabs name={name} current={current} />}
+    </DetailPage>
+  );
+}
+
+function Tabs({ name, current }: { readonly name: string; readonly current: Subscription | undefined }) {
+  const [chosen] = useUrlState("tab");
+  const tab = TABS.find(({ value }) => value === chosen)?.value ?? "";
+  return (
+    <>
       <div className="admin-toolbar spread">
         <Segmented
           label="View"
@@ -69,7 +79,7 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
       {tab === "" && <Deliveries parent={name} />}
       {tab === "recoveries" && <Recoveries parent={name} />}
       {tab === "settings" && current && <Settings subscription={current} />}
-    </DetailPage>
+    </>
   );
 }
 

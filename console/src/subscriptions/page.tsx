@@ -17,13 +17,17 @@ import { DeliveryDetail } from "./delivery.tsx";
 import { SubscriptionDetail } from "./detail.tsx";
 import { destinationOf, formatBacklog, StatusBadge } from "./status.tsx";
 
-// The form brings the filter editor, which is large.
+// Only the form needs the filter parser.
 const SubscriptionForm = lazy(() => import("./form.tsx"));
 
 const COLUMNS: readonly Column<Subscription>[] = [
   {
     header: "Subscription",
-    cell: ({ name, description }) => <span title={description}>{idOf(name)}</span>,
+    cell: ({ name, description }) => (
+      <span title={description}>
+        {idOf(name)} <small className="muted">{description}</small>
+      </span>
+    ),
   },
   { header: "Status", width: 116, cell: (subscription) => <StatusBadge subscription={subscription} /> },
   {

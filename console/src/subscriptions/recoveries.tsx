@@ -21,7 +21,7 @@ const TONES: Partial<Record<RecoveryState, Tone>> = {
 };
 
 const COLUMNS: readonly Column<Recovery>[] = [
-  { header: "Started", width: 170, cell: ({ startTime }) => <Time value={startTime} /> },
+  { header: "Started", width: 184, cell: ({ startTime }) => <Time value={startTime} /> },
   {
     header: "State",
     width: 110,
