@@ -114,6 +114,8 @@ test("an internal error exits with 70", async () => {
 });
 
 describe("weir export", () => {
+  const base64Note: unknown = expect.stringMatching(/^[\d,]+ events have their text in data_base64.*\n$/);
+
   /** Creates a folder in which exports, oldest first, are redirected to a file by a line of sh. */
   function makeFolder(): {
     readonly start: (shell: string, ...args: readonly string[]) => Running;
@@ -131,7 +133,7 @@ describe("weir export", () => {
   test("writes readable JSON, and CSV with a header even if nothing matches", async () => {
     const run = (format: string, filter: string) => start("export", "--format", format, filter).ended;
     expect(JSON.parse((await run("readable", "id = e7")).stdout)).toMatchObject({ id: "e7" });
-    expect((await run("csv", "id = e7")).stdout).toMatch(/^\ufeffid,source,.*\r\ne7,.*\r\n$/);
+    expect((await run("csv", "id = e7")).stdout).toMatch(/^\ufeffid,source,.*\r\ne7,.*\r\n$/s);
     expect((await run("csv", "id = none")).stdout).toMatch(/^\ufeffid,source,.*\r\n$/);
   });
 
@@ -145,7 +147,7 @@ describe("weir export", () => {
       proxy.resume();
     }
     const run = await running.ended;
-    expect(run).toMatchObject({ code: 0, stderr: "" });
+    expect(run).toMatchObject({ code: 0, stderr: base64Note });
     expect(idsOf(run)).toEqual(newestFirst);
     const hash = (bytes: Uint8Array): string => createHash("sha256").update(bytes).digest("hex");
     expect(linesOf(run).map((line) => hash(Buffer.from(line.data_base64 ?? "", "base64")))).toEqual(
@@ -165,7 +167,7 @@ describe("weir export", () => {
     expect([written.length > 0, written.length < COUNT]).toEqual([resume !== undefined, true]);
     const args = resume === undefined ? [] : ["--resume", resume];
     const rest = await folder.start('exec "$@" >> events.jsonl', ...args, '(type:"com.acme.*")').ended;
-    expect(rest).toMatchObject({ code: 0, stderr: "" });
+    expect(rest).toMatchObject({ code: 0, stderr: base64Note });
     expect(folder.ids()).toEqual(newestFirst.toReversed());
   }, 60_000);
 
@@ -174,7 +176,9 @@ describe("weir export", () => {
     const running = startCommand(["export", "id = e7"], { cwd: tmpdir(), env, isOnTerminal: true });
     await expect.poll(() => running.written, { timeout: 60_000 }).toContain("events written.");
     running.type("");
-    expect((await running.ended).stdout).toMatch(/^\{.*\}\r\n1 events written\.\r\n$/);
+    expect((await running.ended).stdout).toMatch(
+      /^\{.*\}\r\n.*--format readable\.\r\n1 events written\.\r\n$/,
+    );
   });
 
   test("stops on a signal even if the reader has stalled, and resumes without gaps", async () => {
@@ -198,7 +202,7 @@ describe("weir export", () => {
     expect(first.stderr).toContain("Cannot write to standard output: EFBIG");
     const [, resume = ""] = /--resume (\S+) >> FILE/.exec(first.stderr) ?? [];
     const rest = await folder.start('exec "$@" >> events.jsonl', "--resume", resume).ended;
-    expect(rest).toMatchObject({ code: 0, stderr: "" });
+    expect(rest).toMatchObject({ code: 0, stderr: base64Note });
     expect(folder.ids()).toEqual(newestFirst.toReversed());
   }, 60_000);
 
