@@ -45,6 +45,8 @@ console.log(JSON.stringify([
   );
   expect(JSON.parse(await project.run("node", ["plain.js"]))).toEqual([
     [
+      "AttemptOutcome",
+      "DeliveryState",
       "IngestService",
       "PublishError",
       "SearchService",
@@ -120,9 +122,7 @@ test("a browser loads at most 45 KB for publishing and searching", async () => {
   for (const { imports } of loaded)
     for (const chunk of chunks) if (imports.includes(chunk.fileName)) loaded.add(chunk);
   const modules = [...loaded].flatMap(({ moduleIds }) => moduleIds);
-  expect(
-    modules.filter((id) => /\/(admin|tail|deliveries)\/|(tail|delivery|subscription)_pb/.test(id)),
-  ).toEqual([]);
+  expect(modules.filter((id) => /\/(admin|tail|deliveries)\/|(tail|subscription)_pb/.test(id))).toEqual([]);
   const size = [...loaded].reduce((sum, { code }) => sum + gzipSync(code).byteLength, 0);
   expect(size).toBeGreaterThan(20 * 1024);
   expect(size).toBeLessThanOrEqual(BROWSER_BUDGET);
