@@ -1,4 +1,12 @@
-import { createHmac, createPrivateKey, generateKeyPairSync, hash, randomBytes, sign } from "node:crypto";
+import {
+  createHmac,
+  createPrivateKey,
+  createSecretKey,
+  generateKeyPairSync,
+  hash,
+  randomBytes,
+  sign,
+} from "node:crypto";
 
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
 
@@ -28,9 +36,11 @@ export type Signer = (id: string, timestamp: number, body: Uint8Array) => string
 /** @param secret from {@link generateSigningKey}. */
 export function createSigner(secret: string): Signer {
   const bytes = Buffer.from(secret.slice(secret.indexOf("_") + 1), "base64");
-  if (secret.startsWith("whsec_"))
+  if (secret.startsWith("whsec_")) {
+    const key = createSecretKey(bytes);
     return (id, timestamp, body) =>
-      `v1,${createHmac("sha256", bytes).update(`${id}.${timestamp}.`).update(body).digest("base64")}`;
+      `v1,${createHmac("sha256", key).update(`${id}.${timestamp}.`).update(body).digest("base64")}`;
+  }
   const key = createPrivateKey({ key: bytes, format: "der", type: "pkcs8" });
   return (id, timestamp, body) =>
     `v1a,${sign(null, Buffer.concat([Buffer.from(`${id}.${timestamp}.`), body]), key).toString("base64")}`;

@@ -33,11 +33,11 @@ export interface Dispatcher {
   readonly problem: string | undefined;
 }
 
-/** Sending pauses at this many unrecorded attempts, which is also the most that a crash can repeat. */
-const MAX_UNRECORDED = 2_000;
+/** Reading pauses at this many deliveries without a recorded outcome, which limits what a crash can repeat. */
+const MAX_HELD = 2_500;
 /** Under load, outcomes are collected for this long, or until there is a full batch, and recorded together. */
-const RECORD_INTERVAL_MS = 20;
-const RECORD_BATCH = 500;
+const RECORD_INTERVAL_MS = 40;
+const RECORD_BATCH = 1_000;
 const RETRY_MS = 500;
 
 export function createDispatcher(options: DispatcherOptions, lease: QueueLease): Dispatcher {
@@ -80,7 +80,7 @@ export function createDispatcher(options: DispatcherOptions, lease: QueueLease):
 
   async function read(): Promise<void> {
     if (revision >= newestRevision) {
-      newestRevision = Math.max(newestRevision, (await prefetch.fill()) ?? Infinity);
+      newestRevision = Math.max(newestRevision, (await prefetch.fill(revision)) ?? Infinity);
       return;
     }
     prefetch.discard();
@@ -136,25 +136,23 @@ export function createDispatcher(options: DispatcherOptions, lease: QueueLease):
 
   /** Returns how long to wait before looking again, unless something happens first. */
   function sendReady(): number {
-    if (revision < newestRevision) reading.start();
-    if (sender === undefined || problem !== undefined || reading.isRunning || !hasLeases()) return Infinity;
-    while (prefetch.taken < MAX_UNRECORDED) {
+    if (revision < newestRevision) {
+      reading.start();
+      return Infinity;
+    }
+    if (sender === undefined || problem !== undefined || !hasLeases()) return Infinity;
+    for (;;) {
       const waitMs = sender.waitMs();
       if (waitMs > 0) return waitMs;
       const delivery = prefetch.take();
-      if (delivery !== undefined) {
-        sender.send(delivery);
-        continue;
-      }
-      const dueInMs = prefetch.dueAt - performance.now();
-      if (dueInMs > 0) {
-        sender.idle();
-        return dueInMs;
-      }
-      reading.start();
-      break;
+      if (delivery !== undefined) sender.send(delivery);
+      const dueInMs = prefetch.isLow ? prefetch.dueAt - performance.now() : Infinity;
+      if (dueInMs <= 0 && prefetch.held < MAX_HELD) reading.start();
+      if (delivery !== undefined) continue;
+      if (dueInMs <= 0 || reading.isRunning) return Infinity;
+      sender.idle();
+      return dueInMs;
     }
-    return Infinity;
   }
 
   function stop(): void {

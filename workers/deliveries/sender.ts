@@ -112,7 +112,8 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       telemetry.record("weir.webhook.duration", { outcome: attempt.outcome }, attempt.durationMs / 1_000);
       const transition = afterAttempt(delivery, attempt, subscription.retry, sent.retryAfterMs);
       // Without the event, so that its payload is not kept until the update is recorded.
-      const { stored: _, ...queued } = delivery;
+      const { id, position, orderKey, source, eventId, state, attemptCount, scheduleStart } = delivery;
+      const queued = { id, position, orderKey, source, eventId, state, attemptCount, scheduleStart };
       events.onUpdate({ delivery: queued, attempt, transition });
     }
     lanes[lane].release(slots);
