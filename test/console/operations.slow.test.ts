@@ -93,7 +93,7 @@ describe("outboxes", () => {
     await expect.poll(() => rows(page, "Entries").count()).toBe(2);
     await review(page, "outbox");
     await rows(page, "Entries").first().getByRole("link").click();
-    await expectText(page, "Rejected 5 times.");
+    await expectText(page, "Rejected 5 times");
     await expectText(page, HOSTILE_HTML);
     await screenshot(page, "outbox-entry");
 

@@ -57,7 +57,7 @@ function Entry({ entry }: { readonly entry: OutboxEntry }) {
     <>
       {entry.failures > 0 && entry.state !== OutboxEntryState.PUBLISHED && (
         <Notice tone={TONES[entry.state] ?? "warning"}>
-          <strong>Rejected {plural(entry.failures, "time")}.</strong> {entry.lastError}
+          <strong>Rejected {plural(entry.failures, "time")}:</strong> {entry.lastError}
         </Notice>
       )}
       <div className="admin-split">

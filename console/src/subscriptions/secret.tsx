@@ -24,7 +24,7 @@ export function SecretDialog({ secret, onDone }: { readonly secret: string; read
   return (
     <Dialog
       title="Save the signing secret"
-      description="The endpoint needs it to verify requests, with any Standard Webhooks library."
+      description="The endpoint needs it to verify the signature of each request."
       footer={
         <Button variant="primary" onClick={onDone}>
           I have saved it
