@@ -3,6 +3,7 @@
 
 /** Each benchmark's `run` receives the arguments that follow its name. */
 const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string[]): Promise<void> }>>> = {
+  console: () => import("./console/run.ts"),
   deliver: () => import("./deliveries/run.ts"),
   ingest: () => import("./ingest/run.ts"),
   kafka: () => import("./kafka-clients/run.ts"),

@@ -2,16 +2,14 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 
 import axe from "axe-core";
-import { type Browser, chromium, type Page } from "playwright-core";
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from "vitest";
+import { type Browser, type Page } from "playwright-core";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished } from "vitest";
 
 import { buildConsole } from "../../dev/launcher/console.ts";
+import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
 import { startWeir, type Weir, type WeirOptions } from "../support/weir.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
-const INSTALLED_CHROMIUM = process.env["WEIR_TEST_CHROMIUM"];
-const HAS_CHROMIUM =
-  INSTALLED_CHROMIUM !== undefined || (process.platform === "linux" && process.arch === "x64");
 
 /** Text that runs script or loads an image if a page treats it as HTML. Either fails the test. */
 export const HOSTILE_HTML = `<img src=x onerror="alert(1)"><script>alert(2)</script>`;
@@ -40,7 +38,7 @@ export function useConsole(options: WeirOptions | (() => Promise<WeirOptions>) =
   beforeAll(async () => {
     if (!HAS_CHROMIUM) return;
     await buildConsole();
-    browser = await launch();
+    browser = await launchChromium();
     weir = await startWeir({ workers: true, ...(typeof options === "function" ? await options() : options) });
   }, 120_000);
   beforeEach(({ skip }) =>
@@ -122,16 +120,4 @@ async function inBothThemes(page: Page, action: (theme: string) => Promise<unkno
     await page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");
     await action(colorScheme);
   }
-}
-
-async function launch(): Promise<Browser> {
-  const executablePath =
-    INSTALLED_CHROMIUM ?? (await (await import("@sparticuz/chromium")).default.executablePath());
-  // The sandbox does not work as root.
-  const args = ["--no-sandbox", "--font-render-hinting=none"];
-  // Another test file may still be unpacking the executable.
-  return await vi.waitFor(() => chromium.launch({ executablePath, args }), {
-    timeout: 60_000,
-    interval: 500,
-  });
 }

@@ -3,10 +3,11 @@ import { createServer, type Server } from "node:http";
 import { type AddressInfo } from "node:net";
 import { join } from "node:path";
 
-import { type Browser, chromium, type Page } from "playwright-core";
+import { type Browser, type Page } from "playwright-core";
 import { build } from "vite";
 import { afterAll, beforeAll, expect, test, type TestContext } from "vitest";
 
+import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import type * as page from "./page.ts";
 
@@ -28,7 +29,7 @@ beforeAll(async () => {
   await once(site, "listening");
   ({ port } = site.address() as AddressInfo);
   [browser, weir] = await Promise.all([
-    launch(),
+    HAS_CHROMIUM ? launchChromium() : undefined,
     startWeir({ workers: true, env: { WEIR_CORS_ORIGINS: `http://127.0.0.1:${String(port)}` } }),
   ]);
 }, 120_000);
@@ -51,19 +52,6 @@ async function bundle(): Promise<string> {
   });
   if (!("output" in built)) throw new Error("one build was expected");
   return built.output[0].code;
-}
-
-/**
- * Launches the Chromium at the path in WEIR_TEST_CHROMIUM, or else the one from npm, which supports only Linux on x64.
- */
-async function launch(): Promise<Browser | undefined> {
-  // The sandbox does not work as root. The package's default arguments would disable CORS checks.
-  const args = ["--no-sandbox"];
-  const installed = process.env["WEIR_TEST_CHROMIUM"];
-  if (installed !== undefined) return await chromium.launch({ executablePath: installed, args });
-  if (process.platform !== "linux" || process.arch !== "x64") return undefined;
-  const { default: packaged } = await import("@sparticuz/chromium");
-  return await chromium.launch({ executablePath: await packaged.executablePath(), args });
 }
 
 /** Calls a function from page.ts in a new tab. `host` determines the origin, and `meanwhile` runs concurrently. */
