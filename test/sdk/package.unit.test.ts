@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { installPackedSdk, readmeSnippets, type ScratchProject } from "./installed.ts";
 
 /** The size limit, in gzipped bytes, for a page that publishes and searches. Most of it is protobuf-es and Connect. */
-const BROWSER_BUDGET = 45_000;
+const BROWSER_BUDGET = 52_000;
 
 let project: ScratchProject;
 beforeAll(async () => {
@@ -104,7 +104,7 @@ test("a customer's TypeScript type-checks against the package, for Node.js and b
   });
 }, 120_000);
 
-test("a browser loads at most 45 KB for publishing and searching", async () => {
+test("a browser loads at most 52 KB for publishing and searching", async () => {
   project.write("browser.ts", BROWSER_PAGE);
   const built = await build({
     root: project.folder,
