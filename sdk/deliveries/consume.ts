@@ -6,7 +6,7 @@ import { type Event } from "../gen/weir/v1/event_pb.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { createLeaseKeeper, type Lease, MAX_BATCH } from "./leases.ts";
-import { pause } from "./pause.ts";
+import { pause } from "../timers.ts";
 
 /** The delivery that a handler is working on. */
 export interface ConsumedDelivery {

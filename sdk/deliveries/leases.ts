@@ -3,7 +3,7 @@ import { type Client } from "@connectrpc/connect";
 import { type DeliveryService } from "../gen/weir/v1/delivery_pb.ts";
 import { backoffMs } from "../rpc/retry.ts";
 import { createBatcher } from "./batcher.ts";
-import { pause } from "./pause.ts";
+import { pause } from "../timers.ts";
 
 /** The most deliveries or ack ids in one call. */
 export const MAX_BATCH = 500;

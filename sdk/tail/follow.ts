@@ -13,7 +13,7 @@ import {
 import { backoffMs, isRetryable } from "../rpc/retry.ts";
 import { TailError } from "./tail-error.ts";
 import { openTailStream } from "./stream.ts";
-import { MAX_TIMER_MS } from "../timers.ts";
+import { pause } from "../timers.ts";
 
 /** The filter, starting point and callbacks of a tail. */
 export interface TailOptions {
@@ -197,17 +197,4 @@ function cursorAfter(cursor: string | undefined, events: readonly Event[]): stri
   const last = new Map(events.map(({ position }) => [position?.partition, position?.offset]));
   const positions = Array.from(last, ([partition, offset]) => `~${String(partition)}.${String(offset)}`);
   return cursor === undefined ? undefined : cursor + positions.join("");
-}
-
-function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = setTimeout(end, Math.min(ms, MAX_TIMER_MS));
-    signal.addEventListener("abort", end);
-    if (signal.aborted) end();
-  });
 }
