@@ -117,13 +117,11 @@ describe("the Events page", () => {
     await untilTotal(page, FAILURES.length);
     expect(param(page, "filter")).toBe('type = "com.acme.*" AND severity = ERROR');
 
-    await page
-      .locator(".u-over")
-      .dragTo(page.locator(".u-over"), {
-        sourcePosition: { x: 300, y: 30 },
-        targetPosition: { x: 600, y: 30 },
-        steps: 4,
-      });
+    await page.locator(".u-over").dragTo(page.locator(".u-over"), {
+      sourcePosition: { x: 300, y: 30 },
+      targetPosition: { x: 600, y: 30 },
+      steps: 4,
+    });
     const [from, to] = [new Date(param(page, "from")!), new Date(param(page, "to")!)];
     await untilTotal(page, FAILURES.filter(({ time }) => time! >= from && time! < to).length);
     await page.goBack();

@@ -176,12 +176,10 @@ describe("with a relay that has a low subject limit, and no other role", () => {
 
   it("is ready although another outbox fails", async () => {
     const readyz = async (): Promise<unknown> => (await fetch(`http://127.0.0.1:${port}/readyz`)).json();
-    await expect
-      .poll(readyz)
-      .toMatchObject({
-        status: "ready",
-        notes: [expect.stringContaining("outboxes/empty is not being relayed")],
-      });
+    await expect.poll(readyz).toMatchObject({
+      status: "ready",
+      notes: [expect.stringContaining("outboxes/empty is not being relayed")],
+    });
     await expect
       .poll(async () => (await admin.outboxes.getOutbox({ name: parent })).outbox)
       .toMatchObject({ relayState: RelayState.RUNNING, pending: 0n, poisoned: 2n });
