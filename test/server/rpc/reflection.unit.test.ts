@@ -154,7 +154,11 @@ describe("a reflection stream", () => {
     );
     const [first, second, third] = responses.map(filesOf);
     expect(first).toContain("weir/v1/event.proto");
-    expect(second).toEqual(["weir/v1/search.proto", "google/protobuf/duration.proto"]);
+    expect(second).toEqual([
+      "weir/v1/search.proto",
+      "google/protobuf/duration.proto",
+      "weir/v1/delivery.proto",
+    ]);
     expect(third).toEqual(["weir/v1/search.proto"]);
   });
 
