@@ -16,14 +16,12 @@ let site: Server;
 let port: number;
 let weir: Weir;
 beforeAll(async () => {
-  const script = await bundle();
+  const scripts = await bundle();
   site = createServer((request, response) => {
-    const isScript = request.url === "/page.js";
-    response.setHeader("content-type", isScript ? "text/javascript" : "text/html");
+    const script = scripts.get(request.url ?? "");
+    response.setHeader("content-type", script === undefined ? "text/html" : "text/javascript");
     response.end(
-      isScript
-        ? script
-        : '<script type="module">window.page = await import("/page.js")</script><title>A page</title>',
+      script ?? '<script type="module">window.page = await import("/page.js")</script><title>A page</title>',
     );
   }).listen(0, "127.0.0.1");
   await once(site, "listening");
@@ -39,19 +37,27 @@ afterAll(async () => {
   await weir[Symbol.asyncDispose]();
 });
 
-/** Bundles the page's code for the browser. */
-async function bundle(): Promise<string> {
+/** Bundles the page's code for the browser, and returns each chunk by its path. */
+async function bundle(): Promise<ReadonlyMap<string, string>> {
   const built = await build({
     configFile: false,
     logLevel: "silent",
     build: {
       write: false,
       modulePreload: false,
-      rolldownOptions: { input: join(import.meta.dirname, "page.ts"), preserveEntrySignatures: "strict" },
+      rolldownOptions: {
+        input: join(import.meta.dirname, "page.ts"),
+        preserveEntrySignatures: "strict",
+        output: { entryFileNames: "page.js" },
+      },
     },
   });
   if (!("output" in built)) throw new Error("one build was expected");
-  return built.output[0].code;
+  return new Map(
+    built.output.flatMap((file) =>
+      file.type === "chunk" ? [[`/${file.fileName}`, file.code] as const] : [],
+    ),
+  );
 }
 
 /** Calls a function from page.ts in a new tab. `host` determines the origin, and `meanwhile` runs concurrently. */
