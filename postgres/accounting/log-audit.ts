@@ -1,5 +1,4 @@
-import { and, eq, isNotNull, sql } from "drizzle-orm";
-
+import { and, eq, isNotNull, sql } from "../db/drizzle.ts";
 import { INFINITE_MICROS } from "../db/columns.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";

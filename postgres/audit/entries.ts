@@ -1,5 +1,4 @@
-import { desc, eq, lt, sql } from "drizzle-orm";
-
+import { desc, eq, lt, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { auditEntries } from "../schema/tables/audit.ts";

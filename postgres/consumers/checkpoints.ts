@@ -1,5 +1,4 @@
-import { eq, sql } from "drizzle-orm";
-
+import { eq, sql } from "../db/drizzle.ts";
 import { adoptClearedCheckpoints, isDifferentLog, REJECTED_LOG } from "../persist/claims.ts";
 import { type Database } from "../db/pool.ts";
 import { type Orm, orm, ormRead } from "../db/orm.ts";

@@ -1,5 +1,3 @@
-import { and, eq, gt, lt, or, sql } from "drizzle-orm";
-
 import {
   commandGroup as transition,
   type DesiredState,
@@ -8,6 +6,7 @@ import {
   type MemberState,
 } from "#core/consumers/state.ts";
 
+import { and, eq, gt, lt, or, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";

@@ -1,11 +1,9 @@
 import { randomUUID } from "node:crypto";
 
-import { and, desc, eq, getTableColumns, isNull, sql } from "drizzle-orm";
-import { type PgUpdateSetSource } from "drizzle-orm/pg-core";
-
 import { type GroupRejection } from "#core/consumers/state.ts";
 import { type Reason, REASONS } from "#core/reason.ts";
 
+import { and, desc, eq, getTableColumns, isNull, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { createLeases, fromNow, type Lease } from "../db/lease.ts";
 import { orm, ormRead, type Queryable } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";

@@ -1,5 +1,4 @@
-import { bigint, customType } from "drizzle-orm/pg-core";
-
+import { bigint, customType } from "./drizzle.ts";
 import { encodeTimestamptz } from "./binary-format.ts";
 
 /** A `bigint` column, read as a JavaScript bigint. Without a name, the column is named after its property. */

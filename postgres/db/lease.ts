@@ -1,6 +1,15 @@
-import { and, eq, isNotNull, or, type SQL, sql } from "drizzle-orm";
-import { type PgColumn, type PgTable, type PgUpdateSetSource, text } from "drizzle-orm/pg-core";
-
+import {
+  and,
+  eq,
+  isNotNull,
+  or,
+  type PgColumn,
+  type PgTable,
+  type PgUpdateSetSource,
+  type SQL,
+  sql,
+  text,
+} from "./drizzle.ts";
 import { int8, timestampMicros } from "./columns.ts";
 import { orm, type Queryable } from "./orm.ts";
 import { type Tx } from "./tx.ts";

@@ -1,8 +1,14 @@
-import { DrizzleQueryError } from "drizzle-orm";
-import { type NodePgClient, NodePgDatabase, NodePgSession } from "drizzle-orm/node-postgres";
-import { PgDialect, type PgPreparedQuery, type PreparedQueryConfig } from "drizzle-orm/pg-core";
 import type pg from "pg";
 
+import {
+  DrizzleQueryError,
+  type NodePgClient,
+  NodePgDatabase,
+  NodePgSession,
+  PgDialect,
+  type PgPreparedQuery,
+  type PreparedQueryConfig,
+} from "./drizzle.ts";
 import { type Database } from "./pool.ts";
 import { read } from "./read.ts";
 
@@ -13,7 +19,7 @@ export interface Queryable {
 
 /** Drizzle's query builders. Its transactions are left out because only `transaction()` detects an unknown commit. */
 export type Orm = Pick<
-  NodePgDatabase,
+  InstanceType<typeof NodePgDatabase<NoRelations>>,
   "select" | "selectDistinct" | "selectDistinctOn" | "insert" | "update" | "delete" | "with" | "$with"
 >;
 
@@ -38,7 +44,7 @@ type NoRelations = Record<string, never>;
 /** Unwraps Drizzle's query errors, which hide the SQLSTATE and put every bound parameter in their message. */
 class Session extends NodePgSession<NoRelations, NoRelations> {
   override prepareQuery<T extends PreparedQueryConfig>(
-    ...args: Parameters<NodePgSession<NoRelations, NoRelations>["prepareQuery"]>
+    ...args: Parameters<InstanceType<typeof NodePgSession<NoRelations, NoRelations>>["prepareQuery"]>
   ): PgPreparedQuery<T> {
     const query = super.prepareQuery<T>(...args);
     const execute = query.execute.bind(query);

@@ -1,10 +1,10 @@
-import { and, eq, sql } from "drizzle-orm";
 import type pg from "pg";
 
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
+import { and, eq, sql } from "../db/drizzle.ts";
 import { type ElementType, type ElementValue, encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
 import { compileFilter } from "../filter/compile.ts";
 import { createParameters } from "../db/parameters.ts";

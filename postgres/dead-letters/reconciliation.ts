@@ -1,9 +1,8 @@
-import { inArray } from "drizzle-orm";
-
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 
+import { inArray } from "../db/drizzle.ts";
 import { insertDeadLetters, type DeadLetteredRecord } from "../persist/accounting.ts";
 import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
 import { orm } from "../db/orm.ts";

@@ -1,6 +1,6 @@
-import { and, desc, eq, gt, isNotNull, isNull, lt, lte, ne, or, sql } from "drizzle-orm";
 import pg from "pg";
 
+import { and, desc, eq, gt, isNotNull, isNull, lt, lte, ne, or, sql } from "../db/drizzle.ts";
 import { createLeases, fromNow, type Lease } from "../db/lease.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";

@@ -1,7 +1,18 @@
-import { and, eq, exists, inArray, isNotNull, isNull, lt, notExists, or, type SQL, sql } from "drizzle-orm";
-
 import { type DeliveryState } from "#core/deliveries/delivery.ts";
 
+import {
+  and,
+  eq,
+  exists,
+  inArray,
+  isNotNull,
+  isNull,
+  lt,
+  notExists,
+  or,
+  type SQL,
+  sql,
+} from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { attempts, deliveries, deliveryWorkers, queues, subscriptions } from "../schema/tables/deliveries.ts";

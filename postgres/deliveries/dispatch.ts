@@ -1,8 +1,7 @@
-import { and, count, eq, exists, gt, isNull, lte, notInArray, sql } from "drizzle-orm";
-
 import { type Circuit } from "#core/deliveries/circuit.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
 
+import { and, count, eq, exists, gt, isNull, lte, notInArray, sql } from "../db/drizzle.ts";
 import { createLeases, fromNow, type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";

@@ -1,10 +1,9 @@
-import { isNull } from "drizzle-orm";
-
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { createMatcher, type Matcher } from "#core/subscriptions/matcher.ts";
 
+import { isNull } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Tx } from "../db/tx.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";

@@ -1,5 +1,4 @@
-import { and, eq, inArray } from "drizzle-orm";
-
+import { and, eq, inArray } from "../db/drizzle.ts";
 import { createLeases, type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";

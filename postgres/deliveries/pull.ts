@@ -1,7 +1,6 @@
-import { and, eq, inArray, isNotNull, lte, type SQL, sql } from "drizzle-orm";
-
 import { afterAttempt, type Attempt } from "#core/deliveries/delivery.ts";
 
+import { and, eq, inArray, isNotNull, lte, type SQL, sql } from "../db/drizzle.ts";
 import { fromNow } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";

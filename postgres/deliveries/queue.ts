@@ -1,5 +1,4 @@
-import { eq } from "drizzle-orm";
-
+import { eq } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";

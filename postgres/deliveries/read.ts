@@ -1,9 +1,8 @@
-import { and, desc, eq, inArray, isNull, type SQL, sql } from "drizzle-orm";
-
 import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type EventIdentity } from "#core/event-name.ts";
 import { type ChildName } from "#core/subscriptions/name.ts";
 
+import { and, desc, eq, inArray, isNull, type SQL, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { occurredAt } from "../persist/event-values.ts";

@@ -1,5 +1,4 @@
-import { and, eq, isNotNull, isNull, sql } from "drizzle-orm";
-
+import { and, eq, isNotNull, isNull, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { type LockedQueue } from "./queue.ts";

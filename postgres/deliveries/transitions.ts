@@ -1,8 +1,7 @@
-import { and, eq, inArray, isNotNull, sql } from "drizzle-orm";
-
 import { type DeliveryChange } from "#core/deliveries/change.ts";
 import { type Attempt, type DeliveryProgress, type Transition } from "#core/deliveries/delivery.ts";
 
+import { and, eq, inArray, isNotNull, sql } from "../db/drizzle.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { orm } from "../db/orm.ts";
 import { replaceNul, truncateText } from "../persist/record-values.ts";

@@ -1,8 +1,7 @@
-import { and, eq, sql } from "drizzle-orm";
-
 import { type Attempt } from "#core/deliveries/delivery.ts";
 import { type EventIdentity } from "#core/event-name.ts";
 
+import { and, eq, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { eventHash } from "../deliveries/keys.ts";

@@ -1,9 +1,8 @@
-import { and, eq, gt, sql } from "drizzle-orm";
-
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 
+import { and, eq, gt, sql } from "../db/drizzle.ts";
 import { encodeTimestamptz } from "../db/binary-format.ts";
 import { INFINITE_MICROS } from "../db/columns.ts";
 import { orm } from "../db/orm.ts";

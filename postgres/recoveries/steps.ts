@@ -1,6 +1,4 @@
-import { and, eq, inArray, sql } from "drizzle-orm";
-import { type PgUpdateSetSource } from "drizzle-orm/pg-core";
-
+import { and, eq, inArray, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";

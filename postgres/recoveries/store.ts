@@ -1,7 +1,6 @@
-import { and, desc, eq, isNull, lt, type SQL, sql } from "drizzle-orm";
-
 import { type ChildName } from "#core/subscriptions/name.ts";
 
+import { and, desc, eq, isNull, lt, type SQL, sql } from "../db/drizzle.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type LockedQueue } from "../deliveries/queue.ts";

@@ -1,5 +1,4 @@
-import { and, eq, gt, isNull, type SQL, sql } from "drizzle-orm";
-
+import { and, eq, gt, isNull, type SQL, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type SubscriptionRow } from "../deliveries/queue.ts";

@@ -1,5 +1,4 @@
-import { and, eq, ne, sql } from "drizzle-orm";
-
+import { and, eq, ne, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";

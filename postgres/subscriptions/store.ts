@@ -1,8 +1,6 @@
-import { and, count, eq, isNull, sql } from "drizzle-orm";
-import { type PgUpdateSetSource } from "drizzle-orm/pg-core";
-
 import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 
+import { and, count, eq, isNull, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";

@@ -1,6 +1,4 @@
-import { sql } from "drizzle-orm";
-import { boolean, jsonb, pgSchema, text } from "drizzle-orm/pg-core";
-
+import { boolean, jsonb, pgSchema, sql, text } from "../../db/drizzle.ts";
 import { int8, timestampMicros } from "../../db/columns.ts";
 
 /** One row per call of an admin method that writes. */

@@ -1,8 +1,6 @@
-import { sql } from "drizzle-orm";
-import { integer, jsonb, pgSchema, primaryKey, text } from "drizzle-orm/pg-core";
-
 import { type DesiredState, type MemberState } from "#core/consumers/state.ts";
 
+import { integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
 import { int8, timestampMicros } from "../../db/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
 

@@ -1,4 +1,8 @@
-import { sql } from "drizzle-orm";
+import { type Circuit } from "#core/deliveries/circuit.ts";
+import { type AttemptOutcome, type DeliveryState, type FailureReason } from "#core/deliveries/delivery.ts";
+import { type Lane } from "#core/deliveries/lane.ts";
+import { type SubscriptionSpec, type SubscriptionState } from "#core/subscriptions/subscription.ts";
+
 import {
   boolean,
   doublePrecision,
@@ -7,15 +11,10 @@ import {
   pgSchema,
   primaryKey,
   smallint,
+  sql,
   text,
   uuid,
-} from "drizzle-orm/pg-core";
-
-import { type Circuit } from "#core/deliveries/circuit.ts";
-import { type AttemptOutcome, type DeliveryState, type FailureReason } from "#core/deliveries/delivery.ts";
-import { type Lane } from "#core/deliveries/lane.ts";
-import { type SubscriptionSpec, type SubscriptionState } from "#core/subscriptions/subscription.ts";
-
+} from "../../db/drizzle.ts";
 import { bytea, int8, timestampMicros } from "../../db/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
 

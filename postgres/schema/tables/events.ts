@@ -1,4 +1,3 @@
-import { sql } from "drizzle-orm";
 import {
   boolean,
   customType,
@@ -7,9 +6,9 @@ import {
   pgSchema,
   primaryKey,
   smallint,
+  sql,
   text,
-} from "drizzle-orm/pg-core";
-
+} from "../../db/drizzle.ts";
 import { bytea, int8, timestampMicros } from "../../db/columns.ts";
 
 const schema = pgSchema("events");

@@ -1,6 +1,4 @@
-import { sql } from "drizzle-orm";
-import { pgSchema, text } from "drizzle-orm/pg-core";
-
+import { pgSchema, sql, text } from "../../db/drizzle.ts";
 import { timestampMicros } from "../../db/columns.ts";
 
 /** One row per migration file that has been applied. */

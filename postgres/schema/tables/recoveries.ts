@@ -1,6 +1,4 @@
-import { sql } from "drizzle-orm";
-import { boolean, integer, jsonb, pgSchema, primaryKey, text } from "drizzle-orm/pg-core";
-
+import { boolean, integer, jsonb, pgSchema, primaryKey, sql, text } from "../../db/drizzle.ts";
 import { int8, timestampMicros } from "../../db/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
 import { type notices } from "./deliveries.ts";

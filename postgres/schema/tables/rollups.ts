@@ -1,6 +1,4 @@
-import { sql } from "drizzle-orm";
-import { integer, pgSchema, primaryKey, smallint, text } from "drizzle-orm/pg-core";
-
+import { integer, pgSchema, primaryKey, smallint, sql, text } from "../../db/drizzle.ts";
 import { int8, timestampMicros } from "../../db/columns.ts";
 
 const events = pgSchema("events");

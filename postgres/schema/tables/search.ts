@@ -1,5 +1,4 @@
-import { integer, pgSchema, text, uuid } from "drizzle-orm/pg-core";
-
+import { integer, pgSchema, text, uuid } from "../../db/drizzle.ts";
 import { bytea, timestampMicros } from "../../db/columns.ts";
 
 /** Columnar copies of the searchable fields of events. Each row covers many events of one day. */
