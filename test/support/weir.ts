@@ -54,7 +54,7 @@ export const ALL_SCOPES =
   "events.write events.read admin.read admin.write subscriptions.read subscriptions.write deliveries.pull";
 
 const ROOT = join(import.meta.dirname, "../..");
-const START_TIMEOUT_MS = 30_000;
+const START_TIMEOUT_MS = 60_000;
 
 /** Starts a Weir; disposing of it stops it and removes its topics, database and files. */
 export async function startWeir(options: WeirOptions = {}): Promise<Weir> {

@@ -72,12 +72,14 @@ test("a receipt reports ACCEPTED while PostgreSQL is unavailable, and STORED onc
   const { ingest } = createClients(weir.baseUrl, await weir.token());
   const stageWithin = async (timeoutMs: number): Promise<Stage | undefined> => {
     const request = { event: toMessage(sketch()), waitFor: Stage.STORED };
-    return (await ingest.createEvent(request, { timeoutMs })).receipt?.stage;
+    // Only the server has the deadline, so a slow machine cannot make the client give up first.
+    const headers = { "connect-timeout-ms": String(timeoutMs) };
+    return (await ingest.createEvent(request, { headers })).receipt?.stage;
   };
   expect(await stageWithin(60_000)).toBe(Stage.STORED);
 
   await proxy.cut();
-  expect(await stageWithin(2_000)).toBe(Stage.ACCEPTED);
+  expect(await stageWithin(5_000)).toBe(Stage.ACCEPTED);
 
   const waiting = stageWithin(60_000);
   await proxy.restore();
