@@ -58,7 +58,7 @@ export async function compareStoring(rounds: number, count: number): Promise<voi
   await using db = store.open(1);
 
   async function measure(storeBatch: StoreBatch, filters: readonly string[], size = count): Promise<number> {
-    await store.query("truncate events.event, consumer.checkpoint, delivery.subscription");
+    await store.query("truncate events.event, consumer.checkpoint, delivery.subscription cascade");
     await subscribe(db, filters);
     const partitions: (readonly [Claim, StoredEvent[]])[] = [];
     for (let partition = 0; partition < LOG_PARTITIONS; partition++) {
