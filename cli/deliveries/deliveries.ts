@@ -32,7 +32,12 @@ interface RecoverOptions {
 
 const ACTIONS = [
   ["get", "getDelivery", READ_SCOPE, "Show a delivery with its attempts"],
-  ["retry", "retryDelivery", WRITE_SCOPE, "Send a delivery again now, with the same webhook-id"],
+  [
+    "retry",
+    "retryDelivery",
+    WRITE_SCOPE,
+    "Send a delivery again, with the same webhook-id. It waits if the subscription is paused or its circuit is open",
+  ],
   ["cancel", "cancelDelivery", WRITE_SCOPE, "Cancel an unfinished delivery"],
 ] as const;
 

@@ -4,7 +4,7 @@ import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { toConnectError } from "../rpc/errors.ts";
 
 export function subscriptionNotFound(id: string): ConnectError {
-  const message = `${formatSubscriptionName(id)} does not exist. ListSubscriptions shows those that do.`;
+  const message = `${formatSubscriptionName(id)} does not exist. List the subscriptions to see their names.`;
   return toConnectError({ code: Code.NotFound, reason: "SUBSCRIPTION_NOT_FOUND", message });
 }
 
