@@ -127,13 +127,18 @@ export interface LogRange {
   readonly topicId: string | undefined;
 }
 
-/** A member of a consumer group. */
+/** A member of a consumer group. It rejoins when the topic gains partitions, so that they are assigned. */
 export interface Consumer {
   /**
    * Consumes until the signal is aborted, then drains, commits, leaves the group and resolves. Keeps retrying through
    * unavailable brokers, a missing topic and failed logins (see `unhealthyReason`). Call it once.
    */
   run(signal: AbortSignal): Promise<void>;
+  /**
+   * Discards what is buffered for a partition once its running handler call ends, and continues from the offset that
+   * `assigned` then returns. Does nothing if the partition is not assigned.
+   */
+  reopen(partition: number): void;
   /** Why records are not being consumed right now, or undefined if they are. */
   readonly unhealthyReason: string | undefined;
   /** Whether it is a member of the group, even one with no partitions. */
@@ -227,8 +232,10 @@ export interface TopicDescription {
   readonly replication: number;
   /** The smallest in-sync replica count of any partition. */
   readonly inSync: number;
-  /** All configs by name, including broker defaults. */
+  /** All configs by name, including broker defaults. Empty if the brokers refused to report them. */
   readonly config: ReadonlyMap<string, string>;
+  /** The brokers' reason for that refusal. */
+  readonly configRefusal?: string;
 }
 
 /** A topic to create. */

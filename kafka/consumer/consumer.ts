@@ -4,6 +4,7 @@ import { type Adapter, type Member } from "../adapter.ts";
 import { createAdmin } from "../admin/admin.ts";
 import { type ConnectionOptions } from "../connection.ts";
 import { errorText } from "../errors.ts";
+import { countPartitions, waitForAddedPartitions } from "./added-partitions.ts";
 import { createPartitionReader, type PartitionReader, type Source } from "./partition-reader.ts";
 import { type Admin, type Consumer, type ConsumerHandler, KafkaError, type LogRange } from "../ports.ts";
 import { type Topic } from "../admin/topics.ts";
@@ -109,8 +110,17 @@ export function createConsumer(
     });
   }
 
-  /** Runs one membership. Resolves after the signal is aborted and running handlers have drained. */
-  async function runMembership(signal: AbortSignal, logRange: LogRanges, watchdog: Watchdog): Promise<void> {
+  /**
+   * Runs one membership until it is stopped or the topic gains partitions. Resolves after running handlers have
+   * drained.
+   */
+  async function runMembership(stopped: AbortSignal, admin: Admin, watchdog: Watchdog): Promise<void> {
+    // Counted before joining, so that the assignment covers at least this many partitions.
+    const known = await countPartitions(admin, topic.name, stopped);
+    if (stopped.aborted) return;
+    const logRange = createLogRanges(admin, group, topic.name);
+    const rejoin = new AbortController();
+    const signal = AbortSignal.any([stopped, rejoin.signal]);
     await using member: Member = adapter.openMember({
       connection,
       group,
@@ -126,6 +136,11 @@ export function createConsumer(
       onFetched: (partition, fetched) => readers.get(partition)?.offer(fetched) ?? false,
     });
     const ended = new AbortController();
+    void waitForAddedPartitions(admin, topic.name, known, ended.signal).then((partitions) => {
+      if (partitions === undefined) return;
+      log.info("Rejoining the group so that all partitions are assigned", { partitions });
+      rejoin.abort();
+    });
     try {
       // The watchdog can only win this race by rejecting.
       await Promise.race([member.consume(signal), watchdog.watch(() => owned, ended.signal)]);
@@ -137,13 +152,13 @@ export function createConsumer(
 
   async function run(signal: AbortSignal): Promise<void> {
     await using admin = createAdmin(adapter, { connection, log: options.log });
-    const logRange = createLogRanges(admin, group, topic.name);
     const watchdog = createWatchdog({ stuckMs, logRanges: () => admin.logRanges(topic.name) });
     let failures = 0;
     while (!signal.aborted) {
       const startedAt = performance.now();
       try {
-        await runMembership(signal, logRange, watchdog);
+        await runMembership(signal, admin, watchdog);
+        loseAll();
       } catch (error) {
         loseAll();
         if (signal.aborted) break;
@@ -160,6 +175,7 @@ export function createConsumer(
 
   return {
     run,
+    reopen: (partition) => readers.get(partition)?.reopen(),
     get unhealthyReason() {
       if (membershipProblem !== undefined) return membershipProblem;
       const failed = owned.find(({ unhealthyReason }) => unhealthyReason !== undefined);

@@ -55,6 +55,8 @@ export interface PartitionReader {
   readonly topicId: string | undefined;
   /** Buffers a fetch result. Returns false if it does not start at the expected offset or the reader is not reading. */
   offer(fetched: Fetched): boolean;
+  /** Implements `Consumer.reopen`. */
+  reopen(): void;
   /** Stops reading. The batch being handled may finish and is committed. */
   stop(): void;
   /** Like `stop`, for a revoked partition: also aborts the handler and commits nothing more. */
@@ -72,6 +74,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
   const abortHandler = new AbortController();
   let isLost = false;
   let wasAssigned = false;
+  let mustReopen = false;
   let unhealthyReason: string | undefined = "the partition is being claimed";
   /** The next offset to fetch, or undefined while the partition is closed. */
   let position: bigint | undefined;
@@ -96,6 +99,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
 
   async function open(): Promise<void> {
     const range = await source.logRange();
+    mustReopen = false;
     wasAssigned = true;
     const offset = await handler.assigned(partition, range);
     if (offset < range.start || offset > range.end) {
@@ -124,27 +128,22 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
 
   /**
    * Returns the next batch. It is empty if the position advanced without records, and undefined if the reader is
-   * stopping.
+   * stopping or must reopen.
    */
   async function take(): Promise<readonly ReceivedRecord[] | undefined> {
-    while (buffer.length === 0 && position === done && !stopping.signal.aborted) await arrived.promise;
-    if (buffer.length === 0 && !stopping.signal.aborted) return [];
+    const isReading = (): boolean => !stopping.signal.aborted && !mustReopen;
+    while (buffer.length === 0 && position === done && isReading()) await arrived.promise;
+    if (buffer.length === 0 && isReading()) return [];
     let isLate = false;
     const timer = setTimeout(() => {
       isLate = true;
       notify();
     }, batchWaitMs);
-    while (
-      buffer.length < batchRecords &&
-      !isPaused &&
-      position! < end &&
-      !isLate &&
-      !stopping.signal.aborted
-    ) {
+    while (buffer.length < batchRecords && !isPaused && position! < end && !isLate && isReading()) {
       await arrived.promise;
     }
     clearTimeout(timer);
-    if (stopping.signal.aborted) return undefined;
+    if (!isReading()) return undefined;
     const records = buffer.splice(0, batchRecords);
     for (const record of records) buffered -= size(record);
     if (isPaused && buffered < bufferBytes / 2) resume();
@@ -166,6 +165,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
           done = next;
           if (!isLost) await source.commit(next);
         }
+        if (mustReopen) close();
       } catch (error) {
         close();
         failures += 1;
@@ -227,6 +227,10 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
       }
       notify();
       return true;
+    },
+    reopen() {
+      mustReopen = true;
+      notify();
     },
     lose() {
       isLost = true;

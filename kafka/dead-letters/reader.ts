@@ -58,10 +58,12 @@ export async function readDeadLetter(
     }
     if (atPosition === undefined && (await isOutOfRange(admin, position, starts))) return undefined;
   }
+  // Compaction works within a partition, and the key maps to another one once the topic has gained partitions.
+  const partition = position?.topic === topic.name ? position.partition : partitionFor(id, topic.partitions);
   const found =
     atPosition?.key && key.equals(atPosition.key)
       ? atPosition
-      : await admin.findByKey({ topic: topic.name, partition: partitionFor(id, topic.partitions) }, key, {
+      : await admin.findByKey({ topic: topic.name, partition }, key, {
           since: Math.max(0, lookup.writtenAt - CLOCK_SKEW_MS),
           maxRecords: MAX_SEARCHED,
         });

@@ -38,6 +38,7 @@ function loadPatched(): typeof import("kafkajs") {
     decodeBatchesOfAnyLength();
     replace("consumer/filterAbortedMessages.js", filterAborted);
     keepProduceErrors();
+    keepCreateTopicReasons();
     keepOffsetOutOfRange();
     deliverFilteredBatches();
     queue[PATCHED] = true;
@@ -66,6 +67,7 @@ export interface Cluster {
     partitions: readonly number[],
   ): Readonly<Record<string, readonly number[]>>;
   findBroker(by: { readonly nodeId: string }): Promise<Broker>;
+  findControllerBroker(): Promise<Broker>;
   /** The broker that coordinates a group. */
   findGroupCoordinator(of: { readonly groupId: string }): Promise<Broker>;
   findTopicPartitionMetadata(topic: string): readonly { readonly partitionId: number }[];
@@ -73,6 +75,9 @@ export interface Cluster {
 
 /** A connection to one broker. */
 export interface Broker {
+  metadata(topics: readonly string[]): Promise<{
+    readonly topicMetadata: readonly { readonly partitionMetadata: readonly unknown[] }[];
+  }>;
   fetch(request: unknown): Promise<FetchResponse>;
   listOffsets(request: unknown): Promise<ListedOffsets>;
   describeGroups(request: { readonly groupIds: readonly string[] }): Promise<DescribedGroups>;
@@ -328,6 +333,24 @@ function keepProduceErrors(): void {
       `protocol/requests/produce/v${version}/response.js`,
     );
     response.parse = (data) => Promise.resolve(data);
+  }
+}
+
+interface CreatedTopics {
+  readonly topicErrors: readonly { readonly errorMessage: string | null }[];
+}
+
+/** Upstream reports only the generic text of the error code, and drops the broker's reason. */
+function keepCreateTopicReasons(): void {
+  for (const version of [3, 2]) {
+    const response = load<{ parse: (data: CreatedTopics) => Promise<unknown> }>(
+      `protocol/requests/createTopics/v${version}/response.js`,
+    );
+    const { parse } = response;
+    response.parse = (data) =>
+      parse(data).catch((error: Error) => {
+        throw Object.assign(error, { serverErrorMessage: data.topicErrors[0]?.errorMessage });
+      });
   }
 }
 

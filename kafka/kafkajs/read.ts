@@ -58,6 +58,7 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
   async function leaderOf({ topic, partition }: TopicPartition): Promise<Broker> {
     const cluster = await connected();
     await cluster.addTargetTopic(topic);
+    if (partition >= cluster.findTopicPartitionMetadata(topic).length) await cluster.refreshMetadata();
     const [nodeId] = Object.keys(cluster.findLeaderForPartitions(topic, [partition]));
     if (nodeId === undefined) throw new TopicMissingError(topic, partition);
     return cluster.findBroker({ nodeId });
@@ -79,6 +80,14 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
     });
     const batch = toBatch(topic, fetchOffset, responses[0]?.partitions[0]);
     return batch.isEmpty() ? undefined : toFetched(batch);
+  }
+
+  /** kafkajs would keep its cached list of partitions until a request fails. */
+  async function learnAddedPartitions(broker: Broker, topic: string): Promise<void> {
+    const cluster = await connected();
+    const [found] = (await broker.metadata([topic])).topicMetadata;
+    if (found?.partitionMetadata.length !== cluster.findTopicPartitionMetadata(topic).length)
+      await cluster.refreshMetadata();
   }
 
   /** Retries when partition leadership has moved. */
@@ -114,11 +123,14 @@ export function createReader(connected: () => Promise<Cluster>): Reader {
 
   return {
     async logRanges(topic) {
-      const topicId = await fetchTopicId(await leaderOf({ topic, partition: 0 }), topic);
+      const broker = await leaderOf({ topic, partition: 0 });
+      const topicId = await fetchTopicId(broker, topic);
+      await retrying(() => learnAddedPartitions(broker, topic));
       // Sequential, so that start <= stable <= end.
       const starts = await listOffsets(topic, EARLIEST);
-      const stables = await listOffsets(topic, LATEST, READ_COMMITTED);
-      const ends = await listOffsets(topic, LATEST);
+      const partitions = [...starts.keys()];
+      const stables = await listOffsets(topic, LATEST, READ_COMMITTED, partitions);
+      const ends = await listOffsets(topic, LATEST, READ_UNCOMMITTED, partitions);
       return new Map(
         [...starts].map(([partition, start]) => [
           partition,

@@ -22,8 +22,9 @@ export function createReader(client: Base, connection: ConnectionOptions): Reade
   return {
     async readFrom(of, offset, maxBytes) {
       for (let attempt = 1; ; attempt += 1) {
-        // Refresh metadata on retries, in case the leader has moved.
+        // Refresh metadata on retries, in case the leader has moved or the partition was just added.
         const { cluster, topic } = await describeTopic(client, of.topic, attempt > 1);
+        if (attempt === 1 && of.partition >= topic.partitions.length) continue;
         const broker = cluster.brokers.get(topic.partitions[of.partition]?.leader ?? -1);
         if (broker === undefined) throw new KafkaError(`partition ${of.partition} has no leader`);
         const response = await fetchFrom(

@@ -9,7 +9,7 @@ import { type Semaphore } from "../semaphore.ts";
 /** Dependencies of a Kafka lookup. */
 export interface LogOptions {
   readonly admin: Pick<Admin, "logRanges" | "readAt">;
-  /** The only topic that may be read, and its partition count. */
+  /** The only topic that may be read, and its configured partition count. */
   readonly topic: string;
   readonly partitions: number;
   /** Limits concurrent lookups. */
@@ -66,12 +66,19 @@ export function createLogLookup(
       throw error;
     }
   };
+  const ranges: LogLookup["ranges"] = async () => {
+    const result = await query(() => admin.logRanges(topic));
+    return typeof result === "string" ? undefined : result.value;
+  };
   return {
+    ranges,
     async recordAt(position) {
-      if (position.topic !== topic || position.partition >= partitions)
+      // The topic may have gained partitions since this server started.
+      const count = position.partition < partitions ? partitions : ((await ranges())?.size ?? partitions);
+      if (position.topic !== topic || position.partition >= count)
         return {
           record: undefined,
-          failure: `this server only reads ${topic}, partitions 0 to ${partitions - 1}`,
+          failure: `this server only reads ${topic}, partitions 0 to ${count - 1}`,
         };
       const result = await query(() => admin.readAt(position, position.offset));
       if (typeof result === "string") return { record: undefined, failure: result, isTransient: true };
@@ -79,10 +86,6 @@ export function createLogLookup(
       if (record === undefined) return { record };
       const isReplay = record.headers.some(([name]) => name === REPLAY_OF);
       return { record: { event: decodeRecord(record), isReplay } };
-    },
-    async ranges() {
-      const result = await query(() => admin.logRanges(topic));
-      return typeof result === "string" ? undefined : result.value;
     },
   };
 }

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 
 import type { ProducerConfig, RecordMetadata } from "kafkajs";
-import { inject } from "vitest";
+import { inject, vi } from "vitest";
 
 import { type KafkaClient, type KafkaClientName, loadKafkaClient } from "#kafka/client.ts";
 import { type ConnectionOptions } from "#kafka/connection.ts";
@@ -54,6 +54,8 @@ export interface Broker extends AsyncDisposable {
   readonly telemetry: Telemetry;
   /** Creates a topic and returns its name. */
   topic(partitions: number, config?: Readonly<Record<string, string>>, name?: string): Promise<string>;
+  /** Raises a topic's partition count, and waits until the new partitions accept records. */
+  addPartitions(topic: string, total: number): Promise<void>;
   /** Deletes a topic and creates it again under the same name. */
   recreateTopic(topic: string, partitions: number): Promise<void>;
   /** Returns a disposable that deletes topics created by the code under test. */
@@ -114,6 +116,11 @@ export async function openBroker(
       // Metadata names a leader shortly before it accepts records. This request retries until it is ready.
       await admin.logRanges(topic);
       return topic;
+    },
+    async addPartitions(topic, count) {
+      await kafkaAdmin.createPartitions({ topicPartitions: [{ topic, count }] });
+      await using fresh = client.createAdmin({ connection, log });
+      await vi.waitUntil(async () => (await fresh.logRanges(topic)).size === count, { timeout: 20_000 });
     },
     async recreateTopic(topic, partitions) {
       await kafkaAdmin.deleteTopics({ topics: [topic] });

@@ -21,7 +21,7 @@ interface Reconciling {
 }
 
 function reconciling(
-  { db, deadLetters, broker, group, events, partitions }: Bench,
+  { db, deadLetters, broker, group, events }: Bench,
   admin: Pick<Admin, "logRanges" | "readFrom"> = broker.admin,
 ): Reconciling {
   const telemetry = createTelemetry(broker.log);
@@ -31,7 +31,7 @@ function reconciling(
       db,
       admin,
       letters,
-      owner: { group, topic: events, partitions },
+      owner: { group, topic: events },
       telemetry,
       log: broker.log,
     }),

@@ -31,7 +31,7 @@ export interface ReconcileOptions {
   /** The dead-letter topic. */
   readonly letters: Pick<Topic, "name">;
   /** The group and topic whose dead letters are indexed. Any other record is foreign. */
-  readonly owner: Pick<ReplayOwner, "group" | "topic" | "partitions">;
+  readonly owner: Pick<ReplayOwner, "group" | "topic">;
   readonly telemetry: Telemetry;
   readonly log: Logger;
 }
@@ -44,6 +44,8 @@ const MAX_FETCHES = 10;
 const FETCH_BYTES = 1_048_576;
 /** How often each partition is rescanned from its start. */
 const FULL_SCAN_INTERVAL_MS = 24 * 3_600_000;
+
+type Owner = Pick<ReplayOwner, "group" | "topic" | "partitions">;
 
 /** A dead letter of this installation and the record that holds it. */
 interface OwnDeadLetter extends DeadLetterIdentity {
@@ -94,7 +96,9 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
   async function findCorrections(
     records: readonly ReceivedRecord[],
   ): Promise<{ readonly found: Corrections; count(): void }> {
-    const [found, foreign] = splitOwnAndForeign(records, owner);
+    // Counted after the fetch, because the topic may have gained partitions since this process started.
+    const { size: partitions } = await admin.logRanges(owner.topic);
+    const [found, foreign] = splitOwnAndForeign(records, { ...owner, partitions });
     const names = new Map(found.map((each) => [formatDeadLetterName(each), each]));
     const rows = new Map(
       (await findDeadLetters(db, [...names.values()])).map((row) => [formatDeadLetterName(row), row]),
@@ -160,7 +164,7 @@ function isFullScanDue({ beganAt }: DeadLetterScan, now: Date): boolean {
 
 function splitOwnAndForeign(
   records: readonly ReceivedRecord[],
-  owner: ReconcileOptions["owner"],
+  owner: Owner,
 ): readonly [OwnDeadLetter[], ForeignRecord[]] {
   const found: OwnDeadLetter[] = [];
   const foreign: ForeignRecord[] = [];
@@ -180,7 +184,7 @@ const MAX_NAME = 249;
  * Returns the record's dead letter, or the reason why it is foreign. Values that the index cannot hold make it foreign
  * too.
  */
-function readOwn({ key, value }: ReceivedRecord, owner: ReconcileOptions["owner"]): DeadLetter | string {
+function readOwn({ key, value }: ReceivedRecord, owner: Owner): DeadLetter | string {
   if (value === null) return "It has no value.";
   const decoded = decodeDeadLetter(value);
   if (!decoded.ok)

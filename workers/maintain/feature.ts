@@ -21,7 +21,7 @@ export function maintainFeature(context: WorkerContext): Role {
       db,
       admin,
       letters: deadLetters,
-      owner: { group: config.workers.persistGroup, topic: events.name, partitions: events.partitions },
+      owner: { group: config.workers.persistGroup, topic: events.name },
       telemetry,
       log,
     }),
