@@ -52,9 +52,9 @@ interface Unassigned {
 }
 
 /**
- * Reports lag metrics for the partitions that this worker stores. A growing backlog must also be visible while the
- * group is paused or stopped, so each unassigned partition is then reported by exactly one worker, which keeps sums
- * across workers correct.
+ * Reports lag metrics for the partitions that this worker stores. A backlog must also be visible in a partition that
+ * nobody consumes, because it was just added or the group is paused. Each of those is reported by exactly one worker,
+ * which keeps sums across workers correct.
  */
 export function createBacklog(options: BacklogOptions): Backlog {
   const { db, persist, admin, group, topic, owner, telemetry, log } = options;
@@ -66,13 +66,10 @@ export function createBacklog(options: BacklogOptions): Backlog {
    * log.
    */
   function nextOffsets(): ReadonlyMap<number, bigint> {
-    const { progress } = persist;
-    if (progress.length === 0) return unassigned?.asOf === persist.takeOvers ? unassigned.offsets : new Map();
-    return new Map(
-      progress.flatMap(({ partition, state, nextOffset }) =>
-        state === "failed" || nextOffset === undefined ? [] : [[partition, nextOffset]],
-      ),
-    );
+    const offsets = new Map(unassigned?.asOf === persist.takeOvers ? unassigned.offsets : []);
+    for (const { partition, state, nextOffset } of persist.progress)
+      if (state !== "failed" && nextOffset !== undefined) offsets.set(partition, nextOffset);
+    return offsets;
   }
 
   /** An unknown value is left out of the metrics. */
@@ -89,9 +86,15 @@ export function createBacklog(options: BacklogOptions): Backlog {
     committed: ReadonlyMap<number, bigint>,
   ): Promise<Unassigned> {
     const asOf = persist.takeOvers;
+    const assigned = new Set(persist.progress.map(({ partition }) => partition));
+    if (assigned.size === ranges.size) return { offsets: new Map(), asOf };
     const [checkpoints, members] = await Promise.all([listCheckpoints(db, group), listMembers(db, group)]);
-    const live = members.filter(({ gone }) => !gone).map(({ worker }) => worker);
+    const present = members.filter(({ gone }) => !gone);
+    const live = present.map(({ worker }) => worker);
+    for (const { worker, partitions } of present)
+      if (worker !== owner) for (const partition of partitions) assigned.add(partition);
     const offsets = Array.from(ranges, ([partition, range]) => {
+      if (assigned.has(partition)) return [];
       const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
       const last = checkpoint?.owner ?? "";
       const isOwn = last === owner || (live[0] === owner && !live.includes(last));
@@ -139,7 +142,7 @@ export function createBacklog(options: BacklogOptions): Backlog {
       // Read committed offsets first, so that a batch stored in between cannot make the divergence negative.
       const committed = await orUnknown(admin.committedOffsets(group, topic));
       const ranges = await orUnknown(admin.logRanges(topic));
-      if (persist.progress.length === 0 && ranges !== undefined && committed !== undefined)
+      if (ranges !== undefined && committed !== undefined)
         unassigned = (await orUnknown(findUnassigned(ranges, committed))) ?? unassigned;
       const lookups = Array.from(nextOffsets(), async ([partition, offset]) => {
         const end = ranges?.get(partition)?.end;
