@@ -25,6 +25,13 @@ export function tailFeature(context: ServerContext): FeatureParts {
   });
   resources.use(telemetry.observe("weir.tail.streams", () => [[{}, reader.tails]]));
   resources.use(telemetry.observe("weir.tail.ring.size", () => [[{}, reader.ring.bytes]]));
-  const service = createTailService({ ...config.tail, database, schema, reader, topic, telemetry });
+  const service = createTailService({
+    ...config.tail,
+    database,
+    schema,
+    reader,
+    ...context.persist,
+    telemetry,
+  });
   return { rpcServices: [rpcService(TailService, ["postgresql"], service)] };
 }

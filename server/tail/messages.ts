@@ -145,6 +145,9 @@ function createTail(
     switch (found.outcome) {
       case "busy":
         return undefined;
+      case "pending":
+        await ring.wait(RETRY_MS, signal);
+        return undefined;
       case "expired":
         if (!skips) throw cursorExpired(cursorOf({ offsets: found.oldest, since }), "RETENTION");
         return gapTo(found.oldest, "EXPIRED");

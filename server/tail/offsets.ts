@@ -17,6 +17,16 @@ export function furthest(a: LogOffsets, b: LogOffsets): LogOffsets {
   return offsets;
 }
 
+/** The offsets, lowered to `limit` in each partition where they exceed it. */
+export function atMost(offsets: LogOffsets, limit: LogOffsets): LogOffsets {
+  return new Map(
+    Array.from(offsets, ([partition, offset]) => {
+      const highest = limit.get(partition) ?? 0n;
+      return [partition, offset < highest ? offset : highest];
+    }),
+  );
+}
+
 /** The number of offsets by which `from` is behind `to`. */
 export function distance(from: LogOffsets, to: LogOffsets): bigint {
   let sum = 0n;

@@ -5,7 +5,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
-import { furthest, hasReached } from "./offsets.ts";
+import { hasReached } from "./offsets.ts";
 import { createRing, type Ring } from "./ring.ts";
 import { createChunk } from "./chunk.ts";
 
@@ -51,7 +51,8 @@ export function createTailReader(options: TailReaderOptions): TailReader {
     // If the topic was recreated, the old offsets are meaningless.
     const isReset = ring.end === undefined || since !== logs.since;
     logs = { began, since };
-    target = isReset ? passed : furthest(target, passed);
+    // It moves back after a database failover. Reading up to the old target would skip the rows that were lost.
+    target = passed;
     if (isReset) ring.begin(target);
     void read();
   }

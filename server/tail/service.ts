@@ -24,6 +24,8 @@ export interface TailServiceOptions {
   readonly database: Database;
   readonly schema: Pick<SchemaWatch, "behind">;
   readonly reader: TailReader;
+  /** The consumer group that stores events. */
+  readonly group: string;
   /** The events topic. */
   readonly topic: string;
   /** The limit on open tails. */

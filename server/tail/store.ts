@@ -1,15 +1,18 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type LogFloor, logFloor } from "#postgres/log/floor.ts";
+import { logProgress } from "#postgres/log/positions.ts";
 import { readLog } from "#postgres/log/reader.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Semaphore } from "../semaphore.ts";
-import { furthest, hasReached } from "./offsets.ts";
+import { atMost, furthest, hasReached } from "./offsets.ts";
 import { createChunk, type Chunk } from "./chunk.ts";
 
 /** Dependencies of {@link createTailStore}. */
 export interface TailStoreOptions {
   readonly database: Database;
+  /** The consumer group that stores the topic. */
+  readonly group: string;
   readonly topic: string;
   /** Limits concurrent reads. */
   readonly semaphore: Semaphore;
@@ -21,6 +24,8 @@ export type CatchUpRead =
   | { readonly outcome: "chunk"; readonly chunk: Chunk }
   /** Retention has removed some of the requested events. Nothing is missing from `oldest` onwards. */
   | { readonly outcome: "expired"; readonly oldest: LogOffsets }
+  /** The database lost the next events in a failover, and has not stored them again yet. Try again later. */
+  | { readonly outcome: "pending" }
   /** No permit was available. Try again. */
   | { readonly outcome: "busy" };
 
@@ -46,7 +51,8 @@ const EVICT_AFTER_MS = 1_000;
 const FLOOR_MS = 5_000;
 
 /** Creates the catch-up reader, which limits both concurrent reads and the memory cached for all tails. */
-export function createTailStore({ database, topic, semaphore, telemetry }: TailStoreOptions): TailStore {
+export function createTailStore(options: TailStoreOptions): TailStore {
+  const { database, group, topic, semaphore, telemetry } = options;
   /** Least recently used first. */
   const cache = new Map<object, { readonly chunk: Chunk; readonly usedAt: number }>();
 
@@ -79,11 +85,13 @@ export function createTailStore({ database, topic, semaphore, telemetry }: TailS
       }
       using permit = await semaphore.acquire(signal);
       if (permit === undefined) return { outcome: "busy" };
+      const stored = atMost(to, (await logProgress(database, { group, topic })).passed);
+      if (hasReached(from, stored) && !hasReached(from, to)) return { outcome: "pending" };
       const canCache = makeRoom();
       const read = await readLog(
         database,
         topic,
-        { from, to, bytes: canCache ? READ_BYTES : MESSAGE_BYTES },
+        { from, to: stored, bytes: canCache ? READ_BYTES : MESSAGE_BYTES },
         signal,
       );
       telemetry.count("weir.tail.reads", { by: "catch_up" });

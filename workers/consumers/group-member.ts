@@ -43,7 +43,7 @@ export interface GroupMemberOptions {
 }
 
 /** This process as a member of a consumer group that operators can pause, stop and restart. */
-export interface GroupMember {
+export interface GroupMember extends Pick<Consumer, "reopen"> {
   /** Why it is not consuming although it should be. */
   readonly unhealthyReason: string | undefined;
   /** If the group is not meant to run: its desired state, who set it and when. */
@@ -179,6 +179,7 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
     get note() {
       return watch.control && describeControl(group, watch.control);
     },
+    reopen: (partition) => consumer?.reopen(partition),
     async run(signal) {
       const finished = new AbortController();
       // Keep reporting while the work in flight is being finished.

@@ -48,6 +48,8 @@ export interface InFlight extends TopicPartition {
 export interface Persist extends ConsumerHandler {
   /** Operations that are waiting for PostgreSQL or the dead-letter topic, including their retries. */
   readonly inFlight: readonly InFlight[];
+  /** The claims that batches are stored under. A claim is replaced whenever its checkpoint advances. */
+  readonly claims: readonly Claim[];
   /** One entry for each assigned partition. */
   readonly progress: readonly Progress[];
   /** The number of partition assignments since the process started. */
@@ -72,6 +74,8 @@ export function createPersist(options: PersistOptions): Persist {
   const claims = new Map<string, Claim>();
   const progress = new Map<string, Progress>();
   const inFlight = new Map<string, InFlight>();
+  /** The last generation in which each partition is known to have had a checkpoint. Kept after a revocation. */
+  const checkpointed = new Map<string, bigint>();
   let hasIds = true;
   let takeOvers = 0;
   let generation = 0n;
@@ -138,6 +142,7 @@ export function createPersist(options: PersistOptions): Persist {
     if (claim === undefined || from === undefined) throw new Error(`${key} was not taken over`);
     try {
       const nextOffset = await trackInFlight(claim, from, () => work(claim, from));
+      checkpointed.set(key, claim.generation);
       if (claims.get(key) === claim) claims.set(key, { ...claim, nextOffset });
       progress.set(key, { topic, partition, state: "assigned", nextOffset });
     } catch (error) {
@@ -149,6 +154,9 @@ export function createPersist(options: PersistOptions): Persist {
   }
 
   return {
+    get claims() {
+      return [...claims.values()];
+    },
     get progress() {
       return [...progress.values()];
     },
@@ -180,7 +188,11 @@ export function createPersist(options: PersistOptions): Persist {
       );
       generation = claim.generation;
       stopAt(claim.nextOffset);
-      const start = findStart(claim, range);
+      if (claim.nextOffset !== undefined) checkpointed.set(key, claim.generation);
+      // Clearing a checkpoint starts a new generation. One that vanished otherwise was lost along with its rows, so
+      // Kafka's committed offset would skip them.
+      const wasLost = claim.nextOffset === undefined && claim.generation <= (checkpointed.get(key) ?? 0n);
+      const start = findStart(claim, wasLost ? { ...range, committed: undefined } : range);
       if (start.outcome === "suspect") {
         throw new Error(
           `${key} should start at offset ${start.offset}, beyond the log end offset ${range.end}; checking once more`,

@@ -5,6 +5,7 @@ import { createWakeup } from "#runtime/wakeup.ts";
 import { type Observation } from "#runtime/telemetry.ts";
 
 import { type BacklogOptions, createBacklog } from "./backlog.ts";
+import { createCheckpointWatch } from "./checkpoint-watch.ts";
 import { describeFailed } from "./failed-partitions.ts";
 import { createGroupMember, type GroupMemberOptions } from "../consumers/group-member.ts";
 import { type Persist, type Progress } from "./persist.ts";
@@ -39,6 +40,7 @@ export function createPersistRole(options: PersistRoleOptions): Role {
       unhealthyReason: stalls.unhealthyReason,
     }),
   });
+  const checkpoints = createCheckpointWatch({ ...options, reopen: (partition) => member.reopen(partition) });
 
   async function watchBacklog(signal: AbortSignal): Promise<void> {
     using backlog = createBacklog({ ...options, owner: worker });
@@ -80,7 +82,12 @@ export function createPersistRole(options: PersistRoleOptions): Role {
       telemetry.count("weir.persist.gaps", { topic }, 0);
       for (const reason of DEAD_LETTER_REASONS) telemetry.count("weir.dead_letters", { reason }, 0);
       using _partitions = telemetry.observe("weir.consumer.partitions", partitions);
-      await Promise.all([member.run(signal), watchBacklog(signal), watchStalls(signal)]);
+      await Promise.all([
+        member.run(signal),
+        checkpoints.run(signal),
+        watchBacklog(signal),
+        watchStalls(signal),
+      ]);
     },
   };
 }

@@ -1,0 +1,41 @@
+import { execFileSync } from "node:child_process";
+import { renameSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+
+import { createServiceFolder, startLocalPostgres } from "../support/local-services.ts";
+import { eventRecords, openBench } from "./bench.ts";
+
+const soon = { timeout: 45_000, interval: 50 };
+
+test("after a failover to a copy that was behind, quiet partitions are completed without a new record", async () => {
+  const { folder, remove } = createServiceFolder("weir-failover-");
+  onTestFinished(remove);
+  const postgres = await startLocalPostgres(folder, { fsync: "off" });
+  onTestFinished(postgres.stop);
+  const [primary, copy] = [join(folder, "postgres"), join(folder, "copy")];
+  await using bench = await openBench(3, postgres.urlOf("postgres"));
+  const committed = () => Promise.all([0, 1, 2].map((partition) => bench.committed(partition)));
+  await using worker = bench.work();
+  // In the copy, partition 0 will be behind, partition 1 will have no checkpoint, and partition 2 will be complete.
+  await bench.publish(...eventRecords(bench, 5, 0), ...eventRecords(bench, 2, 2));
+  await expect.poll(committed, soon).toEqual([5n, undefined, 2n]);
+  await postgres.stop();
+  execFileSync("cp", ["-a", primary, copy]);
+  await postgres.start();
+  await bench.publish(...eventRecords(bench, 4, 0), ...eventRecords(bench, 3, 1));
+  await expect.poll(committed, soon).toEqual([9n, 3n, 2n]);
+
+  await postgres.stop();
+  rmSync(primary, { recursive: true });
+  renameSync(copy, primary);
+  await postgres.start();
+
+  await expect.poll(() => bench.rows(), soon).toBe(14);
+  expect((await bench.db.pool.query("select from consumer.skip")).rowCount).toBe(0);
+  const reopened = worker.log.lines.filter(([, message]) => message.startsWith("A checkpoint moved back"));
+  expect(new Set(reopened.map(([, , fields]) => (fields as { partition: number }).partition))).toEqual(
+    new Set([0, 1]),
+  );
+  await expect.poll(() => worker.role.unhealthyReason, soon).toBeUndefined();
+}, 120_000);
