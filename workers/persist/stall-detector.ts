@@ -15,7 +15,7 @@ export interface StallDetector {
 
 /** How long a wait for PostgreSQL or the dead-letter topic, including retries, may take before it is reported. */
 const SLOW_MS = 8_000;
-/** How long another producer's open transaction may block a partition before it is reported. */
+/** How long another producer's open transaction must be seen to block a partition before it is reported. */
 const HELD_MS = 4_000;
 
 interface Held {
@@ -24,6 +24,8 @@ interface Held {
   readonly offset: bigint;
   /** When it was first seen, in milliseconds since 1970. */
   readonly since: number;
+  /** When it was last seen. The transaction may have ended right afterwards. */
+  readonly seenAt: number;
 }
 
 /** See {@link StallDetector}. */
@@ -39,17 +41,22 @@ export function createStallDetector(
   }
 
   function heldBack(): string[] {
-    return held.filter(({ since }) => Date.now() - since >= HELD_MS).map(describeHeld);
+    const isStillWaiting = ({ partition, offset }: Held): boolean =>
+      persist.progress.some((each) => each.partition === partition && each.nextOffset === offset);
+    return held
+      .filter((each) => each.seenAt - each.since >= HELD_MS && isStillWaiting(each))
+      .map(describeHeld);
   }
 
   return {
     update(ranges) {
+      const seenAt = Date.now();
       held = persist.progress.flatMap(({ topic, partition, nextOffset: offset, state }) => {
         const range = ranges.get(partition);
         if (state !== "assigned" || offset === undefined || range === undefined) return [];
         if (offset < range.stable || offset >= range.end) return [];
         const before = held.find((each) => each.partition === partition && each.offset === offset);
-        return [{ topic, partition, offset, since: before?.since ?? Date.now() }];
+        return [{ topic, partition, offset, since: before?.since ?? seenAt, seenAt }];
       });
     },
     logNewStalls() {
