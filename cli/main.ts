@@ -1,6 +1,7 @@
 import { inspect } from "node:util";
 
 import { type CommandEntry, INTERNAL_ERROR, runProgram } from "./command/program.ts";
+import { PLATFORM_COMMANDS } from "./platform/commands.ts";
 
 /** To add a command or a group of commands, write a module that exports `define` and list it here. */
 export const COMMANDS: readonly CommandEntry[] = [
@@ -27,6 +28,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   ["audit", "Check that every event is accounted for", () => import("./accounting/audit.ts")],
   ["consumers", "Show and control consumer groups", () => import("./consumers/consumers.ts")],
   ["outbox", "Install, inspect and repair transactional outboxes", () => import("./outbox/outbox.ts")],
+  ...PLATFORM_COMMANDS,
   [
     "completion",
     "Print a shell completion script",

@@ -43,7 +43,9 @@ const CHECKS: Readonly<Record<string, Check>> = {
   lint: async () => await tool("oxlint"),
   "sdk-types": async () => {
     await sdkBuild();
-    return await tool("attw", "--pack", "sdk", "--profile", "esm-only", "--quiet");
+    // `npm pack` would build the SDK again, while publint reads it.
+    const env = { npm_config_ignore_scripts: "true" };
+    return await toolWith(env, "attw", "--pack", "sdk", "--profile", "esm-only", "--quiet");
   },
   "sdk-package": async () => {
     await sdkBuild();

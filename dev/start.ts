@@ -5,6 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Config, unknownVariables } from "#runtime/config.ts";
 import { openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
+import { pasteableCommand } from "./launcher/command.ts";
 import { writeEnvFile } from "./launcher/env-file.ts";
 import { readEnvironment, urlHost } from "./launcher/environment.ts";
 import { createJournal, stopLeftovers } from "./process/journal.ts";
@@ -34,6 +35,7 @@ await launch().catch(report);
 async function launch(): Promise<void> {
   const args = process.argv.slice(2).filter((arg) => arg !== "--relayed");
   if (args.some((arg) => arg !== "--demo")) throw new Error("Usage: npm start [-- --demo]");
+  const isDemo = args.includes("--demo");
   const dataFolder = openDataFolder();
   const secret = devSecret(dataFolder);
   const secretKey = Buffer.from(readOrCreateSecret(join(dataFolder, "secret-key")), "hex").toString("base64");
@@ -86,10 +88,12 @@ async function launch(): Promise<void> {
       const token = await signDevToken(secret, { scopes: ALL_SCOPES, subject: "dev", ttlMs: TOKEN_LIFE_MS });
       const logs = join(dataFolder, "log");
       writeEnvFile(envFile, { ...env, WEIR_URL: url, WEIR_WORKERS_URL: workersUrl }, overridden);
-      if (args.includes("--demo"))
+      if (isDemo)
         await startDemo({ dataFolder, journal, supervisor }, { ...env, WEIR_URL: url, WEIR_TOKEN: token });
       write(
         panel({
+          command: pasteableCommand(),
+          isDemo,
           url,
           hasConsole: config.console.enabled,
           workersUrl,

@@ -2,6 +2,7 @@ import { parseArgs } from "node:util";
 import { join } from "node:path";
 import { SignJWT } from "jose";
 
+import { IS_CLONE } from "#runtime/installation.ts";
 import { duration } from "#runtime/settings/schemas.ts";
 import { openDataFolder, readOrCreateSecret } from "./launcher/data-folder.ts";
 
@@ -19,7 +20,7 @@ export const ALL_SCOPES = [
   "deliveries.pull",
 ] as const;
 
-const USAGE = `Usage: npm run token -- [--scope SCOPES] [--sub NAME] [--ttl DURATION]
+const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope SCOPES] [--sub NAME] [--ttl DURATION]
 
   --scope  comma-separated scopes (${ALL_SCOPES.join(",")}); all of them by default
   --sub    the subject; "dev" by default
@@ -33,7 +34,7 @@ export function devSecret(dataFolder: string): string {
   return readOrCreateSecret(join(dataFolder, "jwt-secret"));
 }
 
-/** The secret from a .weir/env that this shell has sourced, or else the secret of this clone's data folder. */
+/** The secret from a .weir/env that this shell has sourced, or else the secret of the data folder. */
 function activeSecret(): string {
   const { WEIR_JWT_ISSUER: issuer, WEIR_JWT_SECRET: secret } = process.env;
   return issuer === DEV_ISSUER && secret ? secret : devSecret(openDataFolder());

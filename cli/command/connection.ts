@@ -45,7 +45,7 @@ function tokenOf(options: ConnectionOptions): string {
   const token = (options.token ?? process.env["WEIR_TOKEN"] ?? "").trim();
   if (token === "") {
     throw new UsageError(
-      "A token is required: set WEIR_TOKEN or pass --token. In a clone, `npm run --silent token` prints one.",
+      "A token is required: set WEIR_TOKEN or pass --token. For a local Weir, `weir token` prints one (in a clone, `npm run --silent token`).",
     );
   }
   if (!/^[!-~]+$/.test(token)) {

@@ -52,9 +52,9 @@ export async function runProgram(entries: readonly CommandEntry[], args: readonl
 
 /** Help and version text goes to `writeOut`, so that it gets the same error handling as all other output. */
 function createProgram(writeOut: (text: string) => void): WeirCommand {
-  const manifest = readFileSync(new URL("../package.json", import.meta.url), "utf8");
+  const manifest = readFileSync(new URL("../../package.json", import.meta.url), "utf8");
   return new WeirCommand("weir")
-    .description("Send, search and account for events in Weir.")
+    .description("Run Weir, and send, search and account for its events.")
     .version((JSON.parse(manifest) as { version: string }).version, "-V, --version", "show the version")
     .helpOption("-h, --help", "show this help")
     .configureHelp({ subcommandTerm: (command) => command.name() })

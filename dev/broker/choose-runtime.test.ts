@@ -10,6 +10,7 @@ const nothing: Machine = {
   hasMaven: () => false,
   hasDocker: () => false,
   hasJars: () => false,
+  installCommand: () => "brew install maven",
 };
 const withJava: Machine = { ...nothing, java: () => 17, hasMaven: () => true };
 const withDocker: Machine = { ...nothing, hasDocker: () => true };
@@ -44,11 +45,14 @@ describe("the Kafka runtime", () => {
     ["nothing", {}, "Java is not installed,"],
     ["an old Java", { java: () => 11, hasMaven: () => true }, "Java 11 is too old,"],
     ["no Maven", { java: () => 17 }, "Java 17 is installed but Maven (mvn) is not,"],
-  ])("is a one-line error if there is %s and no Docker", (_, machine, found) => {
-    const choose = (): unknown => chooseKafkaRuntime({ ...nothing, ...machine }, dataFolder);
-    expect(choose).toThrow(found);
-    expect(choose).toThrow(/^[^\n]*WEIR_KAFKA_BROKERS[^\n]*$/);
-  });
+  ])(
+    "is an error that ends with the command to install Java if there is %s and no Docker",
+    (_, machine, found) => {
+      const choose = (): unknown => chooseKafkaRuntime({ ...nothing, ...machine }, dataFolder);
+      expect(choose).toThrow(found);
+      expect(choose).toThrow(/^[^\n]*WEIR_KAFKA_BROKERS[^\n]*\n\nbrew install maven$/);
+    },
+  );
 });
 
 describe("existing data", () => {
@@ -74,7 +78,7 @@ describe("existing data", () => {
     createData(file);
     const choose = (): unknown => chooseKafkaRuntime(machine, dataFolder);
     expect(choose).toThrow(what);
-    expect(choose).toThrow(/^[^\n]*delete the folder to start over\.$/);
+    expect(choose).toThrow(/^[^\n]*delete the folder to start over\./);
   });
 
   it("from both runtimes does not affect the choice", () => {

@@ -2,10 +2,10 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 
+import { javaAdvice, javaInstallCommand } from "./install-java.ts";
 import { kafkaJarsFolder } from "./jars.ts";
 
 const OLDEST_JAVA = 17;
-const ON_DEBIAN = "(Debian: apt-get install openjdk-17-jre-headless maven)";
 
 /** How the broker runs: from jars on the local Java, or from the Docker image. */
 export type KafkaRuntime = "java" | "docker";
@@ -18,13 +18,15 @@ export interface Machine {
   readonly hasDocker: () => boolean;
   /** Whether the jars are already in the cache. */
   readonly hasJars: () => boolean;
+  /** The shell command that installs Java and Maven, if one is known. */
+  readonly installCommand: () => string | undefined;
 }
 
 /**
  * Chooses how to run Kafka. Existing data keeps its runtime, because each runtime has its own data folder. Otherwise it
  * is Java 17 or later with cached jars or Maven, and failing that, Docker.
  *
- * @throws Error with one line that says what is missing and what to do.
+ * @throws Error that says what is missing and what to do.
  */
 export function chooseKafkaRuntime(machine: Machine, dataFolder: string): KafkaRuntime {
   const existing = runtimeOfExistingData(dataFolder);
@@ -46,11 +48,11 @@ export function chooseKafkaRuntime(machine: Machine, dataFolder: string): KafkaR
   if (existing === "java")
     throw new Error(
       `Kafka's data in ${dataFolder} was created with Java, but ${missing}: ` +
-        `install Java ${OLDEST_JAVA} with Maven ${ON_DEBIAN}, or delete the folder to start over.`,
+        `install Java ${OLDEST_JAVA} with Maven, or delete the folder to start over. ${javaAdvice(machine.installCommand())}`,
     );
   throw new Error(
-    `Kafka needs Java ${OLDEST_JAVA} with Maven, or Docker; ${missing}, and Docker is not responding. Install either ` +
-      `${ON_DEBIAN}, or set WEIR_KAFKA_BROKERS to your own brokers.`,
+    `Kafka needs Java ${OLDEST_JAVA} with Maven, or Docker; ${missing}, and Docker is not responding. Install either, ` +
+      `or set WEIR_KAFKA_BROKERS to your own brokers. ${javaAdvice(machine.installCommand())}`,
   );
 }
 
@@ -82,6 +84,7 @@ export function thisMachine(cache: string): Machine {
     hasMaven: () => spawnSync("mvn", ["--version"], { stdio: "ignore" }).status === 0,
     hasDocker: () => spawnSync("docker", ["info"], { stdio: "ignore", timeout: 10_000 }).status === 0,
     hasJars: () => existsSync(kafkaJarsFolder(cache)),
+    installCommand: javaInstallCommand,
   };
 }
 

@@ -49,7 +49,7 @@ export async function choosePostgresLocation(
   if (user !== undefined && !canEnter(user, folder))
     throw new Error(
       `PostgreSQL's data is in ${folder}, which its user (uid ${user.uid}) cannot access: ` +
-        "run chmod o+x on the parent folders, or move the clone to an accessible folder.",
+        "run chmod o+x on the parent folders, or move the data folder to an accessible place.",
     );
   const password = state?.password ?? randomBytes(PASSWORD_BYTES).toString("hex");
   const saved = isFallback ? folder : relative(dataFolder, folder);

@@ -2,6 +2,7 @@ import { randomBytes } from "node:crypto";
 import {
   accessSync,
   constants,
+  existsSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -11,24 +12,32 @@ import {
 } from "node:fs";
 import { join, resolve } from "node:path";
 
+import { IS_CLONE } from "#runtime/installation.ts";
+
 const SECRET_BYTES = 32;
 
-/** The repository root. */
+/** The root of the code: the repository, or dist/ in the installed package. */
 export const root: string = resolve(import.meta.dirname, "../..");
 
+/** The folder that relative paths in settings start from. */
+export const workingFolder: string = IS_CLONE ? root : process.cwd();
+
 /**
- * Returns the launcher's data folder: `WEIR_DEV_DATA_DIR`, or `.weir` in the repository. Creates it if missing, and
+ * Returns the launcher's data folder: `WEIR_DEV_DATA_DIR`, or `.weir` in the working folder. Creates it if missing, and
  * throws a one-line error if it is not writable.
  */
 export function openDataFolder(): string {
   const wanted = process.env["WEIR_DEV_DATA_DIR"];
-  const folder = resolve(root, wanted !== undefined && wanted !== "" ? wanted : ".weir");
+  const folder = resolve(workingFolder, wanted !== undefined && wanted !== "" ? wanted : ".weir");
+  const isNew = !existsSync(folder);
   const logs = join(folder, "log");
   const probe = join(folder, `.probe-${process.pid}`);
   try {
     mkdirSync(logs, { recursive: true });
     writeFileSync(probe, "");
     rmSync(probe);
+    // The folder holds keys, and may be inside the user's own repository.
+    if (isNew) writeFileSync(join(folder, ".gitignore"), "*\n");
   } catch (error) {
     throw unwritable("data folder", folder, error);
   }

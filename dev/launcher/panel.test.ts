@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 
 import { panel, postLine, quote, searchLine } from "./panel.ts";
 
-const facts = { url: "http://127.0.0.1:8080", token: "aaa.bbb.ccc" };
+const facts = { command: "weir", url: "http://127.0.0.1:8080", token: "aaa.bbb.ccc" };
 
 /** Splits a line into words with a real shell. */
 function words(line: string, shell = "sh"): string[] {
@@ -38,27 +38,30 @@ describe.each(["sh", "bash"])("the panel's commands, pasted into %s", (shell) =>
     expect(Math.abs(Date.parse(event["time"] ?? "") - Date.now())).toBeLessThan(60_000);
   });
 
-  it("search with the token, by reflection", () => {
-    const line = words(searchLine(facts), shell);
-    expect(line.slice(0, 3)).toEqual(["npx", "buf", "curl"]);
-    expect(line).toContain("Authorization: Bearer aaa.bbb.ccc");
-    expect(line).not.toContain("--schema");
-    expect(line.at(-1)).toBe("http://127.0.0.1:8080/weir.v1.SearchService/SearchEvents");
+  it("search for that event with the URL and the token", () => {
+    expect(words(searchLine(facts), shell)).toEqual([
+      "WEIR_URL=http://127.0.0.1:8080",
+      "WEIR_TOKEN=aaa.bbb.ccc",
+      "weir",
+      "search",
+      'source = "/hello"',
+    ]);
   });
 });
 
 describe("the panel's commands for a TLS server", () => {
   const tls = { ...facts, url: "https://127.0.0.1:8080" };
 
-  it("skip certificate verification and negotiate HTTP/2 with ALPN", () => {
+  it("skip certificate verification", () => {
     expect(words(postLine(tls)).slice(0, 4)).toEqual(["curl", "-sS", "--insecure", `${tls.url}/v1/events`]);
-    expect(words(searchLine(tls)).slice(0, 4)).toEqual(["npx", "buf", "curl", "--insecure"]);
+    expect(words(searchLine(tls))).toContain("NODE_TLS_REJECT_UNAUTHORIZED=0");
   });
 });
 
 describe("the panel", () => {
   const more = {
     ...facts,
+    isDemo: false,
     hasConsole: true,
     workersUrl: "http://127.0.0.1:9",
     tokenLife: "24 hours",
@@ -86,6 +89,11 @@ describe("the panel", () => {
     expect(text).toContain("stop Weir and delete /clone/.weir.");
     expect(panel({ ...more, oneCopy: true, problems, resetFolder: undefined })).not.toContain("delete");
     expect(panel({ ...more, oneCopy: true })).not.toContain("PROBLEMS");
+  });
+
+  it("suggests the demo unless it is running", () => {
+    expect(panel({ ...more, oneCopy: true })).toContain("start with: weir start --demo\n");
+    expect(panel({ ...more, oneCopy: true, isDemo: true })).toContain("The demo is sending");
   });
 
   it("warns about a single copy only if there is one broker", () => {

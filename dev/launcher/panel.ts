@@ -1,5 +1,9 @@
 /** What the panel shows about a running Weir. */
 export interface PanelFacts {
+  /** What runs the `weir` command in another terminal. */
+  readonly command: string;
+  /** Whether the demo is running. */
+  readonly isDemo: boolean;
   /** The server's base URL. */
   readonly url: string;
   /** The workers' base URL. */
@@ -27,7 +31,7 @@ export function panel(facts: PanelFacts): string {
   return `
   Weir is running at ${facts.url}
 ${copies === "" ? "" : `  ${copies}\n`}${describeProblems(facts)}${consoleLink(facts)}
-  A token with every scope, valid for ${facts.tokenLife} (npm run token creates more):
+  A token with every scope, valid for ${facts.tokenLife} (${facts.command} token creates more):
 
 ${facts.token}
 
@@ -39,12 +43,20 @@ ${postLine(facts)}
 
 ${searchLine(facts)}
 
+  ${describeDemo(facts)}
+
   Workers: ${facts.workersUrl}/readyz, ${facts.workersUrl}/metrics
   Logs: ${facts.logs}
   Settings for additional processes: ${facts.envFile}
   Ctrl-C stops everything.
 
 `;
+}
+
+function describeDemo({ command, isDemo }: PanelFacts): string {
+  return isDemo
+    ? "The demo is sending sample events to three subscriptions. Start without --demo to turn it off."
+    : `For sample events, subscriptions and dead letters, start with: ${command} start --demo`;
 }
 
 /** The token is in the fragment, which a browser does not send to the server. */
@@ -82,14 +94,10 @@ export function postLine({ url, token }: Pick<PanelFacts, "url" | "token">): str
   ].join(" ");
 }
 
-/** A command for sh, bash and zsh that fetches the newest events, using only server reflection. */
-export function searchLine({ url, token }: Pick<PanelFacts, "url" | "token">): string {
-  return [
-    `npx buf curl ${url.startsWith("https:") ? "--insecure" : "--http2-prior-knowledge"}`,
-    `-H ${quote(`Authorization: Bearer ${token}`)}`,
-    `-d ${quote('{"page_size":5}')}`,
-    quote(`${url}/weir.v1.SearchService/SearchEvents`),
-  ].join(" ");
+/** A command for sh, bash and zsh that finds the events that {@link postLine} has posted. */
+export function searchLine({ command, url, token }: Pick<PanelFacts, "command" | "url" | "token">): string {
+  const insecure = url.startsWith("https:") ? " NODE_TLS_REJECT_UNAUTHORIZED=0" : "";
+  return `WEIR_URL=${quote(url)} WEIR_TOKEN=${token}${insecure} ${command} search ${quote('source = "/hello"')}`;
 }
 
 /** Quotes any text as one word for a POSIX shell. */

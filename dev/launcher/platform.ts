@@ -1,8 +1,10 @@
 import { join } from "node:path";
 
+import { IS_CLONE } from "#runtime/installation.ts";
 import { describeExit, startChild, untilReady, type Child } from "../process/child.ts";
 import { buildConsole } from "./console.ts";
-import { root } from "./data-folder.ts";
+import { root, workingFolder } from "./data-folder.ts";
+import { nodeFlags } from "./node-flags.ts";
 import { isServing } from "./http-probe.ts";
 import { type Journal } from "../process/journal.ts";
 import { startKafkaInDocker } from "../broker/docker.ts";
@@ -45,7 +47,7 @@ export interface PlatformOptions {
   readonly ports: PlatformPorts;
   /** Whether the log level includes the "Started" message. */
   readonly logsInfo: boolean;
-  /** Whether the server serves the console, which must then be built. */
+  /** Whether the server serves the console, which a clone must then build. */
   readonly hasConsole: boolean;
   readonly supervisor: Supervisor;
   readonly progress: Progress;
@@ -60,7 +62,7 @@ export function choosePorts(dataFolder: string, named: readonly number[]): Promi
   return rememberedPorts(join(dataFolder, "ports.json"), PORTS, named);
 }
 
-/** A script in the repository, and its arguments. */
+/** A script of Weir, and its arguments. */
 type Entry = readonly [script: string, ...args: string[]];
 
 /** A running Weir. */
@@ -110,7 +112,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     );
   }
   await supervisor.start(...services);
-  if (options.hasConsole)
+  if (options.hasConsole && IS_CLONE)
     await progress.step(
       () => buildConsole({ journal: options.journal, signal: supervisor.signal }),
       () => "console ready",
@@ -220,8 +222,8 @@ function spawnEntry(
   return startChild({
     name,
     command: process.execPath,
-    args: ["--disable-warning=TimeoutNegativeWarning", join(root, script), ...args],
-    cwd: root,
+    args: [...nodeFlags(name), join(root, script), ...args],
+    cwd: workingFolder,
     env,
     logFile: join(dataFolder, "log", `${name}.log`),
     journal,

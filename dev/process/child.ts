@@ -1,9 +1,11 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, fstatSync, mkdirSync, openSync, renameSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { IS_CLONE } from "#runtime/installation.ts";
 import { type Journal } from "./journal.ts";
 import { trackChild } from "./reaper.ts";
 import { tailOf } from "./log-tail.ts";
@@ -14,7 +16,9 @@ const POLL_MS = 50;
  * Node.js's compile cache, which roughly halves the CPU time to start a server or worker. Other programs ignore the
  * variable.
  */
-const NODE_COMPILE_CACHE = join(import.meta.dirname, "../..", "node_modules", ".cache", "node");
+const NODE_COMPILE_CACHE = IS_CLONE
+  ? join(import.meta.dirname, "../..", "node_modules", ".cache", "node")
+  : join(tmpdir(), "node-compile-cache");
 
 /** How a process ended: an exit code, or the signal that ended it. */
 export interface Exit {

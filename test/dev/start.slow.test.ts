@@ -106,7 +106,7 @@ describe("a local Weir", () => {
     const receipt = JSON.parse(await paste(lineOf(output, "curl "), "bash")) as { receipt: { name: string } };
     expect(receipt.receipt.name).toMatch(/^events\/%2Fhello:hello-\d+$/);
     eventId = receipt.receipt.name.split(":")[1] ?? "";
-    await expectEventually(lineOf(output, "npx buf curl "), eventId);
+    await expectEventually(lineOf(output, "WEIR_URL="), eventId);
   });
 
   it("accepts tokens from npm run token", { timeout: 60_000 }, async () => {
@@ -149,7 +149,7 @@ describe("a local Weir", () => {
       launcher = start();
       output = await launcher.running;
       expect(output).not.toContain("from an earlier start");
-      await expectEventually(lineOf(output, "npx buf curl "), eventId);
+      await expectEventually(lineOf(output, "WEIR_URL="), eventId);
     },
   );
 
@@ -226,7 +226,7 @@ describe("a local Weir", () => {
       await expectEventually(`curl -s ${readyz}`, '"status":"ready"');
       await paste(lineOf(output, "curl "), "bash");
       const total = async (): Promise<number> =>
-        (await paste(lineOf(output, "npx buf curl "), "sh")).match(/"hello-\d+"/g)?.length ?? 0;
+        (await paste(lineOf(output, "WEIR_URL="), "sh")).match(/"hello-\d+"/g)?.length ?? 0;
       await expect.poll(total, { timeout: 20_000 }).toBe(2);
     },
   );

@@ -1,0 +1,92 @@
+import { type WeirCommand } from "../command/command.ts";
+import { type CommandEntry } from "../command/program.ts";
+import { execScript } from "./exec.ts";
+
+const SETTINGS = "Settings are environment variables: weir config lists them.";
+const STOPPING = "SIGTERM or Ctrl-C stops it gracefully, and a second signal stops it immediately.";
+
+/** The commands that run Weir itself. Each starts a script, which reads its settings from the environment. */
+export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
+  scriptCommand(
+    "start",
+    "Run all of Weir on this machine, with Kafka and PostgreSQL",
+    "dev/start.ts",
+    (command) =>
+      command
+        .description(
+          "Start Kafka, PostgreSQL, the server and the workers for development, and print a token and the console's URL. " +
+            `Data is kept in .weir, or in $WEIR_DEV_DATA_DIR. Kafka needs Java 17 with Maven, or Docker. ${STOPPING}`,
+        )
+        .option("--demo", "also generate sample events, subscriptions and dead letters")
+        .exitCodes({ 0: "stopped on request", 1: "a process failed or could not start" }),
+  ),
+  scriptCommand("server", "Run the server: ingest, search and the console", "server/main.ts", (command) =>
+    command
+      .description(`Serve the API and the console. ${STOPPING} ${SETTINGS}`)
+      .exitCodes({ 0: "stopped on request", 1: "invalid settings, or a failure" }),
+  ),
+  scriptCommand("workers", "Run the workers, which store and deliver events", "workers/main.ts", (command) =>
+    command
+      .description(
+        `Store events, deliver webhooks, relay outboxes and maintain the tables. ${STOPPING} ${SETTINGS}`,
+      )
+      .exitCodes({ 0: "stopped on request", 1: "invalid settings, or a failure" }),
+  ),
+  scriptCommand("migrate", "Migrate the database and create the topics", "workers/setup.ts", (command) =>
+    command
+      .description(`Apply missing migrations and create missing topics. It is safe to run again. ${SETTINGS}`)
+      .exitCodes({ 0: "the database and topics are ready", 1: "invalid settings, or a failure" }),
+  ),
+  scriptCommand("doctor", "Check the settings, Kafka and PostgreSQL", "server/doctor/main.ts", (command) =>
+    command
+      .description(`Check the settings and the services that they name, and say what to fix. ${SETTINGS}`)
+      .exitCodes({ 0: "no check failed", 1: "a check failed" }),
+  ),
+  scriptCommand("config", "List every setting with its value", "runtime/list-settings.ts", (command) =>
+    command
+      .description("List every setting with its value in this environment. Secrets are hidden.")
+      .exitCodes({ 0: "the settings are valid", 1: "a setting is missing or invalid" }),
+  ),
+  scriptCommand("token", "Create a token for a local Weir", "dev/token.ts", (command) =>
+    command
+      .description("Print a token for the Weir that weir start runs from this folder.")
+      .option("--scope <scopes>", "comma-separated scopes (default: all)")
+      .option("--sub <name>", "the subject (default: dev)")
+      .option("--ttl <duration>", "the lifetime, such as 30m, 12h or 7d (default: 24h, at most 365d)")
+      .exitCodes({ 0: "the token was printed", 1: "an invalid value, or the key cannot be read" }),
+  ),
+  scriptCommand(
+    "partition",
+    "Move months out of the default table partition",
+    "workers/partition.ts",
+    (command) =>
+      command
+        .description(
+          "Create the table partitions for these months and move their rows out of the default partition. " +
+            `Without arguments, list the months that have rows there. ${SETTINGS}`,
+        )
+        .argument("[month...]", "a month, as YYYY-MM")
+        .exitCodes({ 0: "success", 1: "an invalid month, or a failure" }),
+  ),
+];
+
+/** A command that passes the options and arguments that `describe` declares on to a script. */
+function scriptCommand(
+  name: string,
+  summary: string,
+  script: string,
+  describe: (command: WeirCommand) => WeirCommand,
+): CommandEntry {
+  const define = (command: WeirCommand): void =>
+    void describe(command).handler(() => execScript(name, script, argumentsOf(command)));
+  return [name, summary, () => Promise.resolve({ define })];
+}
+
+function argumentsOf(command: WeirCommand): string[] {
+  const options = command.options.flatMap((option) => {
+    const value = command.getOptionValue(option.attributeName()) as string | true | undefined;
+    if (value === undefined) return [];
+    return value === true ? `--${option.name()}` : `--${option.name()}=${value}`;
+  });
+  return [...options, ...command.args];
+}

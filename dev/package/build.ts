@@ -1,0 +1,50 @@
+import { execFileSync } from "node:child_process";
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { join, relative, resolve } from "node:path";
+
+import { toJavaScript } from "./to-javascript.ts";
+
+// Builds dist/, the content of the package. Node.js does not run TypeScript under node_modules, so dist/ is a copy of the
+// sources as JavaScript. It keeps their layout, so every relative path works as it does in a clone.
+
+const root = resolve(import.meta.dirname, "../..");
+const dist = join(root, "dist");
+
+const FOLDERS =
+  "cli core dev examples/demo kafka migrations postgres runtime sdk server webhooks workers".split(" ");
+const NOT_SHIPPED = [
+  /\.test\.ts$/,
+  /\/(testing|dist|node_modules|package\.json|tsconfig[\w.]*\.json|README\.md)$/,
+  /^dev\/(package|check\.ts|fuzz\.ts|\w+\.mjs)$/,
+];
+
+rmSync(dist, { recursive: true, force: true });
+copySources();
+writeManifest();
+// The SDK also needs type declarations, and syntax that Node.js 20 and browsers understand.
+tool("tsc", "-p", "sdk/tsconfig.build.json", "--outDir", dist);
+tool("vite", "build", "console", "--outDir", join(dist, "console/dist"), "--logLevel", "warn");
+
+function copySources(): void {
+  const filter = (path: string): boolean => !NOT_SHIPPED.some((each) => each.test(relative(root, path)));
+  for (const folder of FOLDERS) cpSync(join(root, folder), join(dist, folder), { recursive: true, filter });
+  for (const name of readdirSync(dist, { recursive: true, encoding: "utf8" })) {
+    if (!/\.(ts|mjs)$/.test(name)) continue;
+    const file = join(dist, name);
+    writeFileSync(file, toJavaScript(readFileSync(file, "utf8")));
+    renameSync(file, file.replace(/\.ts$/, ".js"));
+  }
+}
+
+/** Makes dist/ the root for imports such as "#core/…". */
+function writeManifest(): void {
+  const manifest = readFileSync(join(root, "package.json"), "utf8");
+  const { version, type, imports } = JSON.parse(manifest) as Record<string, unknown>;
+  writeFileSync(join(dist, "package.json"), `${JSON.stringify({ version, type, imports }, null, 2)}\n`);
+}
+
+/** A tool's output goes to standard error, because `npm pack` prints the tarball's name to standard output. */
+function tool(command: string, ...args: readonly string[]): void {
+  const env = { ...process.env, NODE_ENV: "production" };
+  execFileSync(command, args, { cwd: root, env, stdio: ["ignore", process.stderr, process.stderr] });
+}
