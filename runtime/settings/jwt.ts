@@ -1,4 +1,6 @@
-import { duration, file, oneOf, pem, text, url } from "./schemas.ts";
+import { DEFAULT_SCOPE_CLAIMS, type ScopeClaims } from "#core/scope-claims.ts";
+
+import { duration, file, listOf, oneOf, pem, text, url } from "./schemas.ts";
 import { type Group, type Report } from "./setting.ts";
 
 /** The supported signature algorithms. */
@@ -8,7 +10,8 @@ export type JwtAlgorithm = `${"HS" | "RS" | "ES"}${256 | 384 | 512}` | "EdDSA";
 export type JwtKeySource =
   | { readonly kind: "secret"; readonly secret: string }
   | { readonly kind: "publicKey"; readonly pem: string }
-  | { readonly kind: "jwks"; readonly url: string };
+  | { readonly kind: "jwks"; readonly url: string }
+  | { readonly kind: "discovery"; readonly issuer: string };
 
 /** How tokens are verified. */
 export interface JwtConfig {
@@ -17,6 +20,7 @@ export interface JwtConfig {
   /** The required `iss` claim. Not checked if undefined. */
   readonly issuer: string | undefined;
   readonly audience: string | undefined;
+  readonly scopeClaims: ScopeClaims;
   readonly leewayMs: number;
 }
 
@@ -28,6 +32,8 @@ interface Values {
   readonly jwksUrl: string | undefined;
   readonly issuer: string | undefined;
   readonly audience: string | undefined;
+  readonly scopeClaims: readonly string[];
+  readonly scopePrefix: string | undefined;
   readonly leewayMs: number;
 }
 
@@ -82,13 +88,29 @@ export const JWT: Group<Values, JwtConfig> = {
       name: "WEIR_JWT_ISSUER",
       schema: text,
       unit: "text",
-      description: "The required issuer (iss) of a token. Not checked if unset.",
+      description:
+        "The required issuer (iss) of a token. Not checked if unset. If no key or WEIR_JWKS_URL is set, the keys are discovered from this URL.",
     },
     audience: {
       name: "WEIR_JWT_AUDIENCE",
       schema: text,
       unit: "text",
       description: "The required audience (aud) of a token. Not checked if unset.",
+    },
+    scopeClaims: {
+      name: "WEIR_JWT_SCOPE_CLAIMS",
+      schema: listOf(text).refine((names) => names.length > 0, "must name at least one claim"),
+      default: DEFAULT_SCOPE_CLAIMS.names.join(","),
+      unit: "list of claims",
+      description:
+        "The claims that hold a token's scopes, as text or as an array. Write a nested claim with dots, such as realm_access.roles.",
+    },
+    scopePrefix: {
+      name: "WEIR_JWT_SCOPE_PREFIX",
+      schema: text,
+      unit: "text",
+      description:
+        "The prefix that the issuer puts before Weir's scopes, such as weir/ in weir/events.read. Scopes without it are ignored.",
     },
     leewayMs: {
       name: "WEIR_JWT_LEEWAY",
@@ -109,9 +131,12 @@ export const JWT: Group<Values, JwtConfig> = {
       },
     },
   ],
-  build({ algorithm, issuer, audience, leewayMs, ...keys }, report) {
-    const key = keySource(algorithm, keys, report);
-    return key === undefined ? undefined : { algorithm, key, issuer, audience, leewayMs };
+  build(
+    { algorithm, issuer, audience, scopeClaims: names, scopePrefix: prefix = "", leewayMs, ...keys },
+    report,
+  ) {
+    const key = keySource(algorithm, keys, issuer, report);
+    return key && { algorithm, key, issuer, audience, scopeClaims: { names, prefix }, leewayMs };
   },
 };
 
@@ -130,14 +155,25 @@ function keySources({ secret, publicKey, publicKeyFile, jwksUrl }: Keys): readon
   return sources;
 }
 
-/** Returns the first key source, and reports it if it does not suit the algorithm. */
-function keySource(algorithm: JwtAlgorithm, keys: Keys, report: Report): JwtKeySource | undefined {
+/** An issuer that has metadata: an HTTP URL without credentials, query or fragment. */
+function isDiscoverable(issuer: string): boolean {
+  return /^https?:\/\/[^/?#@]+(\/[^?#]*)?$/.test(issuer) && URL.canParse(issuer);
+}
+
+/** Returns the first key source, or else the issuer, and reports a source that does not suit the algorithm. */
+function keySource(
+  algorithm: JwtAlgorithm,
+  keys: Keys,
+  issuer: string | undefined,
+  report: Report,
+): JwtKeySource | undefined {
   const symmetric = algorithm.startsWith("HS");
   const [first] = keySources(keys);
   if (first === undefined) {
+    if (!symmetric && issuer !== undefined && isDiscoverable(issuer)) return { kind: "discovery", issuer };
     const wanted = symmetric
       ? "WEIR_JWT_SECRET"
-      : "WEIR_JWT_PUBLIC_KEY, WEIR_JWT_PUBLIC_KEY_FILE or WEIR_JWKS_URL";
+      : "WEIR_JWT_PUBLIC_KEY, WEIR_JWT_PUBLIC_KEY_FILE, WEIR_JWKS_URL, or a URL in WEIR_JWT_ISSUER";
     report("WEIR_JWT_ALGORITHM", `is ${algorithm}, so the key must be set: ${wanted}`);
     return undefined;
   }

@@ -2,6 +2,7 @@ import { createHmac, generateKeyPairSync, type KeyObject } from "node:crypto";
 import { Code } from "@connectrpc/connect";
 import { SignJWT, UnsecuredJWT } from "jose";
 import { afterEach, describe, expect, it, vi } from "vitest";
+import { DEFAULT_SCOPE_CLAIMS } from "#core/scope-claims.ts";
 import { type JwtKeySource } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Authorization, type Authorize, type AuthOptions, createAuthorize } from "./auth.ts";
@@ -29,6 +30,7 @@ function authorizeWith({
     keys: createTokenKeys({ source, algorithm, log: {} as Logger }),
     issuer: undefined,
     audience: undefined,
+    scopeClaims: DEFAULT_SCOPE_CLAIMS,
     leewayMs: 30_000,
     now: () => NOW,
     ...options,
@@ -154,7 +156,7 @@ describe("an invalid token", () => {
       () => forge({ ...header, crit: ["b64"], b64: false }, GOOD, SECRET),
       "TOKEN_INVALID",
     ],
-    ["is longer than 8 KiB", () => sign({ ...GOOD, more: "x".repeat(8_192) }), "TOKEN_INVALID"],
+    ["is longer than 32 KiB", () => sign({ ...GOOD, more: "x".repeat(24_576) }), "TOKEN_INVALID"],
     ["has no exp", () => sign(without(GOOD, "exp")), "TOKEN_INVALID"],
     ["has a string as exp", () => forge(header, { ...GOOD, exp: "2099-01-01" }, SECRET), "TOKEN_INVALID"],
     ["never expires", () => forge(header, '{"sub":"alice","exp":1e400}', SECRET), "TOKEN_INVALID"],
@@ -218,7 +220,7 @@ describe("a scope", () => {
     ["admin.write", "events.read", false],
     ["", "events.read", false],
     [undefined, "events.read", false],
-    [["events.read"], "events.read", false],
+    [["events.read"], "events.read", true],
   ] as const)("%j for %s: %j", async (held, needed, ok) => {
     const token = await sign({ ...GOOD, scope: held });
     const authorization = await authorizeWith()(`Bearer ${token}`, needed);

@@ -1,15 +1,16 @@
 import { hash } from "node:crypto";
 import { Code, type ContextKey, createContextKey, type HandlerContext } from "@connectrpc/connect";
 import { errors, jwtVerify } from "jose";
+import { readScopes, type ScopeClaims } from "#core/scope-claims.ts";
 import { type Failure, toConnectError } from "../rpc/errors.ts";
-import { includesScope, type Scope } from "./scopes.ts";
+import { includesScope, type Scope, SCOPES } from "./scopes.ts";
 import { KeysUnavailableError, type TokenKeys } from "./token-keys.ts";
 
 /** The caller, as identified by a verified token. */
 export interface Caller {
   /** The token's subject. */
   readonly principal: string;
-  /** The token's scopes (RFC 8693: its `scope` claim, separated by spaces). */
+  /** Those of Weir's scopes that the token grants. */
   readonly scopes: ReadonlySet<string>;
   /** When the token stops being accepted (`exp` plus the leeway), in epoch milliseconds. */
   readonly expiresAt: number;
@@ -49,13 +50,15 @@ export interface AuthOptions {
   /** The required `iss` and `aud` claims. undefined skips the check. */
   readonly issuer: string | undefined;
   readonly audience: string | undefined;
+  readonly scopeClaims: ScopeClaims;
   /** The allowed clock skew, in milliseconds. */
   readonly leewayMs: number;
   /** The clock, in epoch milliseconds. For tests. */
   readonly now?: () => number;
 }
 
-const MAX_TOKEN_BYTES = 8 * 1024;
+/** Enough for a token that lists several hundred groups. */
+export const MAX_TOKEN_BYTES: number = 32 * 1024;
 /** The principal is stored in a record header and in a database column. */
 const MAX_PRINCIPAL_BYTES = 256;
 
@@ -112,8 +115,11 @@ function bearerToken(header: string | null | undefined): string | Failure {
       "The request has no token. Send the header `Authorization: Bearer <token>`.",
     );
   }
-  if (Buffer.byteLength(header) > MAX_TOKEN_BYTES) {
-    return unauthenticated("TOKEN_INVALID", `The token is longer than ${MAX_TOKEN_BYTES} bytes.`);
+  if (Buffer.byteLength(header) > "Bearer ".length + MAX_TOKEN_BYTES) {
+    return unauthenticated(
+      "TOKEN_INVALID",
+      `The token is longer than ${MAX_TOKEN_BYTES} bytes. Have the issuer include fewer claims, such as groups.`,
+    );
   }
   const token = /^Bearer +([\w-]+\.[\w-]+\.[\w-]+) *$/i.exec(header)?.[1];
   return (
@@ -126,7 +132,7 @@ function bearerToken(header: string | null | undefined): string | Failure {
 }
 
 function createVerify(options: AuthOptions, now: () => number): (token: string) => Promise<Caller | Failure> {
-  const { algorithm, keys, issuer, audience, leewayMs } = options;
+  const { algorithm, keys, issuer, audience, scopeClaims, leewayMs } = options;
   const checks = {
     algorithms: [algorithm],
     requiredClaims: ["exp", "sub"],
@@ -137,7 +143,7 @@ function createVerify(options: AuthOptions, now: () => number): (token: string) 
   return async (token) => {
     try {
       const { payload } = await jwtVerify(token, keys.find, { ...checks, currentDate: new Date(now()) });
-      const { sub, exp, scope } = payload as { sub?: unknown; exp: number; scope?: unknown };
+      const { sub, exp } = payload as { sub?: unknown; exp: number };
       // 1e400 is valid JSON and parses as Infinity.
       if (!Number.isFinite(exp))
         return unauthenticated("TOKEN_INVALID", "The token's exp must be a finite number.", { claim: "exp" });
@@ -151,7 +157,9 @@ function createVerify(options: AuthOptions, now: () => number): (token: string) 
           `The token's sub must be a string of 1 to ${MAX_PRINCIPAL_BYTES} bytes without control characters or lone surrogates.`,
         );
       }
-      const scopes = new Set(typeof scope === "string" ? scope.split(" ").filter((each) => each !== "") : []);
+      const granted = readScopes(payload, scopeClaims);
+      // Other values are dropped, so that the cache does not hold every token's groups.
+      const scopes = new Set(SCOPES.filter((scope) => granted.includes(scope)));
       return { principal: sub, scopes, expiresAt: exp * 1000 + leewayMs };
     } catch (error) {
       return failureOfVerification(error);

@@ -3,6 +3,7 @@ import { createServer, type RequestListener } from "node:http";
 import { type AddressInfo } from "node:net";
 import { exportJWK, generateKeyPair, type JWK, SignJWT } from "jose";
 import { afterEach, describe, expect, it, vi } from "vitest";
+import { DEFAULT_SCOPE_CLAIMS } from "#core/scope-claims.ts";
 import { type Logger, type LogFields } from "#runtime/log.ts";
 import { type Probe } from "#runtime/service.ts";
 import { type Authorize, createAuthorize } from "./auth.ts";
@@ -89,6 +90,7 @@ function createClock(url: string): {
     keys,
     issuer: undefined,
     audience: undefined,
+    scopeClaims: DEFAULT_SCOPE_CLAIMS,
     leewayMs: 30_000,
     now: () => now,
   });

@@ -1,8 +1,9 @@
 import { createPublicKey, type KeyObject } from "node:crypto";
-import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from "jose";
+import { errors, type JWTVerifyGetKey } from "jose";
 import { type JwtKeySource } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 import { OperatorError, type Probe } from "#runtime/service.ts";
+import { discoverKeySet, discoveryUrl, fetchKeySet } from "./issuer.ts";
 
 /** The keys cannot be fetched. The problem is the issuer or the network, not the token. */
 export class KeysUnavailableError extends Error {
@@ -17,8 +18,6 @@ const MAX_AGE_MS = 24 * 60 * 60_000;
 const COOLDOWN_MS = 30_000;
 /** The minimum time between fetches while there are no keys at all. */
 const FIRST_COOLDOWN_MS = 1_000;
-const FETCH_TIMEOUT_MS = 5_000;
-const MAX_KEY_SET_BYTES = 256 * 1024;
 
 const MIN_SECRET_BYTES = 32;
 const MIN_RSA_BITS = 2048;
@@ -65,9 +64,12 @@ export function createTokenKeys(options: TokenKeysOptions): TokenKeys {
       return { find: () => key };
     }
     case "jwks":
+    case "discovery":
       if (algorithm.startsWith("HS"))
         throw new OperatorError(`A key set cannot verify ${algorithm}: its keys are public`);
-      return createKeySet(source.url, algorithm, log, now);
+      return source.kind === "jwks"
+        ? createKeySet(source.url, () => fetchKeySet(source.url, algorithm), log, now)
+        : createKeySet(discoveryUrl(source.issuer), () => discoverKeySet(source.issuer, algorithm), log, now);
   }
 }
 
@@ -124,7 +126,12 @@ function wantedKey(algorithm: string): { wanted: string; is: (key: KeyObject) =>
  * s. It is kept for up to a day while the issuer is unavailable. While there are no keys the probe fetches too, so an
  * unreachable issuer shows up before the first call.
  */
-function createKeySet(url: string, algorithm: string, log: Logger, now: () => number): Required<TokenKeys> {
+function createKeySet(
+  url: string,
+  fetchKeys: () => Promise<JWTVerifyGetKey>,
+  log: Logger,
+  now: () => number,
+): Required<TokenKeys> {
   let keys: { readonly find: JWTVerifyGetKey; readonly loadedAt: number } | undefined;
   let fetchedAt = Number.NEGATIVE_INFINITY;
   let fetching: Promise<void> | undefined;
@@ -133,7 +140,7 @@ function createKeySet(url: string, algorithm: string, log: Logger, now: () => nu
 
   const refresh = (): Promise<void> => {
     fetchedAt = now();
-    fetching ??= fetchKeySet(url, algorithm)
+    fetching ??= fetchKeys()
       .then((find) => {
         keys = { find, loadedAt: now() };
         if (lastError !== undefined) log.info("The issuer's keys are available again", { url });
@@ -195,29 +202,4 @@ function createKeySet(url: string, algorithm: string, log: Logger, now: () => nu
 function textOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? `${error.message}: ${textOf(error.cause)}` : error.message;
-}
-
-/** Also rejects if the set has no key for the algorithm, so that a broken issuer cannot replace good keys. */
-async function fetchKeySet(url: string, algorithm: string): Promise<JWTVerifyGetKey> {
-  const response = await fetch(url, {
-    redirect: "error",
-    signal: AbortSignal.timeout(FETCH_TIMEOUT_MS),
-    headers: { accept: "application/jwk-set+json, application/json" },
-  });
-  if (response.status !== 200) throw new Error(`returned ${String(response.status)} instead of 200`);
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of response.body ?? []) {
-    size += chunk.byteLength;
-    if (size > MAX_KEY_SET_BYTES) throw new Error(`is larger than ${MAX_KEY_SET_BYTES} bytes`);
-    chunks.push(chunk);
-  }
-  const find = createLocalJWKSet(JSON.parse(Buffer.concat(chunks).toString("utf8")) as JSONWebKeySet);
-  try {
-    await find({ alg: algorithm }, { payload: "", signature: "" });
-  } catch (error) {
-    if (error instanceof errors.JWKSNoMatchingKey) throw new Error(`has no key for ${algorithm}`);
-    if (!(error instanceof errors.JWKSMultipleMatchingKeys)) throw error;
-  }
-  return find;
 }

@@ -8,5 +8,5 @@ import { createConsoleRoutes } from "./routes.ts";
 export function consoleFeature({ config }: ServerContext): FeatureParts {
   if (!config.console.enabled) return {};
   const files = openConsoleFiles(join(import.meta.dirname, "../../console/dist"));
-  return { httpRoutes: createConsoleRoutes(config.console, files) };
+  return { httpRoutes: createConsoleRoutes(config.console, config.jwt.scopeClaims, files) };
 }

@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { Code } from "@connectrpc/connect";
+import { type ScopeClaims } from "#core/scope-claims.ts";
 import { type ConsoleConfig } from "#runtime/settings/console.ts";
 import { type HttpResponse } from "../http/exchange.ts";
 import { type HttpCall, type HttpRoute } from "../http/http-routes.ts";
@@ -9,10 +10,15 @@ import { type ConsoleFiles } from "./files.ts";
 const COMMON_HEADERS = { "x-content-type-options": "nosniff", "referrer-policy": "no-referrer" };
 
 /** The console's pages, assets and sign-in configuration. Every link is relative, so any path prefix works. */
-export function createConsoleRoutes(config: ConsoleConfig, files: ConsoleFiles): readonly HttpRoute[] {
+export function createConsoleRoutes(
+  config: ConsoleConfig,
+  scopeClaims: ScopeClaims,
+  files: ConsoleFiles,
+): readonly HttpRoute[] {
   const { oidcIssuer: issuer, oidcClientId: clientId, oidcScope: scope, oidcAudience: audience } = config;
   const signIn = JSON.stringify({
     oidc: issuer === undefined ? null : { issuer, clientId, scope, audience: audience ?? null },
+    scopeClaims,
     traceUrlTemplate: config.traceUrl ?? null,
   });
   const providerOrigins = issuer === undefined ? [] : [new URL(issuer).origin, ...(config.oidcOrigins ?? [])];

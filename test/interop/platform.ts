@@ -59,7 +59,7 @@ const STORE_TIMEOUT_MS = 20_000;
 export async function openPlatform(): Promise<Platform> {
   await using stack = new AsyncDisposableStack();
   const weir = stack.use(await startWeir({ workers: true }));
-  const token = await weir.token();
+  const token = await weir.token({ isLongest: true });
   const destination = { baseUrl: weir.baseUrl, token };
   const client = createWeirClient(destination);
   const kafka = new kafkajs.Kafka({ brokers: weir.brokers.split(","), logLevel: kafkajs.logLevel.NOTHING });

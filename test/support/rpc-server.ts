@@ -1,5 +1,6 @@
 import { type ConnectRouter } from "@connectrpc/connect";
 import { SignJWT } from "jose";
+import { DEFAULT_SCOPE_CLAIMS } from "#core/scope-claims.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { type LogFields, type Logger } from "#runtime/log.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
@@ -68,6 +69,7 @@ export async function startRpcServer(options: RpcServerOptions): Promise<RpcServ
       keys: createTokenKeys({ source: { kind: "secret", secret: SECRET }, algorithm: "HS256", log }),
       issuer: undefined,
       audience: undefined,
+      scopeClaims: DEFAULT_SCOPE_CLAIMS,
       leewayMs: 30_000,
     }),
     mapError: createErrorMapper(log, readLimitBytes),

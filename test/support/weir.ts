@@ -7,6 +7,7 @@ import { inject } from "vitest";
 
 import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
 import { createTestDatabase } from "./database.ts";
+import { longestToken } from "./issuer.ts";
 import { deleteTopics } from "./topic.ts";
 
 /** Options for a suite's Weir. By default it gets new topics and a new database. */
@@ -44,6 +45,8 @@ export interface Weir extends AsyncDisposable {
     readonly scope?: string;
     readonly sub?: string;
     readonly lifetime?: string;
+    /** Pads it to the longest length that the server accepts. */
+    readonly isLongest?: boolean;
   }): Promise<string>;
   /** The lines of the server's log so far. */
   log(): readonly Readonly<Record<string, unknown>>[];
@@ -140,13 +143,16 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
     },
     startWorker,
     log,
-    token: ({ scope = ALL_SCOPES, sub = "alice", lifetime = "1h" } = {}) =>
-      new SignJWT({ scope })
-        .setProtectedHeader({ alg: "HS256" })
-        .setSubject(sub)
-        .setIssuedAt()
-        .setExpirationTime(lifetime)
-        .sign(Buffer.from(secret)),
+    token({ scope = ALL_SCOPES, sub = "alice", lifetime = "1h", isLongest = false } = {}) {
+      const sign = (more: object = {}): Promise<string> =>
+        new SignJWT({ scope, ...more })
+          .setProtectedHeader({ alg: "HS256" })
+          .setSubject(sub)
+          .setIssuedAt()
+          .setExpirationTime(lifetime)
+          .sign(Buffer.from(secret));
+      return isLongest ? longestToken(sign) : sign();
+    },
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
 }

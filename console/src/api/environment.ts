@@ -1,3 +1,5 @@
+import { DEFAULT_SCOPE_CLAIMS, type ScopeClaims } from "#core/scope-claims.ts";
+
 /** The console's root URL, with a trailing slash. The server sets it with a base element. */
 export const CONSOLE_URL = new URL(".", document.baseURI);
 
@@ -17,10 +19,11 @@ export interface OidcConfig {
 
 interface Config {
   readonly oidc: OidcConfig | null;
+  readonly scopeClaims: ScopeClaims;
   readonly traceUrlTemplate: string | null;
 }
 
-const DEFAULTS: Config = { oidc: null, traceUrlTemplate: null };
+const DEFAULTS: Config = { oidc: null, scopeClaims: DEFAULT_SCOPE_CLAIMS, traceUrlTemplate: null };
 
 /** The server's settings for the console. If they cannot be loaded, a pasted token still works. */
 export const config: Promise<Config> = fetch(new URL("config.json", CONSOLE_URL), {

@@ -4,10 +4,10 @@ import { resumeSession, signIn, signInError } from "./session.ts";
 
 /** Signs in from a link, from the provider's redirect or from this tab's storage. Never rejects. */
 export async function restoreSession(): Promise<void> {
-  resumeSession();
   takeTokenFromLink();
   addEventListener("hashchange", takeTokenFromLink);
-  const { oidc } = await config;
+  const { oidc, scopeClaims } = await config;
+  resumeSession(scopeClaims);
   if (oidc === null) return;
   try {
     const { resumeOidc } = await import("./oidc.ts");

@@ -1,3 +1,5 @@
+import { DEFAULT_SCOPE_CLAIMS, readScopes, type ScopeClaims } from "#core/scope-claims.ts";
+
 import { createStore, useStore } from "../lib/store.ts";
 
 /** A permission that a token can carry. */
@@ -14,6 +16,8 @@ export interface Session {
 }
 
 const STORAGE_KEY = "weir.token";
+
+let scopeClaims = DEFAULT_SCOPE_CLAIMS;
 
 /** The current session, or undefined if nobody is signed in. */
 export const session = createStore<Session | undefined>(undefined);
@@ -33,8 +37,9 @@ export function signIn(text: string): void {
   session.set(next);
 }
 
-/** Signs in with the token that this tab used before a reload, if any. */
-export function resumeSession(): void {
+/** Signs in with this tab's stored token, if any. Scopes are read from these claims from now on, as the server does. */
+export function resumeSession(claims: ScopeClaims): void {
+  scopeClaims = claims;
   session.set(decode(sessionStorage.getItem(STORAGE_KEY) ?? ""));
 }
 
@@ -81,9 +86,10 @@ function decode(token: string): Session | undefined {
   try {
     const binary = atob(payload.replaceAll("-", "+").replaceAll("_", "/"));
     const json = new TextDecoder().decode(Uint8Array.from(binary, (char) => char.charCodeAt(0)));
-    const { sub, exp, scope } = JSON.parse(json) as Record<string, unknown>;
+    const claims = JSON.parse(json) as Record<string, unknown>;
+    const { sub, exp } = claims;
     if (typeof sub !== "string" || typeof exp !== "number") return undefined;
-    const scopes = typeof scope === "string" ? scope.split(" ").filter((each) => each !== "") : [];
+    const scopes = readScopes(claims, scopeClaims);
     return { token, subject: sub, scopes, expiresAt: Math.min(exp * 1000, Date.UTC(9999, 0)) };
   } catch {
     return undefined;

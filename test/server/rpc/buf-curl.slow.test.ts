@@ -44,7 +44,7 @@ beforeAll(async () => {
       WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
     },
   });
-  token = await weir.token();
+  token = await weir.token({ isLongest: true });
   receiver = await startReceiver();
   for (const [method, message] of deliverySetup(EVENT.source, receiver.url))
     await curl(["--reflect"], method, message);

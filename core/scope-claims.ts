@@ -1,0 +1,40 @@
+/** Where a token keeps its scopes. */
+export interface ScopeClaims {
+  /** Claim names, or dotted paths to nested claims, such as `realm_access.roles`. */
+  readonly names: readonly string[];
+  /** Only values with this prefix count, and it is removed from them. */
+  readonly prefix: string;
+}
+
+/** `scope` is the standard claim (RFC 9068). Entra ID and Okta use `scp`. */
+export const DEFAULT_SCOPE_CLAIMS: ScopeClaims = { names: ["scope", "scp"], prefix: "" };
+
+/**
+ * Returns the distinct scopes in a token's claims. A claim is either text with scopes separated by spaces, or an array
+ * with one scope per item. Anything else grants nothing.
+ */
+export function readScopes(claims: unknown, { names, prefix }: ScopeClaims): readonly string[] {
+  const values = names.flatMap((name): readonly unknown[] => {
+    const claim = claimAt(claims, name);
+    // Items are not split, so that a group named "no admin.write" grants nothing.
+    return typeof claim === "string" ? claim.split(" ") : Array.isArray(claim) ? claim : [];
+  });
+  const scopes = values.flatMap((value) =>
+    typeof value === "string" && value !== prefix && value.startsWith(prefix)
+      ? [value.slice(prefix.length)]
+      : [],
+  );
+  return [...new Set(scopes)];
+}
+
+/** A name may itself contain dots, as URLs do, so the longest name that exists wins at each level. */
+function claimAt(parent: unknown, path: string): unknown {
+  if (typeof parent !== "object" || parent === null) return undefined;
+  for (let end = path.length; end > 0; end = path.lastIndexOf(".", end - 1)) {
+    const name = path.slice(0, end);
+    if (!Object.hasOwn(parent, name)) continue;
+    const value: unknown = Reflect.get(parent, name);
+    return end === path.length ? value : claimAt(value, path.slice(end + 1));
+  }
+  return undefined;
+}
