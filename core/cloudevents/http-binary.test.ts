@@ -225,3 +225,17 @@ describe("HTTP binding § 3.1, binary mode", () => {
     expect(decodeUtf8(body)).toContain('"datacontenttype":"application/cloudevents+json","data":{}}');
   });
 });
+
+test.each([
+  ["source", "https://files.example/my%20folder", "https://files.example/my%2520folder"],
+  ["dataschema", "https://example.com/%C3%BC", "https://example.com/%25C3%25BC"],
+  ["subject", "a%0Ab", "a%250Ab"],
+])("a %s that is invalid after percent-decoding is explained", (name, sent, corrected) => {
+  const others = REQUIRED.filter(([header]) => header !== `ce-${name}`);
+  const result = decodeHttpBinary([...others, [`ce-${name}`, sent]], NOTHING);
+  const description = expect.stringMatching(`was percent-decoded .*"${corrected}"`) as string;
+  expect(result).toMatchObject({ violations: [{ field: name, description }] });
+  expect(decodeHttpBinary([...others, [`ce-${name}`, corrected]], NOTHING)).toMatchObject({
+    value: { [name]: sent },
+  });
+});

@@ -5,6 +5,7 @@ import { type CloudEvent } from "../event.ts";
 import { createViolationCollector, type ViolationCollector, quote } from "../violations.ts";
 import { isJsonMediaType, quotedStringEnd } from "./media-type.ts";
 import { percentDecode, percentEncode } from "../encoding/percent.ts";
+import { type Violation } from "../reason.ts";
 import { encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
 
 /** HTTP headers as name-value pairs, in any case. Repeated headers must stay separate, not joined. */
@@ -54,7 +55,21 @@ export function decodeHttpBinary(headers: HttpHeaders, body: Uint8Array): Decode
   }
   const isNothing = body.length === 0 && (contentType === undefined || isJsonMediaType(contentType));
   const data = isNothing ? undefined : { bytes: body, protoType: undefined };
-  return decodedFrom({ attributes, data }, violations);
+  const decoded = decodedFrom({ attributes, data }, violations);
+  if (decoded.ok) return decoded;
+  const [first, ...rest] = decoded.violations;
+  const explain = (violation: Violation): Violation => explainDecoding(violation, headers);
+  return { ...decoded, violations: [explain(first), ...rest.map(explain)] };
+}
+
+/** A value such as "/my%20folder" looks valid to its sender, who may not know that it is decoded before it is checked. */
+function explainDecoding(violation: Violation, headers: HttpHeaders): Violation {
+  const name = PREFIX + violation.field;
+  const [, sent = ""] = headers.find(([header]) => header.toLowerCase() === name) ?? [];
+  const read = percentDecode(sent);
+  if (read === undefined || read === sent) return violation;
+  const advice = `The header ${quote(name)} was percent-decoded to ${quote(read)}. Write each "%" as "%25" (${quote(sent.replaceAll("%", "%25"))}), or send the event in structured mode.`;
+  return { ...violation, description: `${violation.description} ${advice}` };
 }
 
 /**

@@ -52,6 +52,19 @@ describe("Kafka binding § 3, content modes", () => {
     expect(violationsOf([header("CE_SPECVERSION", "1.0")], EVENT)).toEqual([" UNKNOWN_MODE"]);
   });
 
+  test("a JSON event is recognised without a content type, or as plain JSON", () => {
+    const declared = decodeKafkaRecord({ headers: [STRUCTURED], value: EVENT });
+    for (const headers of [[], [header("content-type", "application/json; charset=utf-8")]]) {
+      expect(decodeKafkaRecord({ headers, value: EVENT })).toEqual(declared);
+      expect(violationsOf(headers, encodeUtf8('{"specversion":"1.0","source":"/s","type":"t"}'))).toEqual([
+        "id INVALID_ATTRIBUTES",
+      ]);
+      for (const other of ['{"id":"1","source":"/s","type":"t"}', '["specversion"]', "specversion", ""])
+        expect(violationsOf(headers, encodeUtf8(other))).toEqual([" UNKNOWN_MODE"]);
+    }
+    expect(violationsOf([header("content-type", "text/plain")], EVENT)).toEqual([" UNKNOWN_MODE"]);
+  });
+
   test("an unknown format is UNKNOWN_MODE, and so is a batch, which the binding does not define", () => {
     for (const type of [
       "application/cloudevents+avro",
@@ -72,8 +85,11 @@ describe("Kafka binding § 3.2, binary mode", () => {
       header(name, "a/b"),
     );
     expect(decode(repeated, new Uint8Array()).datacontenttype).toBe("a/b");
+    expect(decode([header("ce_datacontenttype", "a/b")], new Uint8Array()).datacontenttype).toBe("a/b");
     for (const headers of [
-      [header("ce_datacontenttype", "a/b")],
+      [header("ce_datacontenttype", "no media type")],
+      [["ce_datacontenttype", null] as const],
+      [header("ce_datacontenttype", "a/b"), header("ce_datacontenttype", "a/c")],
       [header("ce_datacontenttype", "a/b"), header("content-type", "a/c")],
     ]) {
       expect(violationsOf([...REQUIRED, ...headers])).toEqual(["datacontenttype INVALID_ATTRIBUTES"]);

@@ -1,10 +1,12 @@
-import { type AttributeRead, attributesOf, decodedFrom } from "./attributes.ts";
+import { type AttributeRead, attributesOf, decodedFrom, MAX_ATTRIBUTES } from "./attributes.ts";
 import { contentModeOf, isCloudEventsMediaType } from "./content-mode.ts";
 import { type CloudEvent, type EventData } from "../event.ts";
 import { createViolationCollector, type ViolationCollector, quote, reject } from "../violations.ts";
 import { type Result } from "../reason.ts";
+import { essenceOf } from "./media-type.ts";
 import { decodeStructuredJson, encodeStructuredJson, STRUCTURED_JSON } from "./structured-json.ts";
 import { decodeStructuredProtobuf, STRUCTURED_PROTOBUF } from "./structured-protobuf.ts";
+import { readJsonObject } from "../encoding/json.ts";
 import { isTypeUrl } from "../encoding/uri.ts";
 import { decodeUtf8, decodeUtf8All } from "../encoding/utf8.ts";
 
@@ -32,7 +34,8 @@ const DATA_TYPE = "weir-data-type";
 /**
  * Decodes the event of a Kafka record, in binary mode or in structured mode with the JSON or the protobuf format (Kafka
  * binding § 3). Never throws and takes linear time. Headers other than `ce_…`, `content-type` and `weir-data-type` are
- * ignored. The payload may share memory with the record.
+ * ignored. A JSON event is also recognised without its CloudEvents content type. The payload may share memory with the
+ * record.
  */
 export function decodeKafkaRecord(record: KafkaMessage): Result<CloudEvent> {
   const bytes = record.headers.find(([name]) => name === CONTENT_TYPE)?.[1];
@@ -47,7 +50,7 @@ export function decodeKafkaRecord(record: KafkaMessage): Result<CloudEvent> {
     case "structured":
       return decodeStructured(record, mode.format);
     default:
-      return unknownMode(record.headers);
+      return decodeUndeclared(record, contentType);
   }
 }
 
@@ -73,12 +76,20 @@ function decodeBinary({ headers, value }: KafkaMessage, contentType: string | un
   const violations = createViolationCollector();
   const names: string[] = [];
   const values: Uint8Array[] = [];
+  let declared = contentType;
   for (const [header, bytes] of headers) {
     if (header === "ce_datacontenttype") {
-      // Some SDKs write it in addition to content-type, which is harmless if they match.
-      if (contentType !== undefined && bytes !== null && decodeUtf8(bytes) === contentType) continue;
-      const message = "ce_datacontenttype is only allowed if it matches the content-type header.";
-      violations.add("datacontenttype", "INVALID_ATTRIBUTES", message);
+      // Some SDKs write it instead of content-type, or in addition to it.
+      const text = decodeUtf8(bytes ?? NO_TEXT);
+      if (bytes !== null && text !== undefined && declared === undefined) {
+        declared = text;
+        names.push("datacontenttype");
+        values.push(bytes);
+      } else if (text === undefined || text !== declared) {
+        const message =
+          "ce_datacontenttype must be UTF-8 text, and must match content-type if both are given.";
+        violations.add("datacontenttype", "INVALID_ATTRIBUTES", message);
+      }
     } else if (header === CONTENT_TYPE || header.startsWith(PREFIX)) {
       names.push(header === CONTENT_TYPE ? "datacontenttype" : header.slice(PREFIX.length));
       values.push(bytes ?? NO_TEXT);
@@ -101,6 +112,24 @@ function addNoText(name: string, violations: ViolationCollector): void {
   const header = quote(name === "datacontenttype" ? CONTENT_TYPE : PREFIX + name);
   const description = `The value of header ${header} must be UTF-8 text (Kafka binding § 3.2.3).`;
   violations.add(name, "INVALID_ATTRIBUTES", description);
+}
+
+/**
+ * Producers such as Debezium write a JSON event without a content type, or as plain JSON. A record with ce_ headers is
+ * meant as binary mode, so its value is data even if it looks like an event.
+ */
+function decodeUndeclared(record: KafkaMessage, contentType: string | undefined): Result<CloudEvent> {
+  const { headers, value } = record;
+  const isJson = contentType === undefined || essenceOf(contentType) === "application/json";
+  if (value === null || !isJson || headers.some(([name]) => /^ce[_-]/i.test(name)))
+    return unknownMode(headers);
+  const decoded = decodeStructured(record, "json");
+  return decoded.ok || hasSpecVersion(value) ? decoded : unknownMode(headers);
+}
+
+function hasSpecVersion(json: Uint8Array): boolean {
+  const object = readJsonObject(decodeUtf8(json) ?? "", MAX_ATTRIBUTES);
+  return object.ok && object.value.some(({ name }) => name === "specversion");
 }
 
 function decodeStructured({ headers, value }: KafkaMessage, format: string): Result<CloudEvent> {
@@ -140,6 +169,6 @@ function unknownMode(headers: readonly KafkaHeader[]): Result<never> {
   return reject(
     "",
     "UNKNOWN_MODE",
-    `The record is not a supported CloudEvent: it has neither a content-type of ${STRUCTURED_JSON} or ${STRUCTURED_PROTOBUF} nor a ce_specversion header. Its headers: ${names.join(", ") || "none"}.`,
+    `The record is not a supported CloudEvent: it has neither a content-type of ${STRUCTURED_JSON} or ${STRUCTURED_PROTOBUF} nor a ce_specversion header. A JSON event needs neither if it has a specversion member, no ce_ headers, and no content-type other than application/json. Its headers: ${names.join(", ") || "none"}.`,
   );
 }

@@ -85,7 +85,8 @@ export interface ScopedRoute {
 export function routeAccess<R extends ScopedRoute>(routes: Iterable<R>): ReadonlyMap<R, Access> {
   const listed = [...routes].map((route) => {
     const describe = (problem: string): string => `${route.method} ${route.path} ${problem}`;
-    return { subject: route, scope: route.scope, open: OPEN_PATHS.has(route.path), describe };
+    const isHandshake = route.method === "OPTIONS" && route.path === "/v1/events";
+    return { subject: route, scope: route.scope, open: isHandshake || OPEN_PATHS.has(route.path), describe };
   });
   return resolveAccess(listed, "add a scope to the route");
 }

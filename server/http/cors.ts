@@ -17,5 +17,10 @@ export function createCors(origins: readonly string[]): Cors {
     exposedHeaders: [...connectCors.exposedHeaders, "Retry-After", "WWW-Authenticate"],
     maxAge: MAX_AGE_S,
   });
-  return (request, response, next) => handler(request, response, next);
+  return (request, response, next) => {
+    // The library takes every OPTIONS request for a preflight.
+    const isHandshake = request.method === "OPTIONS" && "webhook-request-origin" in request.headers;
+    if (isHandshake) next();
+    else handler(request, response, next);
+  };
 }

@@ -30,10 +30,10 @@ export interface HttpCall {
 
 /** A plain HTTP route. A GET route also serves HEAD. */
 export interface HttpRoute {
-  readonly method: "GET" | "POST";
+  readonly method: "GET" | "POST" | "OPTIONS";
   /** Matched exactly, except that "/name/*" matches everything under "/name/". */
   readonly path: string;
-  /** The required scope. Only the open paths in auth/scopes.ts have none. */
+  /** The required scope. Only the open routes in auth/scopes.ts have none. */
   readonly scope?: Scope;
   /** The body size limit, before and after decompression. If unset, the body is not read. */
   readonly maxBodyBytes?: number;

@@ -13,6 +13,11 @@ export interface Arrival {
   readonly path: (field: string) => string;
 }
 
+/** Whether the request's content type is a CloudEvents batch. */
+export function isBatch({ headers }: HttpCall): boolean {
+  return httpContentMode(headers).mode === "batch";
+}
+
 /**
  * Decodes the event of a request, in any content mode.
  *
@@ -20,8 +25,7 @@ export interface Arrival {
  * format; MALFORMED if it has several content types.
  */
 export function decodeEvent(call: HttpCall): Arrival {
-  const isBatch = httpContentMode(call.headers).mode === "batch";
-  const events = isBatch ? undefined : decodeRequest(call, 1);
+  const events = isBatch(call) ? undefined : decodeRequest(call, 1);
   if (events === undefined || events.mode === "batch") {
     throw unsupported(
       "Send batches to /v1/events:batchCreate. This path accepts one event, as application/cloudevents+json, as application/cloudevents+protobuf, or in binary mode.",
@@ -37,8 +41,7 @@ export function decodeEvent(call: HttpCall): Arrival {
  * events; TOO_LARGE, before decoding any, if it has more than `maxEvents`.
  */
 export function decodeBatch(call: HttpCall, maxEvents: number): readonly Arrival[] {
-  const isBatch = httpContentMode(call.headers).mode === "batch";
-  const events = isBatch ? decodeRequest(call, maxEvents) : undefined;
+  const events = isBatch(call) ? decodeRequest(call, maxEvents) : undefined;
   if (events?.mode !== "batch") {
     throw unsupported(
       "The request is not a CloudEvents batch. Send it as application/cloudevents-batch+json or application/cloudevents-batch+protobuf, or send single events to /v1/events.",

@@ -1,4 +1,5 @@
 import { create, type DescMessage, type MessageShape, toJson } from "@bufbuild/protobuf";
+import { Code } from "@connectrpc/connect";
 import { errorToJson } from "@connectrpc/connect/protocol-connect";
 import {
   BatchCreateEventsResponseSchema,
@@ -8,7 +9,7 @@ import {
 import { traceContextOf } from "#runtime/trace-context.ts";
 import { type Admission, type Admitted, type Submission } from "./admit.ts";
 import { throwIfInvalid, DETAIL_TYPES, type Failure, toHttpResponse, toConnectError } from "../rpc/errors.ts";
-import { decodeBatch, decodeEvent } from "./event-formats.ts";
+import { decodeBatch, decodeEvent, isBatch } from "./event-formats.ts";
 import { type BatchLimits, batchSizeViolations, toBatchResponse } from "./event-results.ts";
 import { type HttpResponse } from "../http/exchange.ts";
 import { jsonResponse } from "../http/response.ts";
@@ -26,8 +27,8 @@ export interface EventRoutesOptions {
 
 /**
  * The CloudEvents HTTP binding, with the same checks and responses as IngestService, in Connect's JSON. `POST
- * /v1/events` accepts one event in binary or structured mode, `/v1/events:validate` checks one, and
- * `/v1/events:batchCreate` accepts many.
+ * /v1/events` accepts an event or a batch, `/v1/events:batchCreate` accepts only a batch, and `/v1/events:validate`
+ * checks one event. `OPTIONS /v1/events` is the webhook handshake.
  *
  * A batch gets 200 if all its events were accepted and 207 if some were. If none were, it gets an error status, so that
  * a sender who checks only the status does not assume success: 503 if a retry can help, otherwise that of the primary
@@ -39,11 +40,20 @@ export function createEventRoutes({
   maxBodyBytes,
 }: EventRoutesOptions): readonly HttpRoute[] {
   const shared = { method: "POST", scope: "events.write", maxBodyBytes } as const;
+  async function admitBatch(call: HttpCall): Promise<HttpResponse> {
+    throwIfInvalid(batchSizeViolations({ bytes: call.body.byteLength }, limits, ""));
+    const arrivals = decodeBatch(call, limits.batchEvents);
+    throwIfInvalid(batchSizeViolations({ events: arrivals.length }, limits, ""));
+    const sender = senderOf(call);
+    const submissions = arrivals.map((arrival) => ({ ...sender, ...arrival }));
+    return batchResponse(await admission.admitAll(submissions, call.signal));
+  }
   return [
     {
       ...shared,
       path: "/v1/events",
       async handle(call) {
+        if (isBatch(call)) return admitBatch(call);
         const admitted = await admission.admit({ ...senderOf(call), ...decodeEvent(call) }, call.signal);
         if (!admitted.ok) throw toConnectError(admitted.failure);
         const receipt = toReceipt(admitted.acceptance);
@@ -53,18 +63,8 @@ export function createEventRoutes({
         );
       },
     },
-    {
-      ...shared,
-      path: "/v1/events:batchCreate",
-      async handle(call) {
-        throwIfInvalid(batchSizeViolations({ bytes: call.body.byteLength }, limits, ""));
-        const arrivals = decodeBatch(call, limits.batchEvents);
-        throwIfInvalid(batchSizeViolations({ events: arrivals.length }, limits, ""));
-        const sender = senderOf(call);
-        const submissions = arrivals.map((arrival) => ({ ...sender, ...arrival }));
-        return batchResponse(await admission.admitAll(submissions, call.signal));
-      },
-    },
+    { method: "OPTIONS", path: "/v1/events", handle: handshake },
+    { ...shared, path: "/v1/events:batchCreate", handle: admitBatch },
     {
       ...shared,
       path: "/v1/events:validate",
@@ -77,6 +77,20 @@ export function createEventRoutes({
       },
     },
   ];
+}
+
+/**
+ * Consents to deliveries from any origin (CloudEvents webhook specification § 4). Consent is not authorisation: every
+ * delivery still needs a token. WebHook-Request-Callback is never called.
+ */
+function handshake(call: HttpCall): HttpResponse {
+  const origin = headerOf(call, "webhook-request-origin") ?? "";
+  if (!/^[!-~]{1,255}$/.test(origin)) {
+    const message = "The webhook handshake needs a WebHook-Request-Origin header with the sender's DNS name.";
+    throw toConnectError({ code: Code.InvalidArgument, reason: "INVALID_REQUEST", message });
+  }
+  const headers = { allow: "POST, OPTIONS", "webhook-allowed-origin": origin, "webhook-allowed-rate": "*" };
+  return { status: 200, headers, body: "" };
 }
 
 function senderOf(call: HttpCall): Omit<Submission, "decoded" | "path"> {

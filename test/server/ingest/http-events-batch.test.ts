@@ -172,13 +172,18 @@ test("a batch element that is not an event is rejected at its index, and the oth
   expect(((await mixed.json()) as BatchBody).results[1]?.error?.details[0]?.reason).toBe("MALFORMED");
 });
 
-test("each path rejects the other's format and names the right path", async () => {
-  const batch = toJsonBatch([sketch()]);
-  for (const path of ["/v1/events", "/v1/events:validate"]) {
-    const rejection = await httpRejectionOf(await post(batch, path));
-    expect(rejection).toMatchObject({ status: 415, reason: "UNSUPPORTED_MEDIA_TYPE" });
-    expect(rejection.message).toContain("/v1/events:batchCreate");
+test("/v1/events accepts a batch too", async () => {
+  for (const encode of [toJsonBatch, toProtobufBatch]) {
+    const response = await post(encode([sketch(), sketch({ type: "" })]), "/v1/events");
+    expect(response.status).toBe(207);
+    expect(await response.json()).toMatchObject({ results: [{ receipt: {} }, { error: {} }] });
   }
+});
+
+test("each path rejects the other's format and names the right path", async () => {
+  const validation = await httpRejectionOf(await post(toJsonBatch([sketch()]), "/v1/events:validate"));
+  expect(validation).toMatchObject({ status: 415, reason: "UNSUPPORTED_MEDIA_TYPE" });
+  expect(validation.message).toContain("/v1/events:batchCreate");
   for (const contentType of [
     "application/cloudevents-batch+avro",
     "application/cloudevents+json",

@@ -142,6 +142,22 @@ describe("an event is accepted", () => {
   });
 });
 
+test("the webhook handshake needs no token and consents to the sender, also while CORS is on", async () => {
+  const handshake = (origin: string): Promise<Response> =>
+    fetch(`${weir.baseUrl}/v1/events`, { method: "OPTIONS", headers: { "WebHook-Request-Origin": origin } });
+  const response = await handshake("sender.example");
+  expect(response.status).toBe(200);
+  expect(Object.fromEntries(response.headers)).toMatchObject({
+    allow: "POST, OPTIONS",
+    "webhook-allowed-origin": "sender.example",
+    "webhook-allowed-rate": "*",
+  });
+  expect(await httpRejectionOf(await handshake(""))).toMatchObject({
+    status: 400,
+    reason: "INVALID_REQUEST",
+  });
+});
+
 describe("the content mode", () => {
   test("is structured if the media type says so, even if headers repeat attributes", async () => {
     const { headers, body } = toStructured(sketch({ id: "from-the-body" }));
@@ -222,7 +238,7 @@ describe("a request is rejected", () => {
   ])("with 405 and Allow for %s %s", async (method, path) => {
     const response = await fetch(`${weir.baseUrl}${path}`, { method });
     expect(response.status).toBe(405);
-    expect(response.headers.get("allow")).toBe("POST");
+    expect(response.headers.get("allow")).toBe(path === "/v1/events" ? "POST, OPTIONS" : "POST");
   });
 
   test("with 401 without a token, 403 without the scope, and 404 on an unknown path", async () => {
