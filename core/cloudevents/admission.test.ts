@@ -27,8 +27,17 @@ function fieldsAndReasons(of: CloudEvent, limits: Limits = DEFAULT_LIMITS): stri
 
 describe("the time window", () => {
   test("the time is required", () => {
+    const description = expect.stringContaining("WEIR_TIME_REQUIRED=false") as string;
     expect(checkAdmission(event({ time: undefined }), NOW, DEFAULT_LIMITS)).toMatchObject([
-      { field: "time", reason: "INVALID_ATTRIBUTES" },
+      { field: "time", reason: "INVALID_ATTRIBUTES", description },
+    ]);
+  });
+
+  test("the time can be made optional, and the window still applies", () => {
+    const limits = { ...DEFAULT_LIMITS, timeRequired: false };
+    expect(fieldsAndReasons(event({ time: undefined }), limits)).toEqual([]);
+    expect(fieldsAndReasons(event({ time: "2018-04-05T03:56:24Z" }), limits)).toEqual([
+      "time TIME_OUT_OF_WINDOW",
     ]);
   });
 
@@ -54,7 +63,7 @@ describe("the time window", () => {
         field: "time",
         reason: "TIME_OUT_OF_WINDOW",
         description:
-          'time must be between 2026-08-03T10:00:00.005Z and 2026-11-02T10:00:00.005Z, based on the server\'s clock; got "2027-01-01T00:00:00Z".',
+          'time must be between 2026-08-03T10:00:00.005Z and 2026-11-02T10:00:00.005Z, based on the server\'s clock; got "2027-01-01T00:00:00Z". To accept later times, raise WEIR_TIME_AHEAD.',
         metadata: { earliest: "2026-08-03T10:00:00.005Z", latest: "2026-11-02T10:00:00.005Z" },
       },
     ]);

@@ -20,6 +20,8 @@ export interface Limits {
   readonly attributeValueBytes: number;
   /** The number of extension attributes. */
   readonly extensions: number;
+  /** Whether an event without a time is rejected. */
+  readonly timeRequired: boolean;
   /** How far the event time may be ahead of the server's clock, in milliseconds. */
   readonly timeAheadMs: number;
   /** How far the event time may be behind the server's clock, in milliseconds. */
@@ -38,6 +40,7 @@ export const DEFAULT_LIMITS: Limits = {
   attributeNameBytes: 40,
   attributeValueBytes: 4_096,
   extensions: 64,
+  timeRequired: true,
   timeAheadMs: 24 * HOUR,
   timeBehindMs: 90 * 24 * HOUR,
 };
@@ -82,17 +85,20 @@ export function checkAdmission(event: CloudEvent, now: number, limits: Limits): 
 
 function timeViolation({ time }: CloudEvent, now: number, limits: Limits): Violation | undefined {
   if (time === undefined) {
-    const description = "time is required: Weir orders and retains events by it and does not generate one.";
+    if (!limits.timeRequired) return undefined;
+    const description =
+      "time is required. Add it, or set WEIR_TIME_REQUIRED=false on the server to accept events without a time.";
     return { field: "time", reason: "INVALID_ATTRIBUTES", description };
   }
   const at = time.seconds * 1_000 + time.nanos / 1_000_000;
   if (at >= now - limits.timeBehindMs && at <= now + limits.timeAheadMs) return undefined;
   const earliest = textOf(now - limits.timeBehindMs);
   const latest = textOf(now + limits.timeAheadMs);
+  const advice = at < now ? "older events, raise WEIR_TIME_BEHIND" : "later times, raise WEIR_TIME_AHEAD";
   return {
     field: "time",
     reason: "TIME_OUT_OF_WINDOW",
-    description: `time must be between ${earliest} and ${latest}, based on the server's clock; got ${quote(time.text)}.`,
+    description: `time must be between ${earliest} and ${latest}, based on the server's clock; got ${quote(time.text)}. To accept ${advice}.`,
     metadata: { earliest, latest },
   };
 }

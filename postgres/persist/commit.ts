@@ -10,6 +10,7 @@ import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./
 import { type Claim } from "./claims.ts";
 import { classifyDuplicates } from "./duplicates.ts";
 import { encodeEvents, insertNewEvents, notInserted } from "./events.ts";
+import { findTimelessRetries } from "./timeless.ts";
 
 /** A processed offset range of one partition. Every offset in it is an event, a dead letter or a skip. */
 export interface Batch {
@@ -88,12 +89,15 @@ export async function commitBatches(
       if (isReread(claim, batch))
         await trimSkips(tx, claim, { from: firstOffset(batch), to: batch.nextOffset });
     }
+    const retries = await findTimelessRetries(tx, events);
+    const offered = retries.size === 0 ? events : events.filter((event) => !retries.has(event));
     // Exactly the rows that this transaction adds to events.event, without duplicates and redeliveries.
-    const inserted = await insertNewEvents(tx, events, encoded);
+    const inserted = await insertNewEvents(tx, offered, offered === events ? encoded : encodeEvents(offered));
     const results: PersistResult[] = [];
     for (const each of batches) {
       const existing = inserted.length === events.length ? [] : notInserted(each.batch.events, inserted);
-      results.push({ outcome: "stored", ...(await accountForRest(tx, each, existing)) });
+      const keyed = existing.map((event) => retries.get(event) ?? event);
+      results.push({ outcome: "stored", ...(await accountForRest(tx, each, keyed)) });
     }
     queues = await fanOut(tx, inserted);
     return results;

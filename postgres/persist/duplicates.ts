@@ -92,7 +92,8 @@ async function findDiffering(tx: Tx, events: readonly StoredEvent[]): Promise<Re
   return differing;
 }
 
-function keysOf(events: readonly StoredEvent[]): Buffer[] {
+/** The events' sources, ids and values of occurred_at, as three array parameters. */
+export function keysOf(events: readonly StoredEvent[]): Buffer[] {
   return [
     encodeArray(
       "text",

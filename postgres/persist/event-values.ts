@@ -5,9 +5,8 @@ import { toMicros } from "#core/encoding/timestamp.ts";
 const STATEMENT_BYTES = 4 * 1024 * 1024;
 
 /**
- * The value of occurred_at: the event's time, truncated to microseconds since 1970. An event without a time (only other
- * producers can write one) uses its record's accept time, so a redelivery gets the same key and a different record gets
- * a different one.
+ * The value of occurred_at: the event's time, truncated to microseconds since 1970. An event without a time uses its
+ * record's accept time, so a redelivery gets the same key. A retry does not; see timeless.ts.
  */
 export function occurredAt(stored: {
   readonly event: Pick<CloudEvent, "time">;

@@ -42,7 +42,7 @@ export async function ensureMonthlyPartition(
   db: Database,
   month: string,
 ): Promise<"made" | "attached" | "detached"> {
-  const bounds = monthOf(new Date(`${month}-01T00:00:00Z`), 0);
+  const bounds = parseMonth(month);
   return transaction(db, async (tx) => {
     if (await ensurePartition(tx, bounds)) return "made";
     const { rowCount } = await tx.query({
@@ -51,6 +51,70 @@ export async function ensureMonthlyPartition(
     });
     return rowCount === 1 ? "attached" : "detached";
   });
+}
+
+/** The limits on creating a partition while events are being stored. */
+export interface PartitionLimits {
+  /** No partition is created if there are already this many. */
+  readonly maxPartitions: number;
+  /** How long to wait for each lock. Searches queue behind the request. */
+  readonly lockTimeoutMs: number;
+  /** How long each statement may take. Moving rows out of the default partition blocks storing. */
+  readonly statementTimeoutMs: number;
+}
+
+/**
+ * Like {@link ensureMonthlyPartition}, within limits. Returns "exists" also for a detached table.
+ *
+ * @throws a lock timeout or a query timeout, with nothing changed.
+ */
+export async function createPartitionWithin(
+  db: Database,
+  month: string,
+  { maxPartitions, lockTimeoutMs, statementTimeoutMs }: PartitionLimits,
+): Promise<"created" | "exists" | "too many"> {
+  return transaction(db, async (tx) => {
+    await tx.query({ text: `set local statement_timeout = ${statementTimeoutMs}` });
+    const bounds = parseMonth(month);
+    if (await lockAndFind(tx, bounds, lockTimeoutMs)) return "exists";
+    const { rowCount } = await tx.query({ text: `select from ${MONTHLY_PARTITIONS}` });
+    if (rowCount! >= maxPartitions) return "too many";
+    await createPartition(tx, bounds);
+    return "created";
+  });
+}
+
+/** Returns those of the months (`YYYY-MM`) that have no table, attached or detached. */
+export async function monthsWithoutTable(
+  db: Database,
+  months: readonly string[],
+): Promise<readonly string[]> {
+  const { rows } = await db.pool.query<{ month: string }>({
+    name: "partitions.missing",
+    text: `select month from unnest($1::text[]) as month
+      where to_regclass('events.event_' || replace(month, '-', '_')) is null`,
+    values: [months],
+  });
+  return rows.map(({ month }) => month);
+}
+
+/** Returns a time in each month that has rows in the default partition, from `from` until `before`. Reads one row per month. */
+export async function sampleDefaultPartition(
+  db: Database,
+  from: Date,
+  before: Date,
+): Promise<readonly Date[]> {
+  const { rows } = await db.pool.query<{ time: Date }>({
+    text: `with recursive month (time) as (
+        select max(occurred_at) from events.event_default where occurred_at < $2
+        union all
+        select (select max(occurred_at) from events.event_default where occurred_at < date_trunc('month', time, 'UTC'))
+        from month where time >= $1
+      )
+      select time from month where time >= $1`,
+    values: [from, before],
+  });
+  return rows.map(({ time }) => time);
 }
 
 /**
@@ -103,21 +167,31 @@ export async function analyzeNewPartitions(db: Database): Promise<readonly strin
   return rows.map(({ name }) => name);
 }
 
-// DDL takes no parameters. The name and bounds are built from integers only, so they are safe to interpolate.
-async function ensurePartition(tx: Tx, { name, start, end }: Month): Promise<boolean> {
-  await tx.query({ text: "set local lock_timeout = '5s'" });
+async function ensurePartition(tx: Tx, month: Month): Promise<boolean> {
+  if (await lockAndFind(tx, month, 5_000)) return false;
+  await createPartition(tx, month);
+  return true;
+}
+
+/** Excludes other changes to the partitions until the transaction ends, and returns whether the month has a table. */
+async function lockAndFind(tx: Tx, { name }: Month, lockTimeoutMs: number): Promise<boolean> {
+  await tx.query({ text: `set local lock_timeout = ${lockTimeoutMs}` });
   await tx.query({ text: "select pg_advisory_xact_lock(hashtext('weir.partitions'))" });
   const existing = await tx.query({
     text: "select 1 where to_regclass($1) is not null",
     values: [`events.${name}`],
   });
-  if (existing.rowCount === 1) return false;
+  return existing.rowCount === 1;
+}
+
+// DDL takes no parameters. The name and bounds are built from integers only, so they are safe to interpolate.
+async function createPartition(tx: Tx, { name, start, end }: Month): Promise<void> {
   // Unlike CREATE TABLE … PARTITION OF, ATTACH does not block writers to the other partitions.
   await tx.query({ text: `create table events.${name} (like events.event including all)` });
   // LIKE does not copy the columns' statistics targets.
   const { rows: targets } = await tx.query<{ target: string }>({
     text: `select format('alter column %I set statistics %s', attname, attstattarget) as target
-      from pg_attribute where attrelid = 'events.event'::regclass and attstattarget >= 0`,
+      from pg_attribute where attrelid = 'events.event'::regclass and attnum > 0 and not attisdropped and attstattarget >= 0`,
   });
   if (targets.length > 0)
     await tx.query({
@@ -126,7 +200,9 @@ async function ensurePartition(tx: Tx, { name, start, end }: Month): Promise<boo
   const range = `occurred_at >= '${start}' and occurred_at < '${end}'`;
   const misplaced = await tx.query({ text: `select from events.event_default where ${range} limit 1` });
   if (misplaced.rowCount === 1) {
-    await tx.query({ text: "lock table events.event_default in access exclusive mode" });
+    // A query lists the partitions before it locks them. If it waited for the default partition alone, it would then
+    // miss the moved rows, and rollups and tails would skip them for good.
+    await tx.query({ text: "lock table only events.event, events.event_default in access exclusive mode" });
     await tx.query({
       text: `with moved as (delete from events.event_default where ${range} returning *) insert into events.${name} select * from moved`,
     });
@@ -134,7 +210,10 @@ async function ensurePartition(tx: Tx, { name, start, end }: Month): Promise<boo
   await tx.query({
     text: `alter table events.event attach partition events.${name} for values from ('${start}') to ('${end}')`,
   });
-  return true;
+}
+
+function parseMonth(month: string): Month {
+  return monthOf(new Date(`${month}-01T00:00:00Z`), 0);
 }
 
 function monthOf(now: Date, offset: number): Month {

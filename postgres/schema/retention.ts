@@ -170,3 +170,24 @@ export async function deleteDuplicates(
     if ((rowCount ?? 0) < DELETE_BATCH_SIZE || signal.aborted) return removed;
   }
 }
+
+// The oldest partition bounds the keys that are checked. Below it, only rows in the default partition still need theirs.
+const DELETE_TIMELESS_KEYS = `
+delete from events.timeless_key where ctid = any(array(
+  select ctid from events.timeless_key as expired
+  where occurred_at < least($1::timestamptz,
+      (select min(to_date(relname, '"event_"YYYY"_"MM'))::timestamp at time zone 'UTC' from ${MONTHLY_PARTITIONS}))
+    and not exists (select from events.event where event.occurred_at = expired.occurred_at offset 0)
+  limit ${DELETE_BATCH_SIZE} for update skip locked))`;
+
+/** Deletes the deduplication keys of events without a time that retention has removed. */
+export async function deleteTimelessKeys(
+  db: Database,
+  { cutoff }: Pick<RetentionPlan, "cutoff">,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    const { rowCount } = await db.pool.query({ text: DELETE_TIMELESS_KEYS, values: [cutoff] });
+    if ((rowCount ?? 0) < DELETE_BATCH_SIZE) return;
+  }
+}

@@ -1,5 +1,5 @@
 import { type Limits } from "#core/cloudevents/admission.ts";
-import { duration, integer, size } from "./schemas.ts";
+import { duration, flag, integer, size } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** The limits on one event and on a batch of events. */
@@ -69,6 +69,14 @@ export const LIMITS: Group<LimitsConfig> = {
       unit: "attributes",
       description: "How many extension attributes an event may have.",
     },
+    timeRequired: {
+      name: "WEIR_TIME_REQUIRED",
+      schema: flag,
+      default: "true",
+      unit: "true or false",
+      description:
+        "Whether ingest rejects an event without a time. If false, such an event stays without one, sorts by its receive time, and is identified by its source and id alone.",
+    },
     timeAheadMs: {
       name: "WEIR_TIME_AHEAD",
       schema: duration("0s", "90d"),
@@ -78,11 +86,11 @@ export const LIMITS: Group<LimitsConfig> = {
     },
     timeBehindMs: {
       name: "WEIR_TIME_BEHIND",
-      // Table partitions exist for the last four months. An older row would land in the default partition.
-      schema: duration("1s", "120d"),
+      schema: duration("1s", "36500d"),
       default: "90d",
       unit: "duration",
-      description: "How far behind the server's clock an event's time may be.",
+      description:
+        "How far behind the server's clock an event's time may be. Raise it to import history, for the workers too: they create table partitions for the months that it covers.",
     },
     batchEvents: {
       name: "WEIR_MAX_BATCH_EVENTS",

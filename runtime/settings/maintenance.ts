@@ -1,10 +1,11 @@
-import { flag, period, type Period } from "./schemas.ts";
+import { flag, integer, period, type Period } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
 /** The optional work of the maintain role. */
 export interface MaintenanceConfig {
   readonly retention: Period | undefined;
   readonly retentionDrop: boolean;
+  readonly maxTablePartitions: number;
 }
 
 /** The settings behind {@link MaintenanceConfig}. */
@@ -13,7 +14,7 @@ export const MAINTENANCE: Group<MaintenanceConfig> = {
   settings: {
     retention: {
       name: "WEIR_RETENTION",
-      // A shorter period would remove partitions for which events are still accepted.
+      // The partitions of the last four months always exist.
       schema: period({ months: 4, days: 124 }),
       unit: "period",
       description:
@@ -26,6 +27,14 @@ export const MAINTENANCE: Group<MaintenanceConfig> = {
       unit: "true or false",
       description:
         "Whether to permanently drop the table partitions that WEIR_RETENTION detaches. Otherwise they are left for the operator.",
+    },
+    maxTablePartitions: {
+      name: "WEIR_MAX_TABLE_PARTITIONS",
+      schema: integer(0, 1_300),
+      default: "60",
+      unit: "partitions",
+      description:
+        "Workers create no table partition for imported history once this many monthly partitions exist. Further months go to the default partition. A search without a time range locks every partition, so raise PostgreSQL's max_locks_per_transaction with it.",
     },
   },
   build: (values) => values,

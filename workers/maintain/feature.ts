@@ -3,6 +3,7 @@ import { topicTable } from "#kafka/admin/topics.ts";
 import { type WorkerContext } from "../context.ts";
 import { createReconcile } from "../dead-letters/reconcile.ts";
 import { type Role } from "../role.ts";
+import { historyPartitionsOf } from "./history.ts";
 import { createMaintain } from "./role.ts";
 
 /** The maintain role: table partitions, retention, rollups and reconciliation of the dead-letter index. */
@@ -17,6 +18,7 @@ export function maintainFeature(context: WorkerContext): Role {
     log,
     facetExtensions: config.facets.extensions,
     retention: age && { age, drop, logMs: events.retentionMs },
+    sweep: historyPartitionsOf(context).sweep,
     reconcile: createReconcile({
       db,
       admin,

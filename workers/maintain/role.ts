@@ -8,6 +8,7 @@ import {
   safeRetentionTime,
   countDetached,
   deleteDuplicates,
+  deleteTimelessKeys,
   retirePartitions,
 } from "#postgres/schema/retention.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -33,6 +34,8 @@ export interface MaintainOptions {
   readonly log: Logger;
   /** If omitted, events are kept forever. */
   readonly retention?: Retention | undefined;
+  /** Moves rows from the default partition to new monthly partitions in each round. */
+  readonly sweep?: () => Promise<void>;
   /** Reconciles part of the dead-letter index in each round. */
   readonly reconcile?: Reconcile;
   /** The clock; the system clock by default. */
@@ -74,10 +77,11 @@ export function createMaintain(options: MaintainOptions): Role {
   let seen:
     | { readonly defaultRows: number; readonly monthsAhead: number; readonly detached: number }
     | undefined;
-  const { reconcile } = options;
+  const { sweep, reconcile } = options;
   // Reconciliation comes last, because it can block on an unavailable Kafka.
   const tasks: readonly Task[] = [
     ...dailyTasks(options),
+    ...(sweep === undefined ? [] : [{ name: "emptying the default partition", everyMs: 0, run: sweep }]),
     { name: "counting rows", everyMs: 0, run: count },
     ...(reconcile === undefined ? [] : [{ name: "reconciling dead letters", everyMs: 0, run: reconcile }]),
   ];
@@ -201,6 +205,7 @@ function dailyTasks({ db, telemetry, log, retention }: MaintainOptions): readonl
         }
         const removed = await deleteDuplicates(db, plan, signal);
         telemetry.count("weir.store.retention.duplicates", {}, removed);
+        await deleteTimelessKeys(db, plan, signal);
         const failed = retired.find((each) => each.outcome === "failed");
         if (failed !== undefined) throw failed.error;
       },

@@ -24,6 +24,8 @@ import { FencedError } from "./fenced.ts";
 export interface BatchStoreOptions {
   readonly db: Database;
   readonly writeDeadLetter: DeadLetterWriter;
+  /** Creates table partitions for a batch's events before they are stored. */
+  readonly preparePartitions?: (events: readonly StoredEvent[]) => Promise<void>;
   /** Notified whenever a checkpoint advances. */
   readonly hints: ProgressHints;
   readonly telemetry: Telemetry;
@@ -88,6 +90,7 @@ export interface BatchStore {
 export function createBatchStore({
   db,
   writeDeadLetter,
+  preparePartitions,
   hints,
   telemetry,
   log,
@@ -268,6 +271,7 @@ export function createBatchStore({
         }
       }
       const deadLetters = await deadLetterAll(claim, unreadable, signal);
+      await preparePartitions?.(items.map(({ event }) => event));
       const nextOffset = records[records.length - 1]!.offset + 1n;
       await storePart(claim, { items, deadLetters, skips: gapsOf(from, records), nextOffset }, signal);
       pending.delete(keyOf(claim));

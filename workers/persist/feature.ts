@@ -4,6 +4,7 @@ import { topicTable } from "#kafka/admin/topics.ts";
 import { traceHandler, traceProducer } from "#kafka/tracing.ts";
 
 import { type WorkerContext } from "../context.ts";
+import { historyPartitionsOf } from "../maintain/history.ts";
 import { type Role } from "../role.ts";
 import { createPersist } from "./persist.ts";
 import { createPersistRole } from "./role.ts";
@@ -23,6 +24,7 @@ export function persistFeature(context: WorkerContext): Role {
     }),
     group,
     owner: workerId,
+    preparePartitions: historyPartitionsOf(context).prepare,
     telemetry,
     log,
   });

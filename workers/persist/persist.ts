@@ -7,13 +7,13 @@ import { createProgressHints } from "#postgres/log/progress-hints.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { createBatchStore, keyOf } from "./batch-store.ts";
+import { type BatchStoreOptions, createBatchStore, keyOf } from "./batch-store.ts";
 import { FencedError } from "./fenced.ts";
 import { describeFailed, type FailedPartition } from "./failed-partitions.ts";
 import { createFindStart } from "./starting-offset.ts";
 
 /** Options for {@link createPersist}. */
-export interface PersistOptions {
+export interface PersistOptions extends Pick<BatchStoreOptions, "preparePartitions"> {
   readonly db: Database;
   readonly writeDeadLetter: DeadLetterWriter;
   /** The consumer group. */

@@ -35,7 +35,7 @@ export function Attributes({ event }: { readonly event: Event }) {
     <Details
       items={[
         ...(["type", "source", "id"] as const).map((name) => item(name, name, cloudEvent?.[name])),
-        ["time", time],
+        ["time", event.timeText === "" ? undefined : time],
         ...OPTIONAL_ATTRIBUTES.map((name) => item(name, name)),
         ["tags", tags.length > 0 ? tagList : undefined],
         ...extensions.map((name) => item(name, `ext.${name}`)),

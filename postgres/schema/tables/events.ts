@@ -8,6 +8,7 @@ import {
   smallint,
   sql,
   text,
+  uuid,
 } from "../../db/drizzle.ts";
 import { bytea, int8, timestampMicros } from "../../db/columns.ts";
 
@@ -68,6 +69,12 @@ export const duplicates = schema.table(
   },
   (table) => [primaryKey({ columns: [table.topic, table.partition, table.offset] })],
 );
+
+/** Where each event without a time is stored, so that its retries are recognised. */
+export const timelessKeys = schema.table("timeless_key", {
+  eventHash: uuid("event_hash").primaryKey(),
+  occurredAt: timestampMicros("occurred_at").notNull(),
+});
 
 /** How far retention has removed events from each partition. */
 export const logFloors = schema.table(

@@ -167,7 +167,7 @@ test("the key's time is truncated to microseconds, whatever its format", async (
   expect(await insert(first, ...same, next)).toEqual([first, next]);
 });
 
-test("an event without a time is keyed by its accept time, so only a redelivery is a duplicate", async () => {
+test("the row of an event without a time is keyed by its accept time", async () => {
   const record = sketchEvent({ id: "timeless", offset: 1n, time: undefined, acceptTime: 1_796_000_000_123 });
   const other = sketchEvent({ id: "timeless", offset: 2n, time: undefined, acceptTime: 1_796_000_000_124 });
   expect(await insert(record)).toEqual([record]);

@@ -75,7 +75,7 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
   attempts: Attempt[];
 
   /**
-   * The event's time, which tells apart events that share a name.
+   * The event's time, which tells apart events that share a name. For an event without a time, its receive time.
    *
    * @generated from field: google.protobuf.Timestamp event_time = 8;
    */

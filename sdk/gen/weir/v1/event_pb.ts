@@ -117,7 +117,7 @@ export type Event = Message<"weir.v1.Event"> & {
   severityNumber: number;
 
   /**
-   * The time attribute as the producer wrote it, with its offset and precision.
+   * The time attribute as the producer wrote it, with its offset and precision. Empty if the event has no time.
    *
    * @generated from field: string time_text = 9;
    */

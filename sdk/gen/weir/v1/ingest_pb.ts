@@ -26,7 +26,8 @@ export const file_weir_v1_ingest: GenFile = /*@__PURE__*/
  */
 export type CreateEventRequest = Message<"weir.v1.CreateEventRequest"> & {
   /**
-   * The event. Required: id, source, type, spec_version "1.0", and the attribute time. At most 1 MiB encoded.
+   * The event. Required: id, source, type, spec_version "1.0", and the attribute time unless the server has
+   * WEIR_TIME_REQUIRED=false. At most 1 MiB encoded.
    *
    * @generated from field: io.cloudevents.v1.CloudEvent event = 1;
    */
@@ -340,7 +341,8 @@ export const ViolationSchema: GenMessage<Violation> = /*@__PURE__*/
  *
  * Retries are safe: an event with the same source, id and time as an earlier one is acknowledged again and stored once.
  * Send an event again if you got no response, or PUBLISH_OUTCOME_UNKNOWN. Times are compared to the microsecond: events
- * with the same source and id whose times differ by less count as duplicates.
+ * with the same source and id whose times differ by less count as duplicates. Events without a time are duplicates if
+ * they have the same source and id.
  *
  * @generated from service weir.v1.IngestService
  */
@@ -350,7 +352,8 @@ export const IngestService: GenService<{
    *
    * Errors:
    * - INVALID_ARGUMENT (INVALID_ATTRIBUTES, INVALID_DATA, TOO_LARGE), with every violation by field.
-   * - OUT_OF_RANGE (TIME_OUT_OF_WINDOW) if the time is more than 24 hours ahead or 90 days behind.
+   * - OUT_OF_RANGE (TIME_OUT_OF_WINDOW) if the time is outside the server's window: by default, 24 hours ahead to 90
+   *   days behind.
    * - UNIMPLEMENTED (STAGE_UNSUPPORTED) for an unsupported wait_for.
    * - UNAVAILABLE, with RetryInfo if a retry can help. PRODUCER_UNAVAILABLE means that nothing was published;
    *   PUBLISH_OUTCOME_UNKNOWN means that the event may have been.

@@ -1,0 +1,122 @@
+import { type StoredEvent } from "#core/event.ts";
+import { isQueryTimeout } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import {
+  createPartitionWithin,
+  monthsWithoutTable,
+  sampleDefaultPartition,
+} from "#postgres/schema/partitions.ts";
+import { type Logger } from "#runtime/log.ts";
+
+import { type WorkerContext } from "../context.ts";
+
+/** Options for {@link createHistoryPartitions}. */
+export interface HistoryOptions {
+  readonly db: Database;
+  readonly log: Logger;
+  /** How old an event may be at ingest. Older months get no partition, whatever other producers write to Kafka. */
+  readonly timeBehindMs: number;
+  /** No partition is created if there are already this many. */
+  readonly maxPartitions: number;
+  /** The clock, in milliseconds since 1970. */
+  readonly now?: () => number;
+}
+
+/**
+ * Creates table partitions for past months on demand. This is best effort: an event whose month has none is stored in
+ * the default partition.
+ */
+export interface HistoryPartitions {
+  /** Creates the partitions for events that are about to be stored. Runs no statement for recent events. Never rejects. */
+  readonly prepare: (events: readonly StoredEvent[]) => Promise<void>;
+  /** Creates the partitions for rows that are in the default partition, and moves the rows. */
+  readonly sweep: () => Promise<void>;
+}
+
+/** The maintain role creates the partitions for the last four months in advance. */
+const RECENT_MS = 120 * 24 * 3_600_000;
+const TIMEOUTS = { lockTimeoutMs: 1_000, statementTimeoutMs: 3_000 };
+/** Each failed attempt can stall other sessions, so the pause after one doubles between these bounds. */
+const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [2_000, 60_000];
+/** The pause for a month that needs an operator. */
+const SKIP_MS = 3_600_000;
+
+/** {@link createHistoryPartitions} with a worker's settings. */
+export function historyPartitionsOf({ config, db, log }: WorkerContext): HistoryPartitions {
+  return createHistoryPartitions({
+    db,
+    log: log.scope("partitions"),
+    timeBehindMs: config.limits.timeBehindMs,
+    maxPartitions: config.maintenance.maxTablePartitions,
+  });
+}
+
+/** See {@link HistoryPartitions}. */
+export function createHistoryPartitions(options: HistoryOptions): HistoryPartitions {
+  const { db, log, timeBehindMs, maxPartitions, now = Date.now } = options;
+  const skippedUntil = new Map<string, number>();
+  let [pausedUntil, pauseMs] = [0, MIN_PAUSE_MS];
+  // One attempt at a time, so that waiting batches hold no connections.
+  let lastAttempt = Promise.resolve();
+
+  function windowStart(): number {
+    const oldest = new Date(now() - timeBehindMs);
+    return Date.UTC(oldest.getUTCFullYear(), oldest.getUTCMonth());
+  }
+
+  function skip(month: string, message: string): void {
+    skippedUntil.set(month, now() + SKIP_MS);
+    log.warn(`${message} The month's events stay in the default partition.`, { month, maxPartitions });
+  }
+
+  async function createMonth(month: string): Promise<void> {
+    try {
+      const outcome = await createPartitionWithin(db, month, { ...TIMEOUTS, maxPartitions });
+      if (outcome === "created") log.info("Table partition created", { month });
+      if (outcome === "too many")
+        skip(month, "There are too many table partitions. Raise WEIR_MAX_TABLE_PARTITIONS.");
+    } catch (error) {
+      if (isQueryTimeout(error))
+        skip(month, "Creating a table partition took too long. Create it with the partition command.");
+      throw error;
+    }
+  }
+
+  async function attempt(months: readonly string[]): Promise<void> {
+    const due = months.filter((month) => (skippedUntil.get(month) ?? 0) <= now());
+    if (due.length === 0 || now() < pausedUntil) return;
+    try {
+      for (const month of await monthsWithoutTable(db, due)) {
+        await createMonth(month);
+        pauseMs = MIN_PAUSE_MS;
+      }
+    } catch (error) {
+      log.warn("Could not create a table partition; using the default partition for now", { error });
+      pausedUntil = now() + pauseMs;
+      pauseMs = Math.min(2 * pauseMs, MAX_PAUSE_MS);
+    }
+  }
+
+  async function ensure(times: readonly number[]): Promise<void> {
+    if (times.length === 0) return;
+    const months = new Set(times.map((time) => new Date(time).toISOString().slice(0, "YYYY-MM".length)));
+    lastAttempt = lastAttempt.then(() => attempt([...months]));
+    await lastAttempt;
+  }
+
+  return {
+    prepare(events) {
+      const [from, before] = [windowStart(), now() - RECENT_MS];
+      const times: number[] = [];
+      for (const { event, acceptTime } of events) {
+        const time = event.time === undefined ? acceptTime : event.time.seconds * 1_000;
+        if (time < before && time >= from) times.push(time);
+      }
+      return ensure(times);
+    },
+    async sweep() {
+      const times = await sampleDefaultPartition(db, new Date(windowStart()), new Date(now() - RECENT_MS));
+      await ensure(times.map(Number));
+    },
+  };
+}
