@@ -23,7 +23,16 @@ copySources();
 writeManifest();
 // The SDK also needs type declarations, and syntax that Node.js 20 and browsers understand.
 tool("tsc", "-p", "sdk/tsconfig.build.json", "--outDir", dist);
-tool("vite", "build", "console", "--outDir", join(dist, "console/dist"), "--logLevel", "warn");
+tool(
+  "vite",
+  "build",
+  "console",
+  "--outDir",
+  join(dist, "console/dist"),
+  "--emptyOutDir",
+  "--logLevel",
+  "warn",
+);
 
 function copySources(): void {
   const filter = (path: string): boolean => !NOT_SHIPPED.some((each) => each.test(relative(root, path)));
