@@ -55,6 +55,11 @@ const CLIENT_MESSAGES: ReadonlySet<string> = new Set([
 
 const SQLSTATE = /^[0-9A-Z]{5}$/;
 
+/** The server's version, its encoding or a pooler rules out this database. The message says what to do. */
+export class UnsupportedDatabaseError extends Error {
+  override readonly name = "UnsupportedDatabaseError";
+}
+
 /** Classifies a database error. If it is not recognised, its chain of causes is checked. */
 export function classify(error: unknown): FailureClass {
   for (
@@ -62,6 +67,7 @@ export function classify(error: unknown): FailureClass {
     current instanceof Error && depth < 8;
     current = current.cause, depth++
   ) {
+    if (current instanceof UnsupportedDatabaseError) return "unavailable";
     const code = "code" in current && typeof current.code === "string" ? current.code : undefined;
     if (code !== undefined && NETWORK_CODES.has(code)) return "unavailable";
     if (code !== undefined && SQLSTATE.test(code))

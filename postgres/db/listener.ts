@@ -2,6 +2,9 @@ import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 
+import { inspectConnection } from "./connection.ts";
+import { UnsupportedDatabaseError } from "./errors.ts";
+
 /** Options for {@link createChannelListener}. */
 export interface ChannelListenerOptions {
   /** The URL of the primary. Replicas do not support LISTEN. */
@@ -24,8 +27,13 @@ export interface ChannelListener {
 
 const CONNECT_TIMEOUT_MS = 5_000;
 const RETRY_MS = 1_000;
+/** A pooler's mode rarely changes. */
+const UNSUPPORTED_RETRY_MS = 60_000;
 
-/** Does not connect until it is opened. Logs one warning per outage. */
+/**
+ * Does not connect until it is opened. Logs one warning per outage. Behind a transaction pooler it warns and does not
+ * listen, because the backend would pass to other clients.
+ */
 export function createChannelListener({
   url,
   channel,
@@ -54,13 +62,17 @@ export function createChannelListener({
       end(connection);
       if (!hasWarned) log.warn("Cannot receive PostgreSQL notifications; relying on polling", { error });
       hasWarned = true;
-      retry = setTimeout(() => void connect(), RETRY_MS).unref();
+      const delayMs = error instanceof UnsupportedDatabaseError ? UNSUPPORTED_RETRY_MS : RETRY_MS;
+      retry = setTimeout(() => void connect(), delayMs).unref();
     };
     connection.on("error", onLost).on("end", onLost);
     connection.on("notification", ({ payload }) => onNotify(payload));
     try {
       await connection.connect();
-      await connection.query(`listen ${channel}`);
+      const { pooling } = await inspectConnection(connection, url, CONNECT_TIMEOUT_MS);
+      if (pooling === "transaction")
+        throw new UnsupportedDatabaseError("LISTEN does not work through a pooler in transaction mode.");
+      await connection.query(`set idle_session_timeout = 0; listen ${channel}`);
     } catch (error) {
       onLost(error);
       return;

@@ -4,6 +4,8 @@ import pg from "pg";
 import { type Logger } from "#runtime/log.ts";
 import { type Span, type Tracer } from "#runtime/tracing.ts";
 
+import { setUpSession } from "./session.ts";
+
 /** The connection pools for one database. Code outside postgres/ only creates it, passes it on and disposes of it. */
 export interface Database extends AsyncDisposable {
   /** The main pool. */
@@ -49,28 +51,32 @@ const MAX_LIFETIME_S = 300;
 
 /**
  * Connects on first use and reconnects after an outage, so it never needs to be recreated. Waiting for a connection,
- * running a statement and idling in a transaction all have timeouts.
+ * running a statement and idling in a transaction all have timeouts. Every new connection goes through
+ * `setUpSession`, so an unsupported database counts as unavailable.
  */
 export function createDatabase(options: DatabaseOptions): Database {
-  const { logger, settings = {} } = options;
-  const startupOptions = Object.entries(settings).map(([name, value]) => `-c ${name}=${value}`);
-  // Timestamp columns are parsed from text, so their format must not depend on the server's configuration.
-  const sessionSetup = `set datestyle = iso${options.readOnly === true ? "; set default_transaction_read_only = on" : ""}`;
+  const { url, logger } = options;
   const createPool = (size: number, connectTimeoutMs: number, statementTimeoutMs: number): pg.Pool => {
+    const settings = {
+      // Set again because the URL can override the startup parameter, and stalled workers are found by this name.
+      application_name: options.applicationName,
+      statement_timeout: String(statementTimeoutMs),
+      idle_in_transaction_session_timeout: String(statementTimeoutMs),
+      ...(options.readOnly === true && { default_transaction_read_only: "on" }),
+      ...options.settings,
+    };
     const pool = new pg.Pool({
-      connectionString: options.url,
+      connectionString: url,
       application_name: options.applicationName,
       max: size,
       connectionTimeoutMillis: connectTimeoutMs,
-      statement_timeout: statementTimeoutMs,
       query_timeout: statementTimeoutMs + 1_000,
-      idle_in_transaction_session_timeout: statementTimeoutMs,
       idleTimeoutMillis: 30_000,
       maxLifetimeSeconds: MAX_LIFETIME_S,
       keepAlive: true,
       keepAliveInitialDelayMillis: 10_000,
-      ...(startupOptions.length > 0 && { options: startupOptions.join(" ") }),
-      verify: (client, done) => client.query(sessionSetup, (error) => done(error)),
+      verify: (client, done) =>
+        void setUpSession(client, { url, timeoutMs: connectTimeoutMs, settings }).then(() => done(), done),
     });
     // The pool does not listen for errors on a checked-out client, so losing the connection between two statements
     // would crash the process. The client's user gets the error from its next statement.
@@ -90,7 +96,7 @@ export function createDatabase(options: DatabaseOptions): Database {
   return {
     pool,
     probes,
-    ...(options.tracer && { startSpan: spansOf(options.tracer, options.url) }),
+    ...(options.tracer && { startSpan: spansOf(options.tracer, url) }),
     [Symbol.asyncDispose]: () => (closing ??= close()),
   };
 }

@@ -2,6 +2,7 @@ import pg from "pg";
 
 import { isLockTimeout, isQueryTimeout, QueryTimeoutError } from "./errors.ts";
 import { type Database } from "./pool.ts";
+import { backendPidOf } from "./session.ts";
 
 /**
  * A connection is replaced once the text of its prepared statements exceeds this length. With eight monthly partitions,
@@ -39,10 +40,10 @@ export async function read<R extends pg.QueryResultRow>(
   signal?: AbortSignal,
 ): Promise<readonly R[]> {
   signal?.throwIfAborted();
-  const client: pg.PoolClient & { readonly processID?: number } = await db.pool.connect();
+  const client = await db.pool.connect();
   let cancelled: Promise<unknown> | undefined;
   const cancel = (): void => {
-    cancelled = db.probes.query("select pg_cancel_backend($1)", [client.processID]).catch(() => {});
+    cancelled = db.probes.query("select pg_cancel_backend($1)", [backendPidOf(client)]).catch(() => {});
   };
   let shouldClose = false;
   try {

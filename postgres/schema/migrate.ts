@@ -7,7 +7,9 @@ import pg from "pg";
 import { type Logger } from "#runtime/log.ts";
 
 import { ensurePartitions } from "./partitions.ts";
+import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
+import { setUpSession } from "../db/session.ts";
 
 /** Options for {@link migrate}. */
 export interface MigrateOptions {
@@ -52,8 +54,8 @@ create table if not exists migration.applied (
  * one. It must be a single idempotent statement, because it can run without being recorded. Statements have no timeout,
  * but wait at most 10 s for a lock, because every reader and writer would queue behind them.
  *
- * @throws MigrationError if an applied file has changed, the database is ahead of the code or is not UTF-8, or a file
- * fails.
+ * @throws MigrationError if a file fails. Also, before anything changes, if the database is unsupported or ahead of the
+ * code, or an applied file has changed.
  */
 export async function migrate(options: MigrateOptions): Promise<readonly string[]> {
   const { url, logger } = options;
@@ -62,13 +64,12 @@ export async function migrate(options: MigrateOptions): Promise<readonly string[
     connectionString: url,
     application_name: APPLICATION_NAME,
     connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
-    lock_timeout: 10_000,
     keepAlive: true,
   });
   client.on("error", () => {}); // the running statement reports the error
   try {
     await client.connect();
-    await checkEncoding(client);
+    await setUp(client, url);
     await lock(client, options.lockWaitMs ?? 60_000);
     await client.query(CREATE_HISTORY);
     const pending = await findPending(client, migrations);
@@ -127,14 +128,13 @@ async function createPartitions(url: string, now: Date, logger: Logger): Promise
   for (const name of await ensurePartitions(db, now)) logger.info("Partition created", { name });
 }
 
-async function checkEncoding(client: pg.Client): Promise<void> {
-  const { rows } = await client.query<{ encoding: string }>(
-    "select current_setting('server_encoding') as encoding",
-  );
-  if (rows[0]!.encoding !== "UTF8")
-    throw new MigrationError(
-      `The database's encoding is ${rows[0]!.encoding}, which cannot store every event. Create it with encoding 'UTF8'.`,
-    );
+async function setUp(client: pg.Client, url: string): Promise<void> {
+  try {
+    await setUpSession(client, { url, timeoutMs: CONNECT_TIMEOUT_MS, settings: { lock_timeout: "10s" } });
+  } catch (error) {
+    // Without its cause, so that callers do not take it for an outage and wait.
+    throw error instanceof UnsupportedDatabaseError ? new MigrationError(error.message) : error;
+  }
 }
 
 async function migrationNames(folder: string): Promise<readonly string[]> {
@@ -166,26 +166,43 @@ async function lock(client: pg.Client, waitMs: number): Promise<void> {
   }
 }
 
-async function findPending(
-  client: pg.Client,
-  migrations: readonly Migration[],
-): Promise<readonly Migration[]> {
+/** Like {@link SchemaDifference}, and also the applied files whose hash has changed. */
+export interface HistoryDifference extends SchemaDifference {
+  readonly changed: readonly string[];
+}
+
+/** Compares the table migration.applied, which must exist, with Weir's migration files. It changes nothing. */
+export async function compareHistory(
+  client: pg.ClientBase,
+  migrations?: readonly Migration[],
+): Promise<HistoryDifference> {
+  const files = migrations ?? (await readMigrations(MIGRATIONS));
   const { rows } = await client.query<{ name: string; sha256: string }>(
     'select name, sha256 from migration.applied order by name collate "C"',
   );
   const applied = new Map(rows.map(({ name, sha256 }) => [name, sha256]));
-  const known = new Set(migrations.map(({ name }) => name));
-  const unknown = rows.filter(({ name }) => !known.has(name));
+  const known = new Map(files.map(({ name, sha256 }) => [name, sha256]));
+  return {
+    pending: [...known.keys()].filter((name) => !applied.has(name)),
+    unknown: [...applied.keys()].filter((name) => !known.has(name)),
+    changed: [...known.keys()].filter((name) => applied.has(name) && applied.get(name) !== known.get(name)),
+  };
+}
+
+async function findPending(
+  client: pg.Client,
+  migrations: readonly Migration[],
+): Promise<readonly Migration[]> {
+  const { pending, unknown, changed } = await compareHistory(client, migrations);
   if (unknown.length > 0)
     throw new MigrationError(
-      `The database is ahead of this code: it has ${unknown.map(({ name }) => name).join(", ")}. Run the newer version of Weir.`,
+      `The database is ahead of this code: it has ${unknown.join(", ")}. Run the newer version of Weir.`,
     );
-  const changed = migrations.filter(({ name, sha256 }) => applied.has(name) && applied.get(name) !== sha256);
   if (changed.length > 0)
     throw new MigrationError(
-      `Migrations were edited after being applied: ${changed.map(({ name }) => name).join(", ")}. Restore them and write a new migration instead.`,
+      `Migrations were edited after being applied: ${changed.join(", ")}. Restore them and write a new migration instead.`,
     );
-  return migrations.filter(({ name }) => !applied.has(name));
+  return migrations.filter(({ name }) => pending.includes(name));
 }
 
 async function apply(client: pg.Client, { name, text, sha256 }: Migration): Promise<void> {

@@ -1,0 +1,89 @@
+import pg from "pg";
+
+/**
+ * What is between the client and PostgreSQL: nothing that takes part in the protocol, a pooler that gives the client a
+ * backend of its own, or a pooler that shares backends between clients (transaction or statement mode).
+ */
+export type Pooling = "none" | "session" | "transaction";
+
+/** What {@link inspectConnection} found. */
+export interface ConnectionFacts {
+  readonly pooling: Pooling;
+  /** The backend's process id. Behind a pooler, pg's `processID` is a random number instead. */
+  readonly pid: number;
+  /** The major version, such as 18. */
+  readonly version: number;
+  readonly encoding: string;
+  readonly synchronousCommit: string;
+}
+
+// A standby rejects every query while the default isolation level is serializable.
+const READ_FACTS = `set transaction isolation level read committed;
+select pg_catalog.pg_backend_pid() as pid, pg_catalog.current_setting('server_version_num')::int / 10000 as version,
+  pg_catalog.current_setting('server_encoding') as encoding,
+  pg_catalog.current_setting('synchronous_commit') as "synchronousCommit"`;
+
+type Facts = Omit<ConnectionFacts, "pooling">;
+
+/**
+ * Describes a new connection to `url`. It leaves no state in the session, so it is safe behind any pooler. Behind one,
+ * it briefly opens a second connection. `timeoutMs` limits each step.
+ */
+export async function inspectConnection(
+  client: pg.ClientBase & { readonly processID?: number },
+  url: string,
+  timeoutMs: number,
+): Promise<ConnectionFacts> {
+  const facts = await readFacts(client, timeoutMs);
+  if (facts.pid === client.processID) return { ...facts, pooling: "none" };
+  const isShared = await sharesBackends(client, facts.pid, url, timeoutMs);
+  return { ...facts, pooling: isShared ? "transaction" : "session" };
+}
+
+/** A statement that fails in the client after `timeoutMs`, whatever the connection's own limit. */
+export function withTimeout(text: string, timeoutMs: number): pg.QueryConfig {
+  // pg's type declarations omit the option.
+  return { text, query_timeout: timeoutMs } as pg.QueryConfig;
+}
+
+async function readFacts(client: pg.ClientBase, timeoutMs: number): Promise<Facts> {
+  const results: unknown = await client.query(withTimeout(READ_FACTS, timeoutMs));
+  return (results as pg.QueryResult<Facts>[])[1]!.rows[0]!;
+}
+
+/**
+ * A pooler does not tell its clients its mode. In session mode, two clients always keep two different backends. In the
+ * other modes, the second client gets the backend that the first has just used, or a client's backend changes. Each
+ * asks twice in a row, because strict alternation would look like session mode with two backends used round-robin.
+ */
+async function sharesBackends(
+  first: pg.ClientBase,
+  firstPid: number,
+  url: string,
+  timeoutMs: number,
+): Promise<boolean> {
+  const second = new pg.Client({
+    connectionString: url,
+    application_name: "weir pooler check",
+    connectionTimeoutMillis: timeoutMs,
+  });
+  second.on("error", () => {}); // the running statement reports the error
+  try {
+    await second.connect();
+    const { pid: secondPid } = await readFacts(second, timeoutMs);
+    if (secondPid === firstPid) return true;
+    for (const client of [second, first, first, second, second, first, first]) {
+      const { pid } = await readFacts(client, timeoutMs);
+      if (pid !== (client === first ? firstPid : secondPid)) return true;
+    }
+    return false;
+  } catch (error) {
+    throw new Error(
+      `Cannot check the connection pooler's mode, which needs one spare connection in its pool: ${(error as Error).message}`,
+      { cause: error },
+    );
+  } finally {
+    // Not awaited: a pooler that has stopped responding would never confirm it.
+    second.end().catch(() => undefined);
+  }
+}
