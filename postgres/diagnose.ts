@@ -1,0 +1,321 @@
+import pg from "pg";
+
+import { type Config } from "#runtime/config.ts";
+import { type Finding } from "#runtime/finding.ts";
+
+import { type ConnectionFacts, inspectConnection } from "./db/connection.ts";
+import { isPermissionDenied } from "./db/errors.ts";
+import { unmetRequirements, VERSIONS } from "./db/session.ts";
+import { compareHistory } from "./schema/migrate.ts";
+
+/** The groups of settings that {@link diagnosePostgres} reads. */
+export type PostgresSettings = Pick<Config, "database" | "search" | "tail" | "admin" | "delivery" | "outbox">;
+
+/** A finding without the name of its check. */
+type Result =
+  | { readonly status: "ok"; readonly message: string }
+  | { readonly status: "note" | "problem"; readonly message: string; readonly remedy: string };
+
+/** The checks of one database by name, in the order in which they run. */
+type Checks = Readonly<
+  Record<string, (client: pg.Client, facts: ConnectionFacts) => Result | Promise<Result>>
+>;
+
+const STEP_TIMEOUT_MS = 5_000;
+const TOTAL_TIMEOUT_MS = 15_000;
+const MAX_CLOCK_DIFFERENCE_MS = 1_000;
+const OLDEST_OUTBOX_VERSION = 14;
+const SCHEMAS = "{admin,consumer,delivery,events,migration}";
+
+const ok = (message: string): Result => ({ status: "ok", message });
+const note = (message: string, remedy: string): Result => ({ status: "note", message, remedy });
+const problem = (message: string, remedy: string): Result => ({ status: "problem", message, remedy });
+
+/**
+ * Checks Weir's database, the read replica and the outboxes. It changes nothing, not even a session setting, takes
+ * about 15 s at most, and never rejects.
+ */
+export async function diagnosePostgres(settings: PostgresSettings): Promise<Finding[]> {
+  const { database, search, outbox } = settings;
+  const findings = await Promise.all([
+    diagnose("PostgreSQL", "WEIR_DATABASE_URL", database.url, {
+      ...REQUIREMENTS,
+      rights: checkRights,
+      schema: checkSchema,
+      clock: checkClock,
+      "connection limit": (client) => checkConnectionLimit(client, settings),
+      durability: checkDurability,
+    }),
+    search.databaseUrl === undefined
+      ? []
+      : diagnose("Read replica", "WEIR_READ_DATABASE_URL", search.databaseUrl, {
+          ...REQUIREMENTS,
+          rights: checkReadRights,
+        }),
+    ...outbox.outboxes.map(({ id, url }) =>
+      diagnose(`Outbox ${id}`, "WEIR_OUTBOXES", url, {
+        schema: checkOutboxSchema,
+        pooler: (_, facts) => checkOutboxPooler(facts, outbox.listen),
+      }),
+    ),
+  ]);
+  return findings.flat();
+}
+
+/** Connects and runs the checks. Stops at the first one that loses the connection or times out. */
+async function diagnose(subject: string, variable: string, url: string, checks: Checks): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  const report = (name: string, result: Result): unknown =>
+    findings.push({ check: `${subject} ${name}`, ...result });
+  let client: pg.Client | undefined;
+  // Destroying the socket fails the running statement and every later one.
+  const close = (): unknown => client?.connection.stream.destroy();
+  const timer = setTimeout(close, TOTAL_TIMEOUT_MS);
+  let current = "connection";
+  try {
+    client = new pg.Client({
+      connectionString: url,
+      application_name: "weir doctor",
+      connectionTimeoutMillis: STEP_TIMEOUT_MS,
+      query_timeout: STEP_TIMEOUT_MS,
+    });
+    client.on("error", () => {}); // the running statement reports the error
+    await client.connect();
+    const facts = await inspectConnection(client, url, STEP_TIMEOUT_MS);
+    report(current, ok(`Connected to database ${client.database} as ${client.user}.`));
+    for (const [name, check] of Object.entries(checks)) {
+      current = name;
+      report(name, await Promise.resolve(check(client, facts)).catch(reportRejectedQuery));
+    }
+    await client.end();
+  } catch (error) {
+    report(current, problem(`${messageOf(error)}.`, connectionRemedy(error, variable)));
+  } finally {
+    clearTimeout(timer);
+    close();
+  }
+  return findings;
+}
+
+/** Turns an error that leaves the connection usable into a result, and rethrows any other. */
+function reportRejectedQuery(error: unknown): Result {
+  if (!(error instanceof pg.DatabaseError)) throw error;
+  return problem(
+    `The check failed: ${error.message}.`,
+    isPermissionDenied(error)
+      ? "Give the role the rights in docs/postgresql.md, or for an outbox those in docs/outbox.md."
+      : "Look for the cause in PostgreSQL's log, then run the check again.",
+  );
+}
+
+function messageOf(error: unknown): string {
+  // Connecting to a name with several addresses fails with one error for each, and no message of its own.
+  if (error instanceof AggregateError) return messageOf(error.errors[0]);
+  return error instanceof Error ? error.message : String(error);
+}
+
+function connectionRemedy(error: unknown, variable: string): string {
+  const code = error instanceof pg.DatabaseError ? error.code : undefined;
+  if (code?.startsWith("28")) return `Check the user, password and sslmode in ${variable}, and pg_hba.conf.`;
+  if (code === "3D000") return `Create the database, or correct its name in ${variable}.`;
+  if (code === "53300") return "Close other connections, or raise the connection limit.";
+  if (messageOf(error).includes("unsupported startup parameter"))
+    return `The pooler rejects this parameter. Remove it from ${variable}, and unset PGOPTIONS.`;
+  return `Check ${variable}, including its TLS parameters, and that this machine can reach the server.`;
+}
+
+const REQUIREMENTS: Checks = {
+  version: (_, facts) =>
+    unmet(facts, "version") ??
+    (facts.version > VERSIONS.newest
+      ? note(
+          `Weir has not been tested with PostgreSQL ${facts.version}.`,
+          `Prefer PostgreSQL ${VERSIONS.oldest} to ${VERSIONS.newest}, or upgrade Weir.`,
+        )
+      : ok(`PostgreSQL ${facts.version} is supported.`)),
+  encoding: (_, facts) => unmet(facts, "encoding") ?? ok("The encoding is UTF8."),
+  pooler: (_, facts) => unmet(facts, "pooler") ?? describePooling(facts),
+};
+
+function unmet(facts: ConnectionFacts, name: "version" | "encoding" | "pooler"): Result | undefined {
+  const requirement = unmetRequirements(facts)[name];
+  return requirement && { status: "problem", ...requirement };
+}
+
+function describePooling({ pooling }: ConnectionFacts): Result {
+  return ok(pooling === "none" ? "No connection pooler was detected." : `The pooler is in ${pooling} mode.`);
+}
+
+async function queryRow<Row extends pg.QueryResultRow>(client: pg.Client, text: string): Promise<Row> {
+  return (await client.query<Row>(text)).rows[0]!;
+}
+
+/** SQL: whether a table exists. Unlike to_regclass, it needs no right on the schema. */
+function hasTable(schema: string, table: string): string {
+  return `exists (select from pg_tables where schemaname = '${schema}' and tablename = '${table}')`;
+}
+
+async function checkRights(client: pg.Client): Promise<Result> {
+  const { isReadOnly, canCreate, role, database, owner } = await queryRow<{
+    isReadOnly: boolean;
+    canCreate: boolean;
+    role: string;
+    database: string;
+    owner: string | null;
+  }>(
+    client,
+    `select current_setting('transaction_read_only')::bool as "isReadOnly",
+      has_database_privilege(current_database(), 'create')
+        and (has_database_privilege(current_database(), 'temporary') or ${hasTable("events", "row_group")}) as "canCreate",
+      quote_ident(current_user) as role, quote_ident(current_database()) as database,
+      (select quote_ident(min(tableowner)) from pg_tables
+        where schemaname = any ('${SCHEMAS}') and not pg_has_role(tableowner, 'usage')) as owner`,
+  );
+  if (isReadOnly)
+    return problem(
+      "The database is read-only.",
+      "Set WEIR_DATABASE_URL to the primary, and turn default_transaction_read_only off.",
+    );
+  if (owner !== null)
+    return problem(
+      `Weir's tables belong to ${owner}, so ${role} can neither migrate nor maintain them.`,
+      `Connect as ${owner}, or run: grant ${owner} to ${role}`,
+    );
+  if (!canCreate)
+    return problem(
+      `${role} lacks the rights that migrations need.`,
+      `Run: grant create, temporary on database ${database} to ${role}`,
+    );
+  return ok(`${role} can migrate and maintain the database.`);
+}
+
+async function checkReadRights(client: pg.Client): Promise<Result> {
+  const { denied } = await queryRow<{ denied: string | null }>(
+    client,
+    `select min(nspname || '.' || relname) as denied from pg_class join pg_namespace n on n.oid = relnamespace
+    where nspname in ('consumer', 'delivery', 'events') and relkind in ('r', 'p')
+      and not (has_schema_privilege(n.oid, 'usage') and has_table_privilege(pg_class.oid, 'select'))`,
+  );
+  return denied === null
+    ? ok("The role can read Weir's tables.")
+    : problem(`The role cannot read ${denied}.`, "Connect as the tables' owner, or grant pg_read_all_data.");
+}
+
+async function checkSchema(client: pg.Client): Promise<Result> {
+  const { isMigrated, taken } = await queryRow<{ isMigrated: boolean; taken: string | null }>(
+    client,
+    `select ${hasTable("migration", "applied")} as "isMigrated",
+      (select min(nspname::text) from pg_namespace where nspname = any ('${SCHEMAS}') and nspname <> 'migration') as taken`,
+  );
+  if (!isMigrated && taken !== null)
+    return problem(`The database already has a schema named ${taken}.`, "Give Weir a database of its own.");
+  if (!isMigrated) return note("The database has not been migrated yet.", "Run `weir migrate`.");
+  const { pending, unknown, changed } = await compareHistory(client);
+  if (changed.length > 0)
+    return problem(
+      `Migrations were edited after being applied: ${changed.join(", ")}.`,
+      "Restore the files, or install Weir again.",
+    );
+  if (unknown.length > 0)
+    return note(`A newer version of Weir has applied ${unknown.join(", ")}.`, "Upgrade this installation.");
+  if (pending.length > 0) return note(`Pending migrations: ${pending.join(", ")}.`, "Run `weir migrate`.");
+  return ok("The schema is up to date.");
+}
+
+async function checkClock(client: pg.Client): Promise<Result> {
+  const before = Date.now();
+  const { now } = await queryRow<{ now: string }>(
+    client,
+    "select (extract(epoch from clock_timestamp()) * 1000)::int8 as now",
+  );
+  // PostgreSQL read its clock at some point during the round trip, so only the excess is certain.
+  const [aheadMs, behindMs] = [Number(now) - Date.now(), before - Number(now)];
+  const differenceMs = Math.max(aheadMs, behindMs);
+  if (differenceMs <= MAX_CLOCK_DIFFERENCE_MS) return ok("The clocks agree to within a second.");
+  return note(
+    `PostgreSQL's clock is ${Math.round(differenceMs / 1000)} s ${aheadMs > 0 ? "ahead of" : "behind"} this machine's.`,
+    "Synchronise both clocks with NTP.",
+  );
+}
+
+/**
+ * Connections beyond the configurable pools. A server has 10 in pools of fixed size, a probe connection for each of its
+ * 7 pools, and 2 listeners. A worker has 2 probe connections and 2 listeners.
+ */
+const FIXED_CONNECTIONS = { server: 19, worker: 4 };
+
+async function checkConnectionLimit(client: pg.Client, settings: PostgresSettings): Promise<Result> {
+  const { database, search, tail, admin, delivery } = settings;
+  const server = search.poolSize + search.exports + tail.reads + admin.poolSize + FIXED_CONNECTIONS.server;
+  const worker = database.poolSize + delivery.poolSize + FIXED_CONNECTIONS.worker;
+  const { allowed } = await queryRow<{ allowed: number }>(
+    client,
+    `select least(
+      current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+        - coalesce(current_setting('reserved_connections', true)::int, 0),
+      (select nullif(rolconnlimit, -1) from pg_roles where rolname = session_user),
+      (select nullif(datconnlimit, -1) from pg_database where datname = current_database())) as allowed`,
+  );
+  const message = `PostgreSQL allows ${allowed} connections. Each server process uses up to ${server}, and each worker up to ${worker}.`;
+  return server + worker <= allowed
+    ? ok(message)
+    : note(
+        message,
+        "Raise max_connections and any limit on the role or database, or reduce the pools (docs/postgresql.md).",
+      );
+}
+
+async function checkDurability(client: pg.Client, facts: ConnectionFacts): Promise<Result> {
+  const { fsync, fullPageWrites, replicationRole } = await queryRow<{
+    fsync: boolean;
+    fullPageWrites: boolean;
+    replicationRole: string;
+  }>(
+    client,
+    `select current_setting('fsync')::bool as fsync, current_setting('full_page_writes')::bool as "fullPageWrites",
+      current_setting('session_replication_role') as "replicationRole"`,
+  );
+  if (!fsync)
+    return problem(
+      "fsync is off, so a power failure can lose or corrupt stored events.",
+      "Set fsync = on, unless your provider makes commits durable in another way.",
+    );
+  if (replicationRole === "replica")
+    return problem(
+      "session_replication_role is replica, which disables the triggers that keep counts correct.",
+      "Reset session_replication_role for Weir's role and database.",
+    );
+  if (!fullPageWrites)
+    return note(
+      "full_page_writes is off, so a power failure can corrupt pages.",
+      "Set full_page_writes = on, unless the storage writes pages atomically.",
+    );
+  return ok(
+    facts.synchronousCommit === "off"
+      ? "Commits are durable: synchronous_commit is off, but Weir turns it on for its own connections."
+      : "Commits are durable.",
+  );
+}
+
+async function checkOutboxSchema(client: pg.Client, { version }: ConnectionFacts): Promise<Result> {
+  if (version < OLDEST_OUTBOX_VERSION)
+    return problem(
+      `PostgreSQL ${version} is not supported.`,
+      `Use PostgreSQL ${OLDEST_OUTBOX_VERSION} or newer.`,
+    );
+  const { isInstalled } = await queryRow<{ isInstalled: boolean }>(
+    client,
+    `select ${hasTable("weir", "outbox")} as "isInstalled"`,
+  );
+  if (!isInstalled) return problem("The outbox is not installed.", "Run `weir outbox install`.");
+  await client.query("select from weir.outbox, weir.published, weir.poisoned, weir.relays limit 0");
+  return ok(`The outbox is installed on PostgreSQL ${version}, and the role can read it.`);
+}
+
+function checkOutboxPooler(facts: ConnectionFacts, listen: boolean): Result {
+  if (facts.pooling !== "transaction" || !listen) return describePooling(facts);
+  return note(
+    "The pooler is in transaction mode, so relays cannot use LISTEN and only poll.",
+    "Connect directly for lower latency, or set WEIR_OUTBOX_LISTEN=false to silence the warning.",
+  );
+}
