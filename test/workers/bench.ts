@@ -8,6 +8,7 @@ import { type OutgoingRecord } from "#kafka/ports.ts";
 import { encodeRecord } from "#kafka/record.ts";
 import { topicTable } from "#kafka/admin/topics.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createPersistRole } from "../../workers/persist/role.ts";
@@ -64,15 +65,7 @@ export interface Worker extends AsyncDisposable {
 }
 
 /** Only used for Weir's message size limits. */
-const [EVENTS, DEAD_LETTERS] = topicTable({
-  replication: 1,
-  events: "events",
-  eventsPartitions: 1,
-  eventsRetentionMs: 1,
-  deadLetters: "dead-letters",
-  deadLettersPartitions: 1,
-  deadLettersRetentionMs: 1,
-});
+const [EVENTS, DEAD_LETTERS] = topicTable(loadConfig(["topics"], {}).topics);
 
 /** Sets up one test on the shared services. `postgres` is the superuser URL of another server to use instead. */
 export async function openBench(partitions = 1, postgres?: string): Promise<Bench> {

@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
 import { topicTable } from "#kafka/admin/topics.ts";
 import { getRedrive, type Redrive, type NewRedrive, startRedrive } from "#postgres/dead-letters/redrives.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createRedriveRole, type RedriveRoleOptions } from "../../workers/dead-letters/redrive-role.ts";
@@ -74,15 +75,7 @@ export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Run
   const { connection, admin } = bench.broker;
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
-  const [{ maxMessageBytes }] = topicTable({
-    replication: 1,
-    events: bench.events,
-    eventsPartitions: bench.partitions,
-    eventsRetentionMs: 1,
-    deadLetters: bench.deadLetters,
-    deadLettersPartitions: 1,
-    deadLettersRetentionMs: 1,
-  });
+  const [{ maxMessageBytes }] = topicTable(loadConfig(["topics"], {}).topics);
   const producer = kafkaClient.createProducer({
     connection,
     topics: [{ name: bench.events, maxMessageBytes }],
