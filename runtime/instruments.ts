@@ -1,5 +1,6 @@
 import { type Reason } from "#core/reason.ts";
 
+import { DEAD_LETTER_GAUGES, type DeadLetterGauges } from "./instruments/dead-letters.ts";
 import {
   DELIVERY_COUNTERS,
   DELIVERY_GAUGES,
@@ -49,6 +50,7 @@ export interface Counters extends DeliveryCounters, OutboxCounters {
   "weir.dead_letters.reconciled": { readonly outcome: "restored" | "moved" | "foreign" };
   "weir.store.retention.partitions": { readonly outcome: "detached" | "dropped" };
   "weir.store.retention.duplicates": Unlabelled;
+  "weir.store.retention.rows": { readonly table: "dead_letter" | "replay" | "skip" | "audit_entry" };
   "weir.tail.events": { readonly source: "ring" | "store" };
   "weir.tail.reads": { readonly by: "reader" | "catch_up" };
   "weir.tail.gaps": { readonly reason: "LAG" | "EXPIRED" };
@@ -73,7 +75,7 @@ export interface Histograms extends DeliveryHistograms, OutboxHistograms {
 }
 
 /** The gauges and their labels. They are read at collection time. */
-export interface Gauges extends DeliveryGauges, OutboxGauges {
+export interface Gauges extends DeadLetterGauges, DeliveryGauges, OutboxGauges {
   "weir.connections.active": { readonly protocol: "http/1.1" | "h2" };
   "weir.streams.active": Unlabelled;
   "weir.request.bodies.size": Unlabelled;
@@ -180,6 +182,11 @@ export const COUNTERS: { readonly [N in keyof Counters]: Instrument<Counters[N]>
     unit: "{row}",
     help: "Duplicate-event rows removed by retention.",
     labels: NONE,
+  },
+  "weir.store.retention.rows": {
+    unit: "{row}",
+    help: "Rows removed by WEIR_RETENTION_ACCOUNTING and WEIR_RETENTION_AUDIT_LOG.",
+    labels: { table: ["dead_letter", "replay", "skip", "audit_entry"] },
   },
   "weir.tail.events": {
     unit: "{event}",
@@ -370,6 +377,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
     help: "Event loop delay since the previous scrape or export.",
     labels: { statistic: ["p50", "p99", "max"] },
   },
+  ...DEAD_LETTER_GAUGES,
   ...DELIVERY_GAUGES,
   ...OUTBOX_GAUGES,
 };

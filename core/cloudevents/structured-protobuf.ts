@@ -13,7 +13,8 @@ import {
   varintTag,
 } from "../encoding/protobuf-reader.ts";
 import { createProtobufWriter, type ProtobufWriter } from "../encoding/protobuf-writer.ts";
-import { decodeUtf8, decodeUtf8At } from "../encoding/utf8.ts";
+import { isTimestampInRange, timestampFrom } from "../encoding/timestamp.ts";
+import { decodeUtf8, decodeUtf8At, decodeUtf8Lossy } from "../encoding/utf8.ts";
 
 /** The media type of an event in the protobuf format. */
 export const STRUCTURED_PROTOBUF = "application/cloudevents+protobuf";
@@ -92,6 +93,35 @@ export function decodeStructuredProtobuf(bytes: Uint8Array): Decoded {
   }
   const [, id, source, specVersion, type] = texts;
   return decodeEventMessage({ id, source, specVersion, type, attributes, data }, createViolationCollector());
+}
+
+const FIELD_NAMES = new Map([
+  [ID, "id"],
+  [SOURCE, "source"],
+  [SPEC_VERSION, "specversion"],
+  [TYPE, "type"],
+]);
+
+/** Returns the text and time attributes of a message that may be truncated or invalid, without validating them. */
+export function readProtobufAttributes(
+  bytes: Uint8Array,
+): readonly (readonly [name: string, text: string])[] {
+  const fields = new Map<string, string>();
+  const attributes = new Map<string, AttributeValue>();
+  readFields(bytes, 0, bytes.length, (tag, start, end) => {
+    const name = FIELD_NAMES.get(tag);
+    if (name !== undefined) fields.set(name, decodeUtf8Lossy(bytes.subarray(start, end)));
+    else if (tag === ATTRIBUTES) readEntry(bytes, start, end, attributes);
+    return true;
+  });
+  const texts = [...attributes].flatMap(([name, attribute]): [string, string][] => {
+    if (attribute.case === undefined) return [];
+    if (attribute.case !== "ceTimestamp")
+      return typeof attribute.value === "string" ? [[name, attribute.value]] : [];
+    const [seconds, nanos] = [Number(attribute.value.seconds), attribute.value.nanos];
+    return isTimestampInRange(seconds, nanos) ? [[name, timestampFrom(seconds, nanos).text]] : [];
+  });
+  return [...texts, ...fields];
 }
 
 // Each reader below merges the message between `start` and `end` into the value read so far. It returns undefined or

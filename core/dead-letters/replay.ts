@@ -1,17 +1,24 @@
 import { ACCEPT_TIME, acceptTimeOf } from "../accept-time.ts";
-import { type DeadLetterIdentity, formatDeadLetterName } from "./name.ts";
+import { type DeadLetterIdentity, formatDeadLetterName, parseDeadLetterName } from "./name.ts";
 import { type DeadLetter } from "./dead-letter.ts";
 import { type KafkaHeader } from "../cloudevents/kafka-binary.ts";
 import { partitionForKey } from "../partition-key.ts";
 import { BATCH_OVERHEAD, recordSize } from "../record-size.ts";
 import { type Result } from "../reason.ts";
 import { timestampFrom, toMicrosWithin } from "../encoding/timestamp.ts";
-import { encodeUtf8 } from "../encoding/utf8.ts";
+import { decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
 
 /** The header that holds, in decimal, how many times a record has been replayed. */
 export const REPLAY_ATTEMPT = "weir-replay-attempt";
 /** The header that names the dead letter a record was replayed from. */
 export const REPLAY_OF = "weir-replay-of";
+
+/** Returns the dead letter that a record says it was replayed from. */
+export function replayedFrom(headers: readonly KafkaHeader[]): DeadLetterIdentity | undefined {
+  const value = headers.find(([name]) => name === REPLAY_OF)?.[1];
+  const parsed = value && parseDeadLetterName(decodeUtf8(value) ?? "");
+  return parsed?.ok ? parsed.value : undefined;
+}
 
 /** The maximum number of replays. A record that has failed four times needs an operator. */
 export const REPLAY_BUDGET = 3;

@@ -46,6 +46,19 @@ export function readJsonObject(
   return readDocument(text, OPEN_OBJECT, members, (start) => membersEnd(text, start, members, limit));
 }
 
+/**
+ * Returns the members of an object, or of an array's first element, that precede the first syntax error.
+ *
+ * @param limit At most `limit + 1` members are returned.
+ */
+export function readLeadingMembers(text: string, limit: number): readonly JsonMember[] {
+  const members: JsonMember[] = [];
+  let start = skipSpace(text, text.startsWith("\ufeff") ? 1 : 0);
+  if (text.charCodeAt(start) === OPEN_ARRAY) start = skipSpace(text, start + 1);
+  if (text.charCodeAt(start) === OPEN_OBJECT) membersEnd(text, start, members, limit);
+  return members;
+}
+
 /** The members of an array element, or undefined if the element is not an object. */
 export type JsonElement = readonly JsonMember[] | undefined;
 

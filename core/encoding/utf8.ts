@@ -5,11 +5,12 @@ declare const TextEncoder: new () => {
 };
 declare const TextDecoder: new (
   label: "utf-8",
-  options: { fatal: true; ignoreBOM: true },
+  options: { fatal: boolean; ignoreBOM: true },
 ) => { decode(bytes: Uint8Array): string };
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+const lossyDecoder = new TextDecoder("utf-8", { fatal: false, ignoreBOM: true });
 
 /** Encodes text as UTF-8. A lone surrogate becomes U+FFFD, so check `isWellFormed` first if that matters. */
 export function encodeUtf8(text: string): Uint8Array {
@@ -53,6 +54,11 @@ export function decodeUtf8(bytes: Uint8Array): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Like `decodeUtf8`, but replaces invalid bytes with U+FFFD. */
+export function decodeUtf8Lossy(bytes: Uint8Array): string {
+  return lossyDecoder.decode(bytes);
 }
 
 /** Like `decodeUtf8`, for a range of the bytes. */

@@ -69,6 +69,20 @@ export async function listEntries(
     .limit(limit);
 }
 
+const DELETE_BATCH_SIZE = 10_000;
+
+/** Deletes the entries from before the cutoff, and returns how many. */
+export async function deleteEntries(db: Database, cutoff: Date, signal: AbortSignal): Promise<number> {
+  // Ids grow with time, so each batch needs to read only the lowest ones.
+  const text = `delete from admin.audit_entry
+    where time < $1 and id = any(array(select id from admin.audit_entry order by id limit ${DELETE_BATCH_SIZE}))`;
+  for (let deleted = 0; ;) {
+    const count = (await db.pool.query(text, [cutoff])).rowCount ?? 0;
+    deleted += count;
+    if (count === 0 || signal.aborted) return deleted;
+  }
+}
+
 /** Replaces NUL and lone surrogates, which callers can send but PostgreSQL cannot store. */
 function sanitize(text: string): string {
   return text.toWellFormed().replaceAll("\0", "\ufffd");

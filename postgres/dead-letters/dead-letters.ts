@@ -1,17 +1,20 @@
 import type pg from "pg";
 
+import { type RecordAttributes } from "#core/dead-letters/attributes.ts";
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
-import { and, eq, sql } from "../db/drizzle.ts";
 import { type ElementType, type ElementValue, encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
 import { compileFilter } from "../filter/compile.ts";
 import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
-import { ormRead } from "../db/orm.ts";
 import { read } from "../db/read.ts";
-import { deadLetters as deadLetterTable, foreignRecords } from "../schema/tables/dead-letters.ts";
+import { NAMED, namesAsArrays } from "./names.ts";
+import { IS_UNRESOLVED } from "./resolution.ts";
+
+/** Only UNRESOLVED needs attention. SUPERSEDED means that another dead letter of the same record has taken its place. */
+export type DeadLetterState = "UNRESOLVED" | "REPLAYED" | "DISMISSED" | "SUPERSEDED";
 
 /**
  * A row of the dead-letter index. An empty group marks a foreign record: one that Weir did not write to the dead-letter
@@ -32,8 +35,14 @@ export interface IndexedDeadLetter extends DeadLetterIdentity {
   /** The dead-letter topic, and the dead letter's position in it if that is known. */
   readonly letterTopic: string;
   readonly letterPosition: LogPosition | undefined;
-  /** The event's identity, if the record had one. */
-  readonly event: { readonly source: string; readonly id: string } | undefined;
+  /** Undefined for a foreign record. */
+  readonly state: DeadLetterState | undefined;
+  /** Who dismissed it, when and why. */
+  readonly dismissal:
+    | { readonly time: bigint; readonly principal: string; readonly note: string }
+    | undefined;
+  /** Undefined if none could be read from the record. */
+  readonly attributes: Omit<RecordAttributes, "time"> | undefined;
   readonly principal: string;
   readonly valueSize: number | undefined;
   readonly preview: Uint8Array;
@@ -48,7 +57,7 @@ export interface DeadLetterCursor extends LogPosition {
 }
 
 /**
- * The filter fields that the dead-letter index supports. The attributes are the event's, if the record had one. `time`
+ * The filter fields that the dead-letter index supports. The attributes are those that could be read from the record. `time`
  * is when the record was dead-lettered, `receive_time` is its own timestamp, and `partition` and `offset` are its
  * original position. For a foreign record, both times are its timestamp and the position is in the dead-letter topic.
  */
@@ -65,9 +74,9 @@ export const DEAD_LETTER_FIELDS: readonly string[] = [
 
 /** Which dead letters to select, and how many. */
 export interface DeadLetterSelection {
-  /** The consumer group and its dead-letter topic. That topic's foreign records are included. */
   readonly group: string;
-  readonly letterTopic: string;
+  /** The dead-letter topic whose foreign records are included, if any. */
+  readonly letterTopic: string | undefined;
   /** Listings use "newest" first, and replays "oldest" first. */
   readonly order: "newest" | "oldest";
   /** Only dead letters with this reason. */
@@ -76,8 +85,8 @@ export interface DeadLetterSelection {
   readonly filter: Filter | undefined;
   /** The value of `now` in the filter, in milliseconds since 1970. */
   readonly now: number;
-  /** Only dead letters that have never been replayed. */
-  readonly unreplayed: boolean;
+  /** Leave out resolved dead letters. */
+  readonly unresolved: boolean;
   /**
    * Only rows written before this time, in microseconds since 1970. It uses PostgreSQL's clock, whereas `time` uses a
    * worker's.
@@ -107,16 +116,17 @@ const CHUNK_ROWS = 5_000;
 
 const SELECT_DEAD_LETTERS = `select group_id, topic, partition, "offset", time, record_time, replayed_at, attempt, replays, reason, detail,
   letter_topic, letter_partition, letter_offset, source, id, type, subject, principal, value_size, preview,
-  null::bytea as key_preview, recorded_at from consumer.dead_letter`;
+  null::bytea as key_preview, recorded_at, resolved_at, resolved_by, resolve_note from consumer.dead_letter`;
 const SELECT_FOREIGN = `select '' collate "C", topic, partition, "offset", time, time, null, 0, 0, '' collate "C", why,
-  topic, partition, "offset", null, null, null, null, null, value_size, preview, key_preview, '-infinity'::timestamptz
-  from consumer.foreign_letter`;
+  topic, partition, "offset", null, null, null, null, null, value_size, preview, key_preview, '-infinity'::timestamptz,
+  null, null, null from consumer.foreign_letter`;
 // Filters compile to the column names of events.event. These aliases supply the names that differ.
 const EVENT_ALIASES = "time as occurred_at, record_time as receive_time, '' as time_text";
 
 const MICROS = (column: string): string => `(extract(epoch from ${column}) * 1000000)::bigint`;
 const COLUMNS = `group_id, topic, partition, "offset", reason, detail, attempt, replays, letter_topic, letter_partition,
-  letter_offset, source, id, principal, value_size, preview, key_preview, ${MICROS("time")} as time,
+  letter_offset, source, id, type, subject, principal, value_size, preview, key_preview, resolved_by, resolve_note,
+  ${MICROS("resolved_at")} as resolve_time, ${MICROS("time")} as time,
   ${MICROS("record_time")} as record_time, ${MICROS("replayed_at")} as replay_time`;
 
 /**
@@ -134,7 +144,7 @@ export async function selectDeadLetters(
   let { after } = selection;
   let scanned = 0;
   for (;;) {
-    const isFiltered = selection.unreplayed || selection.filter !== undefined;
+    const isFiltered = selection.unresolved || selection.filter !== undefined;
     const chunk = isFiltered ? CHUNK_ROWS : selection.limit - deadLetters.length + 1;
     const rows = await read<ScannedRow>(db, scanStatement({ ...selection, after }, chunk));
     const total = Number(rows.at(-1)?.total ?? 0);
@@ -161,16 +171,17 @@ export async function selectDeadLetters(
  * index range.
  */
 export function scanStatement(selection: DeadLetterSelection, chunk: number): pg.QueryConfig {
-  const { order, reason, unreplayed, recordedBefore, filter, now, after } = selection;
+  const { order, reason, letterTopic, unresolved, recordedBefore, filter, now, after } = selection;
   const parameters = createParameters();
   const { bind } = parameters;
   const limit = bind(chunk, "int");
   const deadLetters = `${SELECT_DEAD_LETTERS} where group_id = ${bind(selection.group, "text")}`;
+  const sources = [
+    reason === undefined ? deadLetters : `${deadLetters} and reason = ${bind(reason, "text")}`,
+  ];
   // A foreign record has no reason.
-  const sources =
-    reason === undefined
-      ? [deadLetters, `${SELECT_FOREIGN} where topic = ${bind(selection.letterTopic, "text")}`]
-      : [`${deadLetters} and reason = ${bind(reason, "text")}`];
+  if (reason === undefined && letterTopic !== undefined)
+    sources.push(`${SELECT_FOREIGN} where topic = ${bind(letterTopic, "text")}`);
   const [comparison, orderBy] =
     order === "newest"
       ? ["<", `time desc, topic, partition, "offset"`]
@@ -186,7 +197,7 @@ export function scanStatement(selection: DeadLetterSelection, chunk: number): pg
     sources.map((from) => `(${from}${range} order by ${orderBy} limit ${limit})`),
   );
   const conditions = [
-    ...(unreplayed ? ["replayed_at is null"] : []),
+    ...(unresolved ? [IS_UNRESOLVED] : []),
     ...(recordedBefore === undefined
       ? []
       : [`recorded_at < ${bind(encodeTimestamptz(recordedBefore), "timestamptz")}`]),
@@ -217,57 +228,6 @@ export async function findDeadLetters(
     values: namesAsArrays(names),
   });
   return rows.map(toDeadLetter);
-}
-
-/** The number of dead letters. */
-export interface DeadLetterCounts {
-  /** Per original partition. Partitions without dead letters are omitted. */
-  readonly partitions: readonly {
-    readonly partition: number;
-    readonly deadLetters: bigint;
-    readonly replayed: bigint;
-  }[];
-  /** The number of foreign records in the dead-letter topic. */
-  readonly foreign: bigint;
-}
-
-/**
- * Counts a group's dead letters from one topic.
- *
- * @throws QueryTimeoutError if a query exceeds the pool's statement timeout.
- */
-export async function countDeadLetters(
-  db: Database,
-  of: { readonly group: string; readonly topic: string; readonly letterTopic: string },
-): Promise<DeadLetterCounts> {
-  const { group, topic, partition, replayedAt } = deadLetterTable;
-  const count = sql`count(*)`.mapWith(BigInt);
-  const [partitions, [foreign]] = await Promise.all([
-    ormRead(db)
-      .select({ partition, deadLetters: count, replayed: sql`count(${replayedAt})`.mapWith(BigInt) })
-      .from(deadLetterTable)
-      .where(and(eq(group, of.group), eq(topic, of.topic)))
-      .groupBy(partition)
-      .orderBy(partition),
-    ormRead(db).select({ count }).from(foreignRecords).where(eq(foreignRecords.topic, of.letterTopic)),
-  ]);
-  return { partitions, foreign: foreign!.count };
-}
-
-/** A table of dead-letter identities, whose parameters come from `namesAsArrays`. */
-const NAMED = `unnest($1::text[], $2::text[], $3::int[], $4::bigint[]) as named (g, t, p, o)`;
-
-function namesAsArrays(names: readonly DeadLetterIdentity[]): Buffer[] {
-  const list = <T extends ElementType>(
-    type: T,
-    valueOf: (name: DeadLetterIdentity) => ElementValue<T>,
-  ): Buffer => encodeArray(type, names.map(valueOf));
-  return [
-    list("text", ({ group }) => group),
-    list("text", ({ topic }) => topic),
-    list("int4", ({ partition }) => partition),
-    list("int8", ({ offset }) => offset),
-  ];
 }
 
 /** A dead letter whose record has been published again. */
@@ -338,7 +298,12 @@ interface DeadLetterRow {
   readonly letter_offset: string | null;
   readonly source: string | null;
   readonly id: string | null;
+  readonly type: string | null;
+  readonly subject: string | null;
   readonly principal: string | null;
+  readonly resolved_by: string | null;
+  readonly resolve_note: string | null;
+  readonly resolve_time: string | null;
   readonly value_size: number | null;
   readonly preview: Buffer | null;
   readonly key_preview: Buffer | null;
@@ -356,7 +321,7 @@ interface ScannedRow extends DeadLetterRow {
 const NO_BYTES = new Uint8Array();
 
 function toDeadLetter(row: DeadLetterRow): IndexedDeadLetter {
-  const { letter_topic: letterTopic, letter_partition: partition, letter_offset: offset, source, id } = row;
+  const { letter_topic: letterTopic, letter_partition: partition, letter_offset: offset } = row;
   const hasPosition = partition !== null && offset !== null;
   return {
     group: row.group_id,
@@ -372,11 +337,33 @@ function toDeadLetter(row: DeadLetterRow): IndexedDeadLetter {
     replays: row.replays,
     letterTopic,
     letterPosition: hasPosition ? { topic: letterTopic, partition, offset: BigInt(offset) } : undefined,
-    event: source === null || id === null ? undefined : { source, id },
+    state: stateOf(row),
+    dismissal:
+      row.resolved_by === null
+        ? undefined
+        : { time: BigInt(row.resolve_time!), principal: row.resolved_by, note: row.resolve_note ?? "" },
+    attributes: attributesOf(row),
     principal: row.principal ?? "",
     valueSize: row.value_size ?? undefined,
     preview: row.preview ?? NO_BYTES,
     keyPreview: row.key_preview ?? NO_BYTES,
+  };
+}
+
+function stateOf(row: DeadLetterRow): DeadLetterState | undefined {
+  if (row.group_id === "") return undefined;
+  if (row.replay_time !== null) return "REPLAYED";
+  if (row.resolve_time === null) return "UNRESOLVED";
+  return row.resolved_by === null ? "SUPERSEDED" : "DISMISSED";
+}
+
+function attributesOf({ id, source, type, subject }: DeadLetterRow): IndexedDeadLetter["attributes"] {
+  if ((id ?? source ?? type ?? subject) === null) return undefined;
+  return {
+    id: id ?? undefined,
+    source: source ?? undefined,
+    type: type ?? undefined,
+    subject: subject ?? undefined,
   };
 }
 

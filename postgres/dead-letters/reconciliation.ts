@@ -30,7 +30,7 @@ export interface ForeignRecord extends LogPosition {
 
 /** What a range of the dead-letter topic contains that the index lacks. */
 export interface Corrections {
-  /** Dead letters that have no row, or whose row points to an earlier position, each with its consumer group. */
+  /** Dead letters that have no row, or whose row lacks attributes or points to an earlier position, each with its consumer group. */
   readonly deadLetters: readonly { readonly group: string; readonly record: DeadLetteredRecord }[];
   readonly foreign: readonly ForeignRecord[];
 }

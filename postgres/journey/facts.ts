@@ -49,16 +49,21 @@ export interface DeadLetterFact {
   readonly recordTime: bigint;
   readonly replays: number;
   readonly lastReplay: bigint | undefined;
-  /** Undefined if the record could not be decoded as an event. */
+  /** Undefined unless the record's source and id could be read. */
   readonly event: EventIdentity | undefined;
-  /** Undefined if the record could not be decoded as an event. */
+  /** Undefined if `event` is. */
   readonly eventTime: bigint | undefined;
 }
 
 /** Whether a name stored with a dead letter matches `name`. Long names are stored truncated. */
 export function matchesStoredName(stored: EventIdentity, name: EventIdentity): boolean {
-  return (["source", "id"] as const).every(
-    (part) => stored[part] === truncateText(replaceNul(name[part]), DEAD_LETTER_TEXT_BYTES[part]),
+  const [source, id] = asStored(name);
+  return stored.source === source && stored.id === id;
+}
+
+function asStored(name: EventIdentity): readonly string[] {
+  return (["source", "id"] as const).map((part) =>
+    truncateText(replaceNul(name[part]), DEAD_LETTER_TEXT_BYTES[part]),
   );
 }
 
@@ -181,7 +186,7 @@ export async function factsByName(
   const keyed =
     time === undefined ? [] : await query<StoredRow>("keyed", [source, id, encodeTimestamptz(time)]);
   const duplicates = await query<DuplicateRow>("duplicates", [source, id]);
-  const deadLetters = await query<DeadLetterRow>("deadLetters", [source, id]);
+  const deadLetters = await query<DeadLetterRow>("deadLetters", asStored({ source, id }));
   const isKnown = ({ key }: StoredRow): boolean => named.slice(0, MAX_ROWS).some((row) => row.key === key);
   return {
     stored: [...named.slice(0, MAX_ROWS), ...keyed.filter((row) => !isKnown(row))].map(toStored),

@@ -1,8 +1,11 @@
+import { type RecordAttributes } from "#core/dead-letters/attributes.ts";
 import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
-import { type LogPosition, type StoredEvent } from "#core/event.ts";
-import { toMicros, toMicrosWithin } from "#core/encoding/timestamp.ts";
+import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
+import { type LogPosition } from "#core/event.ts";
+import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 
 import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
+import { linkFailedReplays } from "../dead-letters/resolution.ts";
 import { occurredAt } from "./event-values.ts";
 import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from "./record-values.ts";
 import { type Duplicate } from "./duplicates.ts";
@@ -22,8 +25,10 @@ export interface DeadLetteredRecord {
   /** The replay attempt that failed; 0 for the original record. */
   readonly attempt: number;
   readonly value: Uint8Array | null;
-  /** The record's event, if it could be decoded. */
-  readonly event: StoredEvent | undefined;
+  /** The attributes that could be read from the record. */
+  readonly attributes: RecordAttributes | undefined;
+  /** The dead letter that the record says it was replayed from. */
+  readonly replayOf?: DeadLetterIdentity | undefined;
   /** The subject of the sender's token, if the record has one. */
   readonly principal: string | undefined;
   /** The position of the dead letter in the dead-letter topic. */
@@ -54,18 +59,13 @@ function limitedText(
   });
 }
 
-/** Like {@link occurredAt}, but clamps the accept time to a range that PostgreSQL accepts. */
-function eventTime({ event, acceptTime }: StoredEvent): bigint {
-  return event.time === undefined ? toMicrosWithin(acceptTime) : toMicros(event.time);
-}
-
 const COLUMNS: readonly Column[] = [
   column("topic", "text", ({ position }) => position.topic),
   column("partition", "int4", ({ position }) => position.partition),
   column("offset", "int8", ({ position }) => position.offset),
   column("time", "timestamptz", ({ time }) => toMicrosWithin(time)),
   column("record_time", "timestamptz", ({ recordTime }) => toMicrosWithin(recordTime)),
-  column("event_time", "timestamptz", ({ event }) => event && eventTime(event)),
+  column("event_time", "timestamptz", ({ attributes }) => attributes?.time),
   column("attempt", "int4", ({ attempt }) => attempt),
   column("reason", "text", ({ reason }) => reason),
   limitedText("detail", ({ detail }) => detail),
@@ -73,30 +73,44 @@ const COLUMNS: readonly Column[] = [
   column("letter_partition", "int4", ({ letter }) => letter.partition),
   column("letter_offset", "int8", ({ letter }) => letter.offset),
   column("value_size", "int4", ({ value }) => value?.byteLength),
-  limitedText("source", ({ event }) => event?.event.source),
-  limitedText("id", ({ event }) => event?.event.id),
-  limitedText("type", ({ event }) => event?.event.type),
-  limitedText("subject", ({ event }) => event?.event.subject),
+  limitedText("source", ({ attributes }) => attributes?.source),
+  limitedText("id", ({ attributes }) => attributes?.id),
+  limitedText("type", ({ attributes }) => attributes?.type),
+  limitedText("subject", ({ attributes }) => attributes?.subject),
   limitedText("principal", ({ principal }) => principal),
   column("preview", "bytea", ({ value }) => value?.subarray(0, PREVIEW_BYTES)),
 ];
 
-// Compaction keeps the later of two dead letters with the same key, so on conflict the row points to the new one and
-// keeps its other columns. A row recorded before $2 belongs to a previous log and is replaced entirely.
+const ATTRIBUTE_COLUMNS = new Set(["event_time", "source", "id", "type", "subject"]);
+const RESOLUTION_COLUMNS = [
+  "replayed_at",
+  "resolved_at",
+  "resolved_by",
+  "resolve_note",
+  "first_partition",
+  "first_offset",
+];
+
+function onConflict(name: string): string {
+  if (name.startsWith("letter_")) return `${name} = excluded.${name}`;
+  const lacksAttributes = ATTRIBUTE_COLUMNS.has(name) ? " or known.event_time is null" : "";
+  return `"${name}" = case when known.recorded_at < $2${lacksAttributes} then excluded."${name}" else known."${name}" end`;
+}
+
+// Compaction keeps the later of two dead letters with the same key, so on conflict the row points to the new one. It
+// keeps its other columns, but gains attributes if it has none. A row recorded before $2 belongs to a previous log and
+// is replaced entirely.
 const INSERT_LETTERS = `
 insert into consumer.dead_letter as known (group_id, ${COLUMNS.map(({ name }) => `"${name}"`).join(", ")})
 select $1, * from unnest(${COLUMNS.map(({ type }, index) => `$${index + 3}::${type}[]`).join(", ")})
 on conflict (group_id, topic, partition, "offset") do update
-set ${COLUMNS.map(({ name }) =>
-  name.startsWith("letter_")
-    ? `${name} = excluded.${name}`
-    : `"${name}" = case when known.recorded_at < $2 then excluded."${name}" else known."${name}" end`,
-).join(", ")},
+set ${COLUMNS.map(({ name }) => onConflict(name)).join(", ")},
+  ${RESOLUTION_COLUMNS.map((name) => `${name} = case when known.recorded_at < $2 then null else known.${name} end`).join(", ")},
   replays = case when known.recorded_at < $2 then 0 else known.replays end,
-  replayed_at = case when known.recorded_at < $2 then null else known.replayed_at end,
   recorded_at = case when known.recorded_at < $2 then now() else known.recorded_at end
-where known.recorded_at < $2 or (known.letter_topic, known.letter_partition, known.letter_offset)
-  is distinct from (excluded.letter_topic, excluded.letter_partition, excluded.letter_offset)`;
+where known.recorded_at < $2 or (known.event_time is null and excluded.event_time is not null)
+  or (known.letter_topic, known.letter_partition, known.letter_offset)
+    is distinct from (excluded.letter_topic, excluded.letter_partition, excluded.letter_offset)`;
 
 /**
  * Writes index rows for a group's dead letters. If a record was dead-lettered twice (after a crash or a rewind), its
@@ -112,6 +126,10 @@ export async function insertDeadLetters(
   if (records.length === 0) return;
   const values = [group, logSince, ...COLUMNS.map((each) => each.encode(records))];
   await tx.query({ name: "accounting.dead-letters", text: INSERT_LETTERS, values });
+  const failedReplays = records.flatMap(({ position, replayOf }) =>
+    replayOf?.group === group && replayOf.topic === position.topic ? [{ group, ...position, replayOf }] : [],
+  );
+  await linkFailedReplays(tx, failedReplays);
 }
 
 const INSERT_DUPLICATES = `

@@ -5,6 +5,8 @@ import { type Group } from "./setting.ts";
 export interface MaintenanceConfig {
   readonly retention: Period | undefined;
   readonly retentionDrop: boolean;
+  readonly accountingRetention: Period | undefined;
+  readonly auditLogRetention: Period | undefined;
   readonly maxTablePartitions: number;
 }
 
@@ -27,6 +29,19 @@ export const MAINTENANCE: Group<MaintenanceConfig> = {
       unit: "true or false",
       description:
         "Whether to permanently drop the table partitions that WEIR_RETENTION detaches. Otherwise they are left for the operator.",
+    },
+    accountingRetention: {
+      name: "WEIR_RETENTION_ACCOUNTING",
+      schema: period({ months: 1, days: 1 }),
+      unit: "period",
+      description:
+        "How long the rows of resolved dead letters, replays and skipped offsets are kept in PostgreSQL. Unresolved dead letters, and rows about records that Kafka still has, are always kept. If unset, all are kept forever.",
+    },
+    auditLogRetention: {
+      name: "WEIR_RETENTION_AUDIT_LOG",
+      schema: period({ months: 1, days: 1 }),
+      unit: "period",
+      description: "How long the entries of the audit log are kept. If unset, they are kept forever.",
     },
     maxTablePartitions: {
       name: "WEIR_MAX_TABLE_PARTITIONS",

@@ -61,10 +61,17 @@ async function* auditLog(
     const { highWater, logSince } = known;
     // If the log was truncated, audit only up to its end.
     const to = highWater < end ? highWater : end;
-    const range = { group, topic, partition, from: start, to, logSince };
-    const accounts = await accountFor(database, range, signal);
+    let range = { group, topic, partition, from: start, to, logSince };
+    let accounts = await accountFor(database, range, signal);
+    // Kafka may have deleted records during the audit, and retention may then have deleted their rows.
+    while (accounts.unaccounted > 0n) {
+      const from = (await admin.logRanges(topic)).get(partition)?.start ?? 0n;
+      if (from <= accounts.unaccountedRanges[0]!.from || from > to) break;
+      range = { ...range, from };
+      accounts = await accountFor(database, range, signal);
+    }
     const checked = await checkEmpty({ database, admin }, range, accounts, signal);
-    yield { ...bounds, highWater, ...accounts, ...checked };
+    yield { ...bounds, logStart: range.from, highWater, ...accounts, ...checked };
   }
 }
 

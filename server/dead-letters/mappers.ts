@@ -5,6 +5,7 @@ import { formatEventName } from "#core/event-name.ts";
 import {
   type DeadLetter as DeadLetterMessage,
   DeadLetterSchema,
+  DeadLetterState,
   type DeadRecordSchema,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { type IndexedDeadLetter } from "#postgres/dead-letters/dead-letters.ts";
@@ -15,7 +16,8 @@ export type RecordParts = Pick<DeadLetter, "key" | "value" | "headers">;
 
 /** Converts a dead letter to its protobuf message, including the record if one is given. */
 export function toDeadLetterMessage(letter: IndexedDeadLetter, record?: RecordParts): DeadLetterMessage {
-  const { topic, partition, offset, group, event } = letter;
+  const { topic, partition, offset, group, state, dismissal } = letter;
+  const { source, id, type, subject } = letter.attributes ?? {};
   const position = { topic, partition, offset };
   return create(DeadLetterSchema, {
     name: formatDeadLetterName(letter),
@@ -32,7 +34,13 @@ export function toDeadLetterMessage(letter: IndexedDeadLetter, record?: RecordPa
     preview: letter.preview,
     ...(letter.valueSize !== undefined && { valueSize: BigInt(letter.valueSize) }),
     ...(letter.letterPosition && { letterPosition: letter.letterPosition }),
-    event: event === undefined ? "" : formatEventName(event.source, event.id),
+    event: source === undefined || id === undefined ? "" : formatEventName(source, id),
+    source: source ?? "",
+    id: id ?? "",
+    type: type ?? "",
+    subject: subject ?? "",
+    state: DeadLetterState[state ?? "UNSPECIFIED"],
+    ...(dismissal && { dismissal: { ...dismissal, time: fromMicros(dismissal.time) } }),
     principal: letter.principal,
     ...(record && { record: toDeadRecord(record) }),
   });

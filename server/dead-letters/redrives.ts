@@ -155,7 +155,7 @@ async function countLetters(
       ...value,
       group: owner.group,
       letterTopic: letters.name,
-      unreplayed: true,
+      unresolved: true,
       after,
       limit: COUNTED_LETTERS,
       until,

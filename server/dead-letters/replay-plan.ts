@@ -97,7 +97,7 @@ export async function planSelected(
       ...value,
       group: options.owner.group,
       letterTopic: options.letters.name,
-      unreplayed: true,
+      unresolved: true,
       after,
       limit: Math.min(wanted, MAX_PLANNED - steps.length),
       until,

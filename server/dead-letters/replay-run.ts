@@ -14,6 +14,7 @@ import {
   type ReplayCause,
 } from "#postgres/dead-letters/dead-letters.ts";
 import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
+import { supersedeOthers } from "#postgres/dead-letters/resolution.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 import { principalKey } from "../auth/auth.ts";
@@ -131,8 +132,9 @@ async function replay(
       isLocked = true;
       done = await publish(options, letter, attempt, signal);
       const { position } = done;
-      if (position)
-        await tx.query(markReplayedStatement([{ deadLetter: letter, attempt, position }], options.by));
+      if (position === undefined) return done;
+      await tx.query(markReplayedStatement([{ deadLetter: letter, attempt, position }], options.by));
+      if (letter.state !== "UNRESOLVED") await supersedeOthers(tx, letter);
       return done;
     });
   } catch (error) {
@@ -144,7 +146,7 @@ async function replay(
 const superseded: StepResult = {
   message: {
     outcome: ReplayOutcome.SUPERSEDED,
-    why: "Another call or a redrive replayed it after it was planned. This call did not publish it.",
+    why: "Another call or a redrive replayed or resolved it after it was planned. This call did not publish it.",
   },
 };
 

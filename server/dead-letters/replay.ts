@@ -67,16 +67,11 @@ function readRequest({ names, filter, reason, limit, pageToken }: ReplayDeadLett
   readonly limit: number;
 } {
   const selection = readSelection({ filter, reason, pageToken, order: "oldest" });
-  const named = readNames(names.slice(0, MAX_REPLAYS));
+  const named = readNames(names);
   const violations: Violation[] = [...selection.violations, ...named.violations];
   if (names.length > 0 && (filter !== "" || reason !== "" || limit !== 0 || pageToken !== "")) {
     const description = "names cannot be combined with filter, reason, limit or page_token.";
     violations.push({ field: "names", reason: "INVALID_REQUEST", description });
-  }
-  if (names.length > MAX_REPLAYS) {
-    const description = `There are ${names.length} names; the limit is ${MAX_REPLAYS}.`;
-    const metadata = { limit: String(MAX_REPLAYS), actual: String(names.length), unit: "names" };
-    violations.push({ field: "names", reason: "TOO_LARGE", description, metadata });
   }
   if (limit < 0) {
     const description = `limit is ${limit}. Use 1 to ${MAX_REPLAYS}, or 0 for the default of ${MAX_REPLAYS}.`;

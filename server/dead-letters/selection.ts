@@ -27,11 +27,14 @@ export function readSelection({
   reason,
   pageToken,
   order,
+  unresolved = false,
 }: {
   readonly filter: string;
   readonly reason: string;
   readonly pageToken: string;
   readonly order: DeadLetterSelection["order"];
+  /** Ties page tokens to a request for unresolved dead letters only. */
+  readonly unresolved?: boolean;
 }): Selection {
   const parsed = readFilter(filter, DEAD_LETTER_FIELDS);
   const violations: Violation[] = parsed.ok ? [] : [...parsed.violations];
@@ -40,7 +43,10 @@ export function readSelection({
     violations.push({ field: "reason", reason: "INVALID_REQUEST", description });
   }
   const canonical = parsed.ok ? parsed.value.canonical : "";
-  const query = { filter: canonical, order: `dead letters, ${order} first, ${reason}` };
+  const query = {
+    filter: canonical,
+    order: `${unresolved ? "unresolved " : ""}dead letters, ${order} first, ${reason}`,
+  };
   // With an invalid filter, only the token's format can be checked.
   if (!parsed.ok && pageToken !== "") violations.push(...pageTokenViolations(pageToken));
   const after = parsed.ok && pageToken !== "" ? decodePageToken(pageToken, query) : undefined;
@@ -66,18 +72,26 @@ export function rejectViolations(violations: readonly Violation[]): void {
   if (first !== undefined) throw toConnectError(failureOf([first, ...rest]));
 }
 
+/** The maximum number of names in one request. */
+const MAX_NAMES = 200;
+
 /** Parses dead-letter names and collects every violation. */
 export function readNames(names: readonly string[]): {
   readonly value: readonly DeadLetterIdentity[];
   readonly violations: readonly Violation[];
 } {
-  const parsed = names.map((name, index) => ({
+  const parsed = names.slice(0, MAX_NAMES).map((name, index) => ({
     result: parseDeadLetterName(name),
     field: `names[${index}]`,
   }));
-  const violations = parsed.flatMap(({ result, field }) =>
+  const violations: Violation[] = parsed.flatMap(({ result, field }) =>
     result.ok ? [] : result.violations.map((violation) => ({ ...violation, field })),
   );
+  if (names.length > MAX_NAMES) {
+    const description = `There are ${names.length} names; the limit is ${MAX_NAMES}.`;
+    const metadata = { limit: String(MAX_NAMES), actual: String(names.length), unit: "names" };
+    violations.push({ field: "names", reason: "TOO_LARGE", description, metadata });
+  }
   const value = parsed.flatMap(({ result }) => (result.ok ? [result.value] : []));
   return { value, violations };
 }

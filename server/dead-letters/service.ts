@@ -5,8 +5,8 @@ import { matchesIndexedRecord } from "#core/dead-letters/replay.ts";
 import { type DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { readDeadLetter } from "#kafka/dead-letters/reader.ts";
 import { type Admin, KafkaError } from "#kafka/ports.ts";
+import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 import {
-  countDeadLetters,
   findDeadLetters,
   type IndexedDeadLetter,
   selectDeadLetters,
@@ -18,6 +18,7 @@ import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { createRedrives } from "./redrives.ts";
 import { createReplay, type ReplayOptions } from "./replay.ts";
+import { createResolve } from "./resolve.ts";
 
 /** Options for {@link createDeadLetterAdmin}. */
 export interface DeadLetterAdminOptions extends ReplayOptions {
@@ -37,17 +38,17 @@ export function createDeadLetterAdmin(
     getDeadLetterDepth: ({ topic }, { signal }) =>
       withPermit(signal, () => depth(options, topic === "" ? owner.topic : topic)),
 
-    async listDeadLetters({ filter, reason, pageSize, pageToken }, { signal }) {
+    async listDeadLetters({ filter, reason, pageSize, pageToken, unresolved }, { signal }) {
       const size = readPageSize(pageSize);
-      const selection = readSelection({ filter, reason, pageToken, order: "newest" });
+      const selection = readSelection({ filter, reason, pageToken, order: "newest", unresolved });
       rejectViolations([...size.violations, ...selection.violations]);
       return withPermit(signal, async () => {
         const until = performance.now() + options.scanMs;
         const page = await selectDeadLetters(database, {
           ...selection.value,
           group: owner.group,
-          letterTopic: letters.name,
-          unreplayed: false,
+          letterTopic: unresolved ? undefined : letters.name,
+          unresolved,
           limit: size.value,
           until,
         });
@@ -73,6 +74,7 @@ export function createDeadLetterAdmin(
     },
 
     replayDeadLetters: createReplay(options),
+    resolveDeadLetters: createResolve(options),
     ...createRedrives(options),
   };
 }
@@ -100,8 +102,8 @@ async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions
         ]
       : [...byPartition.keys()];
   const partitions = listed.map((partition) => {
-    const { deadLetters: count = 0n, replayed = 0n } = byPartition.get(partition) ?? {};
-    return { partition, deadLetters: count, replayed };
+    const { deadLetters: count = 0n, replayed = 0n, unresolved = 0n } = byPartition.get(partition) ?? {};
+    return { partition, deadLetters: count, replayed, unresolved };
   });
   const held = await countRecords(admin, letters.name);
   return {
@@ -109,6 +111,7 @@ async function depth({ database, admin, owner, letters }: DeadLetterAdminOptions
     partitions,
     total: partitions.reduce((sum, { deadLetters }) => sum + deadLetters, 0n),
     replayed: partitions.reduce((sum, { replayed }) => sum + replayed, 0n),
+    unresolved: partitions.reduce((sum, { unresolved }) => sum + unresolved, 0n),
     foreign: counted.foreign,
     letterTopic: letters.name,
     ...(held !== undefined && { letterTopicRecords: held }),

@@ -4,6 +4,7 @@ import { quote } from "#core/violations.ts";
 import {
   factsByName,
   factsByPosition,
+  matchesStoredName,
   type DeadLetterFact,
   type ReplayFact,
   type DuplicateFact,
@@ -102,7 +103,8 @@ export async function collectFacts(
     for (const fact of deadLetters) {
       const { deadLetter, event, recordedAt } = fact;
       // A dead letter without an event is reached through the requested position or through a replay.
-      const isOwn = event === undefined ? positionKey(deadLetter) !== targetKey : isNamed(event);
+      const isOwn =
+        event === undefined ? positionKey(deadLetter) !== targetKey : matchesStoredName(event, target);
       if (!isOwn && !isAtTarget(deadLetter, recordedAt)) continue;
       facts.deadLetters.set(positionKey(deadLetter), fact);
       visit(deadLetter);

@@ -4,6 +4,7 @@ import { quote } from "#core/violations.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
 import { countUnread, firstMonth } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition } from "#postgres/accounting/log-audit.ts";
+import { removedByRetention } from "#postgres/accounting/retention.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { type Facts, otherTimes, describePosition, type JourneyTarget } from "./facts.ts";
@@ -29,7 +30,13 @@ export async function notFound(
     database,
     runRead,
     group,
-  }: { readonly database: Database; readonly runRead: RunRead; readonly group: string },
+    topic,
+  }: {
+    readonly database: Database;
+    readonly runRead: RunRead;
+    readonly group: string;
+    readonly topic: string;
+  },
   { target, facts, passed, inKafka, lookup, unsearched }: FailedLookup,
   signal: AbortSignal,
 ): Promise<ConnectError> {
@@ -42,10 +49,15 @@ export async function notFound(
       retryAfterMs: 1_000,
     });
   const ranges = await lookup.ranges();
-  const [month, unread] = await runRead({ method: "journey", signal }, async () => [
-    await firstMonth(database, signal),
-    await countUnread(database, group, signal),
-  ]);
+  const [month, unread, removed] = await runRead(
+    { method: "journey", signal },
+    async () =>
+      [
+        await firstMonth(database, signal),
+        await countUnread(database, group, signal),
+        await removedByRetention(database, topic, signal),
+      ] as const,
+  );
   const waiting = ranges && inFlight(ranges, passed);
   const others = otherTimes(facts, target.time).length;
   const sentences = [
@@ -65,7 +77,14 @@ export async function notFound(
       : [
           `${unread} records were skipped without being read (the consumer group was restarted, or Kafka deleted them first), and the event may be one of them. Pass the position from its receipt to check.`,
         ]),
-    ...(month === undefined ? [] : [`Events are retained from ${month} onwards.`]),
+    ...(removed.hasRemovedEvents && month !== undefined
+      ? [`Retention has removed old events. The earliest month that is kept is ${month}.`]
+      : []),
+    ...(removed.accountingUntil === undefined
+      ? []
+      : [
+          `Retention has removed resolved dead letters or skips from ${removed.accountingUntil} and earlier.`,
+        ]),
   ];
   return toConnectError({
     code: Code.NotFound,

@@ -62,7 +62,7 @@ export async function createDeadLetters(
           time,
           recordTime,
           value,
-          event: undefined,
+          attributes: undefined,
           principal: "alice",
           letter: result.position,
         };

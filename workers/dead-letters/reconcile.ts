@@ -1,13 +1,14 @@
+import { readAttributes } from "#core/dead-letters/attributes.ts";
 import { type DeadLetter, decodeDeadLetter, deadLetterId } from "#core/dead-letters/dead-letter.ts";
 import {
   type DeadLetterIdentity,
   formatDeadLetterName,
   parseDeadLetterName,
 } from "#core/dead-letters/name.ts";
-import { matchesIndexedRecord, type ReplayOwner } from "#core/dead-letters/replay.ts";
+import { matchesIndexedRecord, replayedFrom, type ReplayOwner } from "#core/dead-letters/replay.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { type Admin, type ReceivedRecord } from "#kafka/ports.ts";
-import { decodeRecord, principalOf } from "#kafka/record.ts";
+import { principalOf } from "#kafka/record.ts";
 import { type Topic } from "#kafka/admin/topics.ts";
 import { type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
 import { findDeadLetters } from "#postgres/dead-letters/dead-letters.ts";
@@ -124,9 +125,17 @@ export function createReconcile({ db, admin, letters, owner, telemetry, log }: R
         (indexed.partition === each.record.partition && indexed.offset < each.record.offset);
       return row !== undefined && isLater ? [each] : [];
     });
+    // Weir 0.1 indexed attributes only for valid events.
+    const incomplete = [...latest].flatMap(([name, each]) => {
+      const row = rows.get(name);
+      const isIndexedCopy = row?.letterPosition?.offset === each.record.offset && !moved.includes(each);
+      return isIndexedCopy && row.attributes === undefined && readAttributes(each.letter) !== undefined
+        ? [each]
+        : [];
+    });
     return {
       found: {
-        deadLetters: [...restored, ...moved].map((each) => ({
+        deadLetters: [...restored, ...moved, ...incomplete].map((each) => ({
           group: each.group,
           record: toIndexRecord(each),
         })),
@@ -212,7 +221,6 @@ function readOwn({ key, value }: ReceivedRecord, owner: Owner): DeadLetter | str
 function toIndexRecord({ letter, record: at }: OwnDeadLetter): DeadLetteredRecord {
   const { position, reason, detail, attempt, timestamp, key, value, headers, time } = letter;
   const record: ReceivedRecord = { ...position, key, value, headers, timestamp };
-  const decoded = decodeRecord(record);
   const { topic, partition, offset } = at;
   return {
     position,
@@ -222,7 +230,8 @@ function toIndexRecord({ letter, record: at }: OwnDeadLetter): DeadLetteredRecor
     recordTime: timestamp,
     attempt,
     value,
-    event: decoded.ok ? decoded.value : undefined,
+    attributes: readAttributes(record),
+    replayOf: replayedFrom(headers),
     principal: principalOf(record),
     letter: { topic, partition, offset },
   };

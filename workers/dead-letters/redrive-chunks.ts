@@ -100,7 +100,7 @@ export async function* chunksOf(
       reason: redrive.reason,
       filter: filter.value,
       now: Number(redrive.snapshotTime / 1_000n),
-      unreplayed: true,
+      unresolved: true,
       // Both times come from the database's clock.
       recordedBefore: redrive.snapshotTime,
       after,

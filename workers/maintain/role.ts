@@ -38,6 +38,8 @@ export interface MaintainOptions {
   readonly sweep?: () => Promise<void>;
   /** Reconciles part of the dead-letter index in each round. */
   readonly reconcile?: Reconcile;
+  /** More tasks, which run after the built-in ones. */
+  readonly tasks?: readonly Task[];
   /** The clock; the system clock by default. */
   readonly now?: () => Date;
   /** The pause between two rounds, in milliseconds; a minute by default. */
@@ -49,7 +51,7 @@ export interface MaintainOptions {
 }
 
 /** A periodic task. If it fails, it is retried in the next round. */
-interface Task {
+export interface Task {
   readonly name: string;
   readonly everyMs: number;
   run(now: Date, signal: AbortSignal): Promise<void>;
@@ -83,6 +85,7 @@ export function createMaintain(options: MaintainOptions): Role {
     ...dailyTasks(options),
     ...(sweep === undefined ? [] : [{ name: "emptying the default partition", everyMs: 0, run: sweep }]),
     { name: "counting rows", everyMs: 0, run: count },
+    ...(options.tasks ?? []),
     ...(reconcile === undefined ? [] : [{ name: "reconciling dead letters", everyMs: 0, run: reconcile }]),
   ];
   const doneAt = new Map<Task, number>();

@@ -1,6 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { readAttributes } from "#core/dead-letters/attributes.ts";
 import { DEAD_LETTER_REASONS, type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
+import { replayedFrom } from "#core/dead-letters/replay.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
 import { type DeadLetterReceipt, type DeadLetterWriter } from "#kafka/dead-letters/writer.ts";
@@ -49,7 +51,6 @@ interface Part {
 /** A record that cannot be stored, and why. */
 interface Rejected {
   readonly record: ReceivedRecord;
-  readonly event: StoredEvent | undefined;
   readonly reason: DeadLetterReason;
   readonly detail: string;
 }
@@ -113,7 +114,7 @@ export function createBatchStore({
 
   async function deadLetter(
     letters: PendingDeadLetters["letters"],
-    { record, event, reason, detail }: Rejected,
+    { record, reason, detail }: Rejected,
     signal: AbortSignal,
   ): Promise<DeadLetteredRecord> {
     const { topic, partition, offset, timestamp, value } = record;
@@ -132,8 +133,9 @@ export function createBatchStore({
       recordTime: timestamp,
       attempt: letter.attempt,
       value,
-      event,
-      principal: event?.principal ?? principalOf(record),
+      attributes: readAttributes(record),
+      replayOf: replayedFrom(record.headers),
+      principal: principalOf(record),
       letter: letter.position,
     };
   }
@@ -196,7 +198,7 @@ export function createBatchStore({
     const rejected = part.items.flatMap(({ record, event }): Rejected[] => {
       const error = errors.get(event);
       const detail = `PostgreSQL rejected it: ${error?.message}`;
-      return error === undefined ? [] : [{ record, event, reason: "UNPERSISTABLE", detail }];
+      return error === undefined ? [] : [{ record, reason: "UNPERSISTABLE", detail }];
     });
     const letters = await deadLetterAll(claim, rejected, signal);
     const items = part.items.filter(({ event }) => !errors.has(event));
@@ -262,12 +264,7 @@ export function createBatchStore({
         if (decoded.ok) items.push({ record, event: decoded.value });
         else {
           const { violations } = decoded;
-          unreadable.push({
-            record,
-            event: undefined,
-            reason: reasonOf(violations),
-            detail: detailOf(violations),
-          });
+          unreadable.push({ record, reason: reasonOf(violations), detail: detailOf(violations) });
         }
       }
       const deadLetters = await deadLetterAll(claim, unreadable, signal);

@@ -25,6 +25,13 @@ export const deadLetters = consumer.table(
     attempt: integer().notNull(),
     replays: integer().notNull().default(0),
     replayedAt: timestampMicros("replayed_at"),
+    resolvedAt: timestampMicros("resolved_at"),
+    /** Null if the dead letter was superseded rather than dismissed. */
+    resolvedBy: text("resolved_by"),
+    resolveNote: text("resolve_note"),
+    /** The first dead letter of the same record, if this one is a failed replay. */
+    firstPartition: integer("first_partition"),
+    firstOffset: int8("first_offset"),
     source: text(),
     id: text(),
     type: text(),
@@ -90,6 +97,12 @@ export const replays = consumer.table(
   },
   (table) => [primaryKey({ columns: [table.toTopic, table.toPartition, table.toOffset] })],
 );
+
+/** Dead letters, replays and skips of a topic from before the cutoff may have been deleted. */
+export const retentionCutoffs = consumer.table("retention", {
+  topic: text().primaryKey(),
+  cutoff: timestampMicros().notNull(),
+});
 
 /** RUNNING includes waiting for a worker. COMPLETED and CANCELLED are final. */
 export type RedriveState = "RUNNING" | "PAUSED" | "COMPLETED" | "CANCELLED";

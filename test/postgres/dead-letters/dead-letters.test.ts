@@ -2,8 +2,8 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { parseFilter } from "#core/filter/parse.ts";
 import { type Filter } from "#core/filter/tree.ts";
+import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 import {
-  countDeadLetters,
   findDeadLetters,
   type IndexedDeadLetter,
   DEAD_LETTER_FIELDS,
@@ -53,7 +53,7 @@ function selection(of: Partial<DeadLetterSelection> = {}): DeadLetterSelection {
     reason: undefined,
     filter: undefined,
     now: Date.UTC(2026, 10, 4),
-    unreplayed: false,
+    unresolved: false,
     after: undefined,
     limit: 50,
     until: performance.now() + 60_000,
@@ -163,7 +163,7 @@ describe("a selection", () => {
   });
 
   test("filters before applying the limit, and reports how many rows it scanned", async () => {
-    const of = selection({ unreplayed: true, order: "oldest", limit: 4 });
+    const of = selection({ unresolved: true, order: "oldest", limit: 4 });
     const page = await selectDeadLetters(suite.db, of);
     expect(page.deadLetters.map(({ detail }) => detail)).toEqual([
       "no. 7",
@@ -180,7 +180,7 @@ describe("a selection", () => {
   });
 
   test("stops at the deadline, reports it, and can be continued", async () => {
-    const of = selection({ unreplayed: true, order: "oldest", until: 0, after: AFTER_FIRST_ROWS });
+    const of = selection({ unresolved: true, order: "oldest", until: 0, after: AFTER_FIRST_ROWS });
     const page = await selectDeadLetters(suite.db, of);
     expect(page).toMatchObject({ deadLetters: [], scanned: 5_000, truncated: true });
     expect(page.next).toBeDefined();
@@ -205,8 +205,8 @@ describe("a selection", () => {
     const plans = [
       await explain(selection({ order }), 51),
       await explain(selection({ order, after }), 51),
-      await explain(selection({ order, after, unreplayed: true }), 5_000),
-      await explain(selection({ order, after, unreplayed: true, recordedBefore: after.time }), 5_000),
+      await explain(selection({ order, after, unresolved: true }), 5_000),
+      await explain(selection({ order, after, unresolved: true, recordedBefore: after.time }), 5_000),
     ];
     for (const plan of plans) {
       expect(plan).toContain("dead_letter_page_idx");
@@ -245,7 +245,7 @@ describe("dead letters looked up by identity", () => {
     expect(await findDeadLetters(suite.db, [])).toEqual([]);
   });
 
-  test("are marked and counted when replayed, and then excluded from unreplayed selections", async () => {
+  test("are marked and counted when replayed, and then excluded from unresolved selections", async () => {
     const by = { principal: "alice", cause: "auditEntries/1" };
     for (const offset of [90n, 91n]) {
       const position = { topic: "events", partition: 0, offset };
@@ -256,12 +256,12 @@ describe("dead letters looked up by identity", () => {
     expect(Number(deadLetter!.replayTime! / 1_000n)).toBeCloseTo(Date.now(), -5);
     const of = { group: "small", topic: "events", letterTopic: "dlq" };
     expect(await countDeadLetters(suite.db, of)).toEqual({
-      partitions: [{ partition: 0, deadLetters: 5n, replayed: 1n }],
+      partitions: [{ partition: 0, deadLetters: 5n, replayed: 1n, unresolved: 4n }],
       foreign: 2n,
     });
     const left = await selectDeadLetters(
       suite.db,
-      selection({ ...of, letterTopic: "none", unreplayed: true }),
+      selection({ ...of, letterTopic: "none", unresolved: true }),
     );
     expect(left.deadLetters.map(({ offset }) => offset)).toEqual([0n, 1n, 2n, 3n]);
     expect(left.scanned).toBe(5);

@@ -40,7 +40,7 @@ test("outcomes come from the rows of the current log only", async () => {
     recordTime: 0,
     attempt: 0,
     value: null,
-    event: undefined,
+    attributes: undefined,
     principal: undefined,
     letter: { ...position, topic: "dlq" },
   };

@@ -25,7 +25,7 @@ const letterOf = (
   recordTime: 1_795_000_000_000,
   attempt: 0,
   value: new TextEncoder().encode("x".repeat(600)),
-  event: undefined,
+  attributes: undefined,
   principal: undefined,
   letter: { topic: "letters", partition: 1, offset: 7n },
   ...change,
@@ -41,10 +41,11 @@ const rowsOf = async (table: string, topic: string): Promise<unknown[]> => {
 
 test("a batch of only dead letters advances the checkpoint and indexes them", async () => {
   const claim = await claimFresh();
-  const whole = sketchEvent({ offset: 1n, subject: "s", time: "2026-11-30T10:00:00Z" });
+  const time = BigInt(Date.parse("2026-11-30T10:00:00Z")) * 1_000n;
+  const attributes = { source: "/test", id: "1", type: "com.example.test", subject: "s", time };
   const deadLetters = [
     letterOf(claim, 0n, { value: null, attempt: 2, principal: "alice" }),
-    letterOf(claim, 1n, { reason: "UNPERSISTABLE", event: whole }),
+    letterOf(claim, 1n, { reason: "UNPERSISTABLE", attributes }),
   ];
   const batch = { events: [], deadLetters, skips: [], nextOffset: 2n };
   expect(await persistBatch(suite.db, claim, batch)).toMatchObject({ outcome: "stored", written: 0 });
@@ -69,7 +70,7 @@ test("a batch of only dead letters advances the checkpoint and indexes them", as
       value_size: 600,
       preview: `\\x${"78".repeat(512)}`,
       source: "/test",
-      id: whole.event.id,
+      id: "1",
       type: "com.example.test",
       subject: "s",
       event_time: "2026-11-30T10:00:00+00:00",
@@ -94,14 +95,15 @@ test("a record dead-lettered twice keeps its first row, which points to the late
 test("a dead letter can be indexed whatever its record contains", async () => {
   const claim = await claimFresh();
   const long = "x".repeat(100_000);
-  const malformed = { source: "\0", id: long, type: "\ud800", subject: "a\0b" };
-  const event = sketchEvent({ offset: 0n, ...malformed, time: "0001-01-01T00:00:00Z" });
+  const attributes = { source: "\0", id: long, type: "\ud800", subject: "a\0b", time: 0n };
   const deadLetters = [
-    letterOf(claim, 0n, { detail: "\0\ud800", principal: "\0", event, recordTime: Number.MAX_SAFE_INTEGER }),
-    letterOf(claim, 1n, { recordTime: -Number.MAX_SAFE_INTEGER, value: new Uint8Array(), attempt: 999_999 }),
-    letterOf(claim, 2n, {
-      event: { ...event, event: { ...event.event, time: undefined }, acceptTime: Number.MAX_SAFE_INTEGER },
+    letterOf(claim, 0n, {
+      detail: "\0\ud800",
+      principal: "\0",
+      attributes,
+      recordTime: Number.MAX_SAFE_INTEGER,
     }),
+    letterOf(claim, 1n, { recordTime: -Number.MAX_SAFE_INTEGER, value: new Uint8Array(), attempt: 999_999 }),
   ];
   const batch = { events: [], deadLetters, skips: [], nextOffset: 3n };
   expect(await persistBatch(suite.db, claim, batch)).toMatchObject({ outcome: "stored" });
@@ -116,7 +118,6 @@ test("a dead letter can be indexed whatever its record contains", async () => {
       record_time: "9999-12-31T23:59:59.999+00:00",
     },
     { record_time: "0001-01-01T00:00:00+00:00", value_size: 0, attempt: 999_999 },
-    { event_time: "9999-12-31T23:59:59.999+00:00" },
   ]);
 });
 

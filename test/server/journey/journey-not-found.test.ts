@@ -9,7 +9,7 @@ const soon = { timeout: 20_000, interval: 50 };
 const suite = usePoisoned();
 
 describe("the journey of an unknown event", () => {
-  test("reports the lag, the start of retention and what is at the position", async () => {
+  test("reports the lag and what is at the position, and does not mention retention while it is off", async () => {
     const name = "events/%2Fnobody:nothing";
     const request = (): ReturnType<typeof rejectionOf> =>
       rejectionOf(suite.clients.search.getEventJourney({ name }));
@@ -21,7 +21,7 @@ describe("the journey of an unknown event", () => {
       metadata: { in_flight: "0", kept_since: expect.stringMatching(/^\d{4}-\d{2}$/) as string },
     });
     expect(plain.message).toMatch(
-      /^Event "events\/%2Fnobody:nothing" was not found .*All records in the topic have been consumed\. Events are retained from \d{4}-\d{2} onwards\.$/,
+      /^Event "events\/%2Fnobody:nothing" was not found .*All records in the topic have been consumed\.$/,
     );
     const position = { topic: suite.weir.topic, partition: 0, offset: 2n ** 63n - 1n };
     const beyond = await rejectionOf(suite.clients.search.getEventJourney({ name, position }));

@@ -147,6 +147,7 @@ const METHODS: Readonly<Record<string, MethodCase>> = {
     () => ({ names: [deadLetter] }),
     { plan: [{ action: "REPLAY_ACTION_REPLAY", attempt: 1 }], dryRun: true },
   ],
+  "weir.admin.v1.DeadLetterAdminService/ResolveDeadLetters": [{ all: true }, { resolved: "1", dryRun: true }],
   "weir.admin.v1.DeadLetterAdminService/StartRedrive": [
     {},
     { redrive: { dryRun: true, maxPerSecond: 1_000, counts: { replayed: "1" } } },

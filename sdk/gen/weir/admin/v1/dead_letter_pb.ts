@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/admin/v1/dead_letter.proto.
  */
 export const file_weir_admin_v1_dead_letter: GenFile = /*@__PURE__*/
-  fileDesc("Ch93ZWlyL2FkbWluL3YxL2RlYWRfbGV0dGVyLnByb3RvEg13ZWlyLmFkbWluLnYxIioKGUdldERlYWRMZXR0ZXJEZXB0aFJlcXVlc3QSDQoFdG9waWMYASABKAki4gEKGkdldERlYWRMZXR0ZXJEZXB0aFJlc3BvbnNlEg0KBXRvcGljGAEgASgJEjEKCnBhcnRpdGlvbnMYAiADKAsyHS53ZWlyLmFkbWluLnYxLlBhcnRpdGlvbkRlcHRoEg0KBXRvdGFsGAMgASgDEhAKCHJlcGxheWVkGAQgASgDEg8KB2ZvcmVpZ24YBSABKAMSFAoMbGV0dGVyX3RvcGljGAYgASgJEiEKFGxldHRlcl90b3BpY19yZWNvcmRzGAcgASgDSACIAQFCFwoVX2xldHRlcl90b3BpY19yZWNvcmRzIksKDlBhcnRpdGlvbkRlcHRoEhEKCXBhcnRpdGlvbhgBIAEoBRIUCgxkZWFkX2xldHRlcnMYAiABKAMSEAoIcmVwbGF5ZWQYAyABKAMiXwoWTGlzdERlYWRMZXR0ZXJzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSDgoGcmVhc29uGAIgASgJEhEKCXBhZ2Vfc2l6ZRgDIAEoBRISCgpwYWdlX3Rva2VuGAQgASgJIocBChdMaXN0RGVhZExldHRlcnNSZXNwb25zZRIvCgxkZWFkX2xldHRlcnMYASADKAsyGS53ZWlyLmFkbWluLnYxLkRlYWRMZXR0ZXISDwoHc2Nhbm5lZBgCIAEoAxIRCgl0cnVuY2F0ZWQYAyABKAgSFwoPbmV4dF9wYWdlX3Rva2VuGAQgASgJIiQKFEdldERlYWRMZXR0ZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkiRwoVR2V0RGVhZExldHRlclJlc3BvbnNlEi4KC2RlYWRfbGV0dGVyGAEgASgLMhkud2Vpci5hZG1pbi52MS5EZWFkTGV0dGVyItADCgpEZWFkTGV0dGVyEgwKBG5hbWUYASABKAkSDgoGcmVhc29uGAIgASgJEg4KBmRldGFpbBgDIAEoCRInCgNsb2cYBCABKAsyGC53ZWlyLmFkbWluLnYxLkxvZ09yaWdpbkgAEi8KB2ZvcmVpZ24YBSABKAsyHC53ZWlyLmFkbWluLnYxLkZvcmVpZ25PcmlnaW5IABIPCgdhdHRlbXB0GAYgASgFEigKBHRpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3JlcGxheXMYCCABKAUSLwoLcmVwbGF5X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3ByZXZpZXcYCiABKAwSFwoKdmFsdWVfc2l6ZRgLIAEoA0gBiAEBEi0KD2xldHRlcl9wb3NpdGlvbhgMIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SDQoFZXZlbnQYDSABKAkSEQoJcHJpbmNpcGFsGA4gASgJEikKBnJlY29yZBgPIAEoCzIZLndlaXIuYWRtaW4udjEuRGVhZFJlY29yZEIICgZvcmlnaW5CDQoLX3ZhbHVlX3NpemUicwoJTG9nT3JpZ2luEg0KBWdyb3VwGAEgASgJEiYKCHBvc2l0aW9uGAIgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhIvCgtyZWNvcmRfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiTAoNRm9yZWlnbk9yaWdpbhImCghwb3NpdGlvbhgBIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SEwoLa2V5X3ByZXZpZXcYAiABKAwicgoKRGVhZFJlY29yZBIQCgNrZXkYASABKAxIAIgBARISCgV2YWx1ZRgCIAEoDEgBiAEBEiwKB2hlYWRlcnMYAyADKAsyGy53ZWlyLmFkbWluLnYxLlJlY29yZEhlYWRlckIGCgRfa2V5QggKBl92YWx1ZSI6CgxSZWNvcmRIZWFkZXISDAoEbmFtZRgBIAEoCRISCgV2YWx1ZRgCIAEoDEgAiAEBQggKBl92YWx1ZSKOAQoYUmVwbGF5RGVhZExldHRlcnNSZXF1ZXN0Eg0KBW5hbWVzGAEgAygJEg4KBmZpbHRlchgCIAEoCRIOCgZyZWFzb24YAyABKAkSDQoFbGltaXQYBCABKAUSFAoHZHJ5X3J1bhgFIAEoCEgAiAEBEhIKCnBhZ2VfdG9rZW4YBiABKAlCCgoIX2RyeV9ydW4i8AEKGVJlcGxheURlYWRMZXR0ZXJzUmVzcG9uc2USJwoEcGxhbhgBIAMoCzIZLndlaXIuYWRtaW4udjEuUmVwbGF5U3RlcBIRCglwdWJsaXNoZWQYAiABKAUSDwoHc2tpcHBlZBgDIAEoBRISCgpzdG9wcGVkX2F0GAQgASgJEg8KB3NjYW5uZWQYBSABKAMSEQoJdHJ1bmNhdGVkGAYgASgIEhcKD25leHRfcGFnZV90b2tlbhgHIAEoCRIPCgdkcnlfcnVuGAggASgIEhMKC3N0b3BfcmVhc29uGAkgASgJEg8KB3JlZnVzZWQYCiABKAUivAEKClJlcGxheVN0ZXASDAoEbmFtZRgBIAEoCRIrCgZhY3Rpb24YAiABKA4yGy53ZWlyLmFkbWluLnYxLlJlcGxheUFjdGlvbhIPCgdhdHRlbXB0GAMgASgFEgsKA3doeRgEIAEoCRItCgdvdXRjb21lGAUgASgOMhwud2Vpci5hZG1pbi52MS5SZXBsYXlPdXRjb21lEiYKCHBvc2l0aW9uGAYgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbiL8AgoHUmVkcml2ZRIMCgRuYW1lGAEgASgJEioKBXN0YXRlGAIgASgOMhsud2Vpci5hZG1pbi52MS5SZWRyaXZlU3RhdGUSDgoGZmlsdGVyGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIWCg5tYXhfcGVyX3NlY29uZBgFIAEoBRIPCgdkcnlfcnVuGAYgASgIEiwKBmNvdW50cxgHIAEoCzIcLndlaXIuYWRtaW4udjEuUmVkcml2ZUNvdW50cxISCgpzdGFydGVkX2J5GAggASgJEi4KCnN0YXJ0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC3VwZGF0ZV90aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFZXJyb3IYDCABKAkSDgoGd29ya2VyGA0gASgJIosBCg1SZWRyaXZlQ291bnRzEhAKCHJlcGxheWVkGAEgASgDEhMKC3VuZGVjb2RhYmxlGAIgASgDEhUKDWZvcmVpZ25fdG9waWMYAyABKAMSGAoQYnVkZ2V0X2V4aGF1c3RlZBgEIAEoAxIRCgl0b29fbGFyZ2UYBSABKAMSDwoHcmVmdXNlZBgGIAEoAyJvChNTdGFydFJlZHJpdmVSZXF1ZXN0Eg4KBmZpbHRlchgBIAEoCRIOCgZyZWFzb24YAiABKAkSFgoObWF4X3Blcl9zZWNvbmQYAyABKAUSFAoHZHJ5X3J1bhgEIAEoCEgAiAEBQgoKCF9kcnlfcnVuIlIKFFN0YXJ0UmVkcml2ZVJlc3BvbnNlEicKB3JlZHJpdmUYASABKAsyFi53ZWlyLmFkbWluLnYxLlJlZHJpdmUSEQoJdHJ1bmNhdGVkGAIgASgIIiEKEUdldFJlZHJpdmVSZXF1ZXN0EgwKBG5hbWUYASABKAkiPQoSR2V0UmVkcml2ZVJlc3BvbnNlEicKB3JlZHJpdmUYASABKAsyFi53ZWlyLmFkbWluLnYxLlJlZHJpdmUiPAoTTGlzdFJlZHJpdmVzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCSJZChRMaXN0UmVkcml2ZXNSZXNwb25zZRIoCghyZWRyaXZlcxgBIAMoCzIWLndlaXIuYWRtaW4udjEuUmVkcml2ZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIwoTUGF1c2VSZWRyaXZlUmVxdWVzdBIMCgRuYW1lGAEgASgJIj8KFFBhdXNlUmVkcml2ZVJlc3BvbnNlEicKB3JlZHJpdmUYASABKAsyFi53ZWlyLmFkbWluLnYxLlJlZHJpdmUiJAoUUmVzdW1lUmVkcml2ZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSJAChVSZXN1bWVSZWRyaXZlUmVzcG9uc2USJwoHcmVkcml2ZRgBIAEoCzIWLndlaXIuYWRtaW4udjEuUmVkcml2ZSIkChRDYW5jZWxSZWRyaXZlUmVxdWVzdBIMCgRuYW1lGAEgASgJIkAKFUNhbmNlbFJlZHJpdmVSZXNwb25zZRInCgdyZWRyaXZlGAEgASgLMhYud2Vpci5hZG1pbi52MS5SZWRyaXZlKuUBCgxSZXBsYXlBY3Rpb24SHQoZUkVQTEFZX0FDVElPTl9VTlNQRUNJRklFRBAAEhgKFFJFUExBWV9BQ1RJT05fUkVQTEFZEAESHQoZUkVQTEFZX0FDVElPTl9VTkRFQ09EQUJMRRACEh8KG1JFUExBWV9BQ1RJT05fRk9SRUlHTl9UT1BJQxADEiIKHlJFUExBWV9BQ1RJT05fQlVER0VUX0VYSEFVU1RFRBAEEhsKF1JFUExBWV9BQ1RJT05fTk9UX0ZPVU5EEAUSGwoXUkVQTEFZX0FDVElPTl9UT09fTEFSR0UQBirEAQoNUmVwbGF5T3V0Y29tZRIeChpSRVBMQVlfT1VUQ09NRV9VTlNQRUNJRklFRBAAEhwKGFJFUExBWV9PVVRDT01FX1BVQkxJU0hFRBABEhoKFlJFUExBWV9PVVRDT01FX1JFRlVTRUQQAhIaChZSRVBMQVlfT1VUQ09NRV9VTktOT1dOEAMSHgoaUkVQTEFZX09VVENPTUVfTk9UX1JFQUNIRUQQBBIdChlSRVBMQVlfT1VUQ09NRV9TVVBFUlNFREVEEAUqnAEKDFJlZHJpdmVTdGF0ZRIdChlSRURSSVZFX1NUQVRFX1VOU1BFQ0lGSUVEEAASGQoVUkVEUklWRV9TVEFURV9SVU5OSU5HEAESGAoUUkVEUklWRV9TVEFURV9QQVVTRUQQAhIbChdSRURSSVZFX1NUQVRFX0NPTVBMRVRFRBADEhsKF1JFRFJJVkVfU1RBVEVfQ0FOQ0VMTEVEEAQy8wgKFkRlYWRMZXR0ZXJBZG1pblNlcnZpY2USfAoSR2V0RGVhZExldHRlckRlcHRoEigud2Vpci5hZG1pbi52MS5HZXREZWFkTGV0dGVyRGVwdGhSZXF1ZXN0Gikud2Vpci5hZG1pbi52MS5HZXREZWFkTGV0dGVyRGVwdGhSZXNwb25zZSIRkAIBiucYCmFkbWluLnJlYWQScwoPTGlzdERlYWRMZXR0ZXJzEiUud2Vpci5hZG1pbi52MS5MaXN0RGVhZExldHRlcnNSZXF1ZXN0GiYud2Vpci5hZG1pbi52MS5MaXN0RGVhZExldHRlcnNSZXNwb25zZSIRkAIBiucYCmFkbWluLnJlYWQSbQoNR2V0RGVhZExldHRlchIjLndlaXIuYWRtaW4udjEuR2V0RGVhZExldHRlclJlcXVlc3QaJC53ZWlyLmFkbWluLnYxLkdldERlYWRMZXR0ZXJSZXNwb25zZSIRkAIBiucYCmFkbWluLnJlYWQSdwoRUmVwbGF5RGVhZExldHRlcnMSJy53ZWlyLmFkbWluLnYxLlJlcGxheURlYWRMZXR0ZXJzUmVxdWVzdBooLndlaXIuYWRtaW4udjEuUmVwbGF5RGVhZExldHRlcnNSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEmgKDFN0YXJ0UmVkcml2ZRIiLndlaXIuYWRtaW4udjEuU3RhcnRSZWRyaXZlUmVxdWVzdBojLndlaXIuYWRtaW4udjEuU3RhcnRSZWRyaXZlUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZRJkCgpHZXRSZWRyaXZlEiAud2Vpci5hZG1pbi52MS5HZXRSZWRyaXZlUmVxdWVzdBohLndlaXIuYWRtaW4udjEuR2V0UmVkcml2ZVJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJqCgxMaXN0UmVkcml2ZXMSIi53ZWlyLmFkbWluLnYxLkxpc3RSZWRyaXZlc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RSZWRyaXZlc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJoCgxQYXVzZVJlZHJpdmUSIi53ZWlyLmFkbWluLnYxLlBhdXNlUmVkcml2ZVJlcXVlc3QaIy53ZWlyLmFkbWluLnYxLlBhdXNlUmVkcml2ZVJlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUSawoNUmVzdW1lUmVkcml2ZRIjLndlaXIuYWRtaW4udjEuUmVzdW1lUmVkcml2ZVJlcXVlc3QaJC53ZWlyLmFkbWluLnYxLlJlc3VtZVJlZHJpdmVSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEmsKDUNhbmNlbFJlZHJpdmUSIy53ZWlyLmFkbWluLnYxLkNhbmNlbFJlZHJpdmVSZXF1ZXN0GiQud2Vpci5hZG1pbi52MS5DYW5jZWxSZWRyaXZlUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("Ch93ZWlyL2FkbWluL3YxL2RlYWRfbGV0dGVyLnByb3RvEg13ZWlyLmFkbWluLnYxIioKGUdldERlYWRMZXR0ZXJEZXB0aFJlcXVlc3QSDQoFdG9waWMYASABKAki9gEKGkdldERlYWRMZXR0ZXJEZXB0aFJlc3BvbnNlEg0KBXRvcGljGAEgASgJEjEKCnBhcnRpdGlvbnMYAiADKAsyHS53ZWlyLmFkbWluLnYxLlBhcnRpdGlvbkRlcHRoEg0KBXRvdGFsGAMgASgDEhAKCHJlcGxheWVkGAQgASgDEg8KB2ZvcmVpZ24YBSABKAMSFAoMbGV0dGVyX3RvcGljGAYgASgJEiEKFGxldHRlcl90b3BpY19yZWNvcmRzGAcgASgDSACIAQESEgoKdW5yZXNvbHZlZBgIIAEoA0IXChVfbGV0dGVyX3RvcGljX3JlY29yZHMiXwoOUGFydGl0aW9uRGVwdGgSEQoJcGFydGl0aW9uGAEgASgFEhQKDGRlYWRfbGV0dGVycxgCIAEoAxIQCghyZXBsYXllZBgDIAEoAxISCgp1bnJlc29sdmVkGAQgASgDInMKFkxpc3REZWFkTGV0dGVyc1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEg4KBnJlYXNvbhgCIAEoCRIRCglwYWdlX3NpemUYAyABKAUSEgoKcGFnZV90b2tlbhgEIAEoCRISCgp1bnJlc29sdmVkGAUgASgIIocBChdMaXN0RGVhZExldHRlcnNSZXNwb25zZRIvCgxkZWFkX2xldHRlcnMYASADKAsyGS53ZWlyLmFkbWluLnYxLkRlYWRMZXR0ZXISDwoHc2Nhbm5lZBgCIAEoAxIRCgl0cnVuY2F0ZWQYAyABKAgSFwoPbmV4dF9wYWdlX3Rva2VuGAQgASgJIiQKFEdldERlYWRMZXR0ZXJSZXF1ZXN0EgwKBG5hbWUYASABKAkiRwoVR2V0RGVhZExldHRlclJlc3BvbnNlEi4KC2RlYWRfbGV0dGVyGAEgASgLMhkud2Vpci5hZG1pbi52MS5EZWFkTGV0dGVyIucECgpEZWFkTGV0dGVyEgwKBG5hbWUYASABKAkSDgoGcmVhc29uGAIgASgJEg4KBmRldGFpbBgDIAEoCRInCgNsb2cYBCABKAsyGC53ZWlyLmFkbWluLnYxLkxvZ09yaWdpbkgAEi8KB2ZvcmVpZ24YBSABKAsyHC53ZWlyLmFkbWluLnYxLkZvcmVpZ25PcmlnaW5IABIPCgdhdHRlbXB0GAYgASgFEigKBHRpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3JlcGxheXMYCCABKAUSLwoLcmVwbGF5X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg8KB3ByZXZpZXcYCiABKAwSFwoKdmFsdWVfc2l6ZRgLIAEoA0gBiAEBEi0KD2xldHRlcl9wb3NpdGlvbhgMIAEoCzIULndlaXIudjEuTG9nUG9zaXRpb24SDQoFZXZlbnQYDSABKAkSEQoJcHJpbmNpcGFsGA4gASgJEikKBnJlY29yZBgPIAEoCzIZLndlaXIuYWRtaW4udjEuRGVhZFJlY29yZBItCgVzdGF0ZRgQIAEoDjIeLndlaXIuYWRtaW4udjEuRGVhZExldHRlclN0YXRlEisKCWRpc21pc3NhbBgRIAEoCzIYLndlaXIuYWRtaW4udjEuRGlzbWlzc2FsEg4KBnNvdXJjZRgSIAEoCRIKCgJpZBgTIAEoCRIMCgR0eXBlGBQgASgJEg8KB3N1YmplY3QYFSABKAlCCAoGb3JpZ2luQg0KC192YWx1ZV9zaXplIlYKCURpc21pc3NhbBIoCgR0aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIRCglwcmluY2lwYWwYAiABKAkSDAoEbm90ZRgDIAEoCSJzCglMb2dPcmlnaW4SDQoFZ3JvdXAYASABKAkSJgoIcG9zaXRpb24YAiABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEi8KC3JlY29yZF90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJMCg1Gb3JlaWduT3JpZ2luEiYKCHBvc2l0aW9uGAEgASgLMhQud2Vpci52MS5Mb2dQb3NpdGlvbhITCgtrZXlfcHJldmlldxgCIAEoDCJyCgpEZWFkUmVjb3JkEhAKA2tleRgBIAEoDEgAiAEBEhIKBXZhbHVlGAIgASgMSAGIAQESLAoHaGVhZGVycxgDIAMoCzIbLndlaXIuYWRtaW4udjEuUmVjb3JkSGVhZGVyQgYKBF9rZXlCCAoGX3ZhbHVlIjoKDFJlY29yZEhlYWRlchIMCgRuYW1lGAEgASgJEhIKBXZhbHVlGAIgASgMSACIAQFCCAoGX3ZhbHVlIo4BChhSZXBsYXlEZWFkTGV0dGVyc1JlcXVlc3QSDQoFbmFtZXMYASADKAkSDgoGZmlsdGVyGAIgASgJEg4KBnJlYXNvbhgDIAEoCRINCgVsaW1pdBgEIAEoBRIUCgdkcnlfcnVuGAUgASgISACIAQESEgoKcGFnZV90b2tlbhgGIAEoCUIKCghfZHJ5X3J1biLwAQoZUmVwbGF5RGVhZExldHRlcnNSZXNwb25zZRInCgRwbGFuGAEgAygLMhkud2Vpci5hZG1pbi52MS5SZXBsYXlTdGVwEhEKCXB1Ymxpc2hlZBgCIAEoBRIPCgdza2lwcGVkGAMgASgFEhIKCnN0b3BwZWRfYXQYBCABKAkSDwoHc2Nhbm5lZBgFIAEoAxIRCgl0cnVuY2F0ZWQYBiABKAgSFwoPbmV4dF9wYWdlX3Rva2VuGAcgASgJEg8KB2RyeV9ydW4YCCABKAgSEwoLc3RvcF9yZWFzb24YCSABKAkSDwoHcmVmdXNlZBgKIAEoBSK8AQoKUmVwbGF5U3RlcBIMCgRuYW1lGAEgASgJEisKBmFjdGlvbhgCIAEoDjIbLndlaXIuYWRtaW4udjEuUmVwbGF5QWN0aW9uEg8KB2F0dGVtcHQYAyABKAUSCwoDd2h5GAQgASgJEi0KB291dGNvbWUYBSABKA4yHC53ZWlyLmFkbWluLnYxLlJlcGxheU91dGNvbWUSJgoIcG9zaXRpb24YBiABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uIs4BChlSZXNvbHZlRGVhZExldHRlcnNSZXF1ZXN0Eg0KBW5hbWVzGAEgAygJEg4KBmZpbHRlchgCIAEoCRIOCgZyZWFzb24YAyABKAkSCwoDYWxsGAQgASgIEgwKBG5vdGUYBSABKAkSFAoHZHJ5X3J1bhgGIAEoCEgAiAEBEjEKDXNuYXBzaG90X3RpbWUYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCnBhZ2VfdG9rZW4YCCABKAlCCgoIX2RyeV9ydW4itgEKGlJlc29sdmVEZWFkTGV0dGVyc1Jlc3BvbnNlEhAKCHJlc29sdmVkGAEgASgDEikKBnNhbXBsZRgCIAMoCzIZLndlaXIuYWRtaW4udjEuRGVhZExldHRlchIXCg9uZXh0X3BhZ2VfdG9rZW4YAyABKAkSMQoNc25hcHNob3RfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDwoHZHJ5X3J1bhgFIAEoCCL8AgoHUmVkcml2ZRIMCgRuYW1lGAEgASgJEioKBXN0YXRlGAIgASgOMhsud2Vpci5hZG1pbi52MS5SZWRyaXZlU3RhdGUSDgoGZmlsdGVyGAMgASgJEg4KBnJlYXNvbhgEIAEoCRIWCg5tYXhfcGVyX3NlY29uZBgFIAEoBRIPCgdkcnlfcnVuGAYgASgIEiwKBmNvdW50cxgHIAEoCzIcLndlaXIuYWRtaW4udjEuUmVkcml2ZUNvdW50cxISCgpzdGFydGVkX2J5GAggASgJEi4KCnN0YXJ0X3RpbWUYCSABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEi8KC3VwZGF0ZV90aW1lGAogASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgLIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFZXJyb3IYDCABKAkSDgoGd29ya2VyGA0gASgJIosBCg1SZWRyaXZlQ291bnRzEhAKCHJlcGxheWVkGAEgASgDEhMKC3VuZGVjb2RhYmxlGAIgASgDEhUKDWZvcmVpZ25fdG9waWMYAyABKAMSGAoQYnVkZ2V0X2V4aGF1c3RlZBgEIAEoAxIRCgl0b29fbGFyZ2UYBSABKAMSDwoHcmVmdXNlZBgGIAEoAyJvChNTdGFydFJlZHJpdmVSZXF1ZXN0Eg4KBmZpbHRlchgBIAEoCRIOCgZyZWFzb24YAiABKAkSFgoObWF4X3Blcl9zZWNvbmQYAyABKAUSFAoHZHJ5X3J1bhgEIAEoCEgAiAEBQgoKCF9kcnlfcnVuIlIKFFN0YXJ0UmVkcml2ZVJlc3BvbnNlEicKB3JlZHJpdmUYASABKAsyFi53ZWlyLmFkbWluLnYxLlJlZHJpdmUSEQoJdHJ1bmNhdGVkGAIgASgIIiEKEUdldFJlZHJpdmVSZXF1ZXN0EgwKBG5hbWUYASABKAkiPQoSR2V0UmVkcml2ZVJlc3BvbnNlEicKB3JlZHJpdmUYASABKAsyFi53ZWlyLmFkbWluLnYxLlJlZHJpdmUiPAoTTGlzdFJlZHJpdmVzUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCSJZChRMaXN0UmVkcml2ZXNSZXNwb25zZRIoCghyZWRyaXZlcxgBIAMoCzIWLndlaXIuYWRtaW4udjEuUmVkcml2ZRIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiIwoTUGF1c2VSZWRyaXZlUmVxdWVzdBIMCgRuYW1lGAEgASgJIj8KFFBhdXNlUmVkcml2ZVJlc3BvbnNlEicKB3JlZHJpdmUYASABKAsyFi53ZWlyLmFkbWluLnYxLlJlZHJpdmUiJAoUUmVzdW1lUmVkcml2ZVJlcXVlc3QSDAoEbmFtZRgBIAEoCSJAChVSZXN1bWVSZWRyaXZlUmVzcG9uc2USJwoHcmVkcml2ZRgBIAEoCzIWLndlaXIuYWRtaW4udjEuUmVkcml2ZSIkChRDYW5jZWxSZWRyaXZlUmVxdWVzdBIMCgRuYW1lGAEgASgJIkAKFUNhbmNlbFJlZHJpdmVSZXNwb25zZRInCgdyZWRyaXZlGAEgASgLMhYud2Vpci5hZG1pbi52MS5SZWRyaXZlKrkBCg9EZWFkTGV0dGVyU3RhdGUSIQodREVBRF9MRVRURVJfU1RBVEVfVU5TUEVDSUZJRUQQABIgChxERUFEX0xFVFRFUl9TVEFURV9VTlJFU09MVkVEEAESHgoaREVBRF9MRVRURVJfU1RBVEVfUkVQTEFZRUQQAhIfChtERUFEX0xFVFRFUl9TVEFURV9ESVNNSVNTRUQQAxIgChxERUFEX0xFVFRFUl9TVEFURV9TVVBFUlNFREVEEAQq5QEKDFJlcGxheUFjdGlvbhIdChlSRVBMQVlfQUNUSU9OX1VOU1BFQ0lGSUVEEAASGAoUUkVQTEFZX0FDVElPTl9SRVBMQVkQARIdChlSRVBMQVlfQUNUSU9OX1VOREVDT0RBQkxFEAISHwobUkVQTEFZX0FDVElPTl9GT1JFSUdOX1RPUElDEAMSIgoeUkVQTEFZX0FDVElPTl9CVURHRVRfRVhIQVVTVEVEEAQSGwoXUkVQTEFZX0FDVElPTl9OT1RfRk9VTkQQBRIbChdSRVBMQVlfQUNUSU9OX1RPT19MQVJHRRAGKsQBCg1SZXBsYXlPdXRjb21lEh4KGlJFUExBWV9PVVRDT01FX1VOU1BFQ0lGSUVEEAASHAoYUkVQTEFZX09VVENPTUVfUFVCTElTSEVEEAESGgoWUkVQTEFZX09VVENPTUVfUkVGVVNFRBACEhoKFlJFUExBWV9PVVRDT01FX1VOS05PV04QAxIeChpSRVBMQVlfT1VUQ09NRV9OT1RfUkVBQ0hFRBAEEh0KGVJFUExBWV9PVVRDT01FX1NVUEVSU0VERUQQBSqcAQoMUmVkcml2ZVN0YXRlEh0KGVJFRFJJVkVfU1RBVEVfVU5TUEVDSUZJRUQQABIZChVSRURSSVZFX1NUQVRFX1JVTk5JTkcQARIYChRSRURSSVZFX1NUQVRFX1BBVVNFRBACEhsKF1JFRFJJVkVfU1RBVEVfQ09NUExFVEVEEAMSGwoXUkVEUklWRV9TVEFURV9DQU5DRUxMRUQQBDLvCQoWRGVhZExldHRlckFkbWluU2VydmljZRJ8ChJHZXREZWFkTGV0dGVyRGVwdGgSKC53ZWlyLmFkbWluLnYxLkdldERlYWRMZXR0ZXJEZXB0aFJlcXVlc3QaKS53ZWlyLmFkbWluLnYxLkdldERlYWRMZXR0ZXJEZXB0aFJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJzCg9MaXN0RGVhZExldHRlcnMSJS53ZWlyLmFkbWluLnYxLkxpc3REZWFkTGV0dGVyc1JlcXVlc3QaJi53ZWlyLmFkbWluLnYxLkxpc3REZWFkTGV0dGVyc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJtCg1HZXREZWFkTGV0dGVyEiMud2Vpci5hZG1pbi52MS5HZXREZWFkTGV0dGVyUmVxdWVzdBokLndlaXIuYWRtaW4udjEuR2V0RGVhZExldHRlclJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJ3ChFSZXBsYXlEZWFkTGV0dGVycxInLndlaXIuYWRtaW4udjEuUmVwbGF5RGVhZExldHRlcnNSZXF1ZXN0Gigud2Vpci5hZG1pbi52MS5SZXBsYXlEZWFkTGV0dGVyc1Jlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUSegoSUmVzb2x2ZURlYWRMZXR0ZXJzEigud2Vpci5hZG1pbi52MS5SZXNvbHZlRGVhZExldHRlcnNSZXF1ZXN0Gikud2Vpci5hZG1pbi52MS5SZXNvbHZlRGVhZExldHRlcnNSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEmgKDFN0YXJ0UmVkcml2ZRIiLndlaXIuYWRtaW4udjEuU3RhcnRSZWRyaXZlUmVxdWVzdBojLndlaXIuYWRtaW4udjEuU3RhcnRSZWRyaXZlUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZRJkCgpHZXRSZWRyaXZlEiAud2Vpci5hZG1pbi52MS5HZXRSZWRyaXZlUmVxdWVzdBohLndlaXIuYWRtaW4udjEuR2V0UmVkcml2ZVJlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJqCgxMaXN0UmVkcml2ZXMSIi53ZWlyLmFkbWluLnYxLkxpc3RSZWRyaXZlc1JlcXVlc3QaIy53ZWlyLmFkbWluLnYxLkxpc3RSZWRyaXZlc1Jlc3BvbnNlIhGQAgGK5xgKYWRtaW4ucmVhZBJoCgxQYXVzZVJlZHJpdmUSIi53ZWlyLmFkbWluLnYxLlBhdXNlUmVkcml2ZVJlcXVlc3QaIy53ZWlyLmFkbWluLnYxLlBhdXNlUmVkcml2ZVJlc3BvbnNlIg+K5xgLYWRtaW4ud3JpdGUSawoNUmVzdW1lUmVkcml2ZRIjLndlaXIuYWRtaW4udjEuUmVzdW1lUmVkcml2ZVJlcXVlc3QaJC53ZWlyLmFkbWluLnYxLlJlc3VtZVJlZHJpdmVSZXNwb25zZSIPiucYC2FkbWluLndyaXRlEmsKDUNhbmNlbFJlZHJpdmUSIy53ZWlyLmFkbWluLnYxLkNhbmNlbFJlZHJpdmVSZXF1ZXN0GiQud2Vpci5hZG1pbi52MS5DYW5jZWxSZWRyaXZlUmVzcG9uc2UiD4rnGAthZG1pbi53cml0ZWIGcHJvdG8z", [file_google_protobuf_timestamp, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * The request of GetDeadLetterDepth.
@@ -59,7 +59,7 @@ export type GetDeadLetterDepthResponse = Message<"weir.admin.v1.GetDeadLetterDep
   partitions: PartitionDepth[];
 
   /**
-   * The exact number of dead letters, from the index.
+   * The exact number of dead letters in the index, resolved or not.
    *
    * @generated from field: int64 total = 3;
    */
@@ -93,6 +93,13 @@ export type GetDeadLetterDepthResponse = Message<"weir.admin.v1.GetDeadLetterDep
    * @generated from field: optional int64 letter_topic_records = 7;
    */
   letterTopicRecords?: bigint | undefined;
+
+  /**
+   * How many dead letters need attention. A record that has failed several times counts once.
+   *
+   * @generated from field: int64 unresolved = 8;
+   */
+  unresolved: bigint;
 };
 
 /**
@@ -128,6 +135,13 @@ export type PartitionDepth = Message<"weir.admin.v1.PartitionDepth"> & {
    * @generated from field: int64 replayed = 3;
    */
   replayed: bigint;
+
+  /**
+   * How many of them need attention.
+   *
+   * @generated from field: int64 unresolved = 4;
+   */
+  unresolved: bigint;
 };
 
 /**
@@ -146,7 +160,7 @@ export type ListDeadLettersRequest = Message<"weir.admin.v1.ListDeadLettersReque
   /**
    * A filter in the language of docs/filter.md; empty matches everything. Only indexed fields can be used:
    *
-   * - id, source, type, subject: attributes of the record's event, available only for the reason UNPERSISTABLE. They
+   * - id, source, type, subject: the record's attributes, as far as they can be read, even if they are invalid. They
    *   are truncated to 512, 1,024, 256 and 1,024 bytes with "…" appended, so longer values match only by prefix.
    * - time: when the record was dead-lettered (DeadLetter.time).
    * - receive_time: the record's timestamp (LogOrigin.record_time).
@@ -176,11 +190,18 @@ export type ListDeadLettersRequest = Message<"weir.admin.v1.ListDeadLettersReque
   pageSize: number;
 
   /**
-   * The next_page_token of the previous page. The filter and reason must be the same.
+   * The next_page_token of the previous page. The filter, reason and unresolved must be the same.
    *
    * @generated from field: string page_token = 4;
    */
   pageToken: string;
+
+  /**
+   * Only dead letters that need attention. This leaves out foreign records too.
+   *
+   * @generated from field: bool unresolved = 5;
+   */
+  unresolved: boolean;
 };
 
 /**
@@ -376,7 +397,7 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
   letterPosition?: LogPosition | undefined;
 
   /**
-   * The name of the record's event, "events/{source}:{id}". Set only for the reason UNPERSISTABLE. The source and id
+   * The name of the record's event, "events/{source}:{id}". Set if both could be read. The source and id
    * are truncated to 1,024 and 512 bytes with %E2%80%A6 ("…") appended.
    *
    * @generated from field: string event = 13;
@@ -396,6 +417,49 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
    * @generated from field: weir.admin.v1.DeadRecord record = 15;
    */
   record?: DeadRecord | undefined;
+
+  /**
+   * Whether it needs attention. Unspecified for a foreign record.
+   *
+   * @generated from field: weir.admin.v1.DeadLetterState state = 16;
+   */
+  state: DeadLetterState;
+
+  /**
+   * Who dismissed it and why; absent if nobody did.
+   *
+   * @generated from field: weir.admin.v1.Dismissal dismissal = 17;
+   */
+  dismissal?: Dismissal | undefined;
+
+  /**
+   * The record's source attribute; empty if it could not be read. Like the next three, it may be invalid, and is
+   * truncated as described at ListDeadLettersRequest.filter.
+   *
+   * @generated from field: string source = 18;
+   */
+  source: string;
+
+  /**
+   * The record's id attribute.
+   *
+   * @generated from field: string id = 19;
+   */
+  id: string;
+
+  /**
+   * The record's type attribute.
+   *
+   * @generated from field: string type = 20;
+   */
+  type: string;
+
+  /**
+   * The record's subject attribute.
+   *
+   * @generated from field: string subject = 21;
+   */
+  subject: string;
 };
 
 /**
@@ -404,6 +468,41 @@ export type DeadLetter = Message<"weir.admin.v1.DeadLetter"> & {
  */
 export const DeadLetterSchema: GenMessage<DeadLetter> = /*@__PURE__*/
   messageDesc(file_weir_admin_v1_dead_letter, 7);
+
+/**
+ * An operator's decision to resolve a dead letter without a replay.
+ *
+ * @generated from message weir.admin.v1.Dismissal
+ */
+export type Dismissal = Message<"weir.admin.v1.Dismissal"> & {
+  /**
+   * When it was dismissed.
+   *
+   * @generated from field: google.protobuf.Timestamp time = 1;
+   */
+  time?: Timestamp | undefined;
+
+  /**
+   * The subject of the operator's token.
+   *
+   * @generated from field: string principal = 2;
+   */
+  principal: string;
+
+  /**
+   * The operator's note; may be empty.
+   *
+   * @generated from field: string note = 3;
+   */
+  note: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.Dismissal.
+ * Use `create(DismissalSchema)` to create a new message.
+ */
+export const DismissalSchema: GenMessage<Dismissal> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_dead_letter, 8);
 
 /**
  * A record that a consumer group failed to store.
@@ -438,7 +537,7 @@ export type LogOrigin = Message<"weir.admin.v1.LogOrigin"> & {
  * Use `create(LogOriginSchema)` to create a new message.
  */
 export const LogOriginSchema: GenMessage<LogOrigin> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 8);
+  messageDesc(file_weir_admin_v1_dead_letter, 9);
 
 /**
  * A record in the dead-letter topic that another producer wrote or that cannot be decoded.
@@ -466,7 +565,7 @@ export type ForeignOrigin = Message<"weir.admin.v1.ForeignOrigin"> & {
  * Use `create(ForeignOriginSchema)` to create a new message.
  */
 export const ForeignOriginSchema: GenMessage<ForeignOrigin> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 9);
+  messageDesc(file_weir_admin_v1_dead_letter, 10);
 
 /**
  * An exact copy of a Kafka record.
@@ -501,7 +600,7 @@ export type DeadRecord = Message<"weir.admin.v1.DeadRecord"> & {
  * Use `create(DeadRecordSchema)` to create a new message.
  */
 export const DeadRecordSchema: GenMessage<DeadRecord> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 10);
+  messageDesc(file_weir_admin_v1_dead_letter, 11);
 
 /**
  * One header of a record.
@@ -529,7 +628,7 @@ export type RecordHeader = Message<"weir.admin.v1.RecordHeader"> & {
  * Use `create(RecordHeaderSchema)` to create a new message.
  */
 export const RecordHeaderSchema: GenMessage<RecordHeader> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 11);
+  messageDesc(file_weir_admin_v1_dead_letter, 12);
 
 /**
  * The request of ReplayDeadLetters.
@@ -538,7 +637,7 @@ export const RecordHeaderSchema: GenMessage<RecordHeader> = /*@__PURE__*/
  */
 export type ReplayDeadLettersRequest = Message<"weir.admin.v1.ReplayDeadLettersRequest"> & {
   /**
-   * Up to 200 dead letters to replay, all or none, even if they were replayed before. If empty, filter, reason and
+   * Up to 200 dead letters to replay, all or none, even if they are resolved. If empty, filter, reason and
    * limit select them.
    *
    * @generated from field: repeated string names = 1;
@@ -588,7 +687,7 @@ export type ReplayDeadLettersRequest = Message<"weir.admin.v1.ReplayDeadLettersR
  * Use `create(ReplayDeadLettersRequestSchema)` to create a new message.
  */
 export const ReplayDeadLettersRequestSchema: GenMessage<ReplayDeadLettersRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 12);
+  messageDesc(file_weir_admin_v1_dead_letter, 13);
 
 /**
  * The response of ReplayDeadLetters.
@@ -679,7 +778,7 @@ export type ReplayDeadLettersResponse = Message<"weir.admin.v1.ReplayDeadLetters
  * Use `create(ReplayDeadLettersResponseSchema)` to create a new message.
  */
 export const ReplayDeadLettersResponseSchema: GenMessage<ReplayDeadLettersResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 13);
+  messageDesc(file_weir_admin_v1_dead_letter, 14);
 
 /**
  * The plan and outcome for one dead letter.
@@ -735,7 +834,127 @@ export type ReplayStep = Message<"weir.admin.v1.ReplayStep"> & {
  * Use `create(ReplayStepSchema)` to create a new message.
  */
 export const ReplayStepSchema: GenMessage<ReplayStep> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 14);
+  messageDesc(file_weir_admin_v1_dead_letter, 15);
+
+/**
+ * The request of ResolveDeadLetters.
+ *
+ * @generated from message weir.admin.v1.ResolveDeadLettersRequest
+ */
+export type ResolveDeadLettersRequest = Message<"weir.admin.v1.ResolveDeadLettersRequest"> & {
+  /**
+   * Up to 200 dead letters to resolve. If empty, filter, reason or all selects them.
+   *
+   * @generated from field: repeated string names = 1;
+   */
+  names: string[];
+
+  /**
+   * A filter, as in ListDeadLetters. `now` in it means snapshot_time.
+   *
+   * @generated from field: string filter = 2;
+   */
+  filter: string;
+
+  /**
+   * Only dead letters with this reason; empty matches all.
+   *
+   * @generated from field: string reason = 3;
+   */
+  reason: string;
+
+  /**
+   * Must be true to resolve every dead letter, so that an empty request cannot do that by accident.
+   *
+   * @generated from field: bool all = 4;
+   */
+  all: boolean;
+
+  /**
+   * Why they need no replay, in at most 1,024 bytes. It is stored with each dead letter.
+   *
+   * @generated from field: string note = 5;
+   */
+  note: string;
+
+  /**
+   * Count the dead letters without resolving them. Defaults to true.
+   *
+   * @generated from field: optional bool dry_run = 6;
+   */
+  dryRun?: boolean | undefined;
+
+  /**
+   * A selection covers only the dead letters that existed at this time. Pass the value from the dry run, so that
+   * later ones stay unresolved. Defaults to now.
+   *
+   * @generated from field: google.protobuf.Timestamp snapshot_time = 7;
+   */
+  snapshotTime?: Timestamp | undefined;
+
+  /**
+   * The next_page_token of an earlier call with the same filter and reason.
+   *
+   * @generated from field: string page_token = 8;
+   */
+  pageToken: string;
+};
+
+/**
+ * Describes the message weir.admin.v1.ResolveDeadLettersRequest.
+ * Use `create(ResolveDeadLettersRequestSchema)` to create a new message.
+ */
+export const ResolveDeadLettersRequestSchema: GenMessage<ResolveDeadLettersRequest> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_dead_letter, 16);
+
+/**
+ * The response of ResolveDeadLetters.
+ *
+ * @generated from message weir.admin.v1.ResolveDeadLettersResponse
+ */
+export type ResolveDeadLettersResponse = Message<"weir.admin.v1.ResolveDeadLettersResponse"> & {
+  /**
+   * How many dead letters this call resolved, or would resolve in a dry run.
+   *
+   * @generated from field: int64 resolved = 1;
+   */
+  resolved: bigint;
+
+  /**
+   * Up to 20 of them, as they were before the call.
+   *
+   * @generated from field: repeated weir.admin.v1.DeadLetter sample = 2;
+   */
+  sample: DeadLetter[];
+
+  /**
+   * The token that continues after the time limit was reached; empty if the call covered the whole selection.
+   *
+   * @generated from field: string next_page_token = 3;
+   */
+  nextPageToken: string;
+
+  /**
+   * The snapshot time that the call used.
+   *
+   * @generated from field: google.protobuf.Timestamp snapshot_time = 4;
+   */
+  snapshotTime?: Timestamp | undefined;
+
+  /**
+   * True if this was a dry run.
+   *
+   * @generated from field: bool dry_run = 5;
+   */
+  dryRun: boolean;
+};
+
+/**
+ * Describes the message weir.admin.v1.ResolveDeadLettersResponse.
+ * Use `create(ResolveDeadLettersResponseSchema)` to create a new message.
+ */
+export const ResolveDeadLettersResponseSchema: GenMessage<ResolveDeadLettersResponse> = /*@__PURE__*/
+  messageDesc(file_weir_admin_v1_dead_letter, 17);
 
 /**
  * A bulk replay of dead letters.
@@ -841,7 +1060,7 @@ export type Redrive = Message<"weir.admin.v1.Redrive"> & {
  * Use `create(RedriveSchema)` to create a new message.
  */
 export const RedriveSchema: GenMessage<Redrive> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 15);
+  messageDesc(file_weir_admin_v1_dead_letter, 18);
 
 /**
  * Dead letters counted by outcome.
@@ -897,7 +1116,7 @@ export type RedriveCounts = Message<"weir.admin.v1.RedriveCounts"> & {
  * Use `create(RedriveCountsSchema)` to create a new message.
  */
 export const RedriveCountsSchema: GenMessage<RedriveCounts> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 16);
+  messageDesc(file_weir_admin_v1_dead_letter, 19);
 
 /**
  * The request of StartRedrive.
@@ -939,7 +1158,7 @@ export type StartRedriveRequest = Message<"weir.admin.v1.StartRedriveRequest"> &
  * Use `create(StartRedriveRequestSchema)` to create a new message.
  */
 export const StartRedriveRequestSchema: GenMessage<StartRedriveRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 17);
+  messageDesc(file_weir_admin_v1_dead_letter, 20);
 
 /**
  * The response of StartRedrive.
@@ -967,7 +1186,7 @@ export type StartRedriveResponse = Message<"weir.admin.v1.StartRedriveResponse">
  * Use `create(StartRedriveResponseSchema)` to create a new message.
  */
 export const StartRedriveResponseSchema: GenMessage<StartRedriveResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 18);
+  messageDesc(file_weir_admin_v1_dead_letter, 21);
 
 /**
  * The request of GetRedrive.
@@ -988,7 +1207,7 @@ export type GetRedriveRequest = Message<"weir.admin.v1.GetRedriveRequest"> & {
  * Use `create(GetRedriveRequestSchema)` to create a new message.
  */
 export const GetRedriveRequestSchema: GenMessage<GetRedriveRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 19);
+  messageDesc(file_weir_admin_v1_dead_letter, 22);
 
 /**
  * The response of GetRedrive.
@@ -1009,7 +1228,7 @@ export type GetRedriveResponse = Message<"weir.admin.v1.GetRedriveResponse"> & {
  * Use `create(GetRedriveResponseSchema)` to create a new message.
  */
 export const GetRedriveResponseSchema: GenMessage<GetRedriveResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 20);
+  messageDesc(file_weir_admin_v1_dead_letter, 23);
 
 /**
  * The request of ListRedrives.
@@ -1037,7 +1256,7 @@ export type ListRedrivesRequest = Message<"weir.admin.v1.ListRedrivesRequest"> &
  * Use `create(ListRedrivesRequestSchema)` to create a new message.
  */
 export const ListRedrivesRequestSchema: GenMessage<ListRedrivesRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 21);
+  messageDesc(file_weir_admin_v1_dead_letter, 24);
 
 /**
  * A page of redrives.
@@ -1065,7 +1284,7 @@ export type ListRedrivesResponse = Message<"weir.admin.v1.ListRedrivesResponse">
  * Use `create(ListRedrivesResponseSchema)` to create a new message.
  */
 export const ListRedrivesResponseSchema: GenMessage<ListRedrivesResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 22);
+  messageDesc(file_weir_admin_v1_dead_letter, 25);
 
 /**
  * The request of PauseRedrive.
@@ -1086,7 +1305,7 @@ export type PauseRedriveRequest = Message<"weir.admin.v1.PauseRedriveRequest"> &
  * Use `create(PauseRedriveRequestSchema)` to create a new message.
  */
 export const PauseRedriveRequestSchema: GenMessage<PauseRedriveRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 23);
+  messageDesc(file_weir_admin_v1_dead_letter, 26);
 
 /**
  * The response of PauseRedrive.
@@ -1107,7 +1326,7 @@ export type PauseRedriveResponse = Message<"weir.admin.v1.PauseRedriveResponse">
  * Use `create(PauseRedriveResponseSchema)` to create a new message.
  */
 export const PauseRedriveResponseSchema: GenMessage<PauseRedriveResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 24);
+  messageDesc(file_weir_admin_v1_dead_letter, 27);
 
 /**
  * The request of ResumeRedrive.
@@ -1128,7 +1347,7 @@ export type ResumeRedriveRequest = Message<"weir.admin.v1.ResumeRedriveRequest">
  * Use `create(ResumeRedriveRequestSchema)` to create a new message.
  */
 export const ResumeRedriveRequestSchema: GenMessage<ResumeRedriveRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 25);
+  messageDesc(file_weir_admin_v1_dead_letter, 28);
 
 /**
  * The response of ResumeRedrive.
@@ -1149,7 +1368,7 @@ export type ResumeRedriveResponse = Message<"weir.admin.v1.ResumeRedriveResponse
  * Use `create(ResumeRedriveResponseSchema)` to create a new message.
  */
 export const ResumeRedriveResponseSchema: GenMessage<ResumeRedriveResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 26);
+  messageDesc(file_weir_admin_v1_dead_letter, 29);
 
 /**
  * The request of CancelRedrive.
@@ -1170,7 +1389,7 @@ export type CancelRedriveRequest = Message<"weir.admin.v1.CancelRedriveRequest">
  * Use `create(CancelRedriveRequestSchema)` to create a new message.
  */
 export const CancelRedriveRequestSchema: GenMessage<CancelRedriveRequest> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 27);
+  messageDesc(file_weir_admin_v1_dead_letter, 30);
 
 /**
  * The response of CancelRedrive.
@@ -1191,7 +1410,62 @@ export type CancelRedriveResponse = Message<"weir.admin.v1.CancelRedriveResponse
  * Use `create(CancelRedriveResponseSchema)` to create a new message.
  */
 export const CancelRedriveResponseSchema: GenMessage<CancelRedriveResponse> = /*@__PURE__*/
-  messageDesc(file_weir_admin_v1_dead_letter, 28);
+  messageDesc(file_weir_admin_v1_dead_letter, 31);
+
+/**
+ * The state of a dead letter. Only UNRESOLVED needs attention.
+ *
+ * @generated from enum weir.admin.v1.DeadLetterState
+ */
+export const DeadLetterState = {
+  /**
+   * Not specified.
+   *
+   * @generated from enum value: DEAD_LETTER_STATE_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED: 0,
+
+  /**
+   * It is waiting for an operator.
+   *
+   * @generated from enum value: DEAD_LETTER_STATE_UNRESOLVED = 1;
+   */
+  UNRESOLVED: 1,
+
+  /**
+   * Its record was published again. If that fails too, it becomes a new, unresolved dead letter.
+   *
+   * @generated from enum value: DEAD_LETTER_STATE_REPLAYED = 2;
+   */
+  REPLAYED: 2,
+
+  /**
+   * An operator resolved it without a replay.
+   *
+   * @generated from enum value: DEAD_LETTER_STATE_DISMISSED = 3;
+   */
+  DISMISSED: 3,
+
+  /**
+   * Another dead letter of the same record has taken its place.
+   *
+   * @generated from enum value: DEAD_LETTER_STATE_SUPERSEDED = 4;
+   */
+  SUPERSEDED: 4,
+} as const;
+
+/**
+ * The state of a dead letter. Only UNRESOLVED needs attention.
+ *
+ * @generated from enum weir.admin.v1.DeadLetterState
+ */
+export type DeadLetterState = (typeof DeadLetterState)[keyof typeof DeadLetterState] | UnknownEnum;
+
+/**
+ * Describes the enum weir.admin.v1.DeadLetterState.
+ */
+export const DeadLetterStateSchema: GenEnum<DeadLetterState> = /*@__PURE__*/
+  enumDesc(file_weir_admin_v1_dead_letter, 0);
 
 /**
  * The planned action for a dead letter.
@@ -1260,7 +1534,7 @@ export type ReplayAction = (typeof ReplayAction)[keyof typeof ReplayAction] | Un
  * Describes the enum weir.admin.v1.ReplayAction.
  */
 export const ReplayActionSchema: GenEnum<ReplayAction> = /*@__PURE__*/
-  enumDesc(file_weir_admin_v1_dead_letter, 0);
+  enumDesc(file_weir_admin_v1_dead_letter, 1);
 
 /**
  * The outcome of a replay.
@@ -1304,7 +1578,7 @@ export const ReplayOutcome = {
   NOT_REACHED: 4,
 
   /**
-   * Another call or a redrive replayed it after it was planned. This run skipped it and continued.
+   * Another call or a redrive replayed or resolved it after it was planned. This run skipped it and continued.
    *
    * @generated from enum value: REPLAY_OUTCOME_SUPERSEDED = 5;
    */
@@ -1322,7 +1596,7 @@ export type ReplayOutcome = (typeof ReplayOutcome)[keyof typeof ReplayOutcome] |
  * Describes the enum weir.admin.v1.ReplayOutcome.
  */
 export const ReplayOutcomeSchema: GenEnum<ReplayOutcome> = /*@__PURE__*/
-  enumDesc(file_weir_admin_v1_dead_letter, 1);
+  enumDesc(file_weir_admin_v1_dead_letter, 2);
 
 /**
  * The state of a redrive.
@@ -1377,15 +1651,18 @@ export type RedriveState = (typeof RedriveState)[keyof typeof RedriveState] | Un
  * Describes the enum weir.admin.v1.RedriveState.
  */
 export const RedriveStateSchema: GenEnum<RedriveState> = /*@__PURE__*/
-  enumDesc(file_weir_admin_v1_dead_letter, 2);
+  enumDesc(file_weir_admin_v1_dead_letter, 3);
 
 /**
- * Counts, inspects and replays records that could not be stored.
+ * Counts, inspects, replays and resolves records that could not be stored.
  *
  * A record that can never be stored becomes a dead letter: it is copied in full to the dead-letter topic and does not
  * block later records. PostgreSQL holds an index for counting and listing dead letters, written in the same transaction
  * as the record's batch. A replay publishes the record again and keeps the dead letter. This service covers the
  * consumer group set in WEIR_PERSIST_GROUP.
+ *
+ * A dead letter is unresolved until it is replayed or dismissed. If a replay fails, its new dead letter takes the place
+ * of the earlier ones, so a record has at most one unresolved dead letter.
  *
  * Errors for every method:
  * - INVALID_ARGUMENT with a violation for each invalid field.
@@ -1417,7 +1694,7 @@ export const DeadLetterAdminService: GenService<{
    *
    * Errors: INVALID_ARGUMENT for
    * - a negative page_size or an unknown reason;
-   * - a page_token that is invalid or belongs to a different filter or reason (INVALID_PAGE_TOKEN);
+   * - a page_token that is invalid or belongs to a different selection (INVALID_PAGE_TOKEN);
    * - a filter that is invalid or uses a field that is not indexed (INVALID_FILTER, with the position of each
    *   violation).
    *
@@ -1450,8 +1727,8 @@ export const DeadLetterAdminService: GenService<{
    * weir-accept-time. By default this is a dry run, which publishes nothing and returns the plan. Set dry_run to false
    * to execute it.
    *
-   * It replays either the named dead letters (all or none), or those that match filter and reason and were never
-   * replayed, oldest first. Records are published one at a time, in offset order within each partition. A record that
+   * It replays either the named dead letters (all or none), or the unresolved ones that match filter and
+   * reason, oldest first. Records are published one at a time, in offset order within each partition. A record that
    * Kafka rejects individually is skipped. If Kafka accepts nothing, the run stops and reports where; repeat the call
    * to continue. A record that fails again becomes a new dead letter with a higher attempt. If its event has been
    * stored in the meantime, it counts as a duplicate.
@@ -1476,7 +1753,28 @@ export const DeadLetterAdminService: GenService<{
     output: typeof ReplayDeadLettersResponseSchema;
   },
   /**
-   * Starts a redrive: a background replay of every dead letter that matches filter and reason and was never replayed.
+   * Resolves dead letters by dismissing them. They stay in the index and the topic, and can still be replayed by name,
+   * but no longer count as unresolved. By default this is a dry run, which only counts them. Set dry_run to false to
+   * execute it. Dead letters that are already resolved are left as they are.
+   *
+   * It covers either the named dead letters (all or none), or those that match filter and reason. A call with a
+   * selection stops at a time limit (WEIR_DEAD_LETTER_SCAN_TIME) and then returns a next_page_token. Every call is
+   * recorded by AuditService.
+   *
+   * Errors:
+   * - NOT_FOUND (DEAD_LETTER_NOT_FOUND) if a name is unknown or is that of a foreign record.
+   * - INVALID_ARGUMENT if nothing is selected; if names is combined with filter, reason, all or page_token; for more
+   *   than 200 names, an invalid name or a note that is too long; and as for ListDeadLetters.
+   *
+   * @generated from rpc weir.admin.v1.DeadLetterAdminService.ResolveDeadLetters
+   */
+  resolveDeadLetters: {
+    methodKind: "unary";
+    input: typeof ResolveDeadLettersRequestSchema;
+    output: typeof ResolveDeadLettersResponseSchema;
+  },
+  /**
+   * Starts a redrive: a background replay of every unresolved dead letter that matches filter and reason.
    * By default this is a dry run, which starts nothing and counts the expected outcomes from the index. Dead letters
    * that have left the topic or cannot be decoded are found only in a real run. Set dry_run to false to start it.
    *

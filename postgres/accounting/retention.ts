@@ -1,0 +1,102 @@
+import { encodeArray } from "../db/binary-format.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
+import { logStartTimes } from "../log/resets.ts";
+
+/** A topic with the log start offset of each partition. */
+export interface LogStarts {
+  readonly topic: string;
+  readonly starts: ReadonlyMap<number, { readonly start: bigint }>;
+}
+
+/** The parameters of {@link deleteAccountingRows}. */
+export interface AccountingRetention {
+  /** Rows that have not changed since this time have expired. */
+  readonly cutoff: Date;
+  readonly events: LogStarts;
+  readonly deadLetters: LogStarts;
+}
+
+/** The number of rows deleted, by table. */
+export type DeletedRows = Readonly<Record<"dead_letter" | "replay" | "skip", number>>;
+
+const BATCH_SIZE = 10_000;
+
+/** SQL condition: the events topic no longer has this offset, or the row is from before the topic was recreated. */
+const leftLog = (partition: string, offset: string, recordedAt: string): string => `(
+  ${offset} < ($3::int8[])[${partition} + 1]
+  or ${recordedAt} < (select log_since from ${logStartTimes("$2")} as log where log_partition = ${partition}))`;
+
+// Reconciliation would restore the row of a dead letter that is still in its topic, as unresolved.
+const EXPIRED_DEAD_LETTER = `topic = $2 and greatest(replayed_at, resolved_at) < $1
+  and ${leftLog("expired.partition", `"offset"`, "recorded_at")}
+  and (letter_topic <> $4 or letter_offset < ($5::int8[])[letter_partition + 1])`;
+
+const EXPIRED_REPLAY = `to_topic = $2 and replayed_at < $1 and ${leftLog("to_partition", "to_offset", "replayed_at")}
+  and not exists (
+    select from consumer.dead_letter as letter
+    where (letter.group_id, letter.topic, letter.partition, letter."offset")
+      = (expired.group_id, expired.topic, expired.partition, expired."offset"))`;
+
+const EXPIRED_SKIP = `topic = $2 and recorded_at < $1 and ${leftLog("expired.partition", "to_offset - 1", "recorded_at")}`;
+
+const deleteBatch = (table: string, condition: string): string => `
+with deleted as (
+  delete from consumer.${table} where ctid = any(array(
+    select ctid from consumer.${table} as expired where ${condition} limit ${BATCH_SIZE} for update skip locked))
+  returning 1
+), noted as (
+  insert into consumer.retention as known (topic, cutoff) select $2, $1 where exists (select from deleted)
+  on conflict (topic) do update set cutoff = greatest(known.cutoff, excluded.cutoff)
+)
+select count(*)::int as count from deleted`;
+
+/**
+ * Deletes expired rows of resolved dead letters, replays and skips. It keeps every row about an offset that Kafka still
+ * has, because the audit needs it, and a replay for as long as its dead letter. Safe to call from several processes.
+ */
+export async function deleteAccountingRows(
+  db: Database,
+  { cutoff, events, deadLetters }: AccountingRetention,
+  signal: AbortSignal,
+): Promise<DeletedRows> {
+  async function deleteAll(table: keyof DeletedRows, condition: string, ...more: unknown[]): Promise<number> {
+    const values = [cutoff, events.topic, startsAsArray(events), ...more];
+    let total = 0;
+    for (let count = BATCH_SIZE; count === BATCH_SIZE && !signal.aborted; total += count) {
+      const { rows } = await db.pool.query<{ count: number }>(deleteBatch(table, condition), values);
+      count = rows[0]!.count;
+    }
+    return total;
+  }
+  const letters = [deadLetters.topic, startsAsArray(deadLetters)];
+  return {
+    dead_letter: await deleteAll("dead_letter", EXPIRED_DEAD_LETTER, ...letters),
+    replay: await deleteAll("replay", EXPIRED_REPLAY),
+    skip: await deleteAll("skip", EXPIRED_SKIP),
+  };
+}
+
+/** The array's index is the partition. */
+function startsAsArray({ starts }: LogStarts): Buffer {
+  const length = Math.max(-1, ...starts.keys()) + 1;
+  return encodeArray(
+    "int8",
+    Array.from({ length }, (_, partition) => starts.get(partition)?.start),
+  );
+}
+
+/** What retention has removed from the database. */
+export interface Removed {
+  readonly hasRemovedEvents: boolean;
+  /** The day, such as "2026-08-01", up to which dead letters and skips may be missing; undefined if none is. */
+  readonly accountingUntil: string | undefined;
+}
+
+/** Reports what retention has removed for a topic. It does not depend on the current settings. */
+export async function removedByRetention(db: Database, topic: string, signal: AbortSignal): Promise<Removed> {
+  const text = `select exists (select from events.log_floor where topic = $1) as events,
+    (select to_char(cutoff at time zone 'UTC', 'YYYY-MM-DD') from consumer.retention where topic = $1) as until`;
+  const [row] = await read<{ events: boolean; until: string | null }>(db, { text, values: [topic] }, signal);
+  return { hasRemovedEvents: row!.events, accountingUntil: row!.until ?? undefined };
+}

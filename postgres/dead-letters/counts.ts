@@ -1,0 +1,43 @@
+import { and, eq, sql } from "../db/drizzle.ts";
+import { ormRead } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { deadLetters, foreignRecords } from "../schema/tables/dead-letters.ts";
+import { IS_UNRESOLVED } from "./resolution.ts";
+
+/** The number of dead letters. */
+export interface DeadLetterCounts {
+  /** Per original partition. Partitions without dead letters are omitted. */
+  readonly partitions: readonly {
+    readonly partition: number;
+    readonly deadLetters: bigint;
+    readonly replayed: bigint;
+    readonly unresolved: bigint;
+  }[];
+  /** The number of foreign records in the dead-letter topic. */
+  readonly foreign: bigint;
+}
+
+/**
+ * Counts a group's dead letters from one topic.
+ *
+ * @throws QueryTimeoutError if a query exceeds the pool's statement timeout.
+ */
+export async function countDeadLetters(
+  db: Database,
+  of: { readonly group: string; readonly topic: string; readonly letterTopic: string },
+): Promise<DeadLetterCounts> {
+  const { group, topic, partition, replayedAt } = deadLetters;
+  const count = sql`count(*)`.mapWith(BigInt);
+  const replayed = sql`count(${replayedAt})`.mapWith(BigInt);
+  const unresolved = sql`count(*) filter (where ${sql.raw(IS_UNRESOLVED)})`.mapWith(BigInt);
+  const [partitions, [foreign]] = await Promise.all([
+    ormRead(db)
+      .select({ partition, deadLetters: count, replayed, unresolved })
+      .from(deadLetters)
+      .where(and(eq(group, of.group), eq(topic, of.topic)))
+      .groupBy(partition)
+      .orderBy(partition),
+    ormRead(db).select({ count }).from(foreignRecords).where(eq(foreignRecords.topic, of.letterTopic)),
+  ]);
+  return { partitions, foreign: foreign!.count };
+}
