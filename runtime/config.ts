@@ -54,6 +54,11 @@ export function loadExportConfig(tracing: Config["tracing"]): ExportConfig {
   return resolveExportConfig(tracing, process.env);
 }
 
+/** Returns WEIR_TOKEN, which is not a setting but the token that the CLI sends. Undefined if it is unset or empty. */
+export function clientToken(): string | undefined {
+  return process.env["WEIR_TOKEN"]?.trim() || undefined;
+}
+
 /** Runs synchronous work with an environment variable unset, for libraries that read the environment themselves. */
 export function withoutVariable<T>(name: string, work: () => T): T {
   const value = process.env[name];

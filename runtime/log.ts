@@ -42,6 +42,20 @@ const SECRET_PATHS = ["", "*.", "*.*."].flatMap((prefix) => SECRET_NAMES.map((na
 const CREDENTIALS =
   /\bBearer\s+[\w.~+/=-]+|\beyJ[\w-]{8,}\.[\w-]+\.[\w-]*|(?<=:\/\/[^\s:@/"\\]*:)[^\s@/"\\]+(?=@)/gi;
 
+/** Replaces bearer tokens, JWTs and the passwords of URLs in a text. */
+export function hideCredentials(text: string): string {
+  return text.replace(CREDENTIALS, "[hidden]");
+}
+
+/** A logger that discards everything. */
+export const silentLogger: Logger = {
+  debug() {},
+  info() {},
+  warn() {},
+  error() {},
+  scope: () => silentLogger,
+};
+
 /** Creates the logger of a process. Writes are synchronous, so the last lines before an exit are not lost. */
 export async function createLogger(options: LogOptions): Promise<Logger> {
   const terminal = options.to === undefined && process.stdout.isTTY;
@@ -56,7 +70,7 @@ export async function createLogger(options: LogOptions): Promise<Logger> {
       formatters: { level: (label) => ({ level: label }) },
       serializers: { error: describeError },
       redact: { paths: SECRET_PATHS, censor: "[hidden]" },
-      hooks: { streamWrite: (line) => line.replace(CREDENTIALS, "[hidden]") },
+      hooks: { streamWrite: hideCredentials },
     },
     pretty ? await prettyStream(out, terminal) : out,
   );

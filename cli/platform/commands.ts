@@ -39,7 +39,10 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   ),
   scriptCommand("doctor", "Check the settings, Kafka and PostgreSQL", "server/doctor/main.ts", (command) =>
     command
-      .description(`Check the settings and the services that they name, and say what to fix. ${SETTINGS}`)
+      .description(
+        `Check the settings and the services that they name, and say what to fix. It changes nothing. If $WEIR_TOKEN is set, that token is verified too. ${SETTINGS}`,
+      )
+      .option("--json", "print the findings as JSON")
       .exitCodes({ 0: "no check failed", 1: "a check failed" }),
   ),
   scriptCommand("config", "List every setting with its value", "runtime/list-settings.ts", (command) =>

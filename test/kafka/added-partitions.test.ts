@@ -1,4 +1,4 @@
-import { expect, test } from "vitest";
+import { test } from "vitest";
 
 import { brokerConnection, CLIENTS, openBroker } from "./broker.ts";
 import { consume } from "./consuming.ts";
@@ -8,7 +8,7 @@ const soon = { timeout: 50_000, interval: 50 };
 test.concurrent.for(CLIENTS)(
   "%s: a running producer, admin and consumer group use partitions that are added",
   { timeout: 90_000 },
-  async (client) => {
+  async (client, { expect }) => {
     await using broker = await openBroker(brokerConnection(), client);
     const { admin, connection, log, telemetry } = broker;
     const topic = await broker.topic(2);

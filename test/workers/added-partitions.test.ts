@@ -9,7 +9,7 @@ import { eventRecords, openBench } from "./bench.ts";
 
 const soon = { timeout: 50_000, interval: 50 };
 
-test.concurrent("a running worker stores and dead-letters the records of added partitions", async () => {
+test("a running worker stores and dead-letters the records of added partitions", async () => {
   await using bench = await openBench(2);
   const { broker, db, group, events: topic } = bench;
   await using _worker = bench.work();
@@ -35,7 +35,7 @@ test.concurrent("a running worker stores and dead-letters the records of added p
   ]);
 }, 90_000);
 
-test.concurrent("exactly one worker reports the lag of a partition that is not assigned", async () => {
+test("exactly one worker reports the lag of a partition that is not assigned", async () => {
   await using bench = await openBench(2);
   const { broker, db, group, events: topic } = bench;
   await broker.addPartitions(topic, 3);

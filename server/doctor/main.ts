@@ -1,0 +1,18 @@
+import { clientToken } from "#runtime/config.ts";
+
+import { diagnose } from "./diagnose.ts";
+import { formatJson, formatText, isHealthy } from "./report.ts";
+
+// `weir doctor`
+
+const args = process.argv.slice(2);
+if (args.some((argument) => argument !== "--json")) {
+  // The argument is not repeated, because it may be a token.
+  process.stderr.write("Usage: weir doctor [--json]\nTo check a token, put it in WEIR_TOKEN.\n");
+  process.exit(2);
+}
+
+const findings = await diagnose(clientToken());
+const report = args.length > 0 ? formatJson(findings) : formatText(findings);
+// Exit explicitly, in case a library left a timer or socket open.
+process.stdout.write(report, () => process.exit(isHealthy(findings) ? 0 : 1));

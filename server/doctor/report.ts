@@ -1,0 +1,33 @@
+import { type Finding } from "#runtime/finding.ts";
+import { hideCredentials } from "#runtime/log.ts";
+
+const LABEL_WIDTH = "problem  ".length;
+
+/** Whether Weir can start: notes do not count. */
+export function isHealthy(findings: readonly Finding[]): boolean {
+  return findings.every(({ status }) => status !== "problem");
+}
+
+/** One line for each finding, one for its remedy, and a summary. */
+export function formatText(findings: readonly Finding[]): string {
+  const lines = findings.flatMap((finding) => [
+    `${finding.status.padEnd(LABEL_WIDTH)}${finding.check}: ${finding.message}`,
+    ...("remedy" in finding ? [`${" ".repeat(LABEL_WIDTH)}Remedy: ${finding.remedy}`] : []),
+  ]);
+  const count = (status: Finding["status"]): string => {
+    const { length } = findings.filter((finding) => finding.status === status);
+    return `${length} ${status}${length === 1 ? "" : "s"}`;
+  };
+  return `${lines.map(printable).join("\n")}\n\n${count("problem")}, ${count("note")}.\n`;
+}
+
+/** One JSON object on one line. */
+export function formatJson(findings: readonly Finding[]): string {
+  const report = { ok: isHealthy(findings), findings };
+  return `${JSON.stringify(report, (_key, value: unknown) => (typeof value === "string" ? printable(value) : value))}\n`;
+}
+
+/** Findings quote tokens' claims and other servers' errors, which must not leak a credential or control a terminal. */
+function printable(text: string): string {
+  return hideCredentials(text).replaceAll(/[\p{Cc}\p{Bidi_Control}]/gu, " ");
+}

@@ -1,0 +1,93 @@
+import { decodeJwt, decodeProtectedHeader } from "jose";
+
+import { type Config } from "#runtime/config.ts";
+import { type Finding } from "#runtime/finding.ts";
+
+import { createAuthorize } from "../auth/auth.ts";
+import { SCOPES } from "../auth/scopes.ts";
+import { type TokenKeys } from "../auth/token-keys.ts";
+import { type Failure } from "../rpc/errors.ts";
+
+const check = "Sample token";
+/** How deeply nested a claim may be for its name to be suggested. */
+const MAX_DEPTH = 4;
+
+/** Verifies a token as the server would and lists its scopes. The finding shows single claims, but never the token. */
+export async function checkSampleToken(
+  jwt: Config["jwt"],
+  keys: TokenKeys,
+  token: string | undefined,
+): Promise<Finding> {
+  if (token === undefined) {
+    const remedy = "Set WEIR_TOKEN to an access token from your issuer, and check again.";
+    return { check, status: "note", message: "No token was checked.", remedy };
+  }
+  const authorize = createAuthorize({ ...jwt, keys });
+  for (const scope of SCOPES) {
+    const result = await authorize(`Bearer ${token}`, scope);
+    if (result.ok) {
+      const { principal, scopes } = result.caller;
+      return {
+        check,
+        status: "ok",
+        message: `It is valid for ${principal}, with the scopes ${[...scopes].join(" ")}.`,
+      };
+    }
+    const { failure } = result;
+    if (failure.reason !== "SCOPE_MISSING")
+      return { check, status: "problem", message: failure.message, remedy: remedyFor(failure, token, jwt) };
+  }
+  return {
+    check,
+    status: "problem",
+    message: `It is valid, but has none of Weir's scopes in ${jwt.scopeClaims.names.join(" or ")}.`,
+    remedy:
+      suggestScopeSettings(decodeJwt(token), []) ??
+      "Have the issuer grant scopes such as events.write: see docs/authentication.md.",
+  };
+}
+
+function remedyFor({ reason, metadata }: Failure, token: string, { algorithm }: Config["jwt"]): string {
+  if (reason === "KEYS_UNAVAILABLE") return "Make the issuer's keys available, and check again.";
+  const claim = metadata?.["claim"];
+  if (reason === "TOKEN_EXPIRED" || claim === "nbf")
+    return "Use a new token. If it is new, check this machine's clock.";
+  if (claim === "iss" || claim === "aud") {
+    const setting = claim === "iss" ? "WEIR_JWT_ISSUER" : "WEIR_JWT_AUDIENCE";
+    const value = decodeJwt(token)[claim];
+    return value === undefined
+      ? `Have the issuer add that claim, or unset ${setting}.`
+      : `Its ${claim} is ${JSON.stringify(value)}. Request a token that matches ${setting}, or correct that setting.`;
+  }
+  const signedWith = algorithmOf(token);
+  return signedWith !== undefined && signedWith !== algorithm
+    ? `It is signed with ${signedWith}, and WEIR_JWT_ALGORITHM is ${algorithm}. Make them match.`
+    : "Use a signed JWT access token from the configured issuer: see docs/authentication.md.";
+}
+
+function algorithmOf(token: string): string | undefined {
+  try {
+    return decodeProtectedHeader(token).alg;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Looks for Weir's scopes in any claim and with any prefix, and names the settings that would read them. */
+function suggestScopeSettings(claim: unknown, path: readonly string[]): string | undefined {
+  if (typeof claim === "string" || Array.isArray(claim)) {
+    const values: readonly unknown[] = typeof claim === "string" ? claim.split(" ") : claim;
+    for (const value of values.filter((each) => typeof each === "string")) {
+      const scope = SCOPES.find((each) => value.endsWith(each));
+      if (scope === undefined) continue;
+      const prefix = value.slice(0, -scope.length);
+      return `Set WEIR_JWT_SCOPE_CLAIMS=${path.join(".")} and ${prefix === "" ? "no WEIR_JWT_SCOPE_PREFIX" : `WEIR_JWT_SCOPE_PREFIX=${prefix}`}, provided that users cannot edit that claim.`;
+    }
+  } else if (typeof claim === "object" && claim !== null && path.length < MAX_DEPTH) {
+    for (const [name, child] of Object.entries(claim)) {
+      const suggestion = suggestScopeSettings(child, [...path, name]);
+      if (suggestion !== undefined) return suggestion;
+    }
+  }
+  return undefined;
+}

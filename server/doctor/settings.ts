@@ -1,0 +1,46 @@
+import { createSecureContext } from "node:tls";
+
+import { type Config, ConfigError, loadConfig, loadExportConfig, unknownVariables } from "#runtime/config.ts";
+import { type Finding } from "#runtime/finding.ts";
+import { SETTINGS } from "#runtime/settings.ts";
+
+const check = "Settings";
+
+/** Reads the settings of both the server and the workers, with one finding for each invalid or unknown variable. */
+export function checkSettings(): Finding[] {
+  const remedy = "Correct or remove the variable.";
+  const unknown = unknownVariables().map((message): Finding => ({ check, status: "note", message, remedy }));
+  try {
+    const { tracing } = loadConfig(Object.keys(SETTINGS) as (keyof Config)[]);
+    const ignored = loadExportConfig(tracing).warnings.map((message): Finding => ({
+      check,
+      status: "note",
+      message,
+      remedy,
+    }));
+    return [{ check, status: "ok", message: "They are valid." }, ...unknown, ...ignored];
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    const invalid = error.problems.map(({ name, problem }): Finding => ({
+      check,
+      status: "problem",
+      message: `${name} ${problem}`,
+      remedy: `Set ${name} as docs/settings.md describes. Checks that need it were skipped.`,
+    }));
+    return [...invalid, ...unknown];
+  }
+}
+
+/** Checks that the server can use its TLS certificate and key, if it has any. */
+export function checkCertificate({ http: { tls } }: Pick<Config, "http">): Finding[] {
+  if (tls === undefined) return [];
+  const check = "TLS certificate";
+  try {
+    const { certificate: cert, key } = tls();
+    createSecureContext({ cert, key });
+    return [{ check, status: "ok", message: "It matches its key." }];
+  } catch (error) {
+    const remedy = "Provide a certificate chain and its unencrypted private key, both in PEM.";
+    return [{ check, status: "problem", message: `It cannot be used: ${(error as Error).message}.`, remedy }];
+  }
+}

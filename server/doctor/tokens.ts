@@ -1,0 +1,62 @@
+import { type Config } from "#runtime/config.ts";
+import { type Finding } from "#runtime/finding.ts";
+import { silentLogger } from "#runtime/log.ts";
+import { OperatorError } from "#runtime/service.ts";
+
+import { MAX_TOKEN_BYTES } from "../auth/auth.ts";
+import { createTokenKeys, type TokenKeys } from "../auth/token-keys.ts";
+import { checkSampleToken } from "./sample-token.ts";
+
+const check = "Token keys";
+const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
+
+/** Checks that tokens can be verified, and verifies the sample token if there is one. */
+export async function checkTokens(
+  { jwt, http }: Pick<Config, "jwt" | "http">,
+  token: string | undefined,
+): Promise<Finding[]> {
+  let keys: TokenKeys;
+  try {
+    keys = createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: silentLogger });
+  } catch (error) {
+    if (!(error instanceof OperatorError)) throw error;
+    const remedy = "Configure a key that matches WEIR_JWT_ALGORITHM.";
+    return [{ check, status: "problem", message: `${error.message}.`, remedy }];
+  }
+  return [
+    await checkKeys(jwt, keys),
+    ...checkAudience(jwt),
+    ...checkHeaderLimit(http),
+    await checkSampleToken(jwt, keys, token),
+  ];
+}
+
+async function checkKeys({ key, algorithm }: Config["jwt"], keys: TokenKeys): Promise<Finding> {
+  if (key.kind !== "jwks" && key.kind !== "discovery")
+    return { check, status: "ok", message: `The configured key can verify ${algorithm}.` };
+  const [setting, url] = key.kind === "jwks" ? ["WEIR_JWKS_URL", key.url] : ["WEIR_JWT_ISSUER", key.issuer];
+  const reason = await keys.probe?.();
+  if (reason !== undefined) {
+    const remedy = `Check ${setting} and WEIR_JWT_ALGORITHM, and that the issuer is reachable from here.`;
+    return { check, status: "problem", message: `For now, ${reason}.`, remedy };
+  }
+  const message = `The issuer has a key for ${algorithm}.`;
+  const { protocol, hostname } = new URL(url);
+  if (protocol === "https:" || LOOPBACK.test(hostname)) return { check, status: "ok", message };
+  const remedy = `Use an HTTPS URL in ${setting}.`;
+  return { check, status: "note", message: `${message} Without TLS, it can be replaced in transit.`, remedy };
+}
+
+function checkAudience({ key, audience, scopeClaims }: Config["jwt"]): Finding[] {
+  if (key.kind === "secret" || audience !== undefined || scopeClaims.prefix !== "") return [];
+  const message =
+    "It is not checked, so a token for another API of this issuer works if it has a scope of the same name.";
+  return [{ check: "Token audience", status: "note", message, remedy: "Set WEIR_JWT_AUDIENCE." }];
+}
+
+function checkHeaderLimit({ maxHeaderBytes }: Config["http"]): Finding[] {
+  if (maxHeaderBytes > MAX_TOKEN_BYTES) return [];
+  const message = `WEIR_MAX_HEADER_SIZE leaves no room for a token of ${MAX_TOKEN_BYTES / 1024} KiB.`;
+  const remedy = "Raise it if your tokens list many groups.";
+  return [{ check: "Token size", status: "note", message, remedy }];
+}
