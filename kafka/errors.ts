@@ -19,5 +19,30 @@ function messagesOf(error: unknown): readonly string[] {
   if (!(cause instanceof Error)) return [String(cause)];
   const parts = "errors" in cause && Array.isArray(cause.errors) ? cause.errors.map(messagesOf) : [];
   const inOrder = parts.toSorted((a, b) => a.join().localeCompare(b.join()));
-  return [cause.message.replace(/\.$/, ""), ...inOrder.flat()];
+  // The libraries' own message is the generic text of the error code.
+  const reason = "serverErrorMessage" in cause ? cause.serverErrorMessage : undefined;
+  const own = typeof reason === "string" && reason !== "" ? [cause.message, reason] : [cause.message];
+  return [...own.map((message) => message.replace(/\.$/, "")), ...inOrder.flat()];
+}
+
+/** The error codes of a request that is not allowed (Kafka protocol guide, Error codes). */
+const REFUSALS: ReadonlySet<unknown> = new Set([
+  29, // TOPIC_AUTHORIZATION_FAILED
+  30, // GROUP_AUTHORIZATION_FAILED
+  31, // CLUSTER_AUTHORIZATION_FAILED
+  40, // INVALID_CONFIG
+  42, // INVALID_REQUEST
+  44, // POLICY_VIOLATION
+]);
+
+/** Whether the brokers refused a request because of an ACL or a policy, so that repeating it will not help. */
+export function isRefusal(error: unknown): error is Error {
+  if (!(error instanceof Error)) return false;
+  // platformatic calls the error code `apiCode`, and kafkajs `code`.
+  const { apiCode, code, errors } = error as { apiCode?: unknown; code?: unknown; errors?: unknown };
+  return (
+    REFUSALS.has(apiCode ?? code) ||
+    isRefusal(error.cause) ||
+    (Array.isArray(errors) && errors.some(isRefusal))
+  );
 }

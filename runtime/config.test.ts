@@ -49,12 +49,13 @@ describe("loadConfig", () => {
       corsOrigins: [],
     });
     expect(config.limits).toMatchObject({ eventBytes: 1_048_576, timeAheadMs: 86_400_000 });
-    expect(config.topics).toMatchObject({ events: "weir.events.v1", eventsRetentionMs: 7 * 86_400_000 });
+    expect(config.topics).toMatchObject({ events: "weir.events.v1", eventsMaxBytes: 2 * 1024 * 1024 });
     expect(config.jwt).toEqual({
       algorithm: "HS256",
       key: { kind: "secret", secret: SECRET },
       issuer: undefined,
       audience: undefined,
+      scopeClaims: { names: ["scope", "scp"], prefix: "" },
       leewayMs: 30_000,
     });
   });

@@ -1,6 +1,7 @@
 import { expect, test, vi } from "vitest";
 
 import { type Admin } from "#kafka/ports.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { createTopicSetup } from "./topic-setup.ts";
@@ -17,7 +18,7 @@ vi.mock("node:timers/promises", () => ({
 const warn = vi.fn<Logger["warn"]>();
 const log = { warn } as unknown as Logger;
 const topics = {
-  replication: undefined,
+  ...loadConfig(["topics"], {}).topics,
   events: "events",
   eventsPartitions: 1,
   eventsRetentionMs: 1,
@@ -25,6 +26,9 @@ const topics = {
   deadLettersPartitions: 1,
   deadLettersRetentionMs: 1,
 };
+
+/** Topics with this many replicas also have a wrong compression.type. */
+const DRIFTED = 5;
 
 /** What one check finds: the replicas of both topics and the number of brokers. */
 type ClusterState = readonly [copies: number, brokers: number, minInSync?: "1"];
@@ -38,6 +42,7 @@ function adminOf(states: readonly ClusterState[], changed: string[] = []): Admin
     async describeTopics(names) {
       const [replicas, , minInSync = replicas < 3 ? "1" : "2"] = now();
       const config = new Map([["min.insync.replicas", minInSync]]);
+      if (replicas === DRIFTED) config.set("compression.type", "producer");
       const found = { partitions: 1, replication: replicas, inSync: replicas, config };
       return new Map(names.map((name) => [name, { name, ...found }]));
     },
@@ -86,8 +91,10 @@ test("fully replicated topics get no note", async () => {
   expect((await after([3, 3], [3, 3])).note).toBeUndefined();
 });
 
-test("settings are corrected only at startup, so an operator's later changes stay", async () => {
-  expect((await after([3, 3], [3, 3], [3, 3])).changed).toEqual(["events", "dlq"]);
+test("settings are corrected only at startup, so an operator's later changes stay and are reported", async () => {
+  const { changed, note } = await after([DRIFTED, 5], [DRIFTED, 5], [DRIFTED, 5]);
+  expect(changed).toEqual(["events", "dlq"]);
+  expect(note).toMatch(/^events has compression.type=producer instead of uncompressed, so /);
 });
 
 test("it is ready after the first check", async () => {

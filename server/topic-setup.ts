@@ -1,9 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Admin, KafkaError } from "#kafka/ports.ts";
 import {
+  describeConfigs,
+  describeUnderReplication,
   ensureTopics,
   findTopics,
-  describeUnderReplication,
+  type FoundTopic,
+  logTopicChanges,
   TopicMismatchError,
   type TopicSettings,
 } from "#kafka/admin/topics.ts";
@@ -16,7 +19,7 @@ export interface TopicSetup extends Service {
   readonly checked: boolean;
   /** Why the topics are not known to exist. undefined once they are. */
   readonly unhealthyReason: string | undefined;
-  /** A warning for operators if a topic has one replica, or fewer than it could have. */
+  /** A warning for operators if a topic has too few replicas, or settings that differ from Weir's. */
   readonly note: string | undefined;
 }
 
@@ -24,7 +27,7 @@ const RETRY_MS = 1_000;
 const NOT_CHECKED = "the topics have not been checked yet";
 /** How long startup waits for unresponsive brokers. */
 const FIRST_CHECK_MS = 3_000;
-/** How often replicas are counted. Brokers may still be starting, or an operator may add replicas. */
+/** How often the topics are inspected. Brokers may still be starting, or an operator may change a topic. */
 const CHECK_INTERVAL_MS = 60_000;
 
 /** Options of {@link createTopicSetup}. */
@@ -42,35 +45,31 @@ export interface TopicSetupOptions {
  */
 export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOptions): TopicSetup {
   let unhealthyReason: string | undefined = NOT_CHECKED;
-  let note: string | undefined;
   let wanted = 0;
+  let warnings: readonly string[] = [];
   const checked = Promise.withResolvers<void>();
 
   const setUp = async (): Promise<void> => {
     const topics = await ensureTopics(admin, settings);
-    for (const { name, partitions, replication, created, drifted } of topics) {
-      if (created) log.info("Topic created", { topic: name, partitions, replication });
-      if (drifted.length > 0) log.warn("Topic settings corrected", { topic: name, settings: drifted });
-    }
+    logTopicChanges(log, topics);
+    updateNote(topics);
     unhealthyReason = undefined;
     checked.resolve();
   };
 
-  const checkReplicas = async (): Promise<void> => {
-    const topics = await findTopics(admin, settings);
+  const updateNote = (topics: readonly FoundTopic[]): void => {
     // Never lowered, because a broker may be down only temporarily.
     wanted = Math.max(wanted, ...topics.map(({ wantedReplication }) => wantedReplication));
     const missing = describeUnderReplication(
       topics.map((topic) => ({ ...topic, wantedReplication: wanted })),
     );
-    if (missing !== undefined && missing !== note)
+    if (missing !== undefined && !warnings.includes(missing))
       log.warn("Topics have too few replicas", { reason: missing });
-    const single = topics.filter(({ replication }) => replication === 1).map(({ name }) => name);
-    note =
-      missing ??
-      (single.length === 0
-        ? undefined
-        : `one replica: ${single.join(", ")} are stored on one broker each, so losing its disk loses their records`);
+    const configs = describeConfigs(topics);
+    for (const reason of configs)
+      if (!warnings.includes(reason)) log.warn("Check a topic's settings", { reason });
+    const replicas = missing ?? describeSingleReplicas(topics);
+    warnings = replicas === undefined ? configs : [replicas, ...configs];
   };
 
   return {
@@ -96,9 +95,9 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
         }
       }
       while (!signal.aborted) {
-        // The readiness probe reports broker failures.
-        await checkReplicas().catch(() => undefined);
         await sleep(CHECK_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
+        // The readiness probe reports broker failures.
+        if (!signal.aborted) await findTopics(admin, settings).then(updateNote, () => undefined);
       }
     },
     get checked() {
@@ -108,7 +107,13 @@ export function createTopicSetup({ admin, topics: settings, log }: TopicSetupOpt
       return unhealthyReason;
     },
     get note() {
-      return note;
+      return warnings.length === 0 ? undefined : warnings.join("; ");
     },
   };
+}
+
+function describeSingleReplicas(topics: readonly FoundTopic[]): string | undefined {
+  const single = topics.filter(({ replication }) => replication === 1).map(({ name }) => name);
+  if (single.length === 0) return undefined;
+  return `one replica: ${single.join(", ")} are stored on one broker each, so losing its disk loses their records`;
 }

@@ -1,9 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { isRefusal } from "#kafka/errors.ts";
 import { type Admin } from "#kafka/ports.ts";
 import {
-  ensureTopics,
+  describeConfigs,
   describeUnderReplication,
+  ensureTopics,
+  logTopicChanges,
   TopicMismatchError,
   type TopicSettings,
 } from "#kafka/admin/topics.ts";
@@ -47,13 +50,13 @@ export async function prepare({
     ),
     withRetries(
       "Kafka",
-      { waitMs, log, isTransient: (error) => !(error instanceof TopicMismatchError) },
+      { waitMs, log, isTransient: (error) => !(error instanceof TopicMismatchError || isRefusal(error)) },
       async () => {
         const found = await ensureTopics(admin, topics);
-        for (const { name, partitions, replication, created, drifted } of found) {
-          log.info(created ? "Topic created" : "Topic exists", { topic: name, partitions, replication });
-          if (drifted.length > 0)
-            log.warn("Corrected the settings of a topic", { topic: name, settings: drifted });
+        logTopicChanges(log, found);
+        for (const reason of describeConfigs(found)) log.warn("Check a topic's settings", { reason });
+        for (const { name, partitions, replication, created } of found) {
+          if (!created) log.info("Topic exists", { topic: name, partitions, replication });
           if (replication === 1)
             log.warn("A topic has only one replica: losing its disk loses the log", { topic: name });
         }

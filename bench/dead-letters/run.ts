@@ -14,6 +14,7 @@ import { ensureTopics, type TopicSettings, topicTable } from "#kafka/admin/topic
 import { migrate } from "#postgres/schema/migrate.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { getRedrive, type Redrive, startRedrive } from "#postgres/dead-letters/redrives.ts";
+import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createWeirAdminClient } from "../../sdk/admin.ts";
@@ -164,7 +165,7 @@ async function createFixture(stack: AsyncDisposableStack): Promise<Fixture> {
   );
   const name = randomUUID().slice(0, 8);
   const topics: TopicSettings = {
-    replication: undefined,
+    ...loadConfig(["topics"], {}).topics,
     events: `bench.events.${name}`,
     eventsPartitions: 12,
     eventsRetentionMs: 7 * 24 * 3_600_000,

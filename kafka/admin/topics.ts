@@ -1,35 +1,40 @@
-import { type Admin, KafkaError, type TopicDescription } from "../ports.ts";
+import { type Logger } from "#runtime/log.ts";
 
-const MIN_IN_SYNC = "min.insync.replicas";
+import { isRefusal } from "../errors.ts";
+import { type Admin, KafkaError, type TopicDescription } from "../ports.ts";
+import {
+  describeDeviation,
+  type Deviation,
+  essentialConfig,
+  findDeviations,
+  fullConfig,
+  MIN_IN_SYNC,
+  retentionOf,
+  type Topic,
+  type TopicLayout,
+} from "./topic-config.ts";
+
+export type { Topic, TopicLayout };
+
+const DAY_MS = 86_400_000;
 
 /** The configurable topic settings. Durations are in milliseconds. */
 export interface TopicSettings {
+  /** With "verify", no topic is created or changed. */
+  readonly management: "manage" | "verify";
   /** The replication factor for new topics. Undefined means 3, or the broker count if that is lower. */
   readonly replication: number | undefined;
   readonly events: string;
   readonly eventsPartitions: number;
-  readonly eventsRetentionMs: number;
+  /** Undefined means at least 7 days. */
+  readonly eventsRetentionMs: number | undefined;
+  readonly eventsMaxBytes: number;
   readonly deadLetters: string;
   readonly deadLettersPartitions: number;
-  readonly deadLettersRetentionMs: number;
+  /** Undefined means at least 30 days. */
+  readonly deadLettersRetentionMs: number | undefined;
+  readonly deadLettersMaxBytes: number;
 }
-
-/** The definition of one of Weir's topics. */
-export interface Topic {
-  readonly name: string;
-  readonly partitions: number;
-  /** What the record key contains. */
-  readonly key: "partition key" | "dead letter id";
-  /** The CloudEvents content mode of its records. */
-  readonly format: "binary" | "structured JSON";
-  readonly cleanup: "delete" | "compact,delete";
-  readonly retentionMs: number;
-  /** The largest record batch that the broker accepts. A single record also counts as a batch. */
-  readonly maxMessageBytes: number;
-}
-
-/** What is needed to create a topic. */
-export type TopicLayout = Omit<Topic, "key" | "format">;
 
 /** A topic as it exists on the brokers. */
 export interface FoundTopic extends Topic {
@@ -40,40 +45,44 @@ export interface FoundTopic extends Topic {
    * creation.
    */
   readonly wantedReplication: number;
-  /** The actual min.insync.replicas. */
-  readonly minInSync: number;
-  /** The desired min.insync.replicas. */
-  readonly wantedMinInSync: number;
-  /** The configs that differed from the definition. {@link ensureTopics} corrects them. */
-  readonly drifted: readonly string[];
+  /** The actual min.insync.replicas, or undefined if the brokers did not report it. */
+  readonly minInSync: number | undefined;
+  readonly deviations: readonly Deviation[];
+  /** The brokers' reason for not reporting the configs, if they refused. */
+  readonly configRefusal: string | undefined;
+}
+
+/** A topic after {@link ensureTopics}. Its `deviations` are those that remain. */
+export interface EnsuredTopic extends FoundTopic {
+  readonly created: boolean;
+  readonly corrected: readonly Deviation[];
+  /** The brokers' reason for each correction that they refused, by config name. */
+  readonly refused: Readonly<Record<string, string>>;
 }
 
 /** A topic differs from the configuration in a way that cannot be repaired, so the process must not start. */
 export class TopicMismatchError extends KafkaError {}
 
-/** Returns the definitions of all of Weir's topics. */
+/** Returns the definitions of the events and dead-letter topics. */
 export function topicTable(settings: TopicSettings): readonly [events: Topic, deadLetters: Topic] {
   return [
     {
       name: settings.events,
+      holds: "events",
       partitions: settings.eventsPartitions,
-      key: "partition key",
-      format: "binary",
       cleanup: "delete",
-      retentionMs: settings.eventsRetentionMs,
-      maxMessageBytes: 2 * 1024 * 1024,
+      retentionMs: settings.eventsRetentionMs ?? 7 * DAY_MS,
+      isRetentionExplicit: settings.eventsRetentionMs !== undefined,
+      maxMessageBytes: settings.eventsMaxBytes,
     },
     {
       name: settings.deadLetters,
+      holds: "dead letters",
       partitions: settings.deadLettersPartitions,
-      key: "dead letter id",
-      format: "structured JSON",
       cleanup: "compact,delete",
-      retentionMs: settings.deadLettersRetentionMs,
-      // A dead letter embeds a whole record from the events topic, and JSON can make that six times larger (header
-      // names made of control characters, or many 2-byte headers). A limit that is too low would block the partition
-      // forever.
-      maxMessageBytes: 16 * 1024 * 1024,
+      retentionMs: settings.deadLettersRetentionMs ?? 30 * DAY_MS,
+      isRetentionExplicit: settings.deadLettersRetentionMs !== undefined,
+      maxMessageBytes: settings.deadLettersMaxBytes,
     },
   ];
 }
@@ -86,36 +95,33 @@ export async function findTopics(admin: Admin, settings: TopicSettings): Promise
   return topics.flatMap((topic) => {
     const actual = found.get(topic.name);
     if (actual === undefined) return [];
-    const { partitions, replication, config } = actual;
-    const wantedMinInSync = minInSyncOf(actual);
-    const wanted = Object.entries(topicConfig(topic, wantedMinInSync));
-    return [
-      {
-        ...topic,
-        partitions,
-        replication,
-        wantedReplication,
-        minInSync: Number(config.get(MIN_IN_SYNC)),
-        wantedMinInSync,
-        drifted: wanted.flatMap(([name, value]) => (config.get(name) === value ? [] : [name])),
-      },
-    ];
+    const { partitions, replication, config, configRefusal } = actual;
+    const minInSync = config.has(MIN_IN_SYNC) ? Number(config.get(MIN_IN_SYNC)) : undefined;
+    const deviations = findDeviations(topic, wantedMinInSync(actual), config);
+    return [{ ...topic, partitions, replication, wantedReplication, minInSync, deviations, configRefusal }];
   });
 }
 
 /**
- * Creates missing topics, corrects drifted configs and returns the resulting state. Idempotent, and safe to run from
- * several processes at once.
- *
- * @throws TopicMismatchError listing every topic with the wrong partition count. Changing the count would move keys
- * between partitions and break ordering. No config is changed in that case.
- * @throws KafkaError if the brokers do not respond, reject a request or do not all know a new topic yet. The caller
- * should retry.
+ * Returns how long a record may stay in a topic, in milliseconds: the longer of its actual and its configured retention.
+ * Infinity if it is unlimited.
  */
-export async function ensureTopics(
-  admin: Admin,
-  settings: TopicSettings,
-): Promise<readonly (FoundTopic & { readonly created: boolean })[]> {
+export async function longestRetention(admin: Admin, { name, retentionMs }: Topic): Promise<number> {
+  const found = (await admin.describeTopics([name])).get(name);
+  return Math.max(retentionMs, (found && retentionOf(found.config)) ?? 0);
+}
+
+/**
+ * Creates missing topics and corrects configs, unless the settings say to verify only, and returns the resulting state.
+ * A correction that the brokers refuse is reported, not thrown. No correction deletes records, except for a retention
+ * that the operator set. Idempotent, and safe to run from several processes at once.
+ *
+ * @throws TopicMismatchError listing every wrong partition count and fatal deviation. Changing the count would move
+ * keys between partitions and break ordering. No config is changed in that case.
+ * @throws KafkaError if the brokers do not respond, a topic is missing and cannot be created, or not all brokers know a
+ * new topic yet. The caller should retry.
+ */
+export async function ensureTopics(admin: Admin, settings: TopicSettings): Promise<readonly EnsuredTopic[]> {
   const topics = topicTable(settings);
   let found = await findTopics(admin, settings);
   const missing = topics.filter(({ name }) => !found.some((each) => each.name === name));
@@ -123,30 +129,56 @@ export async function ensureTopics(
     await createTopics(admin, missing, settings);
     found = await findTopics(admin, settings);
   }
-  const mismatches: string[] = [];
-  for (const { name, partitions } of topics) {
+  const mismatches = topics.flatMap(({ name, partitions }) => {
     const actual = found.find((each) => each.name === name);
-    if (actual === undefined)
-      throw new KafkaError(`topic ${name} was created, but not all brokers know it yet`);
-    if (actual.partitions !== partitions) {
-      mismatches.push(
-        `${name} has ${actual.partitions} partitions and ${partitions} are configured. ` +
-          "Configure the existing count, or use another topic name",
-      );
-    }
-  }
+    if (actual === undefined) throw notKnownYet(name);
+    const fatal = actual.deviations
+      .filter(({ severity }) => severity === "fatal")
+      .map((deviation) => `${describeDeviation(name, deviation)}. Change it, or use another topic name`);
+    if (actual.partitions === partitions) return fatal;
+    return [
+      `${name} has ${actual.partitions} partitions and ${partitions} are configured. ` +
+        "Configure the existing count, or use another topic name",
+      ...fatal,
+    ];
+  });
   if (mismatches.length > 0) {
     throw new TopicMismatchError(`The topics do not match the configuration:\n  ${mismatches.join("\n  ")}`);
   }
+  const ensured: EnsuredTopic[] = [];
   for (const topic of found) {
-    const { name, wantedMinInSync, drifted } = topic;
-    if (drifted.length > 0) await admin.changeTopic(name, topicConfig(topic, wantedMinInSync));
+    const created = missing.some(({ name }) => name === topic.name);
+    ensured.push({ ...(await correctTopic(admin, topic, settings)), created });
   }
-  return found.map((topic) => ({
+  return ensured;
+}
+
+/** Sets one config per request, so that one that the service forbids does not hold back the others. */
+async function correctTopic(
+  admin: Admin,
+  topic: FoundTopic,
+  { management }: TopicSettings,
+): Promise<Omit<EnsuredTopic, "created">> {
+  const corrected: Deviation[] = [];
+  const refused: Record<string, string> = {};
+  for (const deviation of topic.deviations) {
+    if (management === "verify" || !deviation.isCorrectable) continue;
+    try {
+      await admin.changeTopic(topic.name, { [deviation.config]: deviation.wanted });
+      corrected.push(deviation);
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+      refused[deviation.config] = error.message;
+    }
+  }
+  const raised = corrected.find(({ config }) => config === MIN_IN_SYNC);
+  return {
     ...topic,
-    minInSync: topic.wantedMinInSync,
-    created: missing.some(({ name }) => name === topic.name),
-  }));
+    minInSync: raised === undefined ? topic.minInSync : Number(raised.wanted),
+    deviations: topic.deviations.filter((deviation) => !corrected.includes(deviation)),
+    corrected,
+    refused,
+  };
 }
 
 /**
@@ -160,14 +192,19 @@ export async function createMissingTopics(
   settings: TopicSettings,
 ): Promise<ReadonlyMap<string, number>> {
   const names = topics.map(({ name }) => name);
-  const existing = await admin.describeTopics(names);
-  const missing = topics.filter(({ name }) => !existing.has(name));
-  await createTopics(admin, missing, settings);
-  const found = missing.length === 0 ? existing : await admin.describeTopics(names);
+  let found = await admin.describeTopics(names);
+  const missing = topics.filter(({ name }) => !found.has(name));
+  if (missing.length > 0) {
+    await createTopics(admin, missing, settings);
+    found = await admin.describeTopics(names);
+  }
   const unknown = names.find((name) => !found.has(name));
-  if (unknown !== undefined)
-    throw new KafkaError(`topic ${unknown} was created, but not all brokers know it yet`);
+  if (unknown !== undefined) throw notKnownYet(unknown);
   return new Map([...found].map(([name, { partitions }]) => [name, partitions]));
+}
+
+function notKnownYet(name: string): KafkaError {
+  return new KafkaError(`topic ${name} was created, but not all brokers know it yet`);
 }
 
 async function createTopics(
@@ -175,25 +212,46 @@ async function createTopics(
   topics: readonly TopicLayout[],
   settings: TopicSettings,
 ): Promise<void> {
+  if (settings.management === "verify") {
+    throw new KafkaError(
+      `Topics are missing, or this login may not describe them: ${topics.map(({ name }) => name).join(", ")}. ` +
+        "Create them and grant access (see docs/kafka.md), or set WEIR_TOPIC_MANAGEMENT=manage",
+    );
+  }
   const replication = await replicationForNewTopics(admin, settings);
-  for (const topic of topics) {
-    const { name, partitions } = topic;
-    const config = topicConfig(topic, defaultMinInSync(replication));
-    await admin.createTopic({ name, partitions, replication, config });
+  for (const topic of topics) await createTopic(admin, topic, replication);
+}
+
+/** Managed services forbid some configs, so a refused topic is tried again with only the essential ones. */
+async function createTopic(admin: Admin, topic: TopicLayout, replication: number): Promise<void> {
+  const { name, partitions } = topic;
+  const create = (config: Readonly<Record<string, string>>): Promise<void> =>
+    admin.createTopic({ name, partitions, replication, config });
+  try {
+    await create(fullConfig(topic, defaultMinInSync(replication))).catch((error: unknown) => {
+      if (!isRefusal(error)) throw error;
+      return create(essentialConfig(topic));
+    });
+  } catch (error) {
+    if (!isRefusal(error)) throw error;
+    throw new KafkaError(
+      `${error.message}. Adjust the WEIR_TOPIC_* settings to what the brokers allow, or have the topic created for Weir (see docs/kafka.md)`,
+      { cause: error },
+    );
   }
 }
 
-async function replicationForNewTopics(admin: Admin, { replication }: TopicSettings): Promise<number> {
+/** The replication factor that a topic would be created with now. */
+export async function replicationForNewTopics(admin: Admin, { replication }: TopicSettings): Promise<number> {
   return replication ?? Math.min(3, await admin.brokerCount());
 }
 
 /**
- * Returns the desired min.insync.replicas. It is raised to 2 only once two replicas are in sync, because the brokers
- * would otherwise reject every write while replicas are being added. A higher value set by an operator is kept.
+ * min.insync.replicas is raised to 2 only once two replicas are in sync, because the brokers would otherwise reject
+ * every write while replicas are being added. It is never lowered.
  */
-function minInSyncOf({ replication, inSync, config }: TopicDescription): number {
-  const configured = Math.min(Number(config.get(MIN_IN_SYNC)), replication);
-  return Math.max(configured, inSync >= 2 ? defaultMinInSync(replication) : 1);
+function wantedMinInSync({ replication, inSync, config }: TopicDescription): number {
+  return Math.max(Number(config.get(MIN_IN_SYNC) ?? 1), inSync >= 2 ? defaultMinInSync(replication) : 1);
 }
 
 function defaultMinInSync(replication: number): number {
@@ -204,28 +262,36 @@ function defaultMinInSync(replication: number): number {
 export function describeUnderReplication(topics: readonly FoundTopic[]): string | undefined {
   const problems = topics.flatMap(({ name, replication, wantedReplication, minInSync }) => {
     if (replication < wantedReplication) return [`${name} has ${replication} of ${wantedReplication}`];
-    return minInSync < defaultMinInSync(replication)
+    return minInSync !== undefined && minInSync < defaultMinInSync(replication)
       ? [`${name} requires only 1 of its ${replication} to be in sync`]
       : [];
   });
   if (problems.length === 0) return undefined;
   return (
     `too few replicas: ${problems.join(", ")}. Acknowledged events may exist on only one broker. Add replicas with ` +
-    "kafka-reassign-partitions.sh, then run `npm run migrate`. Set WEIR_TOPIC_REPLICATION to make new topics wait for " +
+    "kafka-reassign-partitions.sh, then run `weir migrate`. Set WEIR_TOPIC_REPLICATION to make new topics wait for " +
     "that many brokers"
   );
 }
 
-function topicConfig(topic: TopicLayout, minInSync: number): Readonly<Record<string, string>> {
-  return {
-    "cleanup.policy": topic.cleanup,
-    "retention.ms": String(topic.retentionMs),
-    "max.message.bytes": String(topic.maxMessageBytes),
-    // The timestamp is the accept time, which must survive a replay, so the append time will not do.
-    "message.timestamp.type": "CreateTime",
-    // The broker decompresses batches, so a fetch's byte limit also limits the consumer's memory.
-    "compression.type": "uncompressed",
-    [MIN_IN_SYNC]: String(minInSync),
-    "unclean.leader.election.enable": "false",
-  };
+/** Returns one line for each deviation that {@link describeUnderReplication} does not cover, and each unverified topic. */
+export function describeConfigs(topics: readonly FoundTopic[]): readonly string[] {
+  return topics.flatMap(({ name, deviations, configRefusal }) =>
+    configRefusal === undefined
+      ? deviations
+          .filter(({ config }) => config !== MIN_IN_SYNC)
+          .map((deviation) => describeDeviation(name, deviation))
+      : [`the settings of ${name} are not verified, because this login lacks DescribeConfigs on it`],
+  );
+}
+
+/** Logs what {@link ensureTopics} created, corrected and was not allowed to correct. */
+export function logTopicChanges(log: Logger, topics: readonly EnsuredTopic[]): void {
+  for (const { name: topic, partitions, replication, created, corrected, refused } of topics) {
+    if (created) log.info("Topic created", { topic, partitions, replication });
+    for (const { config: setting, actual: from, wanted: to } of corrected)
+      log.warn("Topic setting corrected", { topic, setting, from, to });
+    for (const [setting, reason] of Object.entries(refused))
+      log.warn("Kafka refused to change a topic setting", { topic, setting, reason });
+  }
 }

@@ -3,15 +3,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Admin } from "kafkajs";
 
 import { type AdminSession, type AdminSessionOptions, MEMBERSHIP, TopicMissingError } from "../adapter.ts";
+import { toDescriptions } from "../admin/describe-topic.ts";
 import { type TopicDescription } from "../ports.ts";
+import { alterTopicConfig } from "./alter-config.ts";
 import { createClient } from "./client.ts";
 import { isConnectionError, protocolError } from "./errors.ts";
 import { commitOffsets, groupMembers } from "./groups.ts";
 import { kafkajs } from "./library.ts";
 import { connectOnce, createReader } from "./read.ts";
-
-/** The config source of a topic-level override. */
-const TOPIC_CONFIG = 1;
 
 /** The polling interval while waiting for a new topic's leaders. */
 const LEADER_CHECK_MS = 20;
@@ -60,7 +59,7 @@ export function openAdminSession({ connection, log }: AdminSessionOptions): Admi
       });
       while (!client.isDestroyed && !(await hasLeaders(admin, topic))) await sleep(LEADER_CHECK_MS);
     },
-    changeTopic: async (name, config) => change(await connected(), name, config),
+    changeTopic: async (name, config) => alterTopicConfig(await cluster(), name, config),
     async describeReplicas(names) {
       try {
         const { topics } = await (await connected()).fetchTopicMetadata({ topics: [...names] });
@@ -96,39 +95,13 @@ async function describe(
   const topics = names.filter((name) => existing.has(name));
   if (topics.length === 0) return new Map();
   const { topics: metadata } = await admin.fetchTopicMetadata({ topics });
-  const { resources } = await admin.describeConfigs({
-    includeSynonyms: false,
-    resources: topics.map((name) => ({ type: kafkajs.ConfigResourceTypes.TOPIC, name })),
+  return toDescriptions(metadata, async (name) => {
+    const { resources } = await admin.describeConfigs({
+      includeSynonyms: false,
+      resources: [{ type: kafkajs.ConfigResourceTypes.TOPIC, name }],
+    });
+    return new Map(
+      resources[0]?.configEntries.map(({ configName, configValue }) => [configName, configValue]),
+    );
   });
-  return new Map(
-    metadata.map(({ name, partitions }) => {
-      const entries = resources.find(({ resourceName }) => resourceName === name)?.configEntries ?? [];
-      return [
-        name,
-        {
-          name,
-          partitions: partitions.length,
-          replication: Math.min(...partitions.map(({ replicas }) => replicas.length)),
-          inSync: Math.min(...partitions.map(({ isr }) => isr.length)),
-          config: new Map(entries.map(({ configName, configValue }) => [configName, configValue])),
-        },
-      ];
-    }),
-  );
-}
-
-/** AlterConfigs replaces all of a topic's overrides, so the existing ones are sent along. */
-async function change(admin: Admin, name: string, config: Readonly<Record<string, string>>): Promise<void> {
-  const resource = { type: kafkajs.ConfigResourceTypes.TOPIC, name };
-  const { resources } = await admin.describeConfigs({ includeSynonyms: false, resources: [resource] });
-  const overrides = (resources[0]?.configEntries ?? [])
-    .filter(({ configSource, isSensitive }) => configSource === TOPIC_CONFIG && !isSensitive)
-    .map(({ configName, configValue }) => [configName, configValue] as const);
-  const configEntries = Object.entries({ ...Object.fromEntries(overrides), ...config }).map(
-    ([entry, value]) => ({
-      name: entry,
-      value,
-    }),
-  );
-  await admin.alterConfigs({ validateOnly: false, resources: [{ ...resource, configEntries }] });
 }

@@ -6,7 +6,8 @@ export function compactString(text: string): Buffer {
   return Buffer.concat([unsignedVarint(bytes.length + 1), bytes]);
 }
 
-function unsignedVarint(value: number): Buffer {
+/** Encodes an unsigned varint, such as the length plus one of a compact array. */
+export function unsignedVarint(value: number): Buffer {
   const bytes: number[] = [];
   let left = value;
   for (; left > 0x7f; left >>>= 7) bytes.push((left & 0x7f) | 0x80);

@@ -1,17 +1,14 @@
 import { createRequire } from "node:module";
-import { promisify } from "node:util";
-import { zstdCompress, zstdDecompress } from "node:zlib";
 
 import type { Batch, Kafka } from "kafkajs";
 
 import { createAbortedFilter } from "../consumer/aborted-transactions.ts";
 import { type OutgoingHeader } from "../ports.ts";
+import { addCodecs } from "./codecs.ts";
 
 const VERSION = "2.2.4";
 const PATCHED = Symbol.for("weir.kafkajs.patched");
 const require = createRequire(import.meta.url);
-const compressZstd = promisify(zstdCompress);
-const decompressZstd = promisify(zstdDecompress);
 
 /**
  * kafkajs 2.2.4 with the patches below, each of which fixes a defect that its public API cannot work around. The
@@ -44,17 +41,9 @@ function loadPatched(): typeof import("kafkajs") {
     queue[PATCHED] = true;
   }
   const library = require("kafkajs") as typeof import("kafkajs");
-  library.CompressionCodecs[library.CompressionTypes.ZSTD] = () => zstd;
+  addCodecs(library);
   return library;
 }
-
-/**
- * kafkajs only includes gzip. Node.js has no Snappy or LZ4, so those batches fail with an error that names the codec.
- */
-const zstd = {
-  compress: (encoder: { readonly buffer: Buffer }): Promise<Buffer> => compressZstd(encoder.buffer),
-  decompress: (buffer: Buffer): Promise<Buffer> => decompressZstd(buffer),
-};
 
 /** The internal kafkajs cluster. The public API can only read a partition as a group member. */
 export interface Cluster {
@@ -342,7 +331,7 @@ interface CreatedTopics {
 
 /** Upstream reports only the generic text of the error code, and drops the broker's reason. */
 function keepCreateTopicReasons(): void {
-  for (const version of [3, 2]) {
+  for (const version of [2, 3]) {
     const response = load<{ parse: (data: CreatedTopics) => Promise<unknown> }>(
       `protocol/requests/createTopics/v${version}/response.js`,
     );

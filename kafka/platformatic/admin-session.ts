@@ -11,6 +11,7 @@ import {
 } from "@platformatic/kafka";
 
 import { type AdminSession, type AdminSessionOptions, TopicMissingError } from "../adapter.ts";
+import { toDescriptions } from "../admin/describe-topic.ts";
 import { type GroupMember, KafkaError, type TopicDescription } from "../ports.ts";
 import { clientOptions, ownSockets } from "./client.ts";
 import { isConnectionError, isProtocolError, unknownTopic } from "./errors.ts";
@@ -185,22 +186,11 @@ async function describe(
   const topics = names.filter((name) => existing.has(name));
   if (topics.length === 0) return new Map();
   const { topics: described } = await admin.metadata({ topics, forceUpdate: true });
-  const configs = await admin.describeConfigs({
-    resources: topics.map((resourceName) => ({ resourceType: TOPIC, resourceName, configurationKeys: null })),
+  const replicas = Array.from(described, ([name, { partitions }]) => ({ name, partitions }));
+  return toDescriptions(replicas, async (resourceName) => {
+    const [found] = await admin.describeConfigs({
+      resources: [{ resourceType: TOPIC, resourceName, configurationKeys: null }],
+    });
+    return new Map(found?.configs.map(({ name, value }) => [name, value ?? ""]));
   });
-  return new Map(
-    Array.from(described, ([name, { partitions }]) => {
-      const entries = configs.find(({ resourceName }) => resourceName === name)?.configs ?? [];
-      return [
-        name,
-        {
-          name,
-          partitions: partitions.length,
-          replication: Math.min(...partitions.map(({ replicas }) => replicas.length)),
-          inSync: Math.min(...partitions.map(({ isr }) => isr.length)),
-          config: new Map(entries.map((entry) => [entry.name, entry.value ?? ""])),
-        },
-      ];
-    }),
-  );
 }

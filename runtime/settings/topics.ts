@@ -1,21 +1,40 @@
-import { duration, integer, kafkaName } from "./schemas.ts";
+import { duration, integer, kafkaName, oneOf, size } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-/** The topics that Weir creates. Times are in milliseconds. */
+/**
+ * A dead letter embeds a whole record as JSON, which can make it six times larger (header names made of control
+ * characters). A dead letter that does not fit would block its partition forever.
+ */
+const DEAD_LETTER_GROWTH = 6;
+/** Room for a dead letter's own attributes and its description of the problem. */
+const DEAD_LETTER_OVERHEAD = 64 * 1024;
+
+/** The events and dead-letter topics. Times are in milliseconds and sizes in bytes. */
 export interface TopicsConfig {
+  readonly management: "manage" | "verify";
   readonly replication: number | undefined;
   readonly events: string;
   readonly eventsPartitions: number;
-  readonly eventsRetentionMs: number;
+  readonly eventsRetentionMs: number | undefined;
+  readonly eventsMaxBytes: number;
   readonly deadLetters: string;
   readonly deadLettersPartitions: number;
-  readonly deadLettersRetentionMs: number;
+  readonly deadLettersRetentionMs: number | undefined;
+  readonly deadLettersMaxBytes: number;
 }
 
 /** The settings behind {@link TopicsConfig}. */
 export const TOPICS: Group<TopicsConfig> = {
   title: "Topics",
   settings: {
+    management: {
+      name: "WEIR_TOPIC_MANAGEMENT",
+      schema: oneOf("manage", "verify"),
+      default: "manage",
+      unit: "word",
+      description:
+        "With manage, Weir creates missing topics and corrects their settings where Kafka allows it. With verify, it never creates or changes a topic, and reports differences.",
+    },
     replication: {
       name: "WEIR_TOPIC_REPLICATION",
       schema: integer(1, 9),
@@ -41,9 +60,17 @@ export const TOPICS: Group<TopicsConfig> = {
     eventsRetentionMs: {
       name: "WEIR_TOPIC_EVENTS_RETENTION",
       schema: duration("1m", "3650d"),
-      default: "7d",
       unit: "duration",
-      description: "How long Kafka keeps an event. PostgreSQL keeps it longer.",
+      description:
+        "How long Kafka keeps an event. If unset, it is 7d, and a topic with a longer retention keeps that. If set, it also shortens the retention of an existing topic, which deletes older records.",
+    },
+    eventsMaxBytes: {
+      name: "WEIR_TOPIC_EVENTS_MAX_SIZE",
+      schema: size("64KiB", "2MiB"),
+      default: "2MiB",
+      unit: "size",
+      description:
+        "The events topic's max.message.bytes. An event whose record is larger is rejected, whatever WEIR_MAX_EVENT_SIZE allows.",
     },
     deadLetters: {
       name: "WEIR_TOPIC_DEAD_LETTERS",
@@ -63,10 +90,31 @@ export const TOPICS: Group<TopicsConfig> = {
     deadLettersRetentionMs: {
       name: "WEIR_TOPIC_DEAD_LETTERS_RETENTION",
       schema: duration("1m", "3650d"),
-      default: "30d",
       unit: "duration",
-      description: "How long a dead letter is kept.",
+      description:
+        "How long a dead letter is kept. If unset, it is 30d, and a topic with a longer retention keeps that. If set, it also shortens the retention of an existing topic, which deletes older dead letters.",
+    },
+    deadLettersMaxBytes: {
+      name: "WEIR_TOPIC_DEAD_LETTERS_MAX_SIZE",
+      schema: size("512KiB", "16MiB"),
+      default: "16MiB",
+      unit: "size",
+      description:
+        "The dead-letter topic's max.message.bytes. It must be at least six times WEIR_TOPIC_EVENTS_MAX_SIZE plus 64KiB, so that any record fits into a dead letter.",
     },
   },
+  rules: [
+    {
+      keys: ["eventsMaxBytes", "deadLettersMaxBytes"],
+      check({ eventsMaxBytes, deadLettersMaxBytes }, report) {
+        const limit = (deadLettersMaxBytes - DEAD_LETTER_OVERHEAD) / DEAD_LETTER_GROWTH;
+        if (eventsMaxBytes <= limit) return;
+        report(
+          "WEIR_TOPIC_EVENTS_MAX_SIZE",
+          `must be at most ${Math.floor(limit / 1024)}KiB, so that any record fits into WEIR_TOPIC_DEAD_LETTERS_MAX_SIZE as a dead letter`,
+        );
+      },
+    },
+  ],
   build: (values) => values,
 };

@@ -7,6 +7,7 @@ import {
   describeUnderReplication,
   type TopicSettings,
 } from "#kafka/admin/topics.ts";
+import { loadConfig } from "#runtime/config.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
 import { type Cluster, killLeaders, openCluster } from "./cluster-fixture.ts";
@@ -61,7 +62,7 @@ async function experiment(
 }
 
 const settingsFor = (broker: Broker): TopicSettings => ({
-  replication: undefined,
+  ...loadConfig(["topics"], {}).topics,
   events: broker.name("events"),
   eventsPartitions: 1,
   eventsRetentionMs: 86_400_000,
@@ -101,7 +102,7 @@ test.each(CLIENTS)("%s raises min.insync.replicas to 2 once two replicas are in 
   const broker = brokers.get(name)!;
   const admin = settling(broker.admin);
   const settings = settingsFor(broker);
-  const config = { "min.insync.replicas": "1" };
+  const config = { "min.insync.replicas": "1", "retention.ms": "86400000" };
   await admin.createTopic({ name: settings.events, partitions: 1, replication: 3, config });
   const whileCopying = {
     ...admin,
@@ -111,13 +112,13 @@ test.each(CLIENTS)("%s raises min.insync.replicas to 2 once two replicas are in 
     },
   };
   const [copying] = await ensureTopics(whileCopying, settings);
-  expect(copying!.drifted).not.toContain("min.insync.replicas");
+  expect(copying!.minInSync).toBe(1);
   const [copied] = await ensureTopics(admin, settings);
-  expect(copied).toMatchObject({ minInSync: 2, drifted: ["min.insync.replicas"] });
-  expect((await findTopics(admin, settings))[0]).toMatchObject({ minInSync: 2, drifted: [] });
+  expect(copied).toMatchObject({ minInSync: 2, corrected: [{ config: "min.insync.replicas" }] });
+  expect((await findTopics(admin, settings))[0]).toMatchObject({ minInSync: 2, deviations: [] });
   // The value is not lowered while brokers are unavailable, even if an operator set it higher.
   await admin.changeTopic(settings.events, { "min.insync.replicas": "3" });
-  expect((await ensureTopics(whileCopying, settings))[0]!.drifted).toEqual([]);
+  expect((await ensureTopics(whileCopying, settings))[0]!.corrected).toEqual([]);
 });
 
 describe("when leadership moves to a broker that has already acknowledged another partition", () => {

@@ -143,39 +143,36 @@ async function readBatches(
 }
 
 /** Writes a record as a third-party producer might. */
-async function writeForeign(topic: string, compression: CompressionAlgorithmValue): Promise<void> {
+async function writeForeign(
+  topic: string,
+  value: string,
+  compression: CompressionAlgorithmValue,
+): Promise<void> {
   const producer = new ForeignProducer({
     clientId: "test",
     bootstrapBrokers: [...brokerConnection().brokers],
   });
-  await producer.send({
-    messages: [{ topic, partition: 0, value: Buffer.from("foreign".repeat(30)) }],
-    compression,
-  });
+  await producer.send({ messages: [{ topic, partition: 0, value: Buffer.from(value) }], compression });
   await producer.close();
 }
 
-describe.each(["snappy", "lz4"] as const)("a batch compressed with %s", (codec) => {
-  test("is read by platformatic", async () => {
-    const topic = await brokers.platformatic.topic(1, { "compression.type": "producer" });
-    await writeForeign(topic, codec);
-    await using consuming = consume(brokers.platformatic, topic);
-    await expect.poll(() => consuming.values(), seconds).toEqual(["foreign".repeat(30)]);
-  });
-
-  test("fails in kafkajs with an error that names the codec, unless the broker decompresses it", async () => {
-    const broker = brokers.kafkajs;
-    const topic = await broker.topic(2, { "compression.type": "producer" });
-    await writeForeign(topic, codec);
-    await using consuming = consume(broker, topic);
-    await expect
-      .poll(() => consuming.consumer.unhealthyReason, seconds)
-      .toMatch(new RegExp(`${codec} compression`, "i"));
-    const plainTopic = await broker.topic(1, { "compression.type": "uncompressed" });
-    await writeForeign(plainTopic, codec);
-    await using unpacked = consume(broker, plainTopic);
-    await expect.poll(() => unpacked.values(), seconds).toEqual(["foreign".repeat(30)]);
-  });
+test.each(CLIENTS)("%s reads all four codecs, as a producer and as the broker write them", async (name) => {
+  const broker = brokers[name];
+  // Long enough for several Snappy chunks and LZ4 blocks.
+  const value = Array.from({ length: 40_000 }, (_, index) => index).join();
+  const codecs = ["gzip", "snappy", "lz4", "zstd"] as const;
+  const topic = await broker.topic(1, { "compression.type": "producer" });
+  for (const codec of codecs) await writeForeign(topic, value, codec);
+  await using consuming = consume(broker, topic);
+  await expect
+    .poll(() => consuming.values().map((each) => each === value), seconds)
+    .toEqual(codecs.map(() => true));
+  for (const codec of codecs) {
+    const recompressed = await broker.topic(1, { "compression.type": codec });
+    await writeForeign(recompressed, value, "none");
+    const record = await broker.admin.readAt({ topic: recompressed, partition: 0 }, 0n);
+    expect(Buffer.from(value).equals(record!.value!), codec).toBe(true);
+  }
 });
 
 test.each(CLIENTS)(

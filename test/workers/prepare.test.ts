@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { type TopicSettings } from "#kafka/admin/topics.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
+import { loadConfig } from "#runtime/config.ts";
 
 import { prepare } from "../../workers/prepare.ts";
 import { type Broker, brokerConnection, createRecordingLogger, openBroker } from "../kafka/broker.ts";
@@ -17,7 +18,7 @@ afterAll(() => broker[Symbol.asyncDispose]());
 
 function topicSettings(): TopicSettings {
   return {
-    replication: undefined,
+    ...loadConfig(["topics"], {}).topics,
     events: broker.name("events"),
     eventsPartitions: 2,
     eventsRetentionMs: 86_400_000,

@@ -80,6 +80,7 @@ export function createDeliveryTopics(context: WorkerContext): Destination {
 }
 
 function layoutsOf({
+  topics,
   deliveryTopics,
   delivery,
 }: WorkerContext["config"]): ReadonlyMap<DeliveryTopic, TopicLayout> {
@@ -90,12 +91,11 @@ function layoutsOf({
     state: { cleanup: "compact,delete", retentionMs: delivery.expiryMs + DAY_MS },
   } as const;
   const { partitions } = deliveryTopics;
+  const maxMessageBytes = Math.min(1024 * 1024, topics.eventsMaxBytes);
   return new Map(
     DELIVERY_TOPICS.flatMap((kind) => {
       const name = deliveryTopics[kind];
-      return name === null
-        ? []
-        : [[kind, { ...policies[kind], name, partitions, maxMessageBytes: 1024 * 1024 }]];
+      return name === null ? [] : [[kind, { ...policies[kind], name, partitions, maxMessageBytes }]];
     }),
   );
 }
