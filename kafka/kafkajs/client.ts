@@ -1,13 +1,20 @@
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 
-import type { ISocketFactory, Kafka, LogEntry, SASLOptions } from "kafkajs";
+import type { ISocketFactory, Kafka, LogEntry } from "kafkajs";
 
 import { type Logger } from "#runtime/log.ts";
 
-import { type ConnectionOptions } from "../connection.ts";
+import { type ConnectionOptions, tlsOptions } from "../connection.ts";
 import { countProduceRequests } from "../producer/request-counter.ts";
 import { kafkajs } from "./library.ts";
+import { saslOptions } from "./sasl.ts";
+
+/**
+ * How long before its session expires a connection logs in again. With the default of 10 s, it would do so for every
+ * request once a token has less than that left.
+ */
+const REAUTHENTICATION_MS = 2_000;
 
 /** A kafkajs client whose sockets can be closed from outside. */
 export interface Client {
@@ -30,12 +37,12 @@ export function createClient(options: ConnectionOptions, retries: number, log: L
   let produceRequests = 0;
   let destroyed = false;
 
-  const socketFactory: ISocketFactory = ({ host, port, ssl, onConnect }) => {
+  const socketFactory: ISocketFactory = ({ host, port, onConnect }) => {
     if (destroyed) throw new Error("the client was closed");
     const target = { host, port };
     const name = isIP(host) === 0 ? { servername: host } : {};
     const socket = options.tls
-      ? connectTls({ ...target, ...name, ...ssl }, onConnect)
+      ? connectTls({ ...target, ...name, ...tlsOptions(options.tls) }, onConnect)
       : connect(target, onConnect);
     socket.setKeepAlive(true, 60_000).setNoDelay(true);
     sockets.add(socket);
@@ -47,8 +54,8 @@ export function createClient(options: ConnectionOptions, retries: number, log: L
   const kafka = new kafkajs.Kafka({
     brokers: [...options.brokers],
     clientId: options.clientId,
-    ...(options.tls && { ssl: options.tls.ca === undefined ? true : { ca: options.tls.ca } }),
-    ...(options.sasl && { sasl: options.sasl as SASLOptions }),
+    ...(options.sasl && { sasl: saslOptions(options.sasl, options.requestTimeoutMs) }),
+    reauthenticationThreshold: REAUTHENTICATION_MS,
     connectionTimeout: options.connectTimeoutMs,
     authenticationTimeout: options.requestTimeoutMs,
     requestTimeout: options.requestTimeoutMs,

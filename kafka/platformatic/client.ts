@@ -7,9 +7,13 @@ import {
   type Connection,
   ConnectionPool,
   type SASLMechanismValue,
+  type SASLOptions,
 } from "@platformatic/kafka";
 
-import { type ConnectionOptions } from "../connection.ts";
+import { type SaslLogin } from "#runtime/settings/kafka-login.ts";
+
+import { type ConnectionOptions, tlsOptions } from "../connection.ts";
+import { bearerToken, extensionsOf, rejectionOf } from "../login/bearer.ts";
 import { countProduceRequests } from "../producer/request-counter.ts";
 import { isProtocolError } from "./errors.ts";
 
@@ -36,17 +40,24 @@ export function clientOptions(options: ConnectionOptions, retries: number): Base
     retries,
     retryDelay,
     ...(tls && {
-      tls: tls.ca === undefined ? {} : { ca: tls.ca },
+      tls: tlsOptions(tls),
       // SNI takes host names only, not IP addresses.
       tlsServerName: brokers.every((broker) => isIP(hostOf(broker)) === 0),
     }),
-    ...(sasl && {
-      sasl: {
-        mechanism: sasl.mechanism.toUpperCase() as SASLMechanismValue,
-        username: sasl.username,
-        password: sasl.password,
-      },
-    }),
+    ...(sasl && { sasl: saslOptions(sasl, requestTimeoutMs) }),
+  };
+}
+
+function saslOptions(login: SaslLogin, timeoutMs: number): SASLOptions {
+  if ("password" in login) {
+    const { mechanism, username, password } = login;
+    return { mechanism: mechanism.toUpperCase() as SASLMechanismValue, username, password };
+  }
+  return {
+    mechanism: "OAUTHBEARER",
+    token: () => bearerToken(login, timeoutMs),
+    oauthBearerExtensions: extensionsOf(login),
+    authBytesValidator: (reply, callback) => callback(rejectionOf(reply) ?? null, reply),
   };
 }
 

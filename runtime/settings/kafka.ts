@@ -1,30 +1,40 @@
-import { duration, file, flag, hostPort, kafkaName, listOf, oneOf, text } from "./schemas.ts";
+import {
+  type ClientCertificate,
+  clientCertificateOf,
+  LOGIN_RULES,
+  LOGIN_SETTINGS,
+  type LoginValues,
+  type SaslLogin,
+  saslLoginOf,
+} from "./kafka-login.ts";
+import { duration, file, flag, hostPort, kafkaName, listOf, oneOf } from "./schemas.ts";
 import { type Group } from "./setting.ts";
 
-type SaslMechanism = "plain" | "scram-sha-256" | "scram-sha-512";
-
-type KafkaClientName = "kafkajs" | "platformatic";
-
-interface Values {
-  readonly client: KafkaClientName;
+/** How to connect to the brokers. Times are in milliseconds. */
+export interface KafkaConfig {
+  readonly client: "kafkajs" | "platformatic";
+  /** Bootstrap brokers as `host:port`. */
   readonly brokers: readonly string[];
+  /** Identifies this client in broker logs and quotas. */
   readonly clientId: string;
-  readonly tls: boolean;
-  readonly ca: string | undefined;
-  readonly saslMechanism: SaslMechanism | undefined;
-  readonly username: string | undefined;
-  readonly password: string | undefined;
+  /** Undefined for plain TCP. */
+  readonly tls:
+    | {
+        /** The brokers' certificate authority in PEM. Undefined means the public ones. */
+        readonly ca: string | undefined;
+        /** Returns the current client certificate. Never throws. */
+        readonly clientCertificate?: (() => ClientCertificate) | undefined;
+      }
+    | undefined;
+  readonly sasl: SaslLogin | undefined;
   readonly connectTimeoutMs: number;
+  /** How long a broker may take to respond to one request. */
   readonly requestTimeoutMs: number;
 }
 
-/** How to connect to the brokers. Times are in milliseconds. */
-export interface KafkaConfig extends Omit<Values, "tls" | "ca" | "saslMechanism" | "username" | "password"> {
-  /** Undefined for plain TCP. `ca` is the brokers' certificate authority in PEM, if it is a private one. */
-  readonly tls: { readonly ca: string | undefined } | undefined;
-  readonly sasl:
-    | { readonly mechanism: SaslMechanism; readonly username: string; readonly password: string }
-    | undefined;
+interface Values extends Omit<KafkaConfig, "tls" | "sasl">, LoginValues {
+  readonly tls: boolean;
+  readonly ca: string | undefined;
 }
 
 /** The settings behind {@link KafkaConfig}. */
@@ -67,26 +77,7 @@ export const KAFKA: Group<Values, KafkaConfig> = {
       description:
         "The brokers' certificate authority in PEM, if it is a private one. Requires WEIR_KAFKA_TLS.",
     },
-    saslMechanism: {
-      name: "WEIR_KAFKA_SASL_MECHANISM",
-      schema: oneOf("plain", "scram-sha-256", "scram-sha-512"),
-      unit: "word",
-      description:
-        "The SASL mechanism: plain, scram-sha-256 or scram-sha-512. If unset, Weir does not authenticate.",
-    },
-    username: {
-      name: "WEIR_KAFKA_USERNAME",
-      schema: text,
-      unit: "text",
-      description: "The SASL user name. Requires WEIR_KAFKA_SASL_MECHANISM.",
-    },
-    password: {
-      name: "WEIR_KAFKA_PASSWORD",
-      schema: text,
-      unit: "text",
-      secret: true,
-      description: "The SASL password.",
-    },
+    ...LOGIN_SETTINGS,
     connectTimeoutMs: {
       name: "WEIR_KAFKA_CONNECT_TIMEOUT",
       schema: duration("100ms", "5m"),
@@ -109,26 +100,11 @@ export const KAFKA: Group<Values, KafkaConfig> = {
         if (ca !== undefined && !tls) report("WEIR_KAFKA_CA_FILE", "needs WEIR_KAFKA_TLS=true");
       },
     },
-    {
-      keys: ["saslMechanism", "username", "password"],
-      check({ saslMechanism: mechanism, username, password }, report) {
-        const login = [
-          ["WEIR_KAFKA_USERNAME", username],
-          ["WEIR_KAFKA_PASSWORD", password],
-        ] as const;
-        for (const [name, value] of login) {
-          if (mechanism === undefined && value !== undefined) report(name, "needs WEIR_KAFKA_SASL_MECHANISM");
-          if (mechanism !== undefined && value === undefined)
-            report(name, "is required when WEIR_KAFKA_SASL_MECHANISM is set");
-        }
-      },
-    },
+    ...LOGIN_RULES,
   ],
-  build({ tls, ca, saslMechanism: mechanism, username, password, ...values }) {
-    const sasl =
-      mechanism === undefined || username === undefined || password === undefined
-        ? undefined
-        : { mechanism, username, password };
-    return { ...values, tls: tls ? { ca } : undefined, sasl };
+  build(values, report) {
+    const { client, brokers, clientId, ca, connectTimeoutMs, requestTimeoutMs } = values;
+    const tls = values.tls ? { ca, clientCertificate: clientCertificateOf(values, report) } : undefined;
+    return { client, brokers, clientId, tls, sasl: saslLoginOf(values), connectTimeoutMs, requestTimeoutMs };
   },
 };
