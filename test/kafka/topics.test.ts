@@ -1,6 +1,9 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
-import { ensureTopics, type TopicSettings } from "#kafka/admin/topics.ts";
+import { describeConfigs, ensureTopics, longestRetention, type TopicSettings } from "#kafka/admin/topics.ts";
+import { diagnoseKafka } from "#kafka/diagnose.ts";
+import { loadConfig } from "#runtime/config.ts";
+import { type Finding } from "#runtime/finding.ts";
 
 import { type Broker, brokerConnection, CLIENTS, openBroker } from "./broker.ts";
 
@@ -11,17 +14,21 @@ describe.each(CLIENTS)("%s", (name) => {
   });
   afterAll(() => broker[Symbol.asyncDispose]());
 
-  function settings(): TopicSettings {
-    const name = broker.name("topics");
+  function settings(changes: Partial<TopicSettings> = {}): TopicSettings {
+    const events = broker.name("topics");
+    const defaults = loadConfig(["topics"], {}).topics;
     return {
-      replication: undefined,
-      events: name,
+      ...defaults,
+      events,
       eventsPartitions: 4,
-      eventsRetentionMs: 7 * 86_400_000,
-      deadLetters: `${name}.dlq`,
+      deadLetters: `${events}.dlq`,
       deadLettersPartitions: 2,
-      deadLettersRetentionMs: 30 * 86_400_000,
+      ...changes,
     };
+  }
+
+  async function configOf(topic: string): Promise<Readonly<Record<string, string>>> {
+    return Object.fromEntries((await broker.admin.describeTopics([topic])).get(topic)!.config);
   }
 
   describe("the topics", () => {
@@ -30,8 +37,8 @@ describe.each(CLIENTS)("%s", (name) => {
       await using _topics = broker.owning(configured.events, configured.deadLetters);
       const created = await ensureTopics(broker.admin, configured);
       expect(created).toMatchObject([
-        { name: configured.events, partitions: 4, replication: 1, created: true, drifted: [] },
-        { name: configured.deadLetters, partitions: 2, replication: 1, created: true, drifted: [] },
+        { name: configured.events, partitions: 4, replication: 1, created: true, deviations: [] },
+        { name: configured.deadLetters, partitions: 2, replication: 1, created: true, deviations: [] },
       ]);
       const found = await broker.admin.describeTopics([configured.events, configured.deadLetters]);
       expect(Object.fromEntries(found.get(configured.events)!.config)).toMatchObject({
@@ -61,30 +68,103 @@ describe.each(CLIENTS)("%s", (name) => {
       for (const result of results) expect(result.map(({ partitions }) => partitions)).toEqual([4, 2]);
     });
 
-    test("have drifted configs corrected and keep the operator's other configs", async () => {
+    test("have their configs corrected and keep the operator's other configs", async () => {
       const configured = settings();
-      await using _topics = broker.owning(configured.events, configured.deadLetters);
-      await ensureTopics(broker.admin, configured);
-      await broker.admin.changeTopic(configured.events, { "retention.ms": "1000", "segment.ms": "3600000" });
+      await broker.topic(4, { "retention.ms": "1000", "segment.ms": "3600000" }, configured.events);
+      await using _topics = broker.owning(configured.deadLetters);
+      const [events] = await ensureTopics(broker.admin, configured);
+      expect(events?.corrected.map(({ config }) => config)).toEqual([
+        "retention.ms",
+        "max.message.bytes",
+        "compression.type",
+      ]);
       // The broker applies a config change shortly after the controller acknowledges it.
-      const configOf = async (key: string): Promise<string | undefined> =>
-        (await broker.admin.describeTopics([configured.events])).get(configured.events)?.config.get(key);
-      await expect.poll(() => configOf("retention.ms")).toBe("1000");
+      await expect
+        .poll(() => configOf(configured.events))
+        .toMatchObject({
+          "retention.ms": "604800000",
+          "max.message.bytes": "2097152",
+          "compression.type": "uncompressed",
+          "segment.ms": "3600000",
+        });
+      expect((await ensureTopics(broker.admin, configured))[0]?.corrected).toEqual([]);
+    });
 
-      const [events, deadLetters] = await ensureTopics(broker.admin, configured);
-      expect(events?.drifted).toEqual(["retention.ms"]);
-      expect(deadLetters?.drifted).toEqual([]);
-      await expect.poll(() => configOf("retention.ms")).toBe("604800000");
-      expect(await configOf("segment.ms")).toBe("3600000");
-      expect((await ensureTopics(broker.admin, configured))[0]?.drifted).toEqual([]);
+    test("keep every config whose change could delete records", async () => {
+      const configured = settings();
+      const events = {
+        "retention.ms": "-1",
+        "retention.bytes": "9000000000",
+        "message.timestamp.type": "LogAppendTime",
+      };
+      const deadLetters = { "retention.ms": "31536000000", "cleanup.policy": "compact" };
+      await broker.topic(4, events, configured.events);
+      await broker.topic(2, deadLetters, configured.deadLetters);
+      const ensured = await ensureTopics(broker.admin, configured);
+      expect(ensured.map(({ deviations }) => deviations.map(({ config }) => config))).toEqual([
+        ["message.timestamp.type", "retention.bytes"],
+        ["cleanup.policy"],
+      ]);
+      // The last correction, so the broker has applied all of them.
+      const applied = { "compression.type": "uncompressed" };
+      await expect.poll(() => configOf(configured.deadLetters)).toMatchObject({ ...deadLetters, ...applied });
+      expect(await configOf(configured.events)).toMatchObject({ ...events, ...applied });
+      expect(await longestRetention(broker.admin, ensured[0]!)).toBe(Infinity);
+    });
+
+    test("get a shorter retention only if the operator sets it", async () => {
+      const configured = settings({ eventsRetentionMs: 86_400_000 });
+      await broker.topic(4, { "retention.ms": "-1" }, configured.events);
+      await using _topics = broker.owning(configured.deadLetters);
+      await ensureTopics(broker.admin, configured);
+      await expect.poll(() => configOf(configured.events)).toMatchObject({ "retention.ms": "86400000" });
+    });
+
+    test("are neither created nor changed in verify mode", async () => {
+      const configured = settings({ management: "verify", eventsRetentionMs: 86_400_000 });
+      await broker.topic(4, {}, configured.events);
+      await expect(ensureTopics(broker.admin, configured)).rejects.toThrow(
+        `may not describe them: ${configured.deadLetters}.`,
+      );
+      await broker.topic(2, {}, configured.deadLetters);
+      const before = await configOf(configured.events);
+      const ensured = await ensureTopics(broker.admin, configured);
+      expect(ensured).toMatchObject([{ corrected: [] }, { corrected: [] }]);
+      expect(describeConfigs(ensured)).toContainEqual(
+        expect.stringContaining("retention.ms=604800000 instead of 86400000"),
+      );
+      expect(await configOf(configured.events)).toEqual(before);
+    });
+
+    test("are diagnosed before and after they exist", async () => {
+      const topics = settings();
+      const config = loadConfig(["kafka", "deliveryTopics", "workers"], {
+        WEIR_KAFKA_BROKERS: broker.connection.brokers.join(),
+        WEIR_KAFKA_CLIENT: name,
+      });
+      const problems = async (changes: Partial<TopicSettings>): Promise<readonly Finding[]> =>
+        (await diagnoseKafka({ ...config, topics: { ...topics, ...changes } })).filter(
+          ({ status }) => status === "problem",
+        );
+      expect(await problems({})).toEqual([]);
+      expect(await broker.admin.hasTopic(topics.events)).toBe(false);
+      await broker.topic(3, { "cleanup.policy": "compact" }, topics.events);
+      expect(await problems({})).toMatchObject([
+        { remedy: "Set WEIR_TOPIC_EVENTS_PARTITIONS=3." },
+        { remedy: expect.stringContaining("cleanup.policy=delete") },
+      ]);
+      expect(await problems({ replication: 3 })).toContainEqual(
+        expect.objectContaining({ check: `Kafka replication of ${topics.events}` }),
+      );
     });
 
     test("report all unrepairable mismatches together and stay unchanged", async () => {
       const configured = settings();
-      await broker.topic(3, { "retention.ms": "1000" }, configured.events);
+      await broker.topic(3, { "retention.ms": "1000", "cleanup.policy": "compact" }, configured.events);
       await broker.topic(5, {}, configured.deadLetters);
       const error = await ensureTopics(broker.admin, configured).catch((reason: unknown) => reason);
       expect(String(error)).toMatch(`${configured.events} has 3 partitions and 4 are configured`);
+      expect(String(error)).toMatch(`${configured.events} has cleanup.policy=compact instead of delete`);
       expect(String(error)).toMatch(`${configured.deadLetters} has 5 partitions and 2 are configured`);
       const found = await broker.admin.describeTopics([configured.events]);
       expect(found.get(configured.events)?.config.get("retention.ms")).toBe("1000");
@@ -92,7 +172,7 @@ describe.each(CLIENTS)("%s", (name) => {
 
     test("cannot have more replicas than there are brokers, and the error says so", async () => {
       await expect(ensureTopics(broker.admin, { ...settings(), replication: 3 })).rejects.toThrow(
-        /replication/i,
+        /only 1 broker/,
       );
     });
   });
@@ -110,4 +190,10 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(await unreachable.probe([topic])).toMatch(/127\.0\.0\.1:1/);
     });
   });
+});
+
+test("a dead-letter topic that is too small for the events topic is rejected, with the size that fits", () => {
+  const env = { WEIR_TOPIC_DEAD_LETTERS_MAX_SIZE: "8MiB" };
+  expect(() => loadConfig(["topics"], env)).toThrow("WEIR_TOPIC_EVENTS_MAX_SIZE must be at most 1354KiB");
+  expect(() => loadConfig(["topics"], { ...env, WEIR_TOPIC_EVENTS_MAX_SIZE: "1354KiB" })).not.toThrow();
 });
