@@ -1,3 +1,4 @@
+import { weirCommand } from "./installation.ts";
 import { type ExportConfig, resolveExportConfig } from "./export-config.ts";
 import { SETTINGS } from "./settings.ts";
 import { type AnyGroup, type Report, type Setting } from "./settings/setting.ts";
@@ -25,7 +26,7 @@ export class ConfigError extends Error {
 
   constructor(problems: readonly ConfigProblem[]) {
     const lines = problems.map((entry) => `  ${entry.name} ${entry.problem}`);
-    super(`Invalid configuration (\`npm run config\` lists all settings):\n${lines.join("\n")}`);
+    super(`Invalid configuration (\`${weirCommand("config")}\` lists all settings):\n${lines.join("\n")}`);
     this.problems = problems;
   }
 }

@@ -72,7 +72,7 @@ function defaultCell(setting: Setting): string {
 
 const HEAD = `# Settings
 
-Every setting is an environment variable. \`npm run config\` shows the current values. This page is generated from
+Every setting is an environment variable. \`weir config\` shows the current values. This page is generated from
 [runtime/settings](../runtime/settings) by \`npm run config -- --markdown\`.
 
 An empty variable counts as unset. Durations need a unit: \`250ms\`, \`30s\`, \`10m\`, \`24h\`, \`7d\`. So do sizes:

@@ -2,6 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { compareSchema, type SchemaDifference } from "#postgres/schema/migrate.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 
@@ -65,7 +66,7 @@ export function createSchemaGate(
         }
         if (difference !== undefined) {
           throw new SchemaBehindError(
-            `The database is missing the migrations ${difference.pending.join(", ")}: run \`npm run migrate\`, then start again`,
+            `The database is missing the migrations ${difference.pending.join(", ")}: run \`${weirCommand("migrate")}\`, then start again`,
           );
         }
         await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);

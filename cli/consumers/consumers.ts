@@ -238,7 +238,7 @@ async function clearCheckpoints(context: Context): Promise<number> {
 function curlOf({ url }: Context, rpc: string, request: object): string {
   const data = JSON.stringify(request).replaceAll("'", "'\\''");
   const service = `${url.replace(/\/$/, "")}/weir.admin.v1.ConsumerAdminService`;
-  return `npx buf curl -H "authorization: Bearer $WEIR_TOKEN" -d '${data}' ${service}/${rpc}\n\n`;
+  return `npx @bufbuild/buf curl -H "authorization: Bearer $WEIR_TOKEN" -d '${data}' ${service}/${rpc}\n\n`;
 }
 
 function timeoutOf({ waitSeconds }: Context): { readonly timeoutMs: number } {

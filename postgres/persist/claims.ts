@@ -1,3 +1,4 @@
+import { weirCommand } from "#runtime/installation.ts";
 import { isUniqueViolation } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
 import { terminateStalledSessionsDuring } from "../consumers/stalled-sessions.ts";
@@ -72,7 +73,7 @@ export class OtherGroupError extends Error {
   constructor(group: string, topic: string, other: string) {
     super(
       `The consumer group ${other} stores ${topic} in this database. Only one group can store a topic, so ${group} stores nothing. ` +
-        `To hand the topic over, run: npx weir consumers stop ${other}, then npx weir consumers clear-checkpoints ${other}`,
+        `To hand the topic over, run: ${weirCommand(`consumers stop ${other}`)}, then ${weirCommand(`consumers clear-checkpoints ${other}`)}`,
     );
   }
 }

@@ -1,3 +1,4 @@
+import { weirCommand } from "#runtime/installation.ts";
 import { isPermissionDenied } from "#postgres/db/errors.ts";
 import { pendingMigrations } from "#postgres/schema/migrate.ts";
 import { type Database, probe } from "#postgres/db/pool.ts";
@@ -25,7 +26,7 @@ export function createSchemaWatch(database: Database): SchemaWatch {
       behind =
         pending.length === 0
           ? undefined
-          : `the schema is behind: the database lacks ${pending.join(", ")}: run \`npm run migrate\``;
+          : `the schema is behind: the database lacks ${pending.join(", ")}: run \`${weirCommand("migrate")}\``;
       return behind;
     },
     get behind() {

@@ -18,7 +18,9 @@ test("--watch keeps a terminal up to date across a server restart, until Ctrl-C"
   const watching = startCommand(["consumers", "--watch"], { ...options, isOnTerminal: true });
   onTestFinished(() => watching.type("\u0003"));
   const screen = (): string => stripVTControlCharacters(watching.written.split("\u001b[H\u001b[J").at(-1)!);
-  await expect.poll(screen, STARTUP).toMatch(new RegExp(`^npx buf curl .*\\s+group .*\\s+${group} +STOPPED`));
+  await expect
+    .poll(screen, STARTUP)
+    .toMatch(new RegExp(`^npx @bufbuild.buf curl .*\\s+group .*\\s+${group} +STOPPED`));
   weir.server.kill();
   await expect.poll(screen, STARTUP).toContain(`Cannot reach ${weir.baseUrl}`);
   await weir.restartServer();

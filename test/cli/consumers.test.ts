@@ -62,7 +62,7 @@ test("an action is idempotent, and prints the equivalent buf curl command", asyn
   expect(paused).toMatchObject({ code: 0 });
   expect(paused.stdout).toContain(`${group}: desired state PAUSED, set by alice`);
   const [line] = paused.stderr.split("\n");
-  expect(line).toMatch(/^npx buf curl /);
+  expect(line).toMatch(/^npx @bufbuild.buf curl /);
   const env = { ...process.env, WEIR_TOKEN: token };
   const again = await promisify(execFile)("sh", ["-c", line!], { cwd: ROOT, env });
   expect(JSON.parse(again.stdout)).toMatchObject({ from: "DESIRED_STATE_PAUSED" });

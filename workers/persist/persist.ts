@@ -4,6 +4,7 @@ import { type Claim, REJECTED_LOG, setLogId, takeOver } from "#postgres/persist/
 import { skipRange } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { createProgressHints } from "#postgres/log/progress-hints.ts";
+import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
@@ -109,7 +110,7 @@ export function createPersist(options: PersistOptions): Persist {
     if (records === 0n) return;
     const what =
       kind === "ELSEWHERE"
-        ? `This database has no checkpoint, but the group has a committed offset in Kafka. Earlier records may be in another database. To store them here too, run: npx weir consumers restart ${group} --to earliest`
+        ? `This database has no checkpoint, but the group has a committed offset in Kafka. Earlier records may be in another database. To store them here too, run: ${weirCommand(`consumers restart ${group} --to earliest`)}`
         : "Records left the log before they were stored and are lost";
     log.error(what, { topic, partition, records, checkpoint, committed, logStart });
     telemetry.count("weir.persist.gaps", { topic }, Number(records));

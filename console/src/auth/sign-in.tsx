@@ -73,7 +73,8 @@ function SignInForm({ method }: { readonly method: "signInByRedirect" | "signInB
         onChange={setToken}
         hint={
           <>
-            For a local installation, <code>npm run token</code> prints one.
+            For a local installation, <code>weir token</code> prints one (in a clone,{" "}
+            <code>npm run token</code>).
           </>
         }
       />

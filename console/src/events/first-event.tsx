@@ -39,7 +39,8 @@ export function FirstEventGuide() {
         </div>
         <p>
           Set <code>TOKEN</code> to a token with the <code>events.write</code> scope, and run this command.
-          For a local installation, <code>npm run token</code> prints one.
+          For a local installation, <code>weir token</code> prints one (in a clone, <code>npm run token</code>
+          ).
         </p>
         <CodeBlock label="Command" text={COMMAND} />
         <div className="row spread">

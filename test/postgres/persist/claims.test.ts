@@ -151,7 +151,7 @@ test("a second group cannot store a topic until the first group's checkpoints ar
     stored({ written: 10 }),
   );
 
-  expect(message).toContain("npx weir consumers clear-checkpoints weir.persist.v1");
+  expect(message).toContain("npm run weir -- consumers clear-checkpoints weir.persist.v1");
   await transaction(suite.db, (tx) => clearCheckpoints(tx, partition.group));
   const second = await takeOver(suite.db, another);
   expect(await persistBatch(suite.db, first, batchOf(partition.topic, 10n, 1))).toEqual({
