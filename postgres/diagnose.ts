@@ -9,7 +9,7 @@ import { unmetRequirements, VERSIONS } from "./db/session.ts";
 import { compareHistory } from "./schema/migrate.ts";
 
 /** The groups of settings that {@link diagnosePostgres} reads. */
-export type PostgresSettings = Pick<Config, "database" | "search" | "tail" | "admin" | "delivery" | "outbox">;
+export type PostgresSettings = Pick<Config, "database" | "search" | "tail" | "admin" | "delivery">;
 
 /** A finding without the name of its check. */
 type Result =
@@ -24,7 +24,6 @@ type Checks = Readonly<
 const STEP_TIMEOUT_MS = 5_000;
 const TOTAL_TIMEOUT_MS = 15_000;
 const MAX_CLOCK_DIFFERENCE_MS = 1_000;
-const OLDEST_OUTBOX_VERSION = 14;
 const SCHEMAS = "{admin,consumer,delivery,events,migration}";
 
 const ok = (message: string): Result => ({ status: "ok", message });
@@ -32,11 +31,11 @@ const note = (message: string, remedy: string): Result => ({ status: "note", mes
 const problem = (message: string, remedy: string): Result => ({ status: "problem", message, remedy });
 
 /**
- * Checks Weir's database, the read replica and the outboxes. It changes nothing, not even a session setting, takes
+ * Checks Weir's database and the read replica. It changes nothing, not even a session setting, takes
  * about 15 s at most, and never rejects.
  */
 export async function diagnosePostgres(settings: PostgresSettings): Promise<Finding[]> {
-  const { database, search, outbox } = settings;
+  const { database, search } = settings;
   const findings = await Promise.all([
     diagnose("PostgreSQL", "WEIR_DATABASE_URL", database.url, {
       ...REQUIREMENTS,
@@ -52,12 +51,6 @@ export async function diagnosePostgres(settings: PostgresSettings): Promise<Find
           ...REQUIREMENTS,
           rights: checkReadRights,
         }),
-    ...outbox.outboxes.map(({ id, url }) =>
-      diagnose(`Outbox ${id}`, "WEIR_OUTBOXES", url, {
-        schema: checkOutboxSchema,
-        pooler: (_, facts) => checkOutboxPooler(facts, outbox.listen),
-      }),
-    ),
   ]);
   return findings.flat();
 }
@@ -103,7 +96,7 @@ function reportRejectedQuery(error: unknown): Result {
   return problem(
     `The check failed: ${error.message}.`,
     isPermissionDenied(error)
-      ? "Give the role the rights in docs/postgresql.md, or for an outbox those in docs/outbox.md."
+      ? "Give the role the rights in docs/postgresql.md."
       : "Look for the cause in PostgreSQL's log, then run the check again.",
   );
 }
@@ -134,16 +127,14 @@ const REQUIREMENTS: Checks = {
         )
       : ok(`PostgreSQL ${facts.version} is supported.`)),
   encoding: (_, facts) => unmet(facts, "encoding") ?? ok("The encoding is UTF8."),
-  pooler: (_, facts) => unmet(facts, "pooler") ?? describePooling(facts),
+  pooler: (_, facts) =>
+    unmet(facts, "pooler") ??
+    ok(facts.pooling === "none" ? "No connection pooler was detected." : "The pooler is in session mode."),
 };
 
 function unmet(facts: ConnectionFacts, name: "version" | "encoding" | "pooler"): Result | undefined {
   const requirement = unmetRequirements(facts)[name];
   return requirement && { status: "problem", ...requirement };
-}
-
-function describePooling({ pooling }: ConnectionFacts): Result {
-  return ok(pooling === "none" ? "No connection pooler was detected." : `The pooler is in ${pooling} mode.`);
 }
 
 async function queryRow<Row extends pg.QueryResultRow>(client: pg.Client, text: string): Promise<Row> {
@@ -294,28 +285,5 @@ async function checkDurability(client: pg.Client, facts: ConnectionFacts): Promi
     facts.synchronousCommit === "off"
       ? "Commits are durable: synchronous_commit is off, but Weir turns it on for its own connections."
       : "Commits are durable.",
-  );
-}
-
-async function checkOutboxSchema(client: pg.Client, { version }: ConnectionFacts): Promise<Result> {
-  if (version < OLDEST_OUTBOX_VERSION)
-    return problem(
-      `PostgreSQL ${version} is not supported.`,
-      `Use PostgreSQL ${OLDEST_OUTBOX_VERSION} or newer.`,
-    );
-  const { isInstalled } = await queryRow<{ isInstalled: boolean }>(
-    client,
-    `select ${hasTable("weir", "outbox")} as "isInstalled"`,
-  );
-  if (!isInstalled) return problem("The outbox is not installed.", "Run `weir outbox install`.");
-  await client.query("select from weir.outbox, weir.published, weir.poisoned, weir.relays limit 0");
-  return ok(`The outbox is installed on PostgreSQL ${version}, and the role can read it.`);
-}
-
-function checkOutboxPooler(facts: ConnectionFacts, listen: boolean): Result {
-  if (facts.pooling !== "transaction" || !listen) return describePooling(facts);
-  return note(
-    "The pooler is in transaction mode, so relays cannot use LISTEN and only poll.",
-    "Connect directly for lower latency, or set WEIR_OUTBOX_LISTEN=false to silence the warning.",
   );
 }
