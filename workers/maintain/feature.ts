@@ -1,4 +1,4 @@
-import { topicTable } from "#kafka/admin/topics.ts";
+import { longestRetention, topicTable } from "#kafka/admin/topics.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { depthTask } from "../dead-letters/depth.ts";
@@ -19,7 +19,7 @@ export function maintainFeature(context: WorkerContext): Role {
     telemetry,
     log,
     facetExtensions: config.facets.extensions,
-    retention: age && { age, drop, logMs: events.retentionMs },
+    retention: age && { age, drop, logMs: () => longestRetention(admin, events) },
     sweep: historyPartitionsOf(context).sweep,
     tasks: [
       depthTask(context),

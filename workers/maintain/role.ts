@@ -23,8 +23,8 @@ export interface Retention {
   readonly age: Age;
   /** Drop table partitions after detaching them. */
   readonly drop: boolean;
-  /** The retention of the events topic, in milliseconds. Events that may still be in Kafka are kept. */
-  readonly logMs: number;
+  /** Returns the retention of the events topic, in milliseconds or Infinity. Events that may still be in Kafka are kept. */
+  readonly logMs: () => Promise<number>;
 }
 
 /** Options for {@link createMaintain}. */
@@ -189,7 +189,7 @@ function dailyTasks({ db, telemetry, log, retention }: MaintainOptions): readonl
             { clock, time },
           );
         }
-        const loggedSince = new Date(time.getTime() - retention.logMs - SEGMENT_MS);
+        const loggedSince = new Date(Math.max(0, time.getTime() - (await retention.logMs()) - SEGMENT_MS));
         const plan = { cutoff: subtractAge(time, retention.age), loggedSince, drop: retention.drop };
         const retired = await retirePartitions(db, plan);
         for (const { name: partition, outcome } of retired) {
