@@ -19,6 +19,8 @@ export interface Claim {
   readonly highWater: bigint | undefined;
   /** The end of the last skip on this log, as of the takeover. Skips remain when a checkpoint is cleared. */
   readonly skippedTo?: bigint | undefined;
+  /** An earlier takeover began reading at the log start, and no batch has been stored since. */
+  readonly hasBegun?: boolean | undefined;
   /** The topic id that the offsets belong to; undefined if not known yet. See also {@link REJECTED_LOG}. */
   readonly logId: string | undefined;
   /** When reading of this log began, as PostgreSQL timestamp text. Rows recorded earlier belong to a previous log. */
@@ -35,6 +37,7 @@ export function isDifferentLog(logId: string | undefined, topicId: string | unde
   return logId === REJECTED_LOG || (logId !== undefined && topicId !== undefined && logId !== topicId);
 }
 
+// A takeover saves the log id and, unless it begins at the log start, a first batch that skips to its offset.
 const TAKE_OVER = `
 insert into consumer.checkpoint as held (group_id, topic, partition, owner, epoch)
 values ($1, $2, $3, $4, 1)
@@ -44,7 +47,7 @@ returning epoch, generation, next_offset, high_water, log_id, log_since::text, (
   select to_offset from consumer.skip
   where skip.group_id = held.group_id and skip.topic = held.topic and skip.partition = held.partition and recorded_at >= held.log_since
   order by from_offset desc limit 1
-) as skipped_to`;
+) as skipped_to, batches = 0 and generation = 1 and log_id <> '${REJECTED_LOG}' as has_begun`;
 
 const SET_LOG_ID = `
 update consumer.checkpoint
@@ -61,6 +64,7 @@ interface TakeOverRow {
   readonly log_id: string | null;
   readonly log_since: string;
   readonly skipped_to: string | null;
+  readonly has_begun: boolean | null;
 }
 
 /**
@@ -131,6 +135,7 @@ export async function takeOver(
     nextOffset: row.next_offset === null ? undefined : BigInt(row.next_offset),
     highWater: row.high_water === null ? undefined : BigInt(row.high_water),
     skippedTo: row.skipped_to === null ? undefined : BigInt(row.skipped_to),
+    hasBegun: row.has_begun ?? undefined,
     logId: row.log_id ?? undefined,
     logSince: row.log_since,
   };

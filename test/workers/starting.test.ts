@@ -69,6 +69,19 @@ test("starts at Kafka's committed offset without a checkpoint, and at the log st
   expect(await skips(bench)).toEqual([{ partition: 1, from: 0, to: 7, kind: "ELSEWHERE" }]);
 });
 
+test("a restored database that has no checkpoint yet starts at the log start, whatever Kafka has committed", async () => {
+  await using bench = await openBench();
+  {
+    await using worker = bench.work();
+    await expect.poll(() => worker.persist.progress, soon).toMatchObject([{ state: "assigned" }]);
+  }
+  // As if these had been stored after the backup was taken.
+  await bench.publish(...eventRecords(bench, 4));
+  await bench.commit({ 0: 4 });
+  await using _worker = bench.work();
+  await expect.poll(() => bench.rows(), soon).toBe(4);
+});
+
 test("a checkpoint below the log start is a gap: it is counted once and logged, and reading resumes at the log start", async () => {
   await using bench = await openBench();
   await bench.publish(...eventRecords(bench, 10));

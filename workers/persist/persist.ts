@@ -117,6 +117,15 @@ export function createPersist(options: PersistOptions): Persist {
     telemetry.count("weir.persist.skipped", { kind }, Number(records));
   }
 
+  /**
+   * Whether a missing checkpoint is due to a restore or failover, so that Kafka's committed offset covers rows that this
+   * database has lost. Clearing a checkpoint on purpose starts a new generation.
+   */
+  function mayHaveLostBatches(claim: Claim): boolean {
+    if (claim.nextOffset !== undefined) return false;
+    return claim.hasBegun === true || claim.generation <= (checkpointed.get(keyOf(claim)) ?? 0n);
+  }
+
   function warnOfNoIds(topic: string): void {
     if (!hasIds) return;
     hasIds = false;
@@ -190,10 +199,7 @@ export function createPersist(options: PersistOptions): Persist {
       generation = claim.generation;
       stopAt(claim.nextOffset);
       if (claim.nextOffset !== undefined) checkpointed.set(key, claim.generation);
-      // Clearing a checkpoint starts a new generation. One that vanished otherwise was lost along with its rows, so
-      // Kafka's committed offset would skip them.
-      const wasLost = claim.nextOffset === undefined && claim.generation <= (checkpointed.get(key) ?? 0n);
-      const start = findStart(claim, wasLost ? { ...range, committed: undefined } : range);
+      const start = findStart(claim, mayHaveLostBatches(claim) ? withoutProgress(range) : range);
       if (start.outcome === "suspect") {
         throw new Error(
           `${key} should start at offset ${start.offset}, beyond the log end offset ${range.end}; checking once more`,
@@ -248,4 +254,11 @@ export function createPersist(options: PersistOptions): Persist {
       store.release(partition);
     },
   };
+}
+
+/** Ignores a committed offset within the log. One below the log start still shows a gap. */
+function withoutProgress(range: LogRange): LogRange {
+  return range.committed !== undefined && range.committed > range.start
+    ? { ...range, committed: undefined }
+    : range;
 }
