@@ -40,10 +40,11 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   scriptCommand("doctor", "Check the settings, Kafka and PostgreSQL", "server/doctor/main.ts", (command) =>
     command
       .description(
-        `Check the settings and the services that they name, and say what to fix. It changes nothing. If $WEIR_TOKEN is set, that token is verified too. ${SETTINGS}`,
+        `Check the settings, the services that they name, and the token in $WEIR_TOKEN if it is set. It changes nothing. ${SETTINGS}`,
       )
       .option("--json", "print the findings as JSON")
-      .exitCodes({ 0: "no check failed", 1: "a check failed" }),
+      .option("--json", "print the findings as JSON")
+      .exitCodes({ 0: "no problem was found", 1: "a problem was found" }),
   ),
   scriptCommand("config", "List every setting with its value", "runtime/list-settings.ts", (command) =>
     command

@@ -15,12 +15,6 @@ export function execScript(name: string, script: string, args: readonly string[]
   const file = readFileSync(new URL("runtime/node-flags.json", ROOT), "utf8");
   const { all = [], [name]: own = [] } = JSON.parse(file) as Record<string, readonly string[]>;
   const path = fileURLToPath(new URL(script, ROOT));
-  return process.execve(process.execPath, [
-    process.execPath,
-    ...all,
-    ...own,
-    ...process.execArgv,
-    path,
-    ...args,
-  ]);
+  const argv = [process.execPath, ...all, ...own, ...process.execArgv, path, ...args];
+  return process.execve(process.execPath, argv, process.env);
 }
