@@ -24,9 +24,14 @@ export const COMMANDS: readonly CommandEntry[] = [
     "Forward events to a local server as signed webhooks",
     () => import("./subscriptions/listen.ts"),
   ],
-  ["status", "Check the server, workers and subscriptions", () => import("./status/status.ts")],
+  ["status", "Check whether anything needs attention", () => import("./status/status.ts")],
   ["audit", "Check that every event is accounted for", () => import("./accounting/audit.ts")],
   ["consumers", "Show and control consumer groups", () => import("./consumers/consumers.ts")],
+  [
+    "dead-letters",
+    "Inspect, replay and resolve dead letters",
+    () => import("./dead-letters/dead-letters.ts"),
+  ],
   ["outbox", "Install, inspect and repair transactional outboxes", () => import("./outbox/outbox.ts")],
   ...PLATFORM_COMMANDS,
   [

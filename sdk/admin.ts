@@ -1,4 +1,4 @@
-import { type MessageInitShape } from "@bufbuild/protobuf";
+import { type JsonValue, type Message, type MessageInitShape } from "@bufbuild/protobuf";
 import { type Client, createClient } from "@connectrpc/connect";
 import { AccountingService } from "./gen/weir/admin/v1/accounting_pb.ts";
 import { AuditService } from "./gen/weir/admin/v1/audit_pb.ts";
@@ -6,6 +6,7 @@ import { ConsumerAdminService, type RestartConsumerRequestSchema } from "./gen/w
 import { DeadLetterAdminService } from "./gen/weir/admin/v1/dead_letter_pb.ts";
 import { OutboxAdminService } from "./gen/weir/admin/v1/outbox_pb.ts";
 import { OverviewService } from "./gen/weir/v1/overview_pb.ts";
+import { messageToJson } from "./rpc/json.ts";
 import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
 
 export { AccountingService, AuditService, ConsumerAdminService, DeadLetterAdminService, OverviewService };
@@ -21,10 +22,12 @@ export {
 } from "./gen/weir/admin/v1/consumer_pb.ts";
 export {
   type DeadLetter,
+  DeadLetterState,
   type Redrive,
   RedriveState,
   ReplayAction,
   ReplayOutcome,
+  type ReplayStep,
 } from "./gen/weir/admin/v1/dead_letter_pb.ts";
 export {
   type Outbox,
@@ -47,7 +50,7 @@ export interface WeirAdminClient {
   /** Controls the consumer groups that store events: getConsumer, pauseConsumer, restartConsumer and others. */
   readonly consumers: Client<typeof ConsumerAdminService>;
   /**
-   * Inspects and replays records that could not be stored: listDeadLetters, getDeadLetter, replayDeadLetters,
+   * Handles records that could not be stored: listDeadLetters, getDeadLetter, replayDeadLetters, resolveDeadLetters,
    * startRedrive and others.
    */
   readonly deadLetters: Client<typeof DeadLetterAdminService>;
@@ -80,4 +83,24 @@ export function createWeirAdminClient(options: WeirClientOptions): WeirAdminClie
     outboxes: createClient(OutboxAdminService, transport),
     overview: createClient(OverviewService, transport),
   };
+}
+
+/**
+ * Converts a message of an admin service to the JSON that the API uses, with default values included. Throws a TypeError
+ * for any other message.
+ */
+export function toApiJson(message: Message): JsonValue {
+  const services = [
+    AccountingService,
+    AuditService,
+    ConsumerAdminService,
+    DeadLetterAdminService,
+    OutboxAdminService,
+    OverviewService,
+  ];
+  return messageToJson(
+    message,
+    services.map(({ file }) => file),
+    "a message of an admin service",
+  );
 }

@@ -2,13 +2,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { InvalidArgumentError, Option } from "commander";
 
-import { type Consumer, createWeirAdminClient, type WeirAdminClient } from "../../sdk/admin.ts";
+import { type Consumer, createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sdk/admin.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { Code, hasCode, reportFailure } from "../command/failure.ts";
+import { jsonLine } from "../command/json.ts";
 import { stopOnSignals } from "../command/stop.ts";
+import { JSON_HELP, type Message } from "../command/subcommand.ts";
 import { openOutput } from "../output/output.ts";
 import { describeCleared, describeConsumer, describeConsumers, describePlan } from "./format.ts";
 import { parseTarget } from "./restart-target.ts";
@@ -17,6 +19,7 @@ interface Options extends ConnectionOptions {
   readonly to?: string;
   readonly plan?: true;
   readonly yes?: true;
+  readonly json?: true;
   readonly watch?: true;
   readonly wait?: number;
 }
@@ -71,7 +74,7 @@ export function define(command: WeirCommand): void {
     .exitCodes(EXIT_CODES);
 
   const watch = new Option("--watch", "refresh every second until Ctrl-C, even across server outages");
-  const plan = new Option("--plan", "show what would change, and change nothing");
+  const plan = new Option("--dry-run, --plan", "show what would change, and change nothing");
   const yes = new Option("--yes", "do not ask for confirmation");
   const to = new Option("--to <target>", "where the group resumes (required; see below)");
   const wait = new Option(
@@ -88,6 +91,7 @@ export function define(command: WeirCommand): void {
     const subcommand = command.command(usage).description(description);
     for (const option of options) subcommand.addOption(option);
     return subcommand
+      .option("--json", JSON_HELP)
       .connectionOptions(
         options.includes(watch) ? "the scope admin.read" : "the scopes admin.read and admin.write",
       )
@@ -152,16 +156,29 @@ async function execute(
 }
 
 function list(context: Context): Promise<number> {
-  return display(context, curlOf(context, "ListConsumers", {}), async (call) =>
-    describeConsumers((await context.client.listConsumers({}, call)).consumers),
-  );
+  return display(context, curlOf(context, "ListConsumers", {}), async (call) => {
+    const { consumers } = await context.client.listConsumers({}, call);
+    return format(context, consumers, describeConsumers(consumers));
+  });
 }
 
 function show(context: Context): Promise<number> {
   const { client, name } = context;
-  return display(context, curlOf(context, "GetConsumer", { name }), async (call) =>
-    describeConsumer(consumerOf(await client.getConsumer({ name }, call))),
-  );
+  return display(context, curlOf(context, "GetConsumer", { name }), async (call) => {
+    const consumer = consumerOf(await client.getConsumer({ name }, call));
+    return format(context, [consumer], describeConsumer(consumer));
+  });
+}
+
+/** Returns the text, or with --json one line for each message. */
+function format({ options }: Context, messages: readonly Message[], text: string): string {
+  return options.json ? messages.map((each) => jsonLine(toApiJson(each))).join("") : text;
+}
+
+/** With --json, standard output has only the final response, so a plan that will be carried out goes to standard error. */
+async function printPlan(context: Context, plan: Message, text: string): Promise<void> {
+  if (context.options.json && !context.options.plan) process.stderr.write(text);
+  else await openOutput().write(format(context, [plan], text));
 }
 
 /** Prints what `render` returns, once or, with --watch, every second. */
@@ -177,13 +194,16 @@ async function display(
   }
   using stop = stopOnSignals();
   const output = openOutput(stop.signal);
-  const header = output.isTerminal ? CLEAR_SCREEN + curl : "";
-  if (!output.isTerminal) process.stderr.write(curl);
+  const header = output.isTerminal && !options.json ? CLEAR_SCREEN + curl : "";
+  if (header === "") process.stderr.write(curl);
   const signal = AbortSignal.any([stop.signal, output.closed]);
   const describeError = (error: unknown): string => {
     const weirError = weirErrorOf(error);
     if (weirError === undefined) throw error;
-    return `Cannot reach ${url}, retrying: ${weirError.message}\n`;
+    const message = `Cannot reach ${url}, retrying: ${weirError.message}\n`;
+    if (!options.json) return message;
+    process.stderr.write(message);
+    return "";
   };
   // The first response proves that the arguments are valid, so later failures are treated as transient.
   for (
@@ -191,7 +211,7 @@ async function display(
     !signal.aborted;
     text = await render({ signal }).catch(describeError)
   ) {
-    await output.write(`${header}${text}\n`);
+    await output.write(options.json ? text : `${header}${text}\n`);
     await sleep(WATCH_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
   }
   return output.end(0);
@@ -201,9 +221,8 @@ async function act(context: Context, [, rpc, method]: (typeof ACTIONS)[number]):
   const { client, name, waitSeconds } = context;
   process.stderr.write(curlOf(context, rpc, { name, wait: `${waitSeconds}s` }));
   const response = await client[method]({ name, wait: toDuration(waitSeconds) }, timeoutOf(context));
-  await openOutput().write(
-    `${response.changed ? "" : "Nothing to change.\n"}${describeConsumer(consumerOf(response))}`,
-  );
+  const text = `${response.changed ? "" : "Nothing to change.\n"}${describeConsumer(consumerOf(response))}`;
+  await openOutput().write(format(context, [response], text));
   return 0;
 }
 
@@ -211,26 +230,26 @@ async function restart(context: Context): Promise<number> {
   const { client, group, name, waitSeconds, options } = context;
   const { target, json } = parseTarget(options.to);
   const plan = await client.restartConsumer({ name, target, dryRun: true });
-  await openOutput().write(describePlan(plan.seeks));
+  await printPlan(context, plan, describePlan(plan.seeks));
   const request = { name, ...json, wait: `${waitSeconds}s`, dry_run: options.plan === true };
   process.stderr.write(curlOf(context, "RestartConsumer", request));
   if (options.plan) return 0;
   if (!options.yes && !(await confirm(group))) return 1;
   const wait = toDuration(waitSeconds);
   const response = await client.restartConsumer({ name, target, wait, dryRun: false }, timeoutOf(context));
-  await openOutput().write(describeConsumer(consumerOf(response)));
+  await openOutput().write(format(context, [response], describeConsumer(consumerOf(response))));
   return 0;
 }
 
 async function clearCheckpoints(context: Context): Promise<number> {
   const { client, group, name, options } = context;
-  const { cleared } = await client.clearCheckpoints({ name, dryRun: true });
-  await openOutput().write(describeCleared(cleared));
+  const plan = await client.clearCheckpoints({ name, dryRun: true });
+  await printPlan(context, plan, describeCleared(plan.cleared));
   process.stderr.write(curlOf(context, "ClearCheckpoints", { name, dry_run: options.plan === true }));
   if (options.plan) return 0;
   if (!options.yes && !(await confirm(group))) return 1;
-  await client.clearCheckpoints({ name, dryRun: false });
-  await openOutput().write("Checkpoints cleared.\n");
+  const response = await client.clearCheckpoints({ name, dryRun: false });
+  await openOutput().write(format(context, [response], "Checkpoints cleared.\n"));
   return 0;
 }
 

@@ -1,18 +1,17 @@
 import { Option } from "commander";
 
 import { DeliveryState, RecoveryMode } from "../../sdk/deliveries.ts";
-import { integer, timestamp } from "../command/arguments.ts";
+import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
+import { EXIT_CODES, limitOption, readPages } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
 import { describeDeliveries, describeDelivery, describeRecoveries, describeRecovery } from "./format.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
 import {
   type Context,
-  EXIT_CODES,
   EXPOSE_SCOPES,
   handle,
   READ_SCOPE,
-  readPages,
   subscriptionName,
   WRITE_SCOPE,
 } from "./subcommand.ts";
@@ -54,9 +53,6 @@ export function define(command: WeirCommand): void {
     .exitCodes(EXIT_CODES);
   const add = (name: string, description: string): WeirCommand =>
     command.command(name).description(description);
-  const limit = new Option("--limit <n>", "maximum number to show")
-    .argParser(integer(1, 100_000))
-    .default(50);
 
   handle(
     add("list", "List deliveries, newest first (the default)")
@@ -65,7 +61,7 @@ export function define(command: WeirCommand): void {
         new Option("--state <state>", "only deliveries in this state").choices(choicesOf(DeliveryState)),
       )
       .option("--event <name>", "only deliveries of this event (events/{source}:{id})")
-      .addOption(limit),
+      .addOption(limitOption()),
     READ_SCOPE,
     list,
   );
@@ -103,7 +99,7 @@ export function define(command: WeirCommand): void {
   handle(
     add("recoveries", "List recoveries with their progress, newest first")
       .argument("[subscription]", SUBSCRIPTION_HELP)
-      .addOption(limit),
+      .addOption(limitOption()),
     READ_SCOPE,
     recoveries,
   );

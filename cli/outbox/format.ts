@@ -1,63 +1,61 @@
-import { isUtf8 } from "node:buffer";
-
 import { type Outbox, type OutboxEntry, OutboxEntryState, RelayState } from "../../sdk/admin.ts";
-import { toDate } from "../command/time.ts";
+import { excerpt, fields, nameOf, table, time } from "../command/layout.ts";
 import { withoutControls } from "../output/control-characters.ts";
+import { textOf } from "../output/payload.ts";
 import { formatCount } from "../output/progress.ts";
-import { toTable } from "../output/table.ts";
 
-/** Lays out outboxes as a table, followed by their errors. */
-export function describeOutboxes(outboxes: readonly Outbox[]): string[] {
-  if (outboxes.length === 0) return ["There are no outboxes. Name them in the server's WEIR_OUTBOXES."];
-  const rows = outboxes.map(({ name, relayState, relays, pending, poisoned, oldestPendingTime }) => [
-    name,
-    nameOf(RelayState, relayState),
-    ...[relays.length, pending, poisoned].map((count) =>
-      relayState === RelayState.UNAVAILABLE ? "-" : formatCount(Number(count)),
-    ),
-    formatTime(oldestPendingTime),
-  ]);
-  const errors = outboxes.flatMap(({ name, lastError }) =>
-    lastError === "" ? [] : [`${name}: ${lastError}`],
-  );
-  const table = toTable(["outbox ", "relay ", "workers", "pending", "poisoned", "oldest pending "], rows);
-  return [...table, ...(errors.length > 0 ? ["", ...errors] : [])].map(withoutControls);
-}
-
-/** Lays out entries as a table. */
-export function describeEntries(entries: readonly OutboxEntry[]): readonly string[] {
-  const rows = entries.map(({ name, recordTime, type, event, failures, lastError }) =>
-    [name, formatTime(recordTime), type, event, String(failures), lastError].map(withoutControls),
-  );
-  return toTable(["entry ", "recorded ", "type ", "event ", "failures", "last error "], rows);
-}
-
-/** Lists an entry's fields, then its event's attributes and payload. */
-export function describeEntry(entry: OutboxEntry): string[] {
-  const { position, recordedEvent } = entry;
-  const fields: [name: string, value: string][] = [
-    ["state", nameOf(OutboxEntryState, entry.state)],
-    ["event", entry.event],
-    ["recorded", formatTime(entry.recordTime)],
-    ["failures", String(entry.failures)],
-    ["last error", entry.lastError],
-    ["next attempt", formatTime(entry.nextAttemptTime)],
-    ["poisoned", formatTime(entry.poisonTime)],
-    ["published", formatTime(entry.publishTime)],
-    [
-      "position",
-      position ? `${position.topic} partition ${position.partition} offset ${position.offset}` : "",
+/** Formats outboxes as a table. */
+export function describeOutboxes(outboxes: readonly Outbox[]): string {
+  const rows = outboxes.map(
+    ({ name, relayState, relays, pending, poisoned, oldestPendingTime, lastError }) => [
+      name,
+      nameOf(RelayState, relayState),
+      ...[relays.length, pending, poisoned].map((count) =>
+        relayState === RelayState.UNAVAILABLE ? "-" : formatCount(Number(count)),
+      ),
+      time(oldestPendingTime),
+      excerpt(lastError),
     ],
-  ];
-  const attributes = Object.entries(recordedEvent?.attributes ?? {});
-  return [
-    entry.name,
-    ...fields.filter(([, value]) => value !== "").map(([name, value]) => `  ${name.padEnd(14)}${value}`),
-    "",
-    ...attributes.map(([name, value]) => `${name}: ${value}`),
-    "",
-    ...describeData(entry),
-  ].map(withoutControls);
+  );
+  return table(
+    ["OUTBOX ", "RELAY ", "WORKERS", "PENDING", "POISONED", "OLDEST PENDING ", "ERROR "],
+    rows,
+    "No outboxes. Name them in the server's WEIR_OUTBOXES.",
+  );
+}
+
+/** Formats entries as a table. */
+export function describeEntries(entries: readonly OutboxEntry[], ifEmpty: string): string {
+  const rows = entries.map(({ name, recordTime, type, event, failures, lastError }) => [
+    name,
+    time(recordTime),
+    type,
+    event,
+    String(failures),
+    excerpt(lastError),
+  ]);
+  return table(["ENTRY ", "RECORDED ", "TYPE ", "EVENT ", "FAILURES", "ERROR "], rows, ifEmpty);
+}
+
+/** Formats an entry's fields, then its event's attributes and payload. */
+export function describeEntry(entry: OutboxEntry): string {
+  const { position, recordedEvent } = entry;
+  const summary = fields([
+    ["Entry", entry.name],
+    ["State", nameOf(OutboxEntryState, entry.state)],
+    ["Event", entry.event],
+    ["Recorded", time(entry.recordTime)],
+    ["Failures", String(entry.failures)],
+    ["Error", entry.lastError],
+    ["Next attempt", time(entry.nextAttemptTime)],
+    ["Poisoned", time(entry.poisonTime)],
+    ["Published", time(entry.publishTime)],
+    ["Position", position && `${position.topic}/${position.partition}/${position.offset}`],
+  ]);
+  const attributes = Object.entries(recordedEvent?.attributes ?? {}).map(
+    ([name, value]) => `${name}: ${value}`,
+  );
+  return `${summary}${["", ...attributes, "", ...describeData(entry)].map(withoutControls).join("\n")}\n`;
 }
 
 function describeData({ dataSize, recordedEvent }: OutboxEntry): string[] {
@@ -65,18 +63,6 @@ function describeData({ dataSize, recordedEvent }: OutboxEntry): string[] {
   const size = `${formatCount(Number(dataSize))} bytes`;
   if (recordedEvent?.data === undefined)
     return [`(${size}, not shown: too large, or the token lacks events.read)`];
-  const data = Buffer.from(recordedEvent.data);
-  return isUtf8(data) ? data.toString().split("\n") : [`(${size}, in base64)`, data.toString("base64")];
-}
-
-function nameOf(values: Readonly<Record<string, number>>, value: number): string {
-  return (
-    Object.keys(values)
-      .find((name) => values[name] === value)
-      ?.toLowerCase() ?? "unknown"
-  );
-}
-
-function formatTime(time: OutboxEntry["recordTime"]): string {
-  return time === undefined ? "" : toDate(time).toISOString();
+  const { data } = recordedEvent;
+  return textOf(data)?.split("\n") ?? [`(${size}, in base64)`, Buffer.from(data).toString("base64")];
 }

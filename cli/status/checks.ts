@@ -1,4 +1,4 @@
-import { type Consumer, ConsumerState } from "../../sdk/admin.ts";
+import { type Consumer, ConsumerState, type Outbox, RelayState } from "../../sdk/admin.ts";
 import { type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
 import { nameOf } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
@@ -20,12 +20,9 @@ export interface Readiness {
 
 /** Checks the server and each of its dependencies. */
 export function checkServer({ status, dependencies, notes = [] }: Readiness): Check[] {
+  const problems = status === "ready" ? notes : [status.replace("_", " "), ...notes];
   return [
-    check(
-      "server",
-      status === "ready" && notes.length === 0,
-      [status.replace("_", " "), ...notes].join(". "),
-    ),
+    check("server", problems.length === 0, problems.join(". ") || "ready"),
     ...Object.entries(dependencies).map(([name, { ready, reason, note }]) =>
       check(name, ready, [reason ?? "available", note ?? []].flat().join(". ")),
     ),
@@ -45,7 +42,7 @@ export function checkConsumers(consumers: readonly Consumer[]): Check[] {
   });
 }
 
-/** Counts the subscriptions, and lists those that are disabled or failing. */
+/** Lists the subscriptions that are disabled or failing, and counts the others. */
 export function checkSubscriptions(subscriptions: readonly Subscription[]): Check[] {
   const states = subscriptions.map(({ state }) => nameOf(SubscriptionState, state));
   const counts = [...Map.groupBy(states, String)].map(
@@ -58,7 +55,30 @@ export function checkSubscriptions(subscriptions: readonly Subscription[]): Chec
       ? []
       : check(each.name, false, `${problems.join(", ")}, backlog: ${backlogOf(each)}`);
   });
-  return [check("subscriptions", failing.length === 0, counts.join(", ") || "none"), ...failing];
+  if (failing.length === 0) return [check("subscriptions", true, counts.join(", ") || "none")];
+  const others = subscriptions.length - failing.length;
+  return others === 0
+    ? failing
+    : [...failing, check("other subscriptions", true, `${formatCount(others)} without problems`)];
+}
+
+/** Checks that no dead letter is waiting for an operator. */
+export function checkDeadLetters({ unresolved }: { readonly unresolved: bigint }): Check[] {
+  const detail =
+    unresolved === 0n
+      ? "none unresolved"
+      : `${formatCount(Number(unresolved))} unresolved. To see them, run: weir dead-letters list`;
+  return [check("dead letters", unresolved === 0n, detail)];
+}
+
+/** Checks that each outbox is being relayed and has no poisoned entries. */
+export function checkOutboxes(outboxes: readonly Outbox[]): Check[] {
+  return outboxes.map(({ name, relayState, pending, poisoned, lastError }) => {
+    if (relayState === RelayState.UNAVAILABLE) return check(name, false, `unavailable: ${lastError}`);
+    const relay = `relay ${nameOf(RelayState, relayState)}${lastError === "" ? "" : ` (${lastError})`}`;
+    const detail = `${relay}, pending: ${formatCount(Number(pending))}, poisoned: ${formatCount(Number(poisoned))}`;
+    return check(name, relayState === RelayState.RUNNING && poisoned === 0n, detail);
+  });
 }
 
 function check(name: string, isOk: boolean, detail: string): Check {

@@ -6,7 +6,15 @@ import { jsonLine } from "../command/json.ts";
 import { table } from "../command/layout.ts";
 import { openOutput } from "../output/output.ts";
 import { listSubscriptions } from "../subscriptions/list.ts";
-import { type Check, checkConsumers, checkServer, checkSubscriptions, type Readiness } from "./checks.ts";
+import {
+  type Check,
+  checkConsumers,
+  checkDeadLetters,
+  checkOutboxes,
+  checkServer,
+  checkSubscriptions,
+  type Readiness,
+} from "./checks.ts";
 
 interface Options extends ConnectionOptions {
   readonly json?: true;
@@ -18,7 +26,7 @@ const TIMEOUT_MS = 10_000;
 export function define(command: WeirCommand): void {
   command
     .description(
-      "Check the server, its dependencies, the consumer groups and the subscriptions. Parts that the token may not read are skipped.",
+      "Check the server, its dependencies, consumer groups, dead letters, outboxes and subscriptions. Parts that the token may not read are skipped.",
     )
     .option("--json", "print the checks as JSON")
     .connectionOptions("the scopes admin.read and subscriptions.read")
@@ -45,6 +53,8 @@ async function status(options: Options): Promise<number> {
     admin.consumers
       .listConsumers({})
       .then(({ consumers }) => checkConsumers(consumers), failedCheck("consumers")),
+    admin.deadLetters.getDeadLetterDepth({}).then(checkDeadLetters, failedCheck("dead letters")),
+    admin.outboxes.listOutboxes({}).then(({ outboxes }) => checkOutboxes(outboxes), failedCheck("outboxes")),
     listSubscriptions(client).then(checkSubscriptions, failedCheck("subscriptions")),
   ]);
   const checks = [...checkServer(readiness), ...parts.flat()];

@@ -1,5 +1,5 @@
 import { type Subscription, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
-import { readPages } from "../deliveries/subcommand.ts";
+import { readPages } from "../command/subcommand.ts";
 
 /** Returns every subscription. Weir limits how many there can be. */
 export async function listSubscriptions(client: WeirDeliveryClient): Promise<readonly Subscription[]> {

@@ -3,11 +3,11 @@ import { duration, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
 import { fromMillis } from "../command/duration.ts";
+import { EXIT_CODES } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeAttempts } from "../deliveries/format.ts";
 import {
   type Context,
-  EXIT_CODES,
   EXPOSE_SCOPES,
   handle,
   READ_SCOPE,

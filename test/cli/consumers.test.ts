@@ -53,6 +53,16 @@ test("lists and shows groups, and marks unknown values", async () => {
   expect(await run("show", "nobody")).toMatchObject({ code: 1 });
 });
 
+test("prints JSON lines with --json", async () => {
+  const json = async (...args: string[]): Promise<unknown> =>
+    JSON.parse((await run(...args, "--json")).stdout);
+  const consumer = { name: `consumers/${group}`, lag: "2" };
+  expect(await json()).toMatchObject(consumer);
+  expect(await json("show", group)).toMatchObject(consumer);
+  expect(await json("resume", group, "--wait", "0")).toMatchObject({ changed: false, consumer });
+  expect(await json("restart", group, "--to", "latest", "--dry-run")).toMatchObject({ dryRun: true });
+});
+
 test("accepts every option before or after any subcommand", async () => {
   expect(await run("--wait", "0", "resume", "--yes", group, "--plan")).toMatchObject({ code: 0 });
 });

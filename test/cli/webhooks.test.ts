@@ -113,10 +113,10 @@ describe("weir deliveries", () => {
       String.raw`"bad\u001b[2J\u009b\u202e"`,
     );
     expect(await weir(`subscriptions test ${subscription.name}`)).toMatchObject({ code: 1 });
-    expect(await weir("status")).toMatchObject({
-      code: 1,
-      stdout: expect.stringMatching(`${subscription.name} +problem +failing`) as string,
-    });
+    const status = await weir("status");
+    expect(status.code).toBe(1);
+    expect(status.stdout).toMatch(new RegExp(`${subscription.name} +problem +failing`));
+    expect(status.stdout).not.toMatch(/problem +\d+ active/);
 
     receiver.respond = () => 200;
     expect(await weir(`deliveries retry ${name}`)).toMatchObject({ code: 0 });
@@ -224,8 +224,10 @@ describe("weir publish, get, search and status", () => {
       "status --json --token",
       await fixture.weir.token({ scope: "events.read" }),
     );
-    expect((JSON.parse(stdout) as { checks: unknown[] }).checks.slice(-2)).toMatchObject([
+    expect((JSON.parse(stdout) as { checks: unknown[] }).checks.slice(-4)).toMatchObject([
       { name: "consumers", status: "skipped" },
+      { name: "dead letters", status: "skipped" },
+      { name: "outboxes", status: "skipped" },
       { name: "subscriptions", status: "skipped" },
     ]);
     expect(await weir("status --token invalid")).toMatchObject({ code: 3 });

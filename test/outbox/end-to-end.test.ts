@@ -206,7 +206,14 @@ describe("with a relay that has a low subject limit, and no other role", () => {
       recorded,
     });
     expect((await cli("outbox", "entries", "shop", "--state", "poisoned")).stdout).toContain(entryOf(5));
-    expect((await cli("outbox", "show", entryOf(5))).stdout).toContain("Bad\uFFFD[2J: [1]");
+    expect((await cli("outbox", "get", entryOf(5))).stdout).toContain("Bad\uFFFD[2J: [1]");
+    const listed = await cli("outbox", "entries", "shop", "--state", "poisoned", "--limit", "1", "--json");
+    expect(JSON.parse(listed.stdout)).toMatchObject({ state: "OUTBOX_ENTRY_STATE_POISONED" });
+    expect((await cli("outbox", "get", entryOf(999))).code).toBe(1);
+    expect((await cli("outbox", "requeue", "shop", "1", "--yes")).code).toBe(1);
+    expect((await cli("status")).stdout).toMatch(
+      /^outboxes\/shop +problem +relay \w+, pending: 0, poisoned: 2$/m,
+    );
   });
 
   it("changes nothing in a dry run, without confirmation, or if a named entry is not poisoned", async () => {
@@ -214,7 +221,7 @@ describe("with a relay that has a low subject limit, and no other role", () => {
       dryRun: true,
       entries: [{ name: entryOf(4) }, { name: entryOf(5) }],
     });
-    expect((await cli("outbox", "requeue", "shop", "--all-poisoned", "--plan")).stdout).toContain(
+    expect((await cli("outbox", "requeue", "shop", "--all-poisoned", "--dry-run")).stdout).toContain(
       "Would requeue 2 entries.",
     );
     expect((await cli("outbox", "discard", "shop", "4")).code).toBe(1);

@@ -1,0 +1,131 @@
+import { Option } from "commander";
+
+import { type toApiJson } from "../../sdk/admin.ts";
+import { type WeirClientOptions, weirErrorOf } from "../../sdk/index.ts";
+import { openOutput } from "../output/output.ts";
+import { integer } from "./arguments.ts";
+import { type WeirCommand } from "./command.ts";
+import { confirm } from "./confirm.ts";
+import { connect, type ConnectionOptions } from "./connection.ts";
+import { Code, hasCode, reportFailure } from "./failure.ts";
+import { jsonLine } from "./json.ts";
+
+// What the subcommands that manage resources have in common: --json, --limit, --dry-run, --yes and exit codes.
+
+/** A message of Weir's API. */
+export type Message = Parameters<typeof toApiJson>[0];
+
+/** What a subcommand runs with. */
+export interface SubcommandContext<Client, Options> {
+  readonly client: Client;
+  readonly options: Options & { readonly json?: true };
+  /** Prints the text, or with --json one line for each message. */
+  print(this: void, messages: readonly Message[], text: string): Promise<void>;
+}
+
+/** Adds --json, the connection options and the handler. `run` resolves with the exit code, or with nothing for 0. */
+export type Handle<Client> = <Options, Args extends unknown[]>(
+  command: WeirCommand,
+  scopes: string,
+  run: (context: SubcommandContext<Client, Options>, ...args: Args) => Promise<number | void>,
+  exitCodes?: Readonly<Record<number, string>>,
+) => void;
+
+export const EXIT_CODES = {
+  0: "done",
+  1: "not found, or not possible in the current state",
+  2: "invalid arguments",
+  3: "the call failed",
+};
+
+export const JSON_HELP = "print one line of JSON for each result, as the API returns it";
+
+/** Returns the {@link Handle} for subcommands that use one kind of client. */
+export function createHandle<Client>(
+  createClient: (options: WeirClientOptions) => Client,
+  toJson: (message: Message) => unknown,
+): Handle<Client> {
+  return (command, scopes, run, exitCodes = {}) => {
+    type Context = Parameters<typeof run>[0];
+    command
+      .option("--json", JSON_HELP)
+      .connectionOptions(scopes)
+      .exitCodes({ ...EXIT_CODES, ...exitCodes })
+      .handler(async (options: Context["options"] & ConnectionOptions, ...args: unknown[]) => {
+        const { url, client } = connect(options, createClient);
+        const print: Context["print"] = async (messages, text) => {
+          await openOutput().write(
+            options.json ? messages.map((each) => jsonLine(toJson(each))).join("") : text,
+          );
+        };
+        try {
+          return (await run({ client, options, print }, ...(args as never))) ?? 0;
+        } catch (error) {
+          const codes = [Code.NotFound, Code.AlreadyExists, Code.FailedPrecondition, Code.Aborted];
+          if (!hasCode(weirErrorOf(error), ...codes)) throw error;
+          reportFailure(error, `weir ${command.parent!.name()} ${command.name()} at ${url}`);
+          return 1;
+        }
+      });
+  };
+}
+
+/** The options that {@link withPlanOptions} adds. */
+export interface PlanOptions {
+  readonly dryRun?: true;
+  readonly yes?: true;
+}
+
+/** Adds --dry-run and --yes to a subcommand that shows a plan before it changes anything. */
+export function withPlanOptions(command: WeirCommand): WeirCommand {
+  return command
+    .option("--dry-run", "show what would change, and change nothing")
+    .option("--yes", "do not ask for confirmation");
+}
+
+/** A plan: the API's dry-run response and its description. */
+export interface Plan {
+  readonly response: Message;
+  readonly text: string;
+  readonly isEmpty: boolean;
+}
+
+/**
+ * Shows a plan, asks the user to type `word`, and then calls `run`. With --dry-run, or if there is nothing to do, the
+ * plan is the command's output. Otherwise it goes to standard error. Resolves with the exit code.
+ */
+export async function runPlan(
+  { options, print }: SubcommandContext<unknown, PlanOptions>,
+  { response, text, isEmpty }: Plan,
+  word: string,
+  run: () => Promise<number | void>,
+): Promise<number> {
+  if (options.dryRun || isEmpty) {
+    await print([response], text);
+    return 0;
+  }
+  process.stderr.write(text);
+  return options.yes || (await confirm(word)) ? ((await run()) ?? 0) : 1;
+}
+
+/** The --limit option of a subcommand that lists resources. */
+export function limitOption(): Option {
+  return new Option("--limit <n>", "maximum number to show").argParser(integer(1, 100_000)).default(50);
+}
+
+const MAX_PAGE_SIZE = 200;
+
+/** Reads pages until `limit` items have arrived. */
+export async function readPages<Item>(
+  limit: number,
+  read: (page: { pageSize: number; pageToken: string }) => Promise<readonly [Item[], nextPageToken: string]>,
+): Promise<{ readonly items: readonly Item[]; readonly hasMore: boolean }> {
+  const items: Item[] = [];
+  let pageToken = "";
+  do {
+    const [page, next] = await read({ pageSize: Math.min(limit - items.length, MAX_PAGE_SIZE), pageToken });
+    items.push(...page);
+    pageToken = next;
+  } while (pageToken !== "" && items.length < limit);
+  return { items, hasMore: pageToken !== "" };
+}

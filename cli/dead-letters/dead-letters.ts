@@ -1,0 +1,124 @@
+import { Option } from "commander";
+
+import { type Context, handle, READ_SCOPE, WRITE_SCOPE } from "../command/admin.ts";
+import { integer } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { EXIT_CODES, limitOption, readPages, withPlanOptions } from "../command/subcommand.ts";
+import { redrive, replay, resolve, type Selection, selectionOf } from "./actions.ts";
+import { describeDeadLetter, describeDeadLetters, describeRedrive, describeRedrives } from "./format.ts";
+
+interface ListOptions extends Selection {
+  readonly limit: number;
+}
+
+const REDRIVE_ACTIONS = [
+  ["pause-redrive", "pauseRedrive", "Pause a redrive after its current chunk"],
+  ["resume-redrive", "resumeRedrive", "Resume a paused redrive, or retry a waiting one now"],
+  ["cancel-redrive", "cancelRedrive", "Stop a redrive for good. Its replays are not undone"],
+] as const;
+
+const NOT_CONFIRMED = { 1: "not found, not possible in the current state, or not confirmed" };
+
+/** Defines `weir dead-letters` and its subcommands. */
+export function define(command: WeirCommand): void {
+  command
+    .description("Inspect, replay and resolve records that could not be stored. See docs/dead-letters.md.")
+    .defaultSubcommand("list")
+    .helpCommand(false)
+    .exitCodes(EXIT_CODES);
+  const add = (name: string, description: string): WeirCommand =>
+    command.command(name).description(description);
+  const addSelecting = (name: string, description: string): WeirCommand =>
+    add(name, description)
+      .option("--filter <filter>", "only dead letters that match, such as 'source = /shop AND time > now-1d'")
+      .addOption(
+        new Option("--reason <reason>", "only dead letters with this reason, such as MALFORMED").argParser(
+          (text) => text.toUpperCase().replaceAll("-", "_"),
+        ),
+      );
+  const addAction = (name: string, description: string): WeirCommand =>
+    withPlanOptions(
+      addSelecting(name, description)
+        .argument("[names...]", "up to 200 dead letters, instead of --filter, --reason or --all")
+        .option("--all", "select every unresolved dead letter"),
+    );
+
+  handle(
+    addSelecting("list", "List unresolved dead letters, newest first (the default)")
+      .option("--all", "also list resolved dead letters and foreign records")
+      .addOption(limitOption()),
+    READ_SCOPE,
+    list,
+  );
+  handle(
+    add("get", "Show a dead letter with its record").argument("<name>", "its name (deadLetters/…)"),
+    READ_SCOPE,
+    async ({ client, print }, name: string) => {
+      const { deadLetter } = await client.deadLetters.getDeadLetter({ name });
+      await print([deadLetter!], describeDeadLetter(deadLetter!));
+    },
+  );
+  handle(
+    addAction("replay", "Publish up to 200 records again, after showing the plan"),
+    WRITE_SCOPE,
+    replay,
+    {
+      1: "not confirmed, or some records cannot be replayed or were not published",
+    },
+  );
+  handle(
+    addAction("resolve", "Dismiss dead letters that need no replay, after showing the plan").option(
+      "--note <text>",
+      "why they need no replay",
+    ),
+    WRITE_SCOPE,
+    resolve,
+    NOT_CONFIRMED,
+  );
+  handle(
+    withPlanOptions(
+      addSelecting(
+        "redrive",
+        "Have a worker replay all matching unresolved dead letters, after showing the plan",
+      ),
+    ).option("--rate <n>", "maximum records per second", integer(1, 100_000), 1_000),
+    WRITE_SCOPE,
+    redrive,
+    NOT_CONFIRMED,
+  );
+  handle(
+    add("redrives", "List redrives with their progress, newest first").addOption(limitOption()),
+    READ_SCOPE,
+    redrives,
+  );
+  for (const [name, method, description] of REDRIVE_ACTIONS) {
+    handle(
+      add(name, description).argument("<redrive>", "its name (redrives/{id})"),
+      WRITE_SCOPE,
+      async ({ client, print }, redriveName: string) => {
+        const response = await client.deadLetters[method]({ name: redriveName });
+        await print([response.redrive!], describeRedrive(response.redrive!));
+      },
+    );
+  }
+}
+
+async function list({ client, options, print }: Context<ListOptions>): Promise<void> {
+  const query = { ...selectionOf(options), unresolved: !options.all };
+  const { items, hasMore } = await readPages(options.limit, async (page) => {
+    const { deadLetters, nextPageToken } = await client.deadLetters.listDeadLetters({ ...query, ...page });
+    return [deadLetters, nextPageToken];
+  });
+  const kind = `${query.filter + query.reason === "" ? "" : "matching "}${options.all ? "" : "unresolved "}`;
+  await print(items, describeDeadLetters(items, `No ${kind}dead letters.`));
+  if (hasMore) process.stderr.write("There may be more dead letters. Raise --limit to see them.\n");
+}
+
+async function redrives({ client, options, print }: Context<ListOptions>): Promise<void> {
+  const { items, hasMore } = await readPages(options.limit, async (page) => {
+    const response = await client.deadLetters.listRedrives(page);
+    return [response.redrives, response.nextPageToken];
+  });
+  await print(items, describeRedrives(items));
+  if (hasMore) process.stderr.write("There are more redrives. Raise --limit to see them.\n");
+}
