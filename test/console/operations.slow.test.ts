@@ -63,7 +63,7 @@ describe("a new installation", () => {
     await expectText(page, "No problems found");
     await screenshot(page, "overview-empty");
     for (const [name, text] of [
-      ["Dead letters", "No dead letters"],
+      ["Dead letters", "No unresolved dead letters"],
       ["Consumers", "Records not yet stored"],
       ["Audit log", "No changes yet"],
     ] as const) {
@@ -194,6 +194,44 @@ describe("dead letters", () => {
       .poll(async () => (await clients.deadLetters.listRedrives({})).redrives[0]?.state)
       .toBe(RedriveState.CANCELLED);
   });
+
+  it("resolves one dead letter with a note, and then all that match a filter", async () => {
+    const event = (id: string) =>
+      JSON.stringify({ specversion: "1.0", id, source: "/poison", type: HOSTILE_HTML, tenantId: "x" });
+    const headers = [["content-type", "application/cloudevents+json"] as const];
+    await publish(
+      suite.weir,
+      ["p1", "p2", "p3"].map((id) => ({ value: Buffer.from(event(id)), headers })),
+    );
+    const filter = "source = /poison";
+    const unresolved = async () =>
+      (await clients.deadLetters.listDeadLetters({ filter, unresolved: true })).deadLetters.length;
+    await expect.poll(unresolved).toBe(3);
+
+    const page = await suite.open(`dead-letters?filter=${encodeURIComponent(filter)}`);
+    await rows(page, "Dead letters").first().getByRole("link").click();
+    await button(page, "Resolve…").click();
+    await page.getByLabel("Note (optional)").fill(`Note ${HOSTILE_HTML}`);
+    await review(page, "dead-letters-resolve");
+    expect(await unresolved()).toBe(3);
+    await confirm(page, "resolve", "Resolve");
+    await page.locator(".page-title").getByText("Dismissed").waitFor();
+    await expectText(page, `Note ${HOSTILE_HTML}`);
+    expect(await button(page, "Resolve…").isDisabled()).toBe(true);
+
+    await page.keyboard.press("Escape");
+    await expect.poll(() => rows(page, "Dead letters").count()).toBe(2);
+    await button(page, "Resolve all matching…").click();
+    await expectText(page, "2 dead letters will be dismissed.");
+    await confirm(page, "resolve", "Resolve");
+    await expectText(page, "No matching dead letters on this page");
+    await page.getByLabel("State", { exact: true }).selectOption("all");
+    await expect.poll(() => rows(page, "Dead letters").getByText("Dismissed").count()).toBe(3);
+    const remaining = (await depth()).unresolved;
+    expect(remaining).toBeGreaterThan(0n);
+    await valueOf(page, "Unresolved").toBe(String(remaining));
+    await review(page, "dead-letters-resolved");
+  });
 });
 
 describe("the overview", () => {
@@ -306,6 +344,7 @@ describe("every page", () => {
     await expectText(figure(page, "Failing subscriptions"), "subscriptions.read");
     await goTo(page, "Dead letters");
     await expectNeedsScope(page, "Start redrive…", "admin.write");
+    await expectNeedsScope(page, "Resolve all matching…", "admin.write");
     await goTo(page, "Consumers");
     await expectNeedsScope(page, "Restart…", "admin.write");
     await goTo(page, "Outboxes");

@@ -1,10 +1,11 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { RotateCcw } from "lucide-react";
+import { Check, RotateCcw } from "lucide-react";
 import { useState } from "react";
 
 import {
   type DeadLetter,
   DeadLetterAdminService,
+  DeadLetterState,
   type DeadRecord,
 } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { BytesBlock, DownloadButton, InlineBytes } from "../admin/bytes.tsx";
@@ -15,23 +16,38 @@ import { Button, CopyButton } from "../ui/button.tsx";
 import { Details } from "../ui/details.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
-import { REASONS, ReplayBadge } from "./labels.tsx";
+import { REASONS, StateBadge } from "./labels.tsx";
 import { ReplayDialog } from "./replay-dialog.tsx";
+import { ResolveDialog } from "./resolve-dialog.tsx";
 
 /** One dead letter: why it failed, and its exact record. */
 export function DeadLetterDetail({ name }: { readonly name: string }) {
   const query = useQuery(DeadLetterAdminService.method.getDeadLetter, { name });
   const [isReplaying, setReplaying] = useState(false);
+  const [isResolving, setResolving] = useState(false);
   const letter = query.data?.deadLetter;
   const [partition, offset] = name.split(":").slice(-2);
   return (
     <DetailPage
       title={offset === undefined ? name : `Partition ${partition}, offset ${offset}`}
       parent={{ label: "Dead letters", href: useHrefWith()({ name: undefined }) }}
-      status={letter && <ReplayBadge letter={letter} />}
+      status={letter && <StateBadge letter={letter} />}
       actions={
         <>
           <CopyButton text={name} label="Copy the name" />
+          <Button
+            icon={Check}
+            scope="admin.write"
+            disabled={letter === undefined}
+            disabledReason={
+              letter && letter.state !== DeadLetterState.UNRESOLVED
+                ? "It does not need attention."
+                : undefined
+            }
+            onClick={() => setResolving(true)}
+          >
+            Resolve…
+          </Button>
           <Button
             variant="primary"
             icon={RotateCcw}
@@ -65,6 +81,7 @@ export function DeadLetterDetail({ name }: { readonly name: string }) {
         </div>
       )}
       {isReplaying && <ReplayDialog names={[name]} onClose={() => setReplaying(false)} />}
+      {isResolving && <ResolveDialog selection={{ names: [name] }} onClose={() => setResolving(false)} />}
     </DetailPage>
   );
 }
@@ -102,11 +119,18 @@ function Origin({ letter }: { readonly letter: DeadLetter }) {
       <Details
         items={[
           ["Event", letter.event && <EventLink name={letter.event} />],
+          ["Source", letter.source],
+          ["ID", letter.id],
+          ["Type", letter.type],
+          ["Subject", letter.subject],
           ["Sender", letter.principal],
           ["Written", log && <Time value={log.recordTime} precise />],
           ["Dead-lettered", <Time value={letter.time} precise />],
           ["Failed replay", letter.attempt > 0 ? `Number ${letter.attempt}` : undefined],
           ["Last replayed", letter.replayTime && <Time value={letter.replayTime} precise />],
+          ["Dismissed", letter.dismissal && <Time value={letter.dismissal.time} precise />],
+          ["Dismissed by", letter.dismissal?.principal],
+          ["Note", letter.dismissal?.note],
           ["Consumer group", log && <code>{log.group}</code>],
           ["Record", <Position value={letter.origin.value?.position} />],
           ["Dead letter", letter.letterPosition && <Position value={letter.letterPosition} />],

@@ -1,4 +1,4 @@
-import { type DeadLetter } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { type DeadLetter, DeadLetterState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { Badge } from "../ui/feedback.tsx";
 
 /** What each reason means, and what to do about it. */
@@ -15,9 +15,22 @@ export const REASONS: ReadonlyMap<string, string> = new Map([
   ["UNPERSISTABLE", "PostgreSQL rejected the event. Fix the cause, then replay it."],
 ]);
 
-/** Whether a dead letter has been replayed. */
-export function ReplayBadge({ letter: { origin, replays, attempt } }: { readonly letter: DeadLetter }) {
-  if (origin.case === "foreign") return <Badge>Not replayable</Badge>;
-  if (replays > 0) return <Badge>{replays === 1 ? "Replayed" : `Replayed ${replays} times`}</Badge>;
-  return attempt > 0 ? <Badge tone="danger">Failed again</Badge> : <Badge tone="warning">Not replayed</Badge>;
+/** Whether a dead letter needs attention, or how it was resolved. */
+export function StateBadge({ letter: { state, replays, attempt } }: { readonly letter: DeadLetter }) {
+  switch (state) {
+    case DeadLetterState.UNRESOLVED:
+      return attempt > 0 ? (
+        <Badge tone="danger">Failed {attempt + 1} times</Badge>
+      ) : (
+        <Badge tone="warning">Unresolved</Badge>
+      );
+    case DeadLetterState.REPLAYED:
+      return <Badge>{replays > 1 ? `Replayed ${replays} times` : "Replayed"}</Badge>;
+    case DeadLetterState.DISMISSED:
+      return <Badge>Dismissed</Badge>;
+    case DeadLetterState.SUPERSEDED:
+      return <Badge>Superseded</Badge>;
+    default:
+      return <Badge>Not replayable</Badge>;
+  }
 }

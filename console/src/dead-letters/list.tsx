@@ -1,5 +1,5 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { CircleCheck, RotateCcw, SearchX } from "lucide-react";
+import { Check, CircleCheck, RotateCcw, SearchX } from "lucide-react";
 import { useRef, useState } from "react";
 
 import { type DeadLetter, DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
@@ -15,18 +15,25 @@ import { Select, TextField } from "../ui/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
-import { REASONS, ReplayBadge } from "./labels.tsx";
+import { REASONS, StateBadge } from "./labels.tsx";
 import { ReplayDialog } from "./replay-dialog.tsx";
+import { ResolveDialog, type ResolveSelection } from "./resolve-dialog.tsx";
 
 const REASON_OPTIONS = [
   { value: "", label: "All reasons" },
   ...[...REASONS.keys()].map((value) => ({ value, label: humanize(value) })),
 ];
 
+const STATE_OPTIONS = [
+  { value: "", label: "Unresolved" },
+  { value: "all", label: "All states" },
+];
+
 const COLUMNS: readonly Column<DeadLetter>[] = [
   { header: "Time", width: 176, cell: ({ time }) => <Time value={time} /> },
-  { header: "Status", width: 130, cell: (letter) => <ReplayBadge letter={letter} /> },
+  { header: "Status", width: 130, cell: (letter) => <StateBadge letter={letter} /> },
   { header: "Reason", width: 140, cell: ({ reason }) => humanize(reason || "FOREIGN_RECORD") },
+  { header: "Source", width: 150, cell: ({ source }) => (source === "" ? <Dash /> : <Text>{source}</Text>) },
   { header: "Problem", cell: ({ detail }) => <Text className="muted">{detail}</Text> },
   { header: "Partition", width: 76, align: "right", cell: ({ origin }) => origin.value?.position?.partition },
   { header: "Offset", width: 96, align: "right", cell: ({ origin }) => origin.value?.position?.offset },
@@ -38,18 +45,21 @@ const COLUMNS: readonly Column<DeadLetter>[] = [
   },
 ];
 
-/** The dead letters that match the filter in the URL, with a bulk replay. */
+/** The dead letters that match the filter in the URL, with bulk actions. */
 export function DeadLetterList() {
   const [[filter], [reason]] = [useUrlState("filter"), useUrlState("reason")];
+  const [state] = useUrlState("state");
+  const unresolved = state !== "all";
   const pageToken = usePageToken();
   const hrefWith = useHrefWith();
   const query = useQuery(
     DeadLetterAdminService.method.listDeadLetters,
-    { filter, reason, pageToken },
+    { filter, reason, unresolved, pageToken },
     { refetchInterval: 10_000 },
   );
   const selection = useSelection(query.data?.deadLetters.filter(({ origin }) => origin.case === "log") ?? []);
   const [replaying, setReplaying] = useState<readonly string[]>();
+  const [resolving, setResolving] = useState<ResolveSelection>();
   const count = selection.names.length;
   return (
     <>
@@ -62,6 +72,20 @@ export function DeadLetterList() {
           value={reason}
           onChange={(value) => setListParams({ reason: value })}
         />
+        <Select
+          hideLabel
+          label="State"
+          options={STATE_OPTIONS}
+          value={unresolved ? "" : "all"}
+          onChange={(value) => setListParams({ state: value })}
+        />
+        <Button
+          icon={Check}
+          scope="admin.write"
+          onClick={() => setResolving(count > 0 ? { names: selection.names } : { filter, reason, all: true })}
+        >
+          {count > 0 ? `Resolve ${formatCount(count)} selected…` : "Resolve all matching…"}
+        </Button>
         <Button
           icon={RotateCcw}
           scope="admin.write"
@@ -88,7 +112,10 @@ export function DeadLetterList() {
               rowHref={({ name }) => hrefWith({ name })}
               empty={
                 filter + reason + pageToken === "" && !truncated ? (
-                  <EmptyState icon={CircleCheck} title="No dead letters">
+                  <EmptyState
+                    icon={CircleCheck}
+                    title={unresolved ? "No unresolved dead letters" : "No dead letters"}
+                  >
                     A record that cannot be stored is kept here, so that you can inspect and replay it.
                   </EmptyState>
                 ) : (
@@ -100,6 +127,13 @@ export function DeadLetterList() {
           </>
         )}
       </Panel>
+      {resolving && (
+        <ResolveDialog
+          selection={resolving}
+          onResolved={selection.clear}
+          onClose={() => setResolving(undefined)}
+        />
+      )}
       {replaying && (
         <ReplayDialog
           names={replaying}

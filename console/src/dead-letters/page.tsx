@@ -72,17 +72,17 @@ function Depth() {
   const query = useQuery(DeadLetterAdminService.method.getDeadLetterDepth, {}, { refetchInterval: 10_000 });
   return (
     <Loaded query={query}>
-      {({ total, replayed, foreign, partitions }) => {
-        const affected = partitions.filter((each) => each.deadLetters > each.replayed).length;
+      {({ total, unresolved, foreign, partitions }) => {
+        const affected = partitions.filter((each) => each.unresolved > 0n).length;
         return (
           <div className="stats">
             <Stat
-              label="Not replayed"
-              value={formatCount(total - replayed)}
-              tone={total > replayed ? "warning" : undefined}
+              label="Unresolved"
+              value={formatCount(unresolved)}
+              tone={unresolved > 0n ? "warning" : undefined}
               note={`In ${affected} of ${plural(partitions.length, "partition")}`}
             />
-            <Stat label="Replayed" value={formatCount(replayed)} note="Kept after their replay" />
+            <Stat label="Resolved" value={formatCount(total - unresolved)} note="Replayed or dismissed" />
             <Stat label="Foreign records" value={formatCount(foreign)} note="Not written by Weir" />
           </div>
         );

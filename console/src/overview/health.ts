@@ -106,15 +106,14 @@ function readConsumers({ consumers }: ListConsumersResponse): Reading {
   };
 }
 
-function readDepth({ total, replayed }: GetDeadLetterDepthResponse): Reading {
-  const waiting = total - replayed;
+function readDepth({ unresolved }: GetDeadLetterDepthResponse): Reading {
   const problem = {
     tone: "warning",
-    title: `${plural(waiting, "dead letter")} not replayed`,
+    title: plural(unresolved, "unresolved dead letter"),
     detail: "These records could not be stored.",
     href: "/dead-letters",
   } as const;
-  return { value: formatCount(waiting), note: "Not replayed", problems: waiting > 0n ? [problem] : [] };
+  return { value: formatCount(unresolved), note: "Unresolved", problems: unresolved > 0n ? [problem] : [] };
 }
 
 function readSubscriptions({ subscriptions, nextPageToken }: ListSubscriptionsResponse): Reading {
