@@ -1,6 +1,6 @@
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
-import { type Logger } from "#runtime/log.ts";
+import { silentLogger } from "#runtime/log.ts";
 
 import {
   describeDeviation,
@@ -30,8 +30,6 @@ interface UsedTopic {
   readonly needs: readonly Right[];
 }
 
-const SILENT: Logger = { debug() {}, info() {}, warn() {}, error() {}, scope: () => SILENT };
-
 /** Brokers do not tell their release, but each of these was the first with a version of a protocol API. */
 const RELEASES = [
   ["4.1", "Fetch", 18],
@@ -50,7 +48,7 @@ const RELEASES = [
 export async function diagnoseKafka(settings: KafkaDiagnosisSettings): Promise<Finding[]> {
   const { kafka: connection } = settings;
   const client = await loadKafkaClient(connection.client);
-  await using admin = client.createAdmin({ connection, log: SILENT });
+  await using admin = client.createAdmin({ connection, log: silentLogger });
   const connected = await checkConnection(admin, connection);
   if (connected.status === "problem") return [connected];
 

@@ -1,10 +1,8 @@
 import { diagnoseKafka } from "#kafka/diagnose.ts";
 import { diagnosePostgres } from "#postgres/diagnose.ts";
-import { openOutboxDatabase } from "#postgres/outbox/database.ts";
-import { checkRelayPrivileges } from "#postgres/outbox/privileges.ts";
+import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
 import { type Config, ConfigError, loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
-import { silentLogger } from "#runtime/log.ts";
 
 import { checkIssuerClock } from "./issuer-clock.ts";
 import { checkCertificate, checkSettings } from "./settings.ts";
@@ -15,8 +13,8 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
   const findings = await Promise.all([
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),
-    run("PostgreSQL", ["database", "search", "tail", "admin", "delivery", "outbox"], diagnosePostgres),
-    run("Outboxes", ["outbox", "database"], checkOutboxes),
+    run("PostgreSQL", ["database", "search", "tail", "admin", "delivery"], diagnosePostgres),
+    run("Outboxes", ["outbox"], diagnoseOutboxes),
     run("Kafka", ["kafka", "topics", "deliveryTopics", "workers"], diagnoseKafka),
     run("Issuer clock", ["jwt"], checkIssuerClock),
     run("Tokens", ["jwt", "http"], (config) => checkTokens(config, sampleToken)),
@@ -37,22 +35,4 @@ async function run<G extends keyof Config>(
     const message = `The check failed: ${error instanceof Error ? error.message : String(error)}.`;
     return [{ check, status: "problem", message, remedy: "Fix the cause and check again." }];
   }
-}
-
-async function checkOutboxes({ outbox, database }: Pick<Config, "outbox" | "database">): Promise<Finding[]> {
-  const { connectTimeoutMs } = database;
-  const pool = {
-    applicationName: "weir doctor",
-    poolSize: 1,
-    connectTimeoutMs,
-    timeoutMs: connectTimeoutMs,
-    log: silentLogger,
-  };
-  const findings = await Promise.all(
-    outbox.outboxes.map(async (location) => {
-      await using db = openOutboxDatabase({ ...pool, ...location });
-      return await checkRelayPrivileges(db);
-    }),
-  );
-  return findings.flat();
 }

@@ -69,7 +69,7 @@ test("passes a new installation, and changes nothing in Kafka, the database or a
     expect.arrayContaining([
       "Settings",
       "PostgreSQL clock",
-      "Outbox shop privileges",
+      "Outbox shop",
       "Kafka version",
       "Issuer clock",
       "Token keys",
@@ -86,6 +86,7 @@ test("reports every problem with a remedy, and exits with 1", async () => {
   await using shop = await createApplication();
   await using skewed = await startIssuer();
   skewed.clockOffsetMs = 3_600_000;
+  const denied = Object.assign(new URL(shop.relayUrl), { password: "wrong-password" });
   const role = new URL(shop.relayUrl).username;
   await shop.owner.query(`revoke delete on weir.outbox from ${role}`);
   const { code, stdout } = await runDoctor({
@@ -93,19 +94,21 @@ test("reports every problem with a remedy, and exits with 1", async () => {
     ...skewed.env,
     WEIR_KAFKA_BROKERS: "no port",
     WEIR_JWT_AUDIENSE: "weir",
-    WEIR_OUTBOXES: `shop=${shop.relayUrl},empty=${database.url}`,
+    WEIR_OUTBOXES: `shop=${shop.relayUrl},empty=${database.url},denied=${denied.href}`,
     WEIR_TOKEN: await skewed.token({ aud: "\u009b2Jother" }),
   });
   expect(code).toBe(1);
   const problems = Array.from(stdout.matchAll(/^problem +([^:]+): .*\n +Remedy: /gm), ([, check]) => check);
   expect(problems).toEqual([
     "Settings",
-    "Outbox empty schema",
-    "Outbox shop privileges",
+    "Outbox denied",
+    "Outbox empty",
+    "Outbox shop",
     "Issuer clock",
     "Sample token",
   ]);
-  expect(stdout).toMatch(/^5 problems, \d+ notes?\.$/m);
+  expect(stdout).toMatch(/^6 problems, \d+ notes?\.$/m);
+  expect(stdout).not.toContain(denied.password);
   expect(stdout).toContain("did you mean WEIR_JWT_AUDIENCE?");
   expect(stdout).toContain(`grant delete on weir.outbox to ${role};`);
   expect(stdout).toContain('Its aud is " 2Jother".');

@@ -40,7 +40,7 @@ test("HTTP ingest, the SDK and the CLI work with a 32 KiB token", async () => {
     headers: { authorization: `Bearer ${token}`, "content-type": "application/cloudevents+json" },
     body: JSON.stringify({ specversion: "1.0", id: "1", source: "/test", type: "test", time: new Date() }),
   });
-  expect(response.status).toBe(202);
+  expect(response.status).toBe(200);
   expect((await createWeirClient({ baseUrl: weir.baseUrl, token }).search.searchEvents({})).events).toEqual(
     [],
   );
