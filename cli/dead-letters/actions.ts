@@ -53,7 +53,7 @@ export async function replay(context: Context<Selection & PlanOptions>, names: s
     await print([run], `${describeSteps(run.plan)}Replayed ${countOf(run.published)}.${stop}\n`);
     return run.published === planned.length ? 0 : 1;
   });
-  return skipped > 0 ? 1 : code;
+  return isBlocked ? 1 : code;
 }
 
 /** Runs `weir dead-letters resolve`. */

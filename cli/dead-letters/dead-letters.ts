@@ -63,7 +63,7 @@ export function define(command: WeirCommand): void {
     WRITE_SCOPE,
     replay,
     {
-      1: "not confirmed, or some records cannot be replayed or were not published",
+      1: "not confirmed, a named dead letter cannot be replayed, or a record was not published",
     },
   );
   handle(

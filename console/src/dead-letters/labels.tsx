@@ -10,7 +10,7 @@ export const REASONS: ReadonlyMap<string, string> = new Map([
     "An attribute is missing or invalid. A replay sends the same bytes, so fix the producer.",
   ],
   ["INVALID_DATA", "The payload is invalid. A replay sends the same bytes, so fix the producer."],
-  ["TOO_LARGE", "The event exceeds a limit. Raise the limit on the workers, then replay it."],
+  ["TOO_LARGE", "The event exceeds a limit. A replay sends the same bytes, so fix the producer."],
   ["DECODER_FAULT", "Weir failed while decoding the record. Report it, and replay it after an upgrade."],
   ["UNPERSISTABLE", "PostgreSQL rejected the event. Fix the cause, then replay it."],
 ]);
