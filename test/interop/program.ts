@@ -16,13 +16,13 @@ export class CannotRun extends Error {
 }
 
 /** A peer, or the reason why this machine cannot run it. */
-export type Offer = { readonly peer: Peer } | { readonly missing: string };
+export type Offer<T = Peer> = { readonly peer: T } | { readonly missing: string };
 
 /**
  * Prepares a peer. If the machine cannot run it, prints a notice so that its tests can be skipped. With
  * WEIR_TEST_INTEROP=required, throws instead.
  */
-export async function offer(name: string, prepare: () => Promise<Peer>): Promise<Offer> {
+export async function offer<T>(name: string, prepare: () => Promise<T>): Promise<Offer<T>> {
   try {
     return { peer: await prepare() };
   } catch (error) {
@@ -34,21 +34,34 @@ export async function offer(name: string, prepare: () => Promise<Peer>): Promise
   }
 }
 
-/** Python's `cloudevents`, installed for this run from pip's configured index. */
-export async function preparePython(): Promise<Peer> {
-  const folder = join(import.meta.dirname, "python");
+/** Installs a requirements file for this run from pip's configured index, and returns the environment that finds it. */
+export async function installPython(requirements: string): Promise<Readonly<Record<string, string>>> {
   const packages = mkdtempSync(join(tmpdir(), "weir-python-"));
   const isNewEnough = "import sys; sys.exit(sys.version_info < (3, 10))";
   await need("python3", ["-c", isNewEnough], "Python 3.10 or newer");
-  const install = ["-m", "pip", "install", "--quiet", "--no-input", "--disable-pip-version-check"];
+  const install = [
+    "-m",
+    "pip",
+    "install",
+    "--quiet",
+    "--no-input",
+    "--disable-pip-version-check",
+    "--no-compile",
+  ];
   const limits = ["--retries", "1", "--timeout", "20"];
-  const what = ["--target", packages, "--requirement", join(folder, "requirements.txt")];
-  await need(
+  const what = ["--target", packages, "--requirement", requirements];
+  await need("python3", [...install, ...limits, ...what], `the packages in ${requirements}`);
+  return { PYTHONPATH: packages, PYTHONUTF8: "1" };
+}
+
+/** Python's `cloudevents`. */
+export async function preparePython(): Promise<Peer> {
+  const folder = join(import.meta.dirname, "python");
+  return createPeer(
     "python3",
-    [...install, ...limits, ...what],
-    "the packages in test/interop/python/requirements.txt",
+    [join(folder, "peer.py")],
+    await installPython(join(folder, "requirements.txt")),
   );
-  return createPeer("python3", [join(folder, "peer.py")], { PYTHONPATH: packages, PYTHONUTF8: "1" });
 }
 
 /** Go's `sdk-go`, built for this run from the module cache or the configured proxy. */
@@ -80,7 +93,8 @@ interface RunResult {
   readonly output: string;
 }
 
-function run(
+/** Runs a program to its end. Never rejects. */
+export function run(
   command: string,
   args: readonly string[],
   { cwd, env, input = "", timeout = INSTALL_MS }: Options,
@@ -110,7 +124,8 @@ function run(
   return promise;
 }
 
-async function need(
+/** Runs a program that installs or checks for `what`, and throws CannotRun if it fails. */
+export async function need(
   command: string,
   args: readonly string[],
   what: string,
