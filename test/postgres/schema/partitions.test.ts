@@ -121,6 +121,26 @@ test("rows in the default partition are counted, and move when their monthly par
   expect(again.written).toEqual([]);
 });
 
+test("a query that starts while rows are being moved finds them", async () => {
+  const event = sketchEvent({ time: "2066-06-15T00:00:00Z", offset: 0n });
+  await insert([event]);
+  const waiting = async (): Promise<number | null> => {
+    const text =
+      "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
+    return (await suite.db.pool.query(text)).rowCount;
+  };
+  const pending = await transaction(suite.db, async (tx) => {
+    // Blocks the attach, but no query.
+    await tx.query({ text: "lock table only events.event in share update exclusive mode" });
+    const moved = ensureMonthlyPartition(suite.db, "2066-06");
+    await expect.poll(waiting).toBe(1);
+    const found = partitionOf(event);
+    await expect.poll(waiting).toBe(2);
+    return [moved, found];
+  });
+  expect(await Promise.all(pending)).toEqual(["made", "events.event_2066_06"]);
+});
+
 test("months in the earliest and latest years get the right partitions", async () => {
   const months = ["0001-01", "0050-06", "0099-12", "9999-12"];
   const events = months.map((month, index) =>

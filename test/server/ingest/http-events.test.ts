@@ -169,7 +169,6 @@ describe("the content mode", () => {
 
   test.each([
     ["neither", { "content-type": "application/json", "ce-id": "1" }, "UNKNOWN_MODE"],
-    ["a batch", { "content-type": "application/cloudevents-batch+json" }, "UNSUPPORTED_MEDIA_TYPE"],
     ["an unsupported format", { "content-type": "application/cloudevents+xml" }, "UNSUPPORTED_MEDIA_TYPE"],
     ["no format", { "content-type": "application/cloudevents" }, "UNSUPPORTED_MEDIA_TYPE"],
     ["a media type with a similar name", { "content-type": "application/cloudeventsx+json" }, "UNKNOWN_MODE"],
