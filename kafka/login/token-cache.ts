@@ -1,3 +1,5 @@
+import { within } from "../waiting.ts";
+
 /** An access token, and how long it is valid from now, in milliseconds. */
 export interface Token {
   readonly value: string;
@@ -6,10 +8,12 @@ export interface Token {
 
 /** The pause after a failed request, so that reconnecting clients do not flood the identity provider. */
 const RETRY_MS = 1_000;
+/** How long a connection waits for a new token while the old one is still valid. */
+const REFRESH_WAIT_MS = 1_000;
 
 /**
  * Returns a function that yields a valid token. Concurrent calls share one request. A token is replaced after half its
- * lifetime, which is before any connection that used it logs in again, and serves until it expires if that fails.
+ * lifetime, which is before any connection that used it logs in again, and serves until it expires if that fails or is slow.
  */
 export function createTokenCache(request: () => Promise<Token>): () => Promise<string> {
   let current: { readonly value: string; readonly expiresAt: number } | undefined;
@@ -33,11 +37,8 @@ export function createTokenCache(request: () => Promise<Token>): () => Promise<s
       nextRequestAt = Infinity;
       latest = refresh();
     }
-    try {
-      return await latest;
-    } catch (error) {
-      if (current !== undefined && Date.now() < current.expiresAt) return current.value;
-      throw error;
-    }
+    const old = current;
+    if (old === undefined || Date.now() >= old.expiresAt) return latest;
+    return within(REFRESH_WAIT_MS, "Refreshing the token", latest).catch(() => old.value);
   };
 }

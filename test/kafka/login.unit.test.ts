@@ -41,6 +41,20 @@ describe("the token cache", () => {
     vi.advanceTimersByTime(1_000);
     expect(await token()).toBe("second");
   });
+
+  test("uses its token while the provider does not respond", async () => {
+    vi.useFakeTimers();
+    const request = vi.fn<() => Promise<Token>>();
+    request
+      .mockResolvedValueOnce({ value: "first", lifetimeMs: 100_000 })
+      .mockReturnValue(new Promise(() => {}));
+    const token = createTokenCache(request);
+    await token();
+    vi.advanceTimersByTime(60_000);
+    const waiting = token();
+    vi.advanceTimersByTime(1_000);
+    expect(await waiting).toBe("first");
+  });
 });
 
 test("an OAuth login requests its scope and audience, and parses its extensions", async () => {
