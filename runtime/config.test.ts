@@ -372,6 +372,8 @@ describe("secrets", () => {
       new Set([
         "WEIR_DATABASE_URL",
         "WEIR_JWT_SECRET",
+        "WEIR_KAFKA_KEY_PASSWORD",
+        "WEIR_KAFKA_OAUTH_CLIENT_SECRET",
         "WEIR_KAFKA_PASSWORD",
         "WEIR_OUTBOXES",
         "WEIR_READ_DATABASE_URL",

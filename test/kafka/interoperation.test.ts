@@ -171,7 +171,7 @@ test.each(CLIENTS)("%s reads all four codecs, as a producer and as the broker wr
     const recompressed = await broker.topic(1, { "compression.type": codec });
     await writeForeign(recompressed, value, "none");
     const record = await broker.admin.readAt({ topic: recompressed, partition: 0 }, 0n);
-    expect(Buffer.from(value).equals(record!.value!), codec).toBe(true);
+    expect({ codec, isIntact: Buffer.from(value).equals(record!.value!) }).toEqual({ codec, isIntact: true });
   }
 });
 

@@ -1,6 +1,6 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { delimiter, join } from "node:path";
 
 import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
 import { cacheFolder, fetchKafkaJars } from "../../dev/broker/jars.ts";
@@ -29,6 +29,8 @@ export interface OwnBrokerOptions {
   readonly properties?: (plain: Readonly<Record<string, string>>) => Readonly<Record<string, string>>;
   /** Extra arguments for formatting its storage. */
   readonly format?: readonly string[];
+  /** A folder of plugin classes. */
+  readonly classes?: string;
 }
 
 /** Starts a broker. */
@@ -81,7 +83,7 @@ export async function startOwnCluster(): Promise<readonly OwnBroker[] & AsyncDis
 async function prepareNode(
   port: number,
   controllerPort: number,
-  { properties, format = [] }: OwnBrokerOptions,
+  { properties, format = [], classes }: OwnBrokerOptions,
 ): Promise<OwnBroker> {
   const jars = await fetchKafkaJars(cacheFolder(), { say: (line) => process.stderr.write(`${line}\n`) });
   const folder = mkdtempSync(join(tmpdir(), "weir-broker-"));
@@ -102,7 +104,8 @@ async function prepareNode(
       .map(([key, value]) => `${key}=${value}\n`)
       .join(""),
   );
-  const jvm = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", join(jars, "*")];
+  const classPath = [join(jars, "*"), ...(classes === undefined ? [] : [classes])].join(delimiter);
+  const jvm = ["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classPath];
   await runTool(
     "java",
     [...jvm, "kafka.tools.StorageTool", "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", config, ...format],

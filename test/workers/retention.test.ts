@@ -170,6 +170,16 @@ test("keeps a partition with an event that may still be in Kafka, including as a
   await expect.poll(() => running.metric("weir_store_partitions_detached"), soon).toBe(3);
 });
 
+test("keeps every event while the topic's retention is unlimited", async () => {
+  await using stack = new AsyncDisposableStack();
+  const db = await filled(stack);
+  await insert(db, "2020-11-12T00:00:00Z", new Date("2020-11-12T00:00:00Z"));
+  await using running = maintain(db, { ...KEEP, logMs: async () => Infinity });
+  await expect
+    .poll(() => running.log.lines, soon)
+    .toContainEqual(["warn", expect.stringContaining("is kept"), { partition: "event_2020_11" }]);
+});
+
 test("a worker whose clock is ahead removes nothing early", async () => {
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url);
