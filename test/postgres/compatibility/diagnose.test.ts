@@ -1,0 +1,116 @@
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest";
+
+import { migrate } from "#postgres/schema/migrate.ts";
+
+import { silentLogger } from "../../support/logger.ts";
+import { createProxy } from "../fixture.ts";
+import { diagnose } from "./diagnose.ts";
+import { createOwnedDatabase, listSchemas, type OwnedDatabase, queryOnce } from "./owned-database.ts";
+
+const finding = (status: string, message: string, remedy = ""): unknown =>
+  expect.objectContaining({
+    status,
+    message: expect.stringContaining(message),
+    ...(status !== "ok" && { remedy: expect.stringContaining(remedy) }),
+  });
+
+let database: OwnedDatabase;
+const asSuperuser = (text: string): Promise<unknown> => queryOnce(database.superuserUrl, text);
+const check = async (name: string, url = database.url): Promise<unknown> =>
+  (await diagnose(url))[`PostgreSQL ${name}`];
+const withUrl = (changes: Partial<URL>): string => Object.assign(new URL(database.url), changes).href;
+
+beforeAll(async () => void (database = await createOwnedDatabase()));
+afterAll(() => database[Symbol.asyncDispose]());
+afterEach(() => void vi.useRealTimers());
+
+describe("before the first migration", () => {
+  it("only notes that, and creates nothing", async () => {
+    const findings = Object.values(await diagnose(database.url));
+    expect(findings).toHaveLength(9);
+    expect(findings.filter(({ status }) => status !== "ok")).toEqual([
+      finding("note", "not been migrated", "weir migrate"),
+    ]);
+    expect(await listSchemas(database.url)).toEqual([]);
+  });
+
+  it("gives the statement that grants missing rights", async () => {
+    const grant = `grant create, temporary on database ${database.name} to ${database.name}`;
+    await asSuperuser(`revoke temporary on database ${database.name} from public, ${database.name}`);
+    expect(await check("rights")).toEqual(finding("problem", "lacks the rights", grant));
+    await asSuperuser(grant);
+    expect(await check("rights")).toEqual(finding("ok", "can migrate"));
+  });
+
+  it("finds a schema name that is taken", async () => {
+    await asSuperuser("create schema admin");
+    expect(await check("schema")).toEqual(finding("problem", "schema named admin", "database of its own"));
+    await asSuperuser("drop schema admin");
+  });
+});
+
+describe("a connection that fails", () => {
+  it("gets a remedy for its cause, without the password", async () => {
+    const findings = await diagnose(withUrl({ password: "not-the-password" }));
+    expect(Object.values(findings)).toEqual([finding("problem", "authentication failed", "password")]);
+    expect(JSON.stringify(findings)).not.toContain("not-the-password");
+    expect(await check("connection", withUrl({ pathname: "/missing" }))).toEqual(
+      finding("problem", "does not exist", "Create the database"),
+    );
+    expect(await check("connection", withUrl({ search: "?sslrootcert=missing.pem" }))).toEqual(
+      finding("problem", "missing.pem", "TLS parameters"),
+    );
+  });
+
+  it("does not wait forever for a server that does not respond", async () => {
+    await using proxy = await createProxy(database.url);
+    proxy.silence();
+    expect(await check("connection", proxy.url)).toEqual(finding("problem", "timeout", "can reach"));
+  });
+});
+
+describe("a migrated database", () => {
+  beforeAll(() => migrate({ url: database.url, logger: silentLogger }));
+
+  it("is compared with the migration files", async () => {
+    expect(await check("schema")).toEqual(finding("ok", "up to date"));
+    await asSuperuser("delete from migration.applied where name like '0039%'");
+    expect(await check("schema")).toEqual(finding("note", "0039_recoveries.sql", "weir migrate"));
+    await asSuperuser("insert into migration.applied values ('9999_later.sql', '')");
+    expect(await check("schema")).toEqual(finding("note", "9999_later.sql", "Upgrade"));
+    await asSuperuser("update migration.applied set sha256 = '' where name like '0001%'");
+    expect(await check("schema")).toEqual(finding("problem", "0001_events.sql", "Restore"));
+  });
+
+  it("reports a role that does not own the tables, and goes on after a check that it may not run", async () => {
+    await using other = await createOwnedDatabase();
+    const url = withUrl({ username: other.name, password: other.name });
+    expect(await diagnose(url, { WEIR_READ_DATABASE_URL: url })).toMatchObject({
+      "PostgreSQL rights": finding("problem", "belong to", `grant ${database.name} to ${other.name}`),
+      "PostgreSQL schema": finding("problem", "permission denied", "rights"),
+      "PostgreSQL durability": finding("ok", "durable"),
+      "Read replica rights": finding("problem", "cannot read", "pg_read_all_data"),
+    });
+  });
+
+  it("notes a clock difference", async () => {
+    vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 3_600_000 });
+    expect(await check("clock")).toEqual(finding("note", "behind", "NTP"));
+  });
+
+  it("compares the connection limit with the pools", async () => {
+    await asSuperuser(`alter role ${database.name} connection limit 60`);
+    expect(await check("connection limit")).toEqual(finding("ok", "allows 60 connections"));
+    const findings = await diagnose(database.url, { WEIR_DATABASE_POOL: "40" });
+    expect(findings["PostgreSQL connection limit"]).toEqual(finding("note", "worker up to 50", "Raise"));
+  });
+
+  it("reports defaults that stop writes or triggers", async () => {
+    await asSuperuser(`alter role ${database.name} set default_transaction_read_only = on;
+      alter role ${database.name} set session_replication_role = replica`);
+    expect(await diagnose(database.url)).toMatchObject({
+      "PostgreSQL rights": finding("problem", "read-only", "primary"),
+      "PostgreSQL durability": finding("problem", "session_replication_role", "Reset"),
+    });
+  });
+});

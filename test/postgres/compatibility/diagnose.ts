@@ -1,0 +1,13 @@
+import { diagnosePostgres } from "#postgres/diagnose.ts";
+import { loadConfig } from "#runtime/config.ts";
+import { type Finding } from "#runtime/finding.ts";
+
+/** Diagnoses a database with the default settings, apart from `env`. The findings are keyed by check. */
+export async function diagnose(
+  url: string,
+  env: Readonly<Record<string, string>> = {},
+): Promise<Record<string, Finding>> {
+  const groups = ["database", "search", "tail", "admin", "delivery"] as const;
+  const findings = await diagnosePostgres(loadConfig(groups, { WEIR_DATABASE_URL: url, ...env }));
+  return Object.fromEntries(findings.map((finding) => [finding.check, finding]));
+}

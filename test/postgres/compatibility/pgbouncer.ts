@@ -1,0 +1,70 @@
+import { chmodSync, existsSync, readFileSync, writeFileSync } from "node:fs";
+import { delimiter, join } from "node:path";
+
+import { postgresOwner } from "../../../dev/database/owner.ts";
+import { startChild, untilReady } from "../../../dev/process/child.ts";
+import { freePort } from "../../../dev/process/ports.ts";
+import { createServiceFolder } from "../../support/local-services.ts";
+
+/** The path of PgBouncer, or undefined if it is not installed. Debian puts it outside an ordinary user's PATH. */
+export const PGBOUNCER: string | undefined = [...(process.env["PATH"] ?? "").split(delimiter), "/usr/sbin"]
+  .map((folder) => join(folder, "pgbouncer"))
+  .find((path) => existsSync(path));
+
+/** A PgBouncer in front of one database. */
+export interface PgBouncer extends AsyncDisposable {
+  /** The database's URL through the pooler. */
+  readonly url: string;
+}
+
+/** Starts a PgBouncer for the user and database of `url`, with its default configuration apart from `settings`. */
+export async function startPgBouncer(
+  url: string,
+  settings: Readonly<Record<string, string | number>>,
+): Promise<PgBouncer> {
+  if (PGBOUNCER === undefined) throw new Error("PgBouncer is not installed.");
+  await using stack = new AsyncDisposableStack();
+  const { folder, remove } = createServiceFolder("weir-pgbouncer-");
+  stack.defer(remove);
+  const write = (name: string, lines: readonly string[]): string => {
+    const path = join(folder, name);
+    writeFileSync(path, `${lines.join("\n")}\n`);
+    chmodSync(path, 0o644);
+    return path;
+  };
+  const target = new URL(url);
+  const port = await freePort();
+  const all = {
+    listen_addr: "127.0.0.1",
+    listen_port: port,
+    unix_socket_dir: "",
+    auth_type: "scram-sha-256",
+    auth_file: write("users.txt", [`"${target.username}" "${target.password}"`]),
+    ...settings,
+  };
+  const config = write("pgbouncer.ini", [
+    "[databases]",
+    `${target.pathname.slice(1)} = host=${target.hostname} port=${target.port}`,
+    "[pgbouncer]",
+    ...Object.entries(all).map(([name, value]) => `${name} = ${value}`),
+  ]);
+  const logFile = join(folder, "pgbouncer.log");
+  const child = await startChild({
+    name: "PgBouncer",
+    command: PGBOUNCER,
+    args: [config],
+    cwd: folder,
+    logFile,
+    // It does not run as root.
+    user: postgresOwner(),
+    // Newer versions wait for their clients after SIGTERM.
+    graceMs: 1_000,
+  });
+  stack.defer(() => child.stop());
+  await untilReady(child, () => readFileSync(logFile, "utf8").includes("process up"), { timeoutMs: 20_000 });
+  const owned = stack.move();
+  return {
+    url: Object.assign(target, { host: `127.0.0.1:${port}` }).href,
+    [Symbol.asyncDispose]: () => owned.disposeAsync(),
+  };
+}

@@ -1,0 +1,107 @@
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import { outboxUninstallSql } from "#core/outbox/install-sql.ts";
+import { probe } from "#postgres/db/pool.ts";
+import { migrate } from "#postgres/schema/migrate.ts";
+import { renderSchema } from "#postgres/schema/snapshot.ts";
+
+import { openBroker } from "../../kafka/broker.ts";
+import { createApplication, record } from "../../outbox/application.ts";
+import { PARTITIONS, readEvents, startRelay } from "../../outbox/relays.ts";
+import { createTestDatabase } from "../../support/database.ts";
+import { silentLogger } from "../../support/logger.ts";
+import { openDatabase } from "../fixture.ts";
+import { findFoldingErrors } from "./case-folding.ts";
+import { diagnose } from "./diagnose.ts";
+import { startOldServer } from "./old-server.ts";
+import {
+  createOwnedDatabase,
+  listSchemas,
+  type OwnedDatabase,
+  queryOnce,
+  UNUSUAL_DEFAULTS,
+} from "./owned-database.ts";
+import { EXPECTED_ROUND_TRIP, runRoundTrip } from "./round-trip.ts";
+
+/** Includes downloading the server. */
+const SLOW_MS = 180_000;
+
+describe.each([16, 17] as const)(
+  "PostgreSQL %i with a Turkish locale, unusual defaults and no superuser",
+  (version) => {
+    const stack = new AsyncDisposableStack();
+    let database: OwnedDatabase;
+    beforeAll(async () => {
+      const server = stack.use(await startOldServer(version));
+      database = await createOwnedDatabase(UNUSUAL_DEFAULTS, server.url);
+      await migrate({ url: database.url, logger: silentLogger });
+    }, SLOW_MS);
+    afterAll(() => stack.disposeAsync());
+
+    it("gets the same schema as PostgreSQL 18", async () => {
+      await using db = openDatabase(database.url);
+      await using newest = await createTestDatabase();
+      await using expected = openDatabase(newest.url);
+      expect(await renderSchema(db)).toBe(await renderSchema(expected));
+    });
+
+    it("folds case as the in-process evaluator does", async () => {
+      await using db = openDatabase(database.url);
+      expect((await db.pool.query("select lower('I')")).rows).toEqual([{ lower: "ı" }]);
+      expect(await findFoldingErrors(db)).toEqual([]);
+    });
+
+    it("stores, finds and delivers events", { timeout: SLOW_MS }, async () => {
+      expect(await runRoundTrip(database.url)).toEqual(EXPECTED_ROUND_TRIP);
+    });
+
+    it("passes every check", async () => {
+      const findings = await diagnose(database.url);
+      expect(findings["PostgreSQL version"]?.message).toContain(`PostgreSQL ${version}`);
+      expect(Object.values(findings).filter(({ status }) => status !== "ok")).toEqual([]);
+    });
+  },
+);
+
+it("rejects PostgreSQL 15 before changing anything", { timeout: SLOW_MS }, async () => {
+  await using server = await startOldServer(15);
+  const reason = "PostgreSQL 15 is not supported. Use PostgreSQL 16 or newer.";
+  await expect(migrate({ url: server.url, logger: silentLogger })).rejects.toMatchObject({
+    name: "MigrationError",
+    message: reason,
+  });
+  await using db = openDatabase(server.url);
+  await expect.poll(() => probe(db)).toContain(reason);
+  expect((await diagnose(server.url))["PostgreSQL version"]).toMatchObject({ status: "problem" });
+  expect(await listSchemas(server.url)).toEqual([]);
+});
+
+it("relays an outbox from PostgreSQL 14 with unusual defaults", { timeout: SLOW_MS }, async () => {
+  await using server = await startOldServer(14);
+  // The fixture's own idle connections must stay open.
+  for (const [name, value] of Object.entries({ ...UNUSUAL_DEFAULTS, idle_session_timeout: "0" }))
+    await queryOnce(server.url, `alter role all set ${name} = '${value}'`);
+  await using shop = await createApplication(server.url);
+  await using broker = await openBroker();
+  const topic = await broker.topic(PARTITIONS);
+  await shop.owner.query(`create table public.orders (id text primary key);
+    select weir.watch_table('public.orders', '/shop', 'order'); insert into public.orders values ('grün')`);
+  await record(shop.app, { id: "a", subject: "grün", time: "2026-02-03T04:05:06.789Z" });
+  await record(shop.app, { id: "invalid", extensions: { "Not-A-Name": "x" } });
+  {
+    await using _ = startRelay({ broker, topic, url: shop.relayUrl });
+    // The third event reports the poisoned entry.
+    await expect.poll(() => Promise.all([shop.count("published"), shop.count("poisoned")])).toEqual([3, 1]);
+  }
+  const [changed, recorded] = (await readEvents(broker, topic))
+    .map(({ event }) => event)
+    .filter(({ source }) => source === "/shop");
+  expect(changed).toMatchObject({ type: "order.created", subject: "grün" });
+  expect(JSON.parse(Buffer.from(changed!.data!.bytes).toString())).toEqual({
+    old: null,
+    new: { id: "grün" },
+  });
+  expect(recorded).toMatchObject({ id: "a", time: { text: "2026-02-03T04:05:06.789Z" } });
+  await shop.owner.query(outboxUninstallSql({ force: true }));
+  expect(await listSchemas(shop.ownerUrl)).toEqual([]);
+});
