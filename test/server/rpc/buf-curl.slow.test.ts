@@ -1,7 +1,6 @@
-import { exec, execFile, spawn } from "node:child_process";
+import { execFile, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
@@ -332,30 +331,6 @@ describe("buf curl", () => {
     watch.kill();
     await exited;
   });
-
-  it("runs the runbook's commands and SQL as written", async () => {
-    const page = readFileSync(join(ROOT, "docs/operations.md"), "utf8");
-    const blocks = (language: string): string[] =>
-      [...page.matchAll(new RegExp(`\`\`\`${language}\\n([^]*?)\`\`\``, "g"))].map(([, text]) => text!);
-    await sql(weir, "update admin.redrive set state = 'CANCELLED', ended_at = now() where ended_at is null");
-    const commands = blocks("sh")
-      .flatMap((text) => text.replaceAll("\\\n", " ").split("\n"))
-      .filter((line) => line.startsWith("npx buf curl"));
-    expect(commands.length).toBeGreaterThan(14);
-    const env = { ...process.env, WEIR_URL: weir.baseUrl, WEIR_TOKEN: token };
-    for (const command of commands) {
-      const own = command
-        .replace("npx buf", BUF)
-        .replace("events/%2Fshop:order-1", NAME)
-        .replace(/deadLetters\/[^"]*/, deadLetter)
-        .replace("consumers/weir.persist.v1", consumer());
-      await promisify(exec)(own, { cwd: ROOT, env });
-    }
-    // Except those that name a detached partition.
-    const statements = blocks("sql").filter((text) => !/event_\d/.test(text));
-    expect(statements.length).toBeGreaterThan(3);
-    for (const statement of statements) await sql(weir, statement);
-  }, 60_000);
 
   it("reports a rejection in the exit code and in readable details", async () => {
     const read = await weir.token({ scope: "events.read" });

@@ -1,0 +1,67 @@
+image:
+  # Required. Build deploy/Dockerfile and push it to your registry.
+  repository: ""
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Required. The name of a Secret whose keys are settings: WEIR_DATABASE_URL and any other secret ones.
+existingSecret: ""
+
+# The other settings of all pods (docs/settings.md), and OTEL_ variables.
+settings: {}
+#  WEIR_KAFKA_BROKERS: kafka-1:9092,kafka-2:9092,kafka-3:9092
+#  WEIR_JWT_ALGORITHM: RS256
+#  WEIR_JWKS_URL: https://issuer.example/.well-known/jwks.json
+
+server:
+  replicas: 2
+  # The disruption budget.
+  maxUnavailable: 1
+  # Overrides `settings`.
+  settings:
+    # Time for load balancers to stop sending requests to a terminating pod.
+    WEIR_STOP_DELAY: 5s
+  resources:
+    requests: { cpu: 500m, memory: 512Mi }
+    limits: { memory: 1Gi }
+
+workers:
+  replicas: 2
+  maxUnavailable: 1
+  settings: {}
+  resources:
+    requests: { cpu: 500m, memory: 512Mi }
+    limits: { memory: 1Gi }
+
+# The job that runs `weir migrate` before each install and upgrade.
+migrate:
+  activeDeadlineSeconds: 3600
+  settings: {}
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 512Mi }
+
+service:
+  type: ClusterIP
+  port: 8080
+  annotations: {}
+
+# Requires the Prometheus Operator.
+podMonitor:
+  enabled: false
+  labels: {}
+
+# The rest applies to all pods.
+
+# Must be longer than WEIR_STOP_TIMEOUT.
+terminationGracePeriodSeconds: 30
+serviceAccountName: ""
+podAnnotations: {}
+# For settings that name files, such as certificates.
+volumes: []
+volumeMounts: []
+nodeSelector: {}
+tolerations: []
+affinity: {}

@@ -1,0 +1,259 @@
+# Run with: promtool test rules alerts.test.yaml
+rule_files: [alerts.yaml]
+
+tests:
+  - name: a server is missing only when the last one has gone
+    interval: 1m
+    input_series:
+      - { series: 'weir_streams_active{instance="a"}', values: "0x4 stale" }
+      - { series: 'weir_streams_active{instance="b"}', values: "0x9 stale" }
+    alert_rule_test:
+      - { alertname: WeirServerMissing, eval_time: 11m, exp_alerts: [] }
+      - alertname: WeirServerMissing
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "No Weir server is running, so no event is accepted."
+              runbook_url: docs/operations.md#no-server-is-running
+
+  - name: failures to publish count, and invalid events do not
+    interval: 1m
+    input_series:
+      - { series: 'weir_ingest_events_total{outcome="accepted"}', values: "0+60x40" }
+      - { series: 'weir_ingest_events_total{outcome="MALFORMED"}', values: "0+60x40" }
+      - { series: 'weir_ingest_events_total{outcome="PRODUCER_UNAVAILABLE"}', values: "0x15 40+40x24" }
+    alert_rule_test:
+      - { alertname: WeirIngestFailing, eval_time: 15m, exp_alerts: [] }
+      - alertname: WeirIngestFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: "25% of events cannot be published to Kafka."
+              runbook_url: docs/operations.md#events-are-not-accepted
+
+  - name: one slow partition is lag, and a short spike is not
+    interval: 1m
+    input_series:
+      - { series: 'weir_consumer_oldest_age{group="g", partition="0"}', values: "0x30" }
+      - { series: 'weir_consumer_oldest_age{group="g", partition="1"}', values: "0 400 400 400 0x6 600x19" }
+    alert_rule_test:
+      - { alertname: WeirConsumerLagging, eval_time: 3m, exp_alerts: [] }
+      - { alertname: WeirConsumerLagging, eval_time: 10m, exp_alerts: [] }
+      - alertname: WeirConsumerLagging
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, group: g }
+            exp_annotations:
+              summary: "An event has waited 10m 0s to be stored."
+              runbook_url: docs/operations.md#events-are-not-stored
+
+  - name: failed partitions are summed across workers
+    interval: 1m
+    input_series:
+      - { series: 'weir_consumer_partitions{group="g", state="assigned", instance="a"}', values: "5x10" }
+      - { series: 'weir_consumer_partitions{group="g", state="failed", instance="a"}', values: "0x4 1x5" }
+      - { series: 'weir_consumer_partitions{group="g", state="failed", instance="b"}', values: "0x4 2x5" }
+    alert_rule_test:
+      - { alertname: WeirPartitionFailed, eval_time: 4m, exp_alerts: [] }
+      - alertname: WeirPartitionFailed
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: critical, group: g }
+            exp_annotations:
+              summary: "Failed Kafka partitions: 3. Their events are not being stored."
+              runbook_url: docs/operations.md#a-partition-has-failed
+
+  - name: a gap alerts for an hour
+    interval: 1m
+    input_series:
+      - { series: 'weir_persist_gaps_total{topic="t"}', values: "0x90 7x90" }
+    alert_rule_test:
+      - { alertname: WeirGapDetected, eval_time: 90m, exp_alerts: [] }
+      - alertname: WeirGapDetected
+        eval_time: 92m
+        exp_alerts:
+          - exp_labels: { severity: critical, topic: t }
+            exp_annotations:
+              summary: "Records of t were skipped without being stored."
+              runbook_url: docs/operations.md#there-is-a-gap
+      - { alertname: WeirGapDetected, eval_time: 155m, exp_alerts: [] }
+
+  - name: a gap found before the worker's first scrape alerts too
+    interval: 1m
+    input_series:
+      - { series: 'weir_persist_gaps_total{topic="t"}', values: "_x90 7x90" }
+    alert_rule_test:
+      - alertname: WeirGapDetected
+        eval_time: 91m
+        exp_alerts:
+          - exp_labels: { severity: critical, topic: t }
+            exp_annotations:
+              summary: "Records of t were skipped without being stored."
+              runbook_url: docs/operations.md#there-is-a-gap
+      - { alertname: WeirGapDetected, eval_time: 155m, exp_alerts: [] }
+
+  - name: dead letters alert until they are resolved, and are not counted once per process
+    interval: 1m
+    input_series:
+      - { series: 'weir_dead_letters_unresolved{instance="a"}', values: "0 2x29 0x9" }
+      - { series: 'weir_dead_letters_unresolved{instance="b"}', values: "0 2x29 0x9" }
+    alert_rule_test:
+      - { alertname: WeirDeadLetters, eval_time: 10m, exp_alerts: [] }
+      - alertname: WeirDeadLetters
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Unresolved dead letters: 2."
+              runbook_url: docs/operations.md#there-are-dead-letters
+      - { alertname: WeirDeadLetters, eval_time: 35m, exp_alerts: [] }
+
+  - name: rows in the default partition alert
+    interval: 1m
+    input_series:
+      - { series: weir_store_default_partition_rows, values: "0x19 4x20" }
+    alert_rule_test:
+      - { alertname: WeirDefaultPartitionRows, eval_time: 19m, exp_alerts: [] }
+      - alertname: WeirDefaultPartitionRows
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Rows in the default table partition: 4."
+              runbook_url: docs/operations.md#rows-are-in-the-default-partition
+
+  - name: two table partitions ahead are enough, and one is not
+    interval: 1m
+    input_series:
+      - { series: weir_store_partitions_ahead, values: "2x89 1x90" }
+    alert_rule_test:
+      - { alertname: WeirTablePartitionsMissing, eval_time: 89m, exp_alerts: [] }
+      - alertname: WeirTablePartitionsMissing
+        eval_time: 160m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Table partitions for the coming months are not being created."
+              runbook_url: docs/operations.md#rows-are-in-the-default-partition
+
+  - name: each role alerts when the last worker has gone
+    interval: 1m
+    input_series:
+      - { series: 'weir_consumer_partitions{state="assigned"}', values: "12x19 stale" }
+      - { series: weir_store_terms_pending, values: "0x19 stale" }
+      - { series: weir_store_partitions_ahead, values: "3x19 stale" }
+      - { series: weir_deliveries_workers, values: "1x19 0x20" }
+      - { series: 'weir_subscriptions{state="active"}', values: "1x40" }
+      - { series: 'weir_outbox_relays{outbox="shop"}', values: "1x19 0x20" }
+    alert_rule_test:
+      - { alertname: WeirWorkerMissing, eval_time: 24m, exp_alerts: [] }
+      - alertname: WeirWorkerMissing
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: critical, role: persist }
+            exp_annotations:
+              summary: "No worker is storing events."
+              runbook_url: docs/operations.md#a-worker-is-missing
+          - exp_labels: { severity: critical, role: deliver }
+            exp_annotations:
+              summary: "No worker is sending webhooks."
+              runbook_url: docs/operations.md#a-worker-is-missing
+          - exp_labels: { severity: critical, role: relay, outbox: shop }
+            exp_annotations:
+              summary: "No worker is relaying the outbox shop."
+              runbook_url: docs/operations.md#a-worker-is-missing
+          - exp_labels: { severity: warning, role: index }
+            exp_annotations:
+              summary: "No worker is merging search terms, so searches slow down."
+              runbook_url: docs/operations.md#a-worker-is-missing
+          - exp_labels: { severity: warning, role: maintain }
+            exp_annotations:
+              summary: "No worker is maintaining the database."
+              runbook_url: docs/operations.md#a-worker-is-missing
+
+  - name: without subscriptions or outboxes, no worker needs to deliver or relay
+    interval: 1m
+    input_series:
+      - { series: 'weir_consumer_partitions{state="assigned"}', values: "12x30" }
+      - { series: weir_store_terms_pending, values: "0x30" }
+      - { series: weir_store_partitions_ahead, values: "3x30" }
+      - { series: weir_deliveries_workers, values: "0x30" }
+      - { series: 'weir_subscriptions{state="active"}', values: "0x30" }
+    alert_rule_test:
+      - { alertname: WeirWorkerMissing, eval_time: 30m, exp_alerts: [] }
+
+  - name: an outbox is unavailable only if no server can read it
+    interval: 1m
+    input_series:
+      - { series: 'weir_outbox_up{outbox="shop", instance="a"}', values: "0x20" }
+      - { series: 'weir_outbox_up{outbox="shop", instance="b"}', values: "1x9 0x10" }
+    alert_rule_test:
+      - { alertname: WeirOutboxUnavailable, eval_time: 9m, exp_alerts: [] }
+      - alertname: WeirOutboxUnavailable
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: { severity: critical, outbox: shop }
+            exp_annotations:
+              summary: "No server can read the outbox shop."
+              runbook_url: docs/operations.md#an-outbox-has-a-backlog
+
+  - name: outbox alerts name the outbox
+    interval: 1m
+    input_series:
+      - { series: 'weir_outbox_oldest_age{outbox="shop"}', values: "0+60x20" }
+      - { series: 'weir_outbox_oldest_age{outbox="billing"}', values: "30x20" }
+      - { series: 'weir_outbox_poisoned{outbox="shop"}', values: "0x20" }
+      - { series: 'weir_outbox_poisoned{outbox="billing"}', values: "3x20" }
+    alert_rule_test:
+      - { alertname: WeirOutboxBacklog, eval_time: 10m, exp_alerts: [] }
+      - alertname: WeirOutboxBacklog
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, outbox: shop }
+            exp_annotations:
+              summary: "An entry of the outbox shop has waited 15m 0s."
+              runbook_url: docs/operations.md#an-outbox-has-a-backlog
+      - alertname: WeirOutboxPoisoned
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, outbox: billing }
+            exp_annotations:
+              summary: "Poisoned entries in the outbox billing: 3."
+              runbook_url: docs/operations.md#an-outbox-has-poisoned-entries
+
+  - name: failing subscriptions alert, unless they are paused
+    interval: 1m
+    input_series:
+      - { series: 'weir_subscriptions_open_circuits{state="paused"}', values: "5x40" }
+      - { series: 'weir_subscriptions_open_circuits{state="active"}', values: "0x19 1x20" }
+      - { series: 'weir_subscriptions{state="paused"}', values: "5x40" }
+      - { series: 'weir_subscriptions{state="disabled"}', values: "0x19 2x20" }
+      - { series: 'weir_deliveries_oldest_age{state="paused"}', values: "90000x40" }
+      - { series: 'weir_deliveries_oldest_age{state="active"}', values: "60x19 25200x20" }
+    alert_rule_test:
+      - { alertname: WeirSubscriptionFailing, eval_time: 19m, exp_alerts: [] }
+      - { alertname: WeirSubscriptionDisabled, eval_time: 19m, exp_alerts: [] }
+      - { alertname: WeirDeliveriesDelayed, eval_time: 19m, exp_alerts: [] }
+      - alertname: WeirSubscriptionFailing
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Subscriptions with an open circuit: 1."
+              runbook_url: docs/operations.md#a-subscription-is-failing
+      - alertname: WeirSubscriptionDisabled
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Disabled subscriptions: 2."
+              runbook_url: docs/operations.md#a-subscription-is-failing
+      - alertname: WeirDeliveriesDelayed
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "A delivery has waited 7h 0m 0s."
+              runbook_url: docs/operations.md#a-subscription-is-failing

@@ -1,0 +1,30 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { parse } from "yaml";
+
+import { DEPLOY } from "./programs.ts";
+
+interface Rule {
+  readonly alert: string;
+  readonly expr: string;
+  readonly annotations: { readonly runbook_url: string };
+}
+
+interface Dashboard {
+  readonly panels: readonly { readonly targets?: readonly { readonly expr: string }[] }[];
+}
+
+/** Reads a file by its path from deploy/. */
+export function read(path: string): string {
+  return readFileSync(join(DEPLOY, path), "utf8");
+}
+
+/** Every alert rule. */
+export const RULES: readonly Rule[] = (
+  parse(read("prometheus/alerts.yaml")) as { groups: { rules: Rule[] }[] }
+).groups.flatMap(({ rules }) => rules);
+
+/** Every query of the dashboard. */
+export const QUERIES: readonly string[] = (
+  JSON.parse(read("grafana/dashboard.json")) as Dashboard
+).panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));

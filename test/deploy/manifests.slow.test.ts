@@ -1,0 +1,170 @@
+import { randomBytes } from "node:crypto";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
+import { parseAllDocuments } from "yaml";
+
+import { loadConfig } from "#runtime/config.ts";
+import { SETTINGS } from "#runtime/settings.ts";
+import { type AnyGroup } from "#runtime/settings/setting.ts";
+import { SETTINGS as SERVER } from "../../server/context.ts";
+import { SETTINGS as WORKERS } from "../../workers/context.ts";
+import { DEPLOY, findProgram, run } from "./programs.ts";
+
+// None of these programs contacts a container engine or a cluster.
+const compose = findProgram("version", ["docker", "compose"], ["docker-compose"]);
+const helm = findProgram("version", ["helm"]);
+const promtool = findProgram("--version", ["promtool"]);
+
+describe.skipIf(compose === undefined)("the compose file", () => {
+  interface Service {
+    readonly environment: Record<string, string>;
+    readonly ports?: readonly { readonly host_ip?: string }[];
+  }
+
+  const secrets = {
+    POSTGRES_PASSWORD: randomBytes(16).toString("hex"),
+    GRAFANA_PASSWORD: randomBytes(16).toString("hex"),
+    WEIR_JWT_SECRET: randomBytes(32).toString("hex"),
+    WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+  };
+
+  async function services(variables: Record<string, string>): Promise<Record<string, Service>> {
+    const file = ["--file", join(DEPLOY, "compose.yaml"), "--env-file", "/dev/null"];
+    return JSON.parse(await run(compose!, [...file, "config", "--format", "json"], variables)).services;
+  }
+
+  test("gives the server and the workers valid settings", async () => {
+    const { server, workers } = await services(secrets);
+    expect(loadConfig(SERVER, server!.environment).http).toMatchObject({ port: 8080, metricsPort: 9100 });
+    expect(loadConfig(WORKERS, workers!.environment).workers.port).toBe(9101);
+  });
+
+  test("publishes ports on loopback only", async () => {
+    const ports = Object.values(await services(secrets)).flatMap((service) => service.ports ?? []);
+    expect(new Set(ports.map((port) => port.host_ip))).toEqual(new Set(["127.0.0.1"]));
+  });
+
+  test.each(Object.keys(secrets))("has no default for %s", async (name) => {
+    await expect(services({ ...secrets, [name]: "" })).rejects.toThrow(`${name} is missing a value`);
+  });
+});
+
+describe.skipIf(helm === undefined)("the Helm chart", () => {
+  const chart = join(DEPLOY, "helm/weir");
+  const required = {
+    image: { repository: "registry.example/weir" },
+    existingSecret: "weir-secrets",
+    settings: {
+      WEIR_KAFKA_BROKERS: "kafka-1:9092,kafka-2:9092",
+      WEIR_JWT_ALGORITHM: "RS256",
+      WEIR_JWKS_URL: "https://issuer.example/jwks.json",
+    },
+  };
+
+  const flags = (values: object): string[] =>
+    Object.entries({ ...required, ...values }).map(
+      ([key, value]) => `--set-json=${key}=${JSON.stringify(value)}`,
+    );
+
+  /** The manifests by kind and name, such as "Service/weir-server". */
+  async function render(values: object = {}) {
+    const text = await run(helm!, ["template", "weir", chart, ...flags(values)]);
+    const manifests = parseAllDocuments(text).map((document) => document.toJS());
+    return Object.fromEntries(manifests.map((each) => [`${each.kind}/${each.metadata.name}`, each]));
+  }
+
+  async function settingsOf(component: string, values: object = {}): Promise<Record<string, string>> {
+    const { spec } = (await render(values))[`Deployment/weir-${component}`];
+    const env: { name: string; value: string }[] = spec.template.spec.containers[0].env;
+    return Object.fromEntries(env.map(({ name, value }) => [name, value]));
+  }
+
+  test("passes helm lint", async () => {
+    const args = ["lint", "--strict", chart, ...flags({ podMonitor: { enabled: true } })];
+    expect(await run(helm!, args)).toContain("0 chart(s) failed");
+  });
+
+  test("migrates first, and runs each command with the referenced Secret", async () => {
+    const manifests = await render();
+    expect(manifests["Job/weir-migrate"].metadata.annotations["helm.sh/hook"]).toBe(
+      "pre-install,pre-upgrade",
+    );
+    for (const name of ["Job/weir-migrate", "Deployment/weir-server", "Deployment/weir-workers"]) {
+      expect(manifests[name].spec.template.spec).toMatchObject({
+        securityContext: { runAsNonRoot: true },
+        containers: [{ args: [name.split("-")[1]], envFrom: [{ secretRef: { name: "weir-secrets" } }] }],
+      });
+    }
+  });
+
+  test("points the service, the budgets and the monitor at the right pods", async () => {
+    const manifests = await render({ podMonitor: { enabled: true, labels: { release: "monitoring" } } });
+    const labels = (component: string) =>
+      manifests[`Deployment/weir-${component}`].spec.template.metadata.labels;
+    expect(labels("server")).not.toEqual(labels("workers"));
+    expect(manifests["Service/weir-server"].spec.selector).toEqual(labels("server"));
+    const monitor = manifests["PodMonitor/weir-metrics"];
+    expect(monitor.metadata.labels.release).toBe("monitoring");
+    for (const component of ["server", "workers"]) {
+      const budget = manifests[`PodDisruptionBudget/weir-${component}`];
+      expect(budget.spec.selector.matchLabels).toEqual(labels(component));
+      expect(labels(component)).toMatchObject(monitor.spec.selector.matchLabels);
+    }
+  });
+
+  test("gives valid settings, with the ports that the probes use and time to stop", async () => {
+    const secret = { WEIR_DATABASE_URL: "postgres://db.example/weir" };
+    const server = loadConfig(SERVER, { ...(await settingsOf("server")), ...secret });
+    const workers = loadConfig(WORKERS, { ...(await settingsOf("workers")), ...secret });
+    const manifests = await render();
+    for (const [component, port] of [
+      ["server", server.http.metricsPort],
+      ["workers", workers.workers.port],
+    ] as const) {
+      const { spec } = manifests[`Deployment/weir-${component}`].spec.template;
+      expect(spec.terminationGracePeriodSeconds * 1_000).toBeGreaterThan(server.process.stopTimeoutMs);
+      expect(spec.containers[0]).toMatchObject({
+        ports: expect.arrayContaining([{ name: "metrics", containerPort: port }]),
+        livenessProbe: { httpGet: { path: "/healthz", port: "metrics" } },
+        readinessProbe: { httpGet: { path: "/readyz", port: "metrics" } },
+      });
+    }
+  });
+
+  test("lets a component override a setting, and writes numbers and booleans as text", async () => {
+    const values = {
+      settings: { WEIR_CONSOLE: true, WEIR_PRODUCER_QUEUE: 1_000_000 },
+      server: { settings: { WEIR_CONSOLE: false } },
+    };
+    const [server, workers] = [await settingsOf("server", values), await settingsOf("workers", values)];
+    expect(server).toMatchObject({ WEIR_CONSOLE: "false", WEIR_PRODUCER_QUEUE: "1000000" });
+    expect(workers).toMatchObject({ WEIR_CONSOLE: "true", WEIR_PRODUCER_QUEUE: "1000000" });
+  });
+
+  test("refuses exactly the secret settings as values", async () => {
+    const fixed = await settingsOf("workers", { settings: {} });
+    const all = Object.values<AnyGroup>(SETTINGS)
+      .flatMap((group) => Object.values(group.settings))
+      .filter(({ name }) => !(name in fixed));
+    const secrets = all.flatMap(({ name, secret }) => (secret ? [name] : [])).toSorted();
+    const settings = Object.fromEntries(all.map(({ name }) => [name, "x"]));
+    await expect(render({ settings })).rejects.toThrow(`existingSecret names: ${secrets.join(", ")}\n`);
+  });
+
+  test.each([
+    [{ existingSecret: "" }, "Set existingSecret"],
+    [{ image: { repository: "" } }, "Set image.repository"],
+    [{ settings: { WEIR_PORT: 80 } }, "The chart sets WEIR_PORT"],
+  ])("explains what is wrong with %j", async (values, message) => {
+    await expect(render(values)).rejects.toThrow(message);
+  });
+});
+
+describe.skipIf(promtool === undefined)("the Prometheus files", () => {
+  test.each([
+    ["check", "config", "prometheus.yaml"],
+    ["test", "rules", "alerts.test.yaml"],
+  ])("pass promtool %s %s", async (verb, noun, file) => {
+    expect(await run(promtool!, [verb, noun, join(DEPLOY, "prometheus", file)])).toContain("SUCCESS");
+  });
+});

@@ -1,0 +1,37 @@
+import { expect, test } from "vitest";
+
+import { sql } from "../server/dead-letters/poison.ts";
+import { startDemo } from "./demo.ts";
+import { read } from "./files.ts";
+
+const BLOCKS = read("../docs/operations.md").matchAll(/^```(sh|sql)\n([^]*?)^```/gm);
+/** The commands that ask for confirmation on a terminal. */
+const ASKS = /^weir (consumers restart|outbox requeue) (?!.*--plan)/;
+
+test("the runbook's commands and SQL run as written, in order", async () => {
+  await using demo = await startDemo();
+  const { weir } = demo;
+  const group = weir.topic.replace("events", "persist");
+  // The runbook moves rows into a month that retention has detached.
+  await sql(weir, "create table events.event_2025_03 (like events.event_default)");
+
+  const ran = { sh: 0, sql: 0 };
+  for (const [, language, text] of BLOCKS) {
+    const own = text!.replaceAll("weir.persist.v1", group).replaceAll("weir.events.v1", weir.topic);
+    if (language === "sql") {
+      await sql(weir, own);
+      ran.sql += 1;
+      continue;
+    }
+    for (const line of own.split("\n").filter((each) => each !== "" && !each.startsWith("export "))) {
+      const { code, stdout, stderr } = await demo.shell(ASKS.test(line) ? `${line} --yes` : line);
+      // The demo has a dead letter and a poisoned entry, which the status may report as problems.
+      const isOk = code === 0 || (line === "weir status" && code === 1);
+      expect({ line, isOk, stdout, stderr }).toMatchObject({ isOk: true });
+      expect(stdout).not.toContain('"code":"not_found"');
+      ran.sh += 1;
+    }
+  }
+  expect(ran.sh).toBeGreaterThan(25);
+  expect(ran.sql).toBeGreaterThan(4);
+}, 240_000);
