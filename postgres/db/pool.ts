@@ -1,4 +1,5 @@
 import { setTimeout as delay } from "node:timers/promises";
+import { callbackify } from "node:util";
 import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
@@ -75,8 +76,9 @@ export function createDatabase(options: DatabaseOptions): Database {
       maxLifetimeSeconds: MAX_LIFETIME_S,
       keepAlive: true,
       keepAliveInitialDelayMillis: 10_000,
-      verify: (client, done) =>
-        void setUpSession(client, { url, timeoutMs: connectTimeoutMs, settings }).then(() => done(), done),
+      verify: callbackify((client: pg.PoolClient) =>
+        setUpSession(client, { url, timeoutMs: connectTimeoutMs, settings }),
+      ),
     });
     // The pool does not listen for errors on a checked-out client, so losing the connection between two statements
     // would crash the process. The client's user gets the error from its next statement.
