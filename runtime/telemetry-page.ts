@@ -91,7 +91,8 @@ OTEL_METRICS_EXPORTER=otlp
 Every process serves its metrics at \`GET /metrics\` in the Prometheus text format. The server uses \`WEIR_METRICS_PORT\`,
 or its main port if that is unset. The workers use \`WEIR_WORKERS_PORT\`, if it is set. In Prometheus names, dots become
 underscores and counters end in \`_total\`: \`weir_ingest_events_total\`. Label values come from fixed sets or from names
-that Weir controls, never from request data. Durations are in seconds and sizes in bytes.`;
+that Weir controls, never from request data. Durations are in seconds and sizes in bytes.
+[deploy.md](deploy.md#alerts-and-the-dashboard) has alert rules and a dashboard.`;
 
 const TRACES = `
 ## Traces
@@ -104,11 +105,10 @@ W3C \`traceparent\` and \`tracestate\` headers) to the transaction that stores t
                              └ traceparent on the record, trace_parent of the row
 
 - By default, a request with a traceparent is recorded if its sampled flag is set. \`WEIR_TRACE_SAMPLING\` or
-  \`OTEL_TRACES_SAMPLER\` decides for the others. An unsampled request creates no spans, and its trace context is copied to
-  its record unchanged.
+  \`OTEL_TRACES_SAMPLER\` decides for the others.
 - Up to 2,048 spans are queued, and they are sent within a second. A slow or unavailable endpoint loses spans but never
   delays a request. \`weir.trace.spans\` counts the lost spans, and the log reports the start and end of an outage.
   Shutdown waits up to 3 seconds to send the remaining spans, and the same again for metrics.
-- If tracing is off, the tracing SDK is not loaded, and a request's trace context is copied to its record unchanged.
+- If a request is not sampled or tracing is off, it has no spans, and its trace context is copied to its record unchanged.
 - \`npm run bench -- telemetry\` measures the overhead. Names follow OpenTelemetry's semantic conventions 1.45. A failed
   span has the status ERROR and an \`error.type\` attribute.`;

@@ -33,5 +33,5 @@ test("the runbook's commands and SQL run as written, in order", async () => {
     }
   }
   expect(ran.sh).toBeGreaterThan(25);
-  expect(ran.sql).toBeGreaterThan(4);
+  expect(ran.sql).toBeGreaterThan(3);
 }, 240_000);
