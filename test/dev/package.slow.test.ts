@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { chmodSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished, vi } from "vitest";
 
 import { isServing } from "../../dev/launcher/http-probe.ts";
@@ -11,7 +11,7 @@ import { createEmptyDatabase } from "../support/database.ts";
 import { deleteTopics } from "../support/topic.ts";
 import { copyRepository, install, ROOT, shell, USER_ENV } from "./package.ts";
 
-// Installs the package as a user would, on the system's Node.js. Dependencies come from npm's cache or the registry.
+// Installs the package as a user would. Dependencies come from npm's cache or the registry.
 
 const WEIR = "node_modules/.bin/weir";
 const INSTALL_MS = 600_000;
@@ -19,15 +19,21 @@ const START_MS = 120_000;
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
 const repository = join(folder, "repository");
+const [fromTarball, fromGit] = [join(folder, "tarball"), join(folder, "git")];
 
 beforeAll(async () => {
   // Otherwise, when the tests run as root, PostgreSQL's files go to a fallback folder.
   chmodSync(folder, 0o711);
   await copyRepository(repository);
   symlinkSync(join(ROOT, "node_modules"), join(repository, "node_modules"));
-});
+  const tarball = await shell(repository, "npm pack --silent");
+  await Promise.all([
+    install(fromTarball, `--ignore-scripts ../repository/${tarball}`),
+    install(fromGit, `--omit=optional git+file://${repository}`),
+  ]);
+}, INSTALL_MS);
 
-afterAll(() => rmSync(folder, { recursive: true, force: true }));
+afterAll(() => rmSync(folder, { recursive: true, force: true }), INSTALL_MS);
 
 async function start(cwd: string, command: string, env: NodeJS.ProcessEnv): Promise<Child> {
   const child = await startChild({
@@ -48,12 +54,7 @@ async function expectEventually(cwd: string, line: string, text: string, env = {
 }
 
 describe("the package, installed from a tarball without install scripts", () => {
-  const project = join(folder, "tarball");
-
-  beforeAll(async () => {
-    const tarball = await shell(repository, "npm pack --silent");
-    await install(project, `--ignore-scripts ../repository/${tarball}`);
-  }, INSTALL_MS);
+  const project = fromTarball;
 
   it(
     "runs all of Weir in the current folder, and its panel's commands work",
@@ -115,10 +116,10 @@ describe("the package, installed from a tarball without install scripts", () => 
   });
 });
 
-describe("the package, installed from a git URL", () => {
-  const project = join(folder, "git");
-
-  beforeAll(() => install(project, `git+file://${repository}`), INSTALL_MS);
+describe("the package, installed from a git URL without the bundled PostgreSQL and Node.js", () => {
+  const project = fromGit;
+  // As in a container, the system's Node.js must be new enough.
+  const PATH = `${dirname(process.execPath)}${delimiter}${USER_ENV["PATH"]}`;
 
   it("runs each process on existing services, and stops on SIGTERM", { timeout: START_MS * 2 }, async () => {
     const database = await createEmptyDatabase();
@@ -129,6 +130,7 @@ describe("the package, installed from a git URL", () => {
       await deleteTopics(inject("kafkaBrokers"), Object.values(topics));
     });
     const env = {
+      PATH,
       ...topics,
       WEIR_TOPIC_DELIVERY_RESULTS: "off",
       WEIR_TOPIC_DELIVERY_DEAD_LETTERS: "off",
@@ -145,6 +147,7 @@ describe("the package, installed from a git URL", () => {
     await shell(project, `${WEIR} migrate`, env);
     const [server, workers] = [await start(project, "server", env), await start(project, "workers", env)];
     const client = {
+      PATH,
       WEIR_URL: `http://127.0.0.1:${port}`,
       WEIR_TOKEN: await shell(project, `${WEIR} token`, env),
     };
@@ -158,7 +161,7 @@ describe("the package, installed from a git URL", () => {
   });
 
   it("passes on a process's exit code, and names commands as they are installed", async () => {
-    await expect(shell(project, `${WEIR} server`)).rejects.toMatchObject({
+    await expect(shell(project, `${WEIR} server`, { PATH })).rejects.toMatchObject({
       code: 1,
       stderr: expect.stringContaining("`weir config` lists all settings") as string,
     });
