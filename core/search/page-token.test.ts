@@ -13,6 +13,7 @@ const cursors: fc.Arbitrary<Cursor> = fc.record(
     partition: fc.nat(2 ** 31 - 1),
     offset: int64,
     requestedAt: fc.integer({ min: 0, max: 8_640_000_000_000_000 }),
+    sliceRows: fc.integer({ min: 1, max: 2 ** 32 - 1 }),
   },
   { requiredKeys: ["time", "partition", "offset"] },
 );
@@ -33,6 +34,15 @@ describe("a page token", () => {
         expect(decodePageToken(token, query)).toEqual({ ok: true, value: cursor });
       }),
     );
+  });
+
+  test("keeps the format of release 0.1.0 unless it has a slice size", () => {
+    const cursor = { ...CURSOR, requestedAt: 1_762_000_000_000 };
+    expect(encodePageToken(cursor, QUERY)).toBe("AgAGQoeYGgJAAAAAAwAAAAAAAAAqQnmj9iVAAAC4XRS9");
+    expect(decodePageToken("AgAGQoeYGgJAAAAAAwAAAAAAAAAqQnmj9iVAAAC4XRS9", QUERY)).toEqual({
+      ok: true,
+      value: cursor,
+    });
   });
 
   test("is rejected with a different filter or order, even if their concatenation is the same", () => {

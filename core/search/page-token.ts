@@ -17,6 +17,8 @@ export interface Cursor {
    * nothing depends on it.
    */
   readonly requestedAt?: number;
+  /** If a search is scanning in slices: the number of events in the next one, from 1 to 2³² − 1. */
+  readonly sliceRows?: number;
 }
 
 /** The query that a page token belongs to. The token is rejected with any other. */
@@ -29,20 +31,25 @@ export interface PageTokenQuery {
 
 const VERSION = 2;
 const CURSOR_BYTES = 29;
+/** This version adds `sliceRows` after the cursor. Other tokens keep the earlier one, which older servers can read. */
+const SLICE_VERSION = 3;
+const SLICE_CURSOR_BYTES = CURSOR_BYTES + 4;
 const CHECKSUM_BYTES = 4;
 /** Kafka limits topic names to 249 characters. */
 const MAX_TOPIC_BYTES = 249;
-const MAX_TOKEN_CHARACTERS = Math.ceil(((CURSOR_BYTES + MAX_TOPIC_BYTES + CHECKSUM_BYTES) * 4) / 3);
+const MAX_TOKEN_CHARACTERS = Math.ceil(((SLICE_CURSOR_BYTES + MAX_TOPIC_BYTES + CHECKSUM_BYTES) * 4) / 3);
 
 /** Encodes a cursor as an opaque, URL-safe token that is tied to its query. */
 export function encodePageToken(cursor: Cursor, query: PageTokenQuery): string {
-  const bytes = new Uint8Array(CURSOR_BYTES);
+  const version = cursor.sliceRows === undefined ? VERSION : SLICE_VERSION;
+  const bytes = new Uint8Array(cursorBytesOf(version));
   const view = new DataView(bytes.buffer);
-  view.setUint8(0, VERSION);
+  view.setUint8(0, version);
   view.setBigInt64(1, cursor.time);
   view.setInt32(9, cursor.partition);
   view.setBigInt64(13, cursor.offset);
   view.setFloat64(21, cursor.requestedAt ?? Number.NaN);
+  if (cursor.sliceRows !== undefined) view.setUint32(CURSOR_BYTES, cursor.sliceRows);
   const position = concatBytes([bytes, encodeUtf8(cursor.topic ?? "")]);
   const checksum = new Uint8Array(CHECKSUM_BYTES);
   new DataView(checksum.buffer).setInt32(0, checksumOf(position, query));
@@ -58,7 +65,7 @@ export function decodePageToken(token: string, query: PageTokenQuery): Result<Cu
   if (bytes === undefined) return invalidToken("The page token is not valid.");
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const end = bytes.length - CHECKSUM_BYTES;
-  const topic = decodeUtf8(bytes.subarray(CURSOR_BYTES, end));
+  const topic = decodeUtf8(bytes.subarray(cursorBytesOf(bytes[0]), end));
   if (topic === undefined || view.getInt32(end) !== checksumOf(bytes.subarray(0, end), query)) {
     return invalidToken("The page token belongs to a different filter or order, or was altered.");
   }
@@ -71,6 +78,7 @@ export function decodePageToken(token: string, query: PageTokenQuery): Result<Cu
       offset: view.getBigInt64(13),
       ...(topic !== "" && { topic }),
       ...(!Number.isNaN(requestedAt) && { requestedAt }),
+      ...(bytes[0] === SLICE_VERSION && { sliceRows: Math.max(1, view.getUint32(CURSOR_BYTES)) }),
     },
   };
 }
@@ -87,14 +95,18 @@ export function pageTokenViolations(token: string): readonly Violation[] {
 
 function bytesOf(token: string): Uint8Array | undefined {
   const bytes = token.length > MAX_TOKEN_CHARACTERS ? undefined : decodeBase64(token, "url");
-  if (bytes === undefined || bytes.length < CURSOR_BYTES + CHECKSUM_BYTES || bytes[0] !== VERSION)
-    return undefined;
+  if (bytes === undefined || (bytes[0] !== VERSION && bytes[0] !== SLICE_VERSION)) return undefined;
+  if (bytes.length < cursorBytesOf(bytes[0]) + CHECKSUM_BYTES) return undefined;
   // A forged token can hold any number here, which would break later date arithmetic.
   const requestedAt = requestedAtOf(bytes);
   const time = Number(new DataView(bytes.buffer, bytes.byteOffset).getBigInt64(1) / 1_000n);
   const areTimes =
     isTime(time) && (Number.isNaN(requestedAt) || (Number.isInteger(requestedAt) && isTime(requestedAt)));
   return areTimes ? bytes : undefined;
+}
+
+function cursorBytesOf(version: number | undefined): number {
+  return version === SLICE_VERSION ? SLICE_CURSOR_BYTES : CURSOR_BYTES;
 }
 
 /** Whether the milliseconds since 1970 are a valid Date. */

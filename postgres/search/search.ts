@@ -16,7 +16,8 @@ import { INCOMPLETE } from "../filter/text.ts";
 import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { type PageQuery, planSearch } from "./planner/plan.ts";
+import { type Cursor, type PageQuery, planSearch } from "./planner/plan.ts";
+import { type Budget, readSlices, type ScanQuery, type Slice, type SliceResult } from "./slices.ts";
 import { orderBy, selectEvents, selectStatement } from "./sql.ts";
 import { storeStatistics } from "./planner/statistics.ts";
 
@@ -71,40 +72,102 @@ export async function searchEvents(
   return rows.map(toSummary);
 }
 
+/** Where a search or export continues. */
+export interface Continuation {
+  readonly after: Cursor;
+  readonly sliceRows: number | undefined;
+  /** Whether `after` is how far a scan has come, rather than the last event of a full page or batch. */
+  readonly isPartial: boolean;
+}
+
+/** Consecutive matches. */
+export interface Page<Event> {
+  readonly events: readonly Event[];
+  /** Undefined if there are no more matches. */
+  readonly next: Continuation | undefined;
+}
+
+/**
+ * Returns up to `size` matches and where to continue. If the budget runs out, the page has fewer events, perhaps none,
+ * but always continues past the query's cursor.
+ *
+ * @throws QueryTimeoutError as {@link searchEvents} does without a budget, or as {@link readSlices} does with one.
+ */
+export async function searchPage(
+  db: Database,
+  query: ScanQuery & { readonly size: number },
+  budget: Budget | undefined,
+  signal?: AbortSignal,
+): Promise<Page<EventSummary>> {
+  const events: EventSummary[] = [];
+  const readSlice = async (slice: Slice, limited: AbortSignal | undefined) => {
+    // The extra row shows whether there is a next page.
+    const limit = query.size - events.length + 1;
+    const matches = await searchEvents(db, { ...slice, limit }, limited);
+    return { matches, isFull: matches.length === limit };
+  };
+  let next: Continuation | undefined;
+  for await (const result of readSlices(db, query, budget, readSlice, signal)) {
+    events.push(...result.found.matches.slice(0, query.size - events.length));
+    next = continuationOf(result, events);
+  }
+  return { events, next };
+}
+
+function continuationOf(
+  { found, through, sliceRows }: SliceResult<{ readonly isFull: boolean }>,
+  events: readonly (EventSummary | StoredEvent)[],
+): Continuation | undefined {
+  const after = found.isFull ? cursorOf(events.at(-1)!) : through;
+  return after && { after, sliceRows, isPartial: !found.isFull };
+}
+
+/** An event's position in the sort order. */
+export function cursorOf(event: EventSummary | StoredEvent): Cursor {
+  const { partition, offset } = event.position;
+  return { occurredAt: occurredAt(event), partition, offset };
+}
+
 /** The limits of one export batch: events, and approximate payload bytes. */
 const EXPORT_ROWS = 256;
 const EXPORT_BYTES = 4 * 1024 * 1024;
 
 /**
- * Yields all matching events in order, with payloads, in batches of limited size. Each batch is one statement, run
- * after the previous batch has been consumed.
+ * Yields all matching events in order, with payloads, in batches of limited size, which may be empty. Each batch is
+ * read after the previous one has been consumed. With a budget, a slow scan yields a batch for every slice.
  *
  * @param signal Ends the export by throwing the abort reason.
- * @throws QueryTimeoutError as {@link searchEvents} does.
+ * @throws QueryTimeoutError as {@link searchPage} does.
  */
 export async function* exportEvents(
   db: Database,
-  { after, ...request }: Omit<PageQuery, "limit">,
+  query: ScanQuery,
+  budget?: Budget,
   signal?: AbortSignal,
-): AsyncGenerator<readonly StoredEvent[], void, undefined> {
-  let cursor = after;
-  for (;;) {
-    const query = { ...request, after: cursor, limit: EXPORT_ROWS };
-    const parameters = createParameters();
-    const plan = planSearch(query, await storeStatistics(db));
-    const selected = selectEvents("*", query, plan, parameters);
-    const order = orderBy(request.order);
-    const withTotals = `select *, sum(data_size::int8) over (order by ${order}) as total from (${selected}) as selected`;
-    const text = `select ${EVENT_COLUMNS}, total from (${withTotals}) as running where total - data_size < ${parameters.bind(EXPORT_BYTES, "int8")} order by ${order}`;
-    const rows = await read<EventRow & { readonly total: string }>(db, parameters.statement(text), signal);
-    const events = rows.map(toStoredEvent);
-    if (events.length > 0) yield events;
-    const last = events.at(-1);
-    if (last === undefined || (rows.length < EXPORT_ROWS && Number(rows.at(-1)!.total) < EXPORT_BYTES))
-      return;
-    const { partition, offset } = last.position;
-    cursor = { occurredAt: occurredAt(last), partition, offset };
-  }
+): AsyncGenerator<Page<StoredEvent>, void, undefined> {
+  const readSlice = (slice: Slice, limited: AbortSignal | undefined) => readBatch(db, slice, limited);
+  let next: Continuation | undefined;
+  do {
+    const rest = next ? { ...query, after: next.after, sliceRows: next.sliceRows } : query;
+    for await (const result of readSlices(db, rest, budget, readSlice, signal)) {
+      const { events } = result.found;
+      next = continuationOf(result, events);
+      yield { events, next };
+    }
+  } while (next !== undefined);
+}
+
+async function readBatch(db: Database, slice: Slice, signal: AbortSignal | undefined) {
+  const query = { ...slice, limit: EXPORT_ROWS };
+  const parameters = createParameters();
+  const plan = planSearch(query, await storeStatistics(db));
+  const selected = selectEvents("*", query, plan, parameters);
+  const order = orderBy(query.order);
+  const withTotals = `select *, sum(data_size::int8) over (order by ${order}) as total from (${selected}) as selected`;
+  const text = `select ${EVENT_COLUMNS}, total from (${withTotals}) as running where total - data_size < ${parameters.bind(EXPORT_BYTES, "int8")} order by ${order}`;
+  const rows = await read<EventRow & { readonly total: string }>(db, parameters.statement(text), signal);
+  const isFull = rows.length === EXPORT_ROWS || Number(rows.at(-1)?.total ?? 0) >= EXPORT_BYTES;
+  return { events: rows.map(toStoredEvent), isFull };
 }
 
 const BY_KEY = `from events.event where source = $1 and id = $2 and occurred_at = $3::timestamptz`;

@@ -15,6 +15,7 @@ import {
   MAX_SORTED,
   type SearchPlan,
   planSearch,
+  rangeOf,
 } from "./planner/plan.ts";
 import { IS_SKEWED } from "./planner/skew.ts";
 import { type StoreStatistics } from "./planner/statistics.ts";
@@ -30,9 +31,10 @@ import {
   withPrefilters,
 } from "./window-sql.ts";
 
-const ORDERS: Readonly<Record<EventOrder, { readonly compare: "<" | ">"; readonly by: string }>> = {
-  "time desc": { compare: "<", by: `occurred_at desc, partition desc, "offset" desc` },
-  time: { compare: ">", by: `occurred_at, partition, "offset"` },
+/** Each order's ORDER BY list, and the operators that compare an event with the query's two cursors. */
+const ORDERS: Readonly<Record<EventOrder, Readonly<Record<"by" | "after" | "through", string>>>> = {
+  "time desc": { by: `occurred_at desc, partition desc, "offset" desc`, after: "<", through: ">=" },
+  time: { by: `occurred_at, partition, "offset"`, after: ">", through: "<=" },
 };
 
 /**
@@ -52,26 +54,25 @@ export function orderBy(order: EventOrder): string {
  */
 export function selectEvents(
   columns: string,
-  { filter, now, order, after, limit }: PageQuery,
+  query: PageQuery,
   plan: SearchPlan,
   parameters: Parameters,
 ): string {
+  const { filter, now, order, limit } = query;
   const { windows, lookup, prefilters } = plan;
-  const { compare, by } = ORDERS[order];
+  const { by } = ORDERS[order];
   const { bind } = parameters;
   const matches = filter && `(${compileFilter(filter, { parameters, now })}) is true`;
   const limitParameter = bind(limit, "int8");
-  const afterCursor =
-    after &&
-    `(occurred_at, partition, "offset") ${compare} (${bind(encodeTimestamptz(after.occurredAt), "timestamptz")}, ${bind(after.partition, "int4")}, ${bind(after.offset, "int8")})`;
+  const betweenCursors = compileCursors(query, parameters);
   // A payload condition is expensive to plan, so it appears once, in an outer query over whole rows from all parts.
   const innerColumns = needsPayload(filter) ? "*" : columns;
   const sorted = (candidates: string, mayBeMany = false): string => {
     const select = `select ${innerColumns} from ${candidates}`;
     if (!needsPayload(filter))
-      return `${select}${where(afterCursor, matches)} order by ${by} limit ${limitParameter}`;
-    if (!mayBeMany) return `${select}${where(afterCursor)} order by ${by} offset 0`;
-    return `${select}${where(afterCursor, `(not are_many or ${matches})`)} order by ${by} limit case when are_many then ${limitParameter} end`;
+      return `${select}${where(betweenCursors, matches)} order by ${by} limit ${limitParameter}`;
+    if (!mayBeMany) return `${select}${where(betweenCursors)} order by ${by} offset 0`;
+    return `${select}${where(betweenCursors, `(not are_many or ${matches})`)} order by ${by} limit case when are_many then ${limitParameter} end`;
   };
   const each = (run: Run, scan: string): string =>
     forEachWindow(run, { scan, fromCandidates: sorted }, prefilters, parameters);
@@ -85,7 +86,7 @@ export function selectEvents(
       run[0].scan === "skewed"
         ? [IS_SKEWED, [compileReceived({ filter, now }, parameters)]]
         : [PAGE_INDEX_PREDICATE, compilePageIndexConditions(filter, parameters)];
-    const indexed = [index, ...indexConditions, compileRunRange(run, parameters), afterCursor];
+    const indexed = [index, ...indexConditions, compileRunRange(run, parameters), betweenCursors];
     const isShort = run.reduce((sum, { candidates }) => sum + candidates, 0) <= SHORT_SCAN_ROWS;
     // Index conditions cannot move to an outer query, so the windows are started one at a time.
     if (isPrefiltered(run) || (!isShort && indexConditions.length > 0))
@@ -105,6 +106,34 @@ export function selectEvents(
     ? `select ${columns} from (${all} offset 0) as event${where(matches)}`
     : all;
   return withPrefilters(`${found} limit ${limitParameter}`, plan, parameters);
+}
+
+/** Whether an event is between the query's cursors; undefined if it has none. */
+function compileCursors(query: Omit<PageQuery, "limit">, { bind }: Parameters): string | undefined {
+  const conditions = (["after", "through"] as const).flatMap((side) => {
+    const cursor = query[side];
+    if (cursor === undefined) return [];
+    const time = bind(encodeTimestamptz(cursor.occurredAt), "timestamptz");
+    const position = `(${time}, ${bind(cursor.partition, "int4")}, ${bind(cursor.offset, "int8")})`;
+    return `(occurred_at, partition, "offset") ${ORDERS[query.order][side]} ${position}`;
+  });
+  return conditions.length === 0 ? undefined : conditions.join(" and ");
+}
+
+/**
+ * SQL: selects the columns of the `n`-th event after the query's cursor, counting all events in its time range whether
+ * they match or not. The columns may use only the sort keys, which event_page_idx has.
+ */
+export function selectNth(
+  columns: string,
+  query: Omit<PageQuery, "limit">,
+  n: number,
+  parameters: Parameters,
+): string {
+  const inRange = isWithin("occurred_at", bindRange(rangeOf(query), parameters));
+  const conditions = where(PAGE_INDEX_PREDICATE, inRange, compileCursors(query, parameters));
+  const keys = `select occurred_at, partition, "offset" from events.event${conditions} order by ${orderBy(query.order)}`;
+  return `select ${columns} from (${keys} offset ${parameters.bind(n - 1, "int8")} limit 1) as event`;
 }
 
 /** The receive_time bounds, as a condition that event_skewed_idx checks without fetching the row. */

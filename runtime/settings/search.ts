@@ -6,6 +6,7 @@ export interface SearchConfig {
   readonly databaseUrl: string | undefined;
   readonly poolSize: number;
   readonly statementTimeoutMs: number;
+  readonly partialBudgetMs: number;
   readonly concurrency: number;
   readonly queue: number;
   readonly queueWaitMs: number;
@@ -38,6 +39,14 @@ export const SEARCH: Group<SearchConfig> = {
       default: "2s",
       unit: "duration",
       description: "How long one read statement may run.",
+    },
+    partialBudgetMs: {
+      name: "WEIR_SEARCH_PARTIAL_BUDGET",
+      schema: duration("0s", "1m"),
+      default: "500ms",
+      unit: "duration",
+      description:
+        "Roughly how long a search with allow_partial runs before it returns what it has found. With 0s, each call checks 1,000 events.",
     },
     concurrency: {
       name: "WEIR_SEARCH_CONCURRENCY",

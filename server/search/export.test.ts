@@ -2,9 +2,10 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { describe, expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
+import { type Continuation } from "#postgres/search/index.ts";
 import { exportMessages } from "./export.ts";
 
-const query = { tokenAfter: ({ position }: StoredEvent) => `after ${position.offset}` };
+const query = { continueAt: ({ after }: Continuation) => ({ nextPageToken: `after ${after.offset}` }) };
 
 function exported(offset: number, bytes: number, extensions: readonly [string, string][] = []): StoredEvent {
   return {
@@ -29,7 +30,8 @@ function exported(offset: number, bytes: number, extensions: readonly [string, s
 
 async function messagesOf(...chunks: readonly (readonly StoredEvent[])[]) {
   const messages = [];
-  for await (const message of exportMessages(eachOf(chunks), query, false)) {
+  const batches = chunks.map((events) => ({ events, next: undefined }));
+  for await (const message of exportMessages(eachOf(batches), query, false)) {
     messages.push(create(ExportEventsResponseSchema, message));
   }
   return messages;

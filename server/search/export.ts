@@ -3,6 +3,7 @@ import { Code, type ConnectError } from "@connectrpc/connect";
 import { type StoredEvent } from "#core/event.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { type ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
+import { cursorOf, type Page } from "#postgres/search/index.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { type SearchQuery } from "./query.ts";
@@ -13,32 +14,35 @@ const MESSAGE_EVENTS = 500;
 const RETRY_AFTER_MS = 10_000;
 
 /**
- * Packs each chunk of events into as few messages as possible, each with a token for resuming after it. Only a message
- * with a single event can exceed {@link MESSAGE_BYTES}.
+ * Packs each batch of events into as few messages as possible, each with a token for resuming after it. Only a message
+ * with a single event can exceed {@link MESSAGE_BYTES}, and only one that reports a scan's progress can be empty.
  *
  * @param json whether the messages will be sent as JSON.
  */
 export async function* exportMessages(
-  chunks: AsyncIterable<readonly StoredEvent[]>,
-  { tokenAfter }: Pick<SearchQuery, "tokenAfter">,
+  batches: AsyncIterable<Page<StoredEvent>>,
+  { continueAt }: Pick<SearchQuery, "continueAt">,
   json: boolean,
 ): AsyncGenerator<MessageInitShape<typeof ExportEventsResponseSchema>> {
-  for await (const chunk of chunks) {
+  const continueAfter = (event: StoredEvent) =>
+    continueAt({ after: cursorOf(event), sliceRows: undefined, isPartial: false });
+  for await (const batch of batches) {
     let events: Event[] = [];
     let bytes = 0;
     let last: StoredEvent | undefined;
-    for (const event of chunk) {
+    for (const event of batch.events) {
       const message = toEventMessage(viewOf(event), json);
       const size = toBinary(EventSchema, message).byteLength;
       if (last !== undefined && (bytes + size > MESSAGE_BYTES || events.length === MESSAGE_EVENTS)) {
-        yield { events, nextPageToken: tokenAfter(last) };
+        yield { events, ...continueAfter(last) };
         [events, bytes] = [[], 0];
       }
       events.push(message);
       bytes += size;
       last = event;
     }
-    if (last !== undefined) yield { events, nextPageToken: tokenAfter(last) };
+    if (batch.next !== undefined) yield { events, ...continueAt(batch.next) };
+    else if (last !== undefined) yield { events, ...continueAfter(last) };
   }
 }
 

@@ -6,6 +6,9 @@ import { createSemaphore } from "../semaphore.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
 
+/** Every call with allow_partial checks at least this many events, which usually takes a few milliseconds. */
+const MIN_SLICE_ROWS = 1_000;
+
 /** Reads stored events: search, export, overview, and the journey of an event (../journey). */
 export function searchFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, schema, readDatabase: database } = context;
@@ -25,6 +28,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     semaphore,
     // One permit per connection, and no queue: an export that finds none is rejected at once.
     exportSemaphore: createSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }),
+    budget: { ms: config.search.partialBudgetMs, minRows: MIN_SLICE_ROWS },
     facetExtensions: config.facets.extensions,
     telemetry,
     mapError: context.mapError,

@@ -1,11 +1,11 @@
+import { type Timestamp } from "@bufbuild/protobuf/wkt";
 import { type Filter } from "#core/filter/tree.ts";
 import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, pageTokenViolations } from "#core/search/page-token.ts";
 import { type Violation, type Result } from "#core/reason.ts";
-import { type StoredEvent } from "#core/event.ts";
-import { occurredAt } from "#postgres/persist/events.ts";
-import { type Cursor, type EventOrder } from "#postgres/search/index.ts";
+import { type Continuation, type Cursor, type EventOrder } from "#postgres/search/index.ts";
 import { readFilter } from "../rpc/filter.ts";
+import { fromMicros } from "../rpc/mappers.ts";
 
 /** A validated search: which events, in what order, and where to resume. */
 export interface SearchQuery {
@@ -16,14 +16,17 @@ export interface SearchQuery {
   readonly order: EventOrder;
   /** Undefined for the first page. */
   readonly after: Cursor | undefined;
-  /** Returns the page token for resuming after an event. */
-  tokenAfter(this: void, event: SortableEvent): string;
+  /** Set if the previous call was scanning in slices. */
+  readonly sliceRows: number | undefined;
+  /** Returns the response fields that say where to continue. */
+  continueAt(this: void, next: Continuation): ContinuationFields;
 }
 
-/** The fields of an event that determine its sort order. */
-export type SortableEvent = Pick<StoredEvent, "acceptTime" | "position"> & {
-  readonly event: Pick<StoredEvent["event"], "time">;
-};
+/** The fields that SearchEventsResponse and ExportEventsResponse have in common, besides the events. */
+export interface ContinuationFields {
+  readonly nextPageToken: string;
+  readonly searchedTo?: Timestamp;
+}
 
 /** The request fields that define a query. */
 export interface QueryFields {
@@ -63,9 +66,13 @@ export function readQuery(fields: QueryFields): Result<SearchQuery> {
     now,
     order,
     after: cursor && { ...cursor.value, occurredAt: cursor.value.time },
-    tokenAfter(event) {
-      const { partition, offset } = event.position;
-      return encodePageToken({ time: occurredAt(event), partition, offset, requestedAt: now }, pages);
+    sliceRows: cursor?.value.sliceRows,
+    continueAt({ after: { occurredAt: time, partition, offset }, sliceRows, isPartial }) {
+      const position = { time, partition, offset, requestedAt: now, ...(sliceRows && { sliceRows }) };
+      return {
+        nextPageToken: encodePageToken(position, pages),
+        ...(isPartial && { searchedTo: fromMicros(time) }),
+      };
     },
   };
   return { ok: true, value };

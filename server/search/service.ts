@@ -8,7 +8,7 @@ import {
   type SearchService,
 } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type EventKey, exportEvents, getEvent, searchEvents } from "#postgres/search/index.ts";
+import { type Budget, type EventKey, exportEvents, getEvent, searchPage } from "#postgres/search/index.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
@@ -36,6 +36,8 @@ export interface SearchServiceOptions {
   readonly semaphore: Semaphore;
   /** Limits concurrent exports: one permit per connection of `exportDatabase`. */
   readonly exportSemaphore: Semaphore;
+  /** The time budget of requests with allow_partial. */
+  readonly budget: Budget;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
   readonly telemetry: Telemetry;
@@ -49,7 +51,7 @@ export interface SearchServiceOptions {
 const DEFAULT_PAGE_SIZE = 50;
 const MAX_PAGE_SIZE = 500;
 
-/** Implements weir.v1.SearchService. A page takes one SQL statement, and so does each summary. */
+/** Implements weir.v1.SearchService. A page takes one SQL statement, unless it exceeds its time budget. */
 export function createSearchService(options: SearchServiceOptions): ServiceImpl<typeof SearchService> {
   const { database, exportDatabase, schema, exportSemaphore } = options;
   const runRead = createReadRunner(options);
@@ -57,20 +59,18 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
   return {
     async searchEvents(request, context) {
       const { query, size, wanted } = readSearch(request);
+      const budget = request.allowPartial ? options.budget : undefined;
       using work = abortable(context.signal);
       const { signal } = work;
-      const page = runRead({ method: "search", signal, advice: adviceFor(query) }, () =>
-        // The extra row shows whether there is a next page.
-        searchEvents(database, { ...query, limit: size + 1 }, signal),
+      const page = runRead({ method: "search", signal, advice: timeoutAdvice(query, request) }, () =>
+        searchPage(database, { ...query, size }, budget, signal),
       );
       // The page has already requested its permit, so its summaries cannot overtake it.
-      const summarized = summarize(summaries, query, wanted, signal);
-      const found = await page;
-      const events = found.slice(0, size);
-      const last = found.length > size ? events.at(-1) : undefined;
+      const summarized = summarize({ ...summaries, budget }, query, wanted, signal);
+      const { events, next } = await page;
       return {
         events: events.map((event) => toEventMessage(event)),
-        nextPageToken: last === undefined ? "" : query.tokenAfter(last),
+        ...(next && query.continueAt(next)),
         ...(await summarized),
       };
     },
@@ -107,13 +107,20 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       try {
         using permit = await exportSemaphore.acquire(signal);
         if (permit === undefined) throw exportCapacityReached();
-        yield* exportMessages(exportEvents(exportDatabase, query, signal), query, wantsJson(context));
+        const budget = request.allowPartial ? options.budget : undefined;
+        yield* exportMessages(exportEvents(exportDatabase, query, budget, signal), query, wantsJson(context));
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);
-        throw toReadError(cause, schema.behind, adviceFor(query)) ?? cause;
+        throw toReadError(cause, schema.behind, timeoutAdvice(query, request)) ?? cause;
       }
     },
   };
+}
+
+function timeoutAdvice(query: SearchQuery, { allowPartial }: { readonly allowPartial: boolean }): string {
+  return allowPartial
+    ? adviceFor(query)
+    : `${adviceFor(query)} Or set allow_partial to get the results in parts.`;
 }
 
 /** Derives a signal that is also aborted on disposal, to cancel any work still running. */

@@ -1,15 +1,25 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type ConnectError } from "@connectrpc/connect";
+import { type TimeBounds } from "#core/filter/time-bounds.ts";
 import { type Violation } from "#core/reason.ts";
 import {
   type MissingSummarySchema,
+  type PartialSummarySchema,
   type SearchEventsResponseSchema,
   Summary,
 } from "#gen/weir/v1/search_pb.ts";
-import { countEvents, facetEvents, type FacetField, histogramEvents } from "#postgres/search/index.ts";
+import {
+  type Budget,
+  countEvents,
+  facetEvents,
+  type FacetField,
+  histogramEvents,
+  summarizeWithin,
+} from "#postgres/search/index.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { reasonOf } from "../rpc/errors.ts";
+import { fromMicros } from "../rpc/mappers.ts";
 import { adviceFor } from "./advice.ts";
 import { type SearchQuery } from "./query.ts";
 import { type RunRead, type Read } from "./reads.ts";
@@ -55,12 +65,14 @@ export interface SummariesOptions {
   readonly mapError: ErrorMapper;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
+  /** If set, a summary that takes longer covers only part of the time range. */
+  readonly budget: Budget | undefined;
 }
 
 /** The summary fields of a search response. */
 export type SummariesMessage = Pick<
   MessageInitShape<typeof SearchEventsResponseSchema>,
-  "facets" | "histogram" | "total" | "missing"
+  "facets" | "histogram" | "total" | "missing" | "partialSummaries"
 >;
 
 /**
@@ -68,20 +80,28 @@ export type SummariesMessage = Pick<
  * summary that fails is listed in `missing` and does not affect the others. Never rejects.
  */
 export async function summarize(
-  { database, runRead, mapError, facetExtensions }: SummariesOptions,
-  query: Pick<SearchQuery, "filter" | "now">,
+  { database, runRead, mapError, facetExtensions, budget }: SummariesOptions,
+  query: Pick<SearchQuery, "filter" | "now" | "order">,
   wanted: readonly SummaryKind[],
   signal: AbortSignal,
 ): Promise<SummariesMessage> {
   const missing: MessageInitShape<typeof MissingSummarySchema>[] = [];
+  const partial: MessageInitShape<typeof PartialSummarySchema>[] = [];
   const attempt = async <T>(
     summary: SummaryKind,
     method: Read["method"],
-    work: () => Promise<T>,
+    work: (query: Pick<SearchQuery, "filter" | "now">, signal: AbortSignal | undefined) => Promise<T>,
   ): Promise<T | undefined> => {
     if (!wanted.includes(summary)) return undefined;
     try {
-      return await runRead({ method, signal, priority: "later", advice: adviceFor(query) }, work);
+      const read = { method, signal, priority: "later", advice: adviceFor(query) } as const;
+      if (budget === undefined) return await runRead(read, () => work(query, signal));
+      const { value, bounds } = await runRead(read, () =>
+        summarizeWithin(database, query, budget, work, signal),
+      );
+      // A total that has reached its limit is final, whatever range it covers.
+      if (bounds !== undefined && value !== TOTAL_LIMIT) partial.push({ summary, ...toTimeRange(bounds) });
+      return value;
     } catch (cause) {
       const error: ConnectError = mapError(cause, `weir.v1.SearchService/SearchEvents ${method}`);
       missing.push({ summary, reason: reasonOf(error) ?? "INTERNAL", message: error.rawMessage });
@@ -93,20 +113,34 @@ export async function summarize(
     ...facetExtensions.map((name) => `ext.${name}` as const),
   ];
   const [facets, histogram, count] = await Promise.all([
-    attempt(Summary.FACETS, "facets", () =>
+    attempt(Summary.FACETS, "facets", (part, limited) =>
       facetEvents(
         database,
-        { ...query, fields, candidates: FACET_CANDIDATES, sample: FACET_SAMPLE, values: FACET_VALUES },
-        signal,
+        { ...part, fields, candidates: FACET_CANDIDATES, sample: FACET_SAMPLE, values: FACET_VALUES },
+        limited,
       ),
     ),
-    attempt(Summary.HISTOGRAM, "histogram", () => histogramEvents(database, query, signal)),
-    attempt(Summary.TOTAL, "total", () => countEvents(database, { ...query, limit: TOTAL_LIMIT }, signal)),
+    attempt(Summary.HISTOGRAM, "histogram", (part, limited) => histogramEvents(database, part, limited)),
+    attempt(Summary.TOTAL, "total", (part, limited) =>
+      countEvents(database, { ...part, limit: TOTAL_LIMIT }, limited),
+    ),
   ]);
   return {
     facets: facets?.map(toFacetMessage) ?? [],
     ...(histogram && { histogram: toHistogramMessage(histogram) }),
     ...(count !== undefined && { total: { count: BigInt(count), capped: count === TOTAL_LIMIT } }),
-    missing: missing.toSorted((a, b) => (a.summary ?? 0) - (b.summary ?? 0)),
+    missing: missing.toSorted(bySummary),
+    partialSummaries: partial.toSorted(bySummary),
   };
+}
+
+function toTimeRange({ from, before }: TimeBounds) {
+  return {
+    ...(from !== undefined && { startTime: fromMicros(from) }),
+    ...(before !== undefined && { endTime: fromMicros(before) }),
+  };
+}
+
+function bySummary(a: { readonly summary?: Summary }, b: { readonly summary?: Summary }): number {
+  return (a.summary ?? 0) - (b.summary ?? 0);
 }

@@ -52,6 +52,10 @@ export interface PageQuery extends SearchQuery {
   readonly order: EventOrder;
   /** The last event of the previous page; undefined for the first page. */
   readonly after: Cursor | undefined;
+  /** The last position to include. Default: no limit. */
+  readonly through?: Cursor | undefined;
+  /** Forces an ordered scan, whose cost is limited by the number of events between the two cursors. */
+  readonly isOrderedScan?: boolean;
   /** The maximum number of events. */
   readonly limit: number;
 }
@@ -75,14 +79,28 @@ export interface SearchPlan {
   readonly prefilters: readonly Prefilter[];
 }
 
+/** The smallest time range that holds every match between a query's cursors. */
+export function rangeOf({ filter, now, order, after, through }: Omit<PageQuery, "limit">): TimeRange {
+  const { from, before } = timeRangeOf(filter, now);
+  const [oldest, newest] = order === "time" ? [after, through] : [through, after];
+  return {
+    from: oldest ? Math.max(from, millisOf(oldest.occurredAt)) : from,
+    before: newest ? Math.min(before, millisOf(newest.occurredAt) + 1) : before,
+  };
+}
+
 /** Plans a query, whose limit may be Infinity. See {@link chooseWindows}. */
 export function planSearch(query: PageQuery, statistics: StoreStatistics): SearchPlan {
-  const { filter, now, order, after } = query;
+  const { filter, now, order } = query;
   const isNewestFirst = order === "time desc";
-  let { from, before } = timeRangeOf(filter, now);
-  if (after && isNewestFirst) before = Math.min(before, millisOf(after.occurredAt) + 1);
-  else if (after) from = Math.max(from, millisOf(after.occurredAt));
-  const all = { from, before };
+  const all = rangeOf(query);
+  const { from, before } = all;
+  if (query.isOrderedScan)
+    return {
+      windows: [{ ...all, scan: "ordered", candidates: Infinity }],
+      lookup: undefined,
+      prefilters: [],
+    };
   const singleLookup = [{ from, before, scan: "bitmap", candidates: 0 }] as const;
   const required = filter && requiredTerms(filter);
   const lookup = required && selectiveTerms(required, statistics);

@@ -129,7 +129,7 @@ test("an export has all matches after the cursor, with payloads", async () => {
       );
       const found: StoredEvent[] = [];
       const pageQuery = { filter, now: NOW, order: by, after: start && cursorOf(start) };
-      for await (const events of exportEvents(suite.db, pageQuery)) found.push(...events);
+      for await (const { events } of exportEvents(suite.db, pageQuery)) found.push(...events);
       expect(found).toEqual(expected);
     }),
     { numRuns: 100 },

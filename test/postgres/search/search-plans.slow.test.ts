@@ -226,7 +226,8 @@ test("an export resumed weeks after its first page still uses the term index", a
   const after = { occurredAt: BigInt(NOW - 7 * DAY_MS) * 1_000n, partition: 0, offset: 0n };
   const nodes = await nodesOf(async (at) => {
     let count = 0;
-    for await (const events of exportEvents(at, { ...first, order: "time", after })) count += events.length;
+    for await (const { events } of exportEvents(at, { ...first, order: "time", after }))
+      count += events.length;
     expect(count).toBeGreaterThan(30);
   });
   expect(await indexesOf(nodes)).toContain("event_terms_idx");

@@ -76,6 +76,7 @@ async function serve(
         router.service(
           SearchService,
           createSearchService({
+            budget: { ms: 60_000, minRows: 1_000 },
             outboxes: { search: () => Promise.resolve({ entries: [], unavailable: [] }) },
             database,
             exportDatabase: database,

@@ -17,7 +17,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/search.proto.
  */
 export const file_weir_v1_search: GenFile = /*@__PURE__*/
-  fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKDAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5It8BChRTZWFyY2hFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIeCgZmYWNldHMYAyADKAsyDi53ZWlyLnYxLkZhY2V0EiUKCWhpc3RvZ3JhbRgEIAEoCzISLndlaXIudjEuSGlzdG9ncmFtEh0KBXRvdGFsGAUgASgLMg4ud2Vpci52MS5Ub3RhbBIoCgdtaXNzaW5nGAYgAygLMhcud2Vpci52MS5NaXNzaW5nU3VtbWFyeSJLCgVGYWNldBINCgVmaWVsZBgBIAEoCRIjCgZ2YWx1ZXMYAiADKAsyEy53ZWlyLnYxLkZhY2V0VmFsdWUSDgoGY2FwcGVkGAMgASgIIioKCkZhY2V0VmFsdWUSDQoFdmFsdWUYASABKAkSDQoFY291bnQYAiABKAMiYwoJSGlzdG9ncmFtEisKCGludGVydmFsGAEgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEikKB2J1Y2tldHMYAiADKAsyGC53ZWlyLnYxLkhpc3RvZ3JhbUJ1Y2tldCKDAQoPSGlzdG9ncmFtQnVja2V0Ei4KCnN0YXJ0X3RpbWUYASABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBWNvdW50GAIgASgDEjEKEWNvdW50X2J5X3NldmVyaXR5GAMgAygLMhYud2Vpci52MS5TZXZlcml0eUNvdW50IkMKDVNldmVyaXR5Q291bnQSIwoIc2V2ZXJpdHkYASABKA4yES53ZWlyLnYxLlNldmVyaXR5Eg0KBWNvdW50GAIgASgDIiYKBVRvdGFsEg0KBWNvdW50GAEgASgDEg4KBmNhcHBlZBgCIAEoCCJUCg5NaXNzaW5nU3VtbWFyeRIhCgdzdW1tYXJ5GAEgASgOMhAud2Vpci52MS5TdW1tYXJ5Eg4KBnJlYXNvbhgCIAEoCRIPCgdtZXNzYWdlGAMgASgJIksKE0V4cG9ydEV2ZW50c1JlcXVlc3QSDgoGZmlsdGVyGAEgASgJEhAKCG9yZGVyX2J5GAIgASgJEhIKCnBhZ2VfdG9rZW4YAyABKAkiTwoURXhwb3J0RXZlbnRzUmVzcG9uc2USHgoGZXZlbnRzGAEgAygLMg4ud2Vpci52MS5FdmVudBIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkiSQoPR2V0RXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoQR2V0RXZlbnRSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSLwoLb3RoZXJfdGltZXMYAiADKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpgBChNXYWl0Rm9yRXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSHQoFc3RhZ2UYAiABKA4yDi53ZWlyLnYxLlN0YWdlEioKB3RpbWVvdXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAingEKFFdhaXRGb3JFdmVudFJlc3BvbnNlEh0KBXN0YWdlGAEgASgOMg4ud2Vpci52MS5TdGFnZRISCgpkZWxpdmVyaWVzGAIgAygJEhMKC2RlYWRfbGV0dGVyGAMgASgJEhEKCXRydW5jYXRlZBgEIAEoCBIrCghyZWNvcmRlZBgFIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZCJ4ChZHZXRFdmVudEpvdXJuZXlSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAyABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uItcBChdHZXRFdmVudEpvdXJuZXlSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSIgoIc3RhdGlvbnMYAiADKAsyEC53ZWlyLnYxLlN0YXRpb24SJAoJaW5fZmxpZ2h0GAMgAygLMhEud2Vpci52MS5JbkZsaWdodBIvCgtvdGhlcl90aW1lcxgEIAMoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJdHJ1bmNhdGVkGAUgASgIEg8KB3Vua25vd24YBiADKAkitAcKB1N0YXRpb24SKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAiABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEi0KCGFjY2VwdGVkGAMgASgLMhkud2Vpci52MS5TdGF0aW9uLkFjY2VwdGVkSAASKQoGc3RvcmVkGAQgASgLMhcud2Vpci52MS5TdGF0aW9uLlN0b3JlZEgAEi8KCWR1cGxpY2F0ZRgFIAEoCzIaLndlaXIudjEuU3RhdGlvbi5EdXBsaWNhdGVIABI2Cg1kZWFkX2xldHRlcmVkGAYgASgLMh0ud2Vpci52MS5TdGF0aW9uLkRlYWRMZXR0ZXJlZEgAEi0KCHJlcGxheWVkGAcgASgLMhkud2Vpci52MS5TdGF0aW9uLlJlcGxheWVkSAASKwoHc2tpcHBlZBgIIAEoCzIYLndlaXIudjEuU3RhdGlvbi5Ta2lwcGVkSAASMAoKZmFubmVkX291dBgJIAEoCzIaLndlaXIudjEuU3RhdGlvbi5GYW5uZWRPdXRIABIlCghkZWxpdmVyeRgKIAEoCzIRLndlaXIudjEuRGVsaXZlcnlIABItCghyZWNvcmRlZBgLIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZEgAGk4KCFJlY29yZGVkEg0KBWVudHJ5GAEgASgJEg0KBXN0YXRlGAIgASgJEhAKCGZhaWx1cmVzGAMgASgFEhIKCmxhc3RfZXJyb3IYBCABKAkaHQoIQWNjZXB0ZWQSEQoJcHJpbmNpcGFsGAEgASgJGggKBlN0b3JlZBocCglEdXBsaWNhdGUSDwoHZGlmZmVycxgBIAEoCBpUCgxEZWFkTGV0dGVyZWQSEwoLZGVhZF9sZXR0ZXIYASABKAkSDgoGcmVhc29uGAIgASgJEg4KBmRldGFpbBgDIAEoCRIPCgdhdHRlbXB0GAQgASgFGlIKCFJlcGxheWVkEhMKC2RlYWRfbGV0dGVyGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSEQoJcHJpbmNpcGFsGAMgASgJEg0KBWNhdXNlGAQgASgJGj8KB1NraXBwZWQSDAoEa2luZBgBIAEoCRITCgtmcm9tX29mZnNldBgCIAEoAxIRCgl0b19vZmZzZXQYAyABKAMaIwoJRmFubmVkT3V0EhYKDmRlbGl2ZXJ5X2NvdW50GAEgASgFQgkKB3N0YXRpb24ifAoISW5GbGlnaHQSJgoIcG9zaXRpb24YASABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEhcKCmhpZ2hfd2F0ZXIYAiABKANIAIgBARIUCgdsb2dfZW5kGAMgASgDSAGIAQFCDQoLX2hpZ2hfd2F0ZXJCCgoIX2xvZ19lbmQqcgoHU3VtbWFyeRIXChNTVU1NQVJZX1VOU1BFQ0lGSUVEEAASEgoOU1VNTUFSWV9GQUNFVFMQARIVChFTVU1NQVJZX0hJU1RPR1JBTRACEhEKDVNVTU1BUllfVE9UQUwQAxIQCgxTVU1NQVJZX05PTkUQBDLzAwoNU2VhcmNoU2VydmljZRJfCgxTZWFyY2hFdmVudHMSHC53ZWlyLnYxLlNlYXJjaEV2ZW50c1JlcXVlc3QaHS53ZWlyLnYxLlNlYXJjaEV2ZW50c1Jlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSUwoIR2V0RXZlbnQSGC53ZWlyLnYxLkdldEV2ZW50UmVxdWVzdBoZLndlaXIudjEuR2V0RXZlbnRSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkEmgKD0dldEV2ZW50Sm91cm5leRIfLndlaXIudjEuR2V0RXZlbnRKb3VybmV5UmVxdWVzdBogLndlaXIudjEuR2V0RXZlbnRKb3VybmV5UmVzcG9uc2UiEpACAYrnGAtldmVudHMucmVhZBJfCgxXYWl0Rm9yRXZlbnQSHC53ZWlyLnYxLldhaXRGb3JFdmVudFJlcXVlc3QaHS53ZWlyLnYxLldhaXRGb3JFdmVudFJlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSYQoMRXhwb3J0RXZlbnRzEhwud2Vpci52MS5FeHBvcnRFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5FeHBvcnRFdmVudHNSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkMAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_event, file_weir_v1_options]);
+  fileDesc("ChR3ZWlyL3YxL3NlYXJjaC5wcm90bxIHd2Vpci52MSKaAQoTU2VhcmNoRXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEQoJcGFnZV9zaXplGAMgASgFEhIKCnBhZ2VfdG9rZW4YBCABKAkSIwoJc3VtbWFyaWVzGAUgAygOMhAud2Vpci52MS5TdW1tYXJ5EhUKDWFsbG93X3BhcnRpYWwYBiABKAgixAIKFFNlYXJjaEV2ZW50c1Jlc3BvbnNlEh4KBmV2ZW50cxgBIAMoCzIOLndlaXIudjEuRXZlbnQSFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEh4KBmZhY2V0cxgDIAMoCzIOLndlaXIudjEuRmFjZXQSJQoJaGlzdG9ncmFtGAQgASgLMhIud2Vpci52MS5IaXN0b2dyYW0SHQoFdG90YWwYBSABKAsyDi53ZWlyLnYxLlRvdGFsEigKB21pc3NpbmcYBiADKAsyFy53ZWlyLnYxLk1pc3NpbmdTdW1tYXJ5Ei8KC3NlYXJjaGVkX3RvGAcgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIyChFwYXJ0aWFsX3N1bW1hcmllcxgIIAMoCzIXLndlaXIudjEuUGFydGlhbFN1bW1hcnkiSwoFRmFjZXQSDQoFZmllbGQYASABKAkSIwoGdmFsdWVzGAIgAygLMhMud2Vpci52MS5GYWNldFZhbHVlEg4KBmNhcHBlZBgDIAEoCCIqCgpGYWNldFZhbHVlEg0KBXZhbHVlGAEgASgJEg0KBWNvdW50GAIgASgDImMKCUhpc3RvZ3JhbRIrCghpbnRlcnZhbBgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIpCgdidWNrZXRzGAIgAygLMhgud2Vpci52MS5IaXN0b2dyYW1CdWNrZXQigwEKD0hpc3RvZ3JhbUJ1Y2tldBIuCgpzdGFydF90aW1lGAEgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBINCgVjb3VudBgCIAEoAxIxChFjb3VudF9ieV9zZXZlcml0eRgDIAMoCzIWLndlaXIudjEuU2V2ZXJpdHlDb3VudCJDCg1TZXZlcml0eUNvdW50EiMKCHNldmVyaXR5GAEgASgOMhEud2Vpci52MS5TZXZlcml0eRINCgVjb3VudBgCIAEoAyImCgVUb3RhbBINCgVjb3VudBgBIAEoAxIOCgZjYXBwZWQYAiABKAgiVAoOTWlzc2luZ1N1bW1hcnkSIQoHc3VtbWFyeRgBIAEoDjIQLndlaXIudjEuU3VtbWFyeRIOCgZyZWFzb24YAiABKAkSDwoHbWVzc2FnZRgDIAEoCSKRAQoOUGFydGlhbFN1bW1hcnkSIQoHc3VtbWFyeRgBIAEoDjIQLndlaXIudjEuU3VtbWFyeRIuCgpzdGFydF90aW1lGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIsCghlbmRfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoTRXhwb3J0RXZlbnRzUmVxdWVzdBIOCgZmaWx0ZXIYASABKAkSEAoIb3JkZXJfYnkYAiABKAkSEgoKcGFnZV90b2tlbhgDIAEoCRIVCg1hbGxvd19wYXJ0aWFsGAQgASgIIoABChRFeHBvcnRFdmVudHNSZXNwb25zZRIeCgZldmVudHMYASADKAsyDi53ZWlyLnYxLkV2ZW50EhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRIvCgtzZWFyY2hlZF90bxgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiSQoPR2V0RXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiYgoQR2V0RXZlbnRSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSLwoLb3RoZXJfdGltZXMYAiADKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIpgBChNXYWl0Rm9yRXZlbnRSZXF1ZXN0EgwKBG5hbWUYASABKAkSHQoFc3RhZ2UYAiABKA4yDi53ZWlyLnYxLlN0YWdlEioKB3RpbWVvdXQYAyABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SKAoEdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAingEKFFdhaXRGb3JFdmVudFJlc3BvbnNlEh0KBXN0YWdlGAEgASgOMg4ud2Vpci52MS5TdGFnZRISCgpkZWxpdmVyaWVzGAIgAygJEhMKC2RlYWRfbGV0dGVyGAMgASgJEhEKCXRydW5jYXRlZBgEIAEoCBIrCghyZWNvcmRlZBgFIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZCJ4ChZHZXRFdmVudEpvdXJuZXlSZXF1ZXN0EgwKBG5hbWUYASABKAkSKAoEdGltZRgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAyABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uItcBChdHZXRFdmVudEpvdXJuZXlSZXNwb25zZRIdCgVldmVudBgBIAEoCzIOLndlaXIudjEuRXZlbnQSIgoIc3RhdGlvbnMYAiADKAsyEC53ZWlyLnYxLlN0YXRpb24SJAoJaW5fZmxpZ2h0GAMgAygLMhEud2Vpci52MS5JbkZsaWdodBIvCgtvdGhlcl90aW1lcxgEIAMoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJdHJ1bmNhdGVkGAUgASgIEg8KB3Vua25vd24YBiADKAkitAcKB1N0YXRpb24SKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASJgoIcG9zaXRpb24YAiABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEi0KCGFjY2VwdGVkGAMgASgLMhkud2Vpci52MS5TdGF0aW9uLkFjY2VwdGVkSAASKQoGc3RvcmVkGAQgASgLMhcud2Vpci52MS5TdGF0aW9uLlN0b3JlZEgAEi8KCWR1cGxpY2F0ZRgFIAEoCzIaLndlaXIudjEuU3RhdGlvbi5EdXBsaWNhdGVIABI2Cg1kZWFkX2xldHRlcmVkGAYgASgLMh0ud2Vpci52MS5TdGF0aW9uLkRlYWRMZXR0ZXJlZEgAEi0KCHJlcGxheWVkGAcgASgLMhkud2Vpci52MS5TdGF0aW9uLlJlcGxheWVkSAASKwoHc2tpcHBlZBgIIAEoCzIYLndlaXIudjEuU3RhdGlvbi5Ta2lwcGVkSAASMAoKZmFubmVkX291dBgJIAEoCzIaLndlaXIudjEuU3RhdGlvbi5GYW5uZWRPdXRIABIlCghkZWxpdmVyeRgKIAEoCzIRLndlaXIudjEuRGVsaXZlcnlIABItCghyZWNvcmRlZBgLIAEoCzIZLndlaXIudjEuU3RhdGlvbi5SZWNvcmRlZEgAGk4KCFJlY29yZGVkEg0KBWVudHJ5GAEgASgJEg0KBXN0YXRlGAIgASgJEhAKCGZhaWx1cmVzGAMgASgFEhIKCmxhc3RfZXJyb3IYBCABKAkaHQoIQWNjZXB0ZWQSEQoJcHJpbmNpcGFsGAEgASgJGggKBlN0b3JlZBocCglEdXBsaWNhdGUSDwoHZGlmZmVycxgBIAEoCBpUCgxEZWFkTGV0dGVyZWQSEwoLZGVhZF9sZXR0ZXIYASABKAkSDgoGcmVhc29uGAIgASgJEg4KBmRldGFpbBgDIAEoCRIPCgdhdHRlbXB0GAQgASgFGlIKCFJlcGxheWVkEhMKC2RlYWRfbGV0dGVyGAEgASgJEg8KB2F0dGVtcHQYAiABKAUSEQoJcHJpbmNpcGFsGAMgASgJEg0KBWNhdXNlGAQgASgJGj8KB1NraXBwZWQSDAoEa2luZBgBIAEoCRITCgtmcm9tX29mZnNldBgCIAEoAxIRCgl0b19vZmZzZXQYAyABKAMaIwoJRmFubmVkT3V0EhYKDmRlbGl2ZXJ5X2NvdW50GAEgASgFQgkKB3N0YXRpb24ifAoISW5GbGlnaHQSJgoIcG9zaXRpb24YASABKAsyFC53ZWlyLnYxLkxvZ1Bvc2l0aW9uEhcKCmhpZ2hfd2F0ZXIYAiABKANIAIgBARIUCgdsb2dfZW5kGAMgASgDSAGIAQFCDQoLX2hpZ2hfd2F0ZXJCCgoIX2xvZ19lbmQqcgoHU3VtbWFyeRIXChNTVU1NQVJZX1VOU1BFQ0lGSUVEEAASEgoOU1VNTUFSWV9GQUNFVFMQARIVChFTVU1NQVJZX0hJU1RPR1JBTRACEhEKDVNVTU1BUllfVE9UQUwQAxIQCgxTVU1NQVJZX05PTkUQBDLzAwoNU2VhcmNoU2VydmljZRJfCgxTZWFyY2hFdmVudHMSHC53ZWlyLnYxLlNlYXJjaEV2ZW50c1JlcXVlc3QaHS53ZWlyLnYxLlNlYXJjaEV2ZW50c1Jlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSUwoIR2V0RXZlbnQSGC53ZWlyLnYxLkdldEV2ZW50UmVxdWVzdBoZLndlaXIudjEuR2V0RXZlbnRSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkEmgKD0dldEV2ZW50Sm91cm5leRIfLndlaXIudjEuR2V0RXZlbnRKb3VybmV5UmVxdWVzdBogLndlaXIudjEuR2V0RXZlbnRKb3VybmV5UmVzcG9uc2UiEpACAYrnGAtldmVudHMucmVhZBJfCgxXYWl0Rm9yRXZlbnQSHC53ZWlyLnYxLldhaXRGb3JFdmVudFJlcXVlc3QaHS53ZWlyLnYxLldhaXRGb3JFdmVudFJlc3BvbnNlIhKQAgGK5xgLZXZlbnRzLnJlYWQSYQoMRXhwb3J0RXZlbnRzEhwud2Vpci52MS5FeHBvcnRFdmVudHNSZXF1ZXN0Gh0ud2Vpci52MS5FeHBvcnRFdmVudHNSZXNwb25zZSISkAIBiucYC2V2ZW50cy5yZWFkMAFiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_event, file_weir_v1_options]);
 
 /**
  * Request for SearchEvents.
@@ -61,6 +61,15 @@ export type SearchEventsRequest = Message<"weir.v1.SearchEventsRequest"> & {
    * @generated from field: repeated weir.v1.Summary summaries = 5;
    */
   summaries: Summary[];
+
+  /**
+   * Returns what was found within a short time budget (WEIR_SEARCH_PARTIAL_BUDGET, 500 ms by default) instead of timing
+   * out. A page may then have fewer events than page_size, or none, and still have a next_page_token. Every call makes
+   * progress, and following the tokens gives exactly the full result.
+   *
+   * @generated from field: bool allow_partial = 6;
+   */
+  allowPartial: boolean;
 };
 
 /**
@@ -118,6 +127,21 @@ export type SearchEventsResponse = Message<"weir.v1.SearchEventsResponse"> & {
    * @generated from field: repeated weir.v1.MissingSummary missing = 6;
    */
   missing: MissingSummary[];
+
+  /**
+   * Set if the time budget of allow_partial ended this page: the event time that the search has reached. Later pages
+   * have only events at or beyond this time, in the requested order.
+   *
+   * @generated from field: google.protobuf.Timestamp searched_to = 7;
+   */
+  searchedTo?: Timestamp | undefined;
+
+  /**
+   * The summaries that cover only part of the time range, because the time budget of allow_partial ran out.
+   *
+   * @generated from field: repeated weir.v1.PartialSummary partial_summaries = 8;
+   */
+  partialSummaries: PartialSummary[];
 };
 
 /**
@@ -348,6 +372,41 @@ export const MissingSummarySchema: GenMessage<MissingSummary> = /*@__PURE__*/
   messageDesc(file_weir_v1_search, 8);
 
 /**
+ * The time range that a summary covers. It is exactly the summary of the filter with this bound added.
+ *
+ * @generated from message weir.v1.PartialSummary
+ */
+export type PartialSummary = Message<"weir.v1.PartialSummary"> & {
+  /**
+   * The summary that is partial.
+   *
+   * @generated from field: weir.v1.Summary summary = 1;
+   */
+  summary: Summary;
+
+  /**
+   * Set for the order "time desc": only events at or after this time are counted.
+   *
+   * @generated from field: google.protobuf.Timestamp start_time = 2;
+   */
+  startTime?: Timestamp | undefined;
+
+  /**
+   * Set for the order "time": only events before this time are counted.
+   *
+   * @generated from field: google.protobuf.Timestamp end_time = 3;
+   */
+  endTime?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message weir.v1.PartialSummary.
+ * Use `create(PartialSummarySchema)` to create a new message.
+ */
+export const PartialSummarySchema: GenMessage<PartialSummary> = /*@__PURE__*/
+  messageDesc(file_weir_v1_search, 9);
+
+/**
  * Request for ExportEvents.
  *
  * @generated from message weir.v1.ExportEventsRequest
@@ -374,6 +433,13 @@ export type ExportEventsRequest = Message<"weir.v1.ExportEventsRequest"> & {
    * @generated from field: string page_token = 3;
    */
   pageToken: string;
+
+  /**
+   * Makes a slow scan report its progress instead of timing out. Messages may then have no events.
+   *
+   * @generated from field: bool allow_partial = 4;
+   */
+  allowPartial: boolean;
 };
 
 /**
@@ -381,7 +447,7 @@ export type ExportEventsRequest = Message<"weir.v1.ExportEventsRequest"> & {
  * Use `create(ExportEventsRequestSchema)` to create a new message.
  */
 export const ExportEventsRequestSchema: GenMessage<ExportEventsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 9);
+  messageDesc(file_weir_v1_search, 10);
 
 /**
  * One batch of exported events.
@@ -402,6 +468,13 @@ export type ExportEventsResponse = Message<"weir.v1.ExportEventsResponse"> & {
    * @generated from field: string next_page_token = 2;
    */
   nextPageToken: string;
+
+  /**
+   * Set while allow_partial is scanning: the event time that the export has reached.
+   *
+   * @generated from field: google.protobuf.Timestamp searched_to = 3;
+   */
+  searchedTo?: Timestamp | undefined;
 };
 
 /**
@@ -409,7 +482,7 @@ export type ExportEventsResponse = Message<"weir.v1.ExportEventsResponse"> & {
  * Use `create(ExportEventsResponseSchema)` to create a new message.
  */
 export const ExportEventsResponseSchema: GenMessage<ExportEventsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 10);
+  messageDesc(file_weir_v1_search, 11);
 
 /**
  * Request for GetEvent.
@@ -438,7 +511,7 @@ export type GetEventRequest = Message<"weir.v1.GetEventRequest"> & {
  * Use `create(GetEventRequestSchema)` to create a new message.
  */
 export const GetEventRequestSchema: GenMessage<GetEventRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 11);
+  messageDesc(file_weir_v1_search, 12);
 
 /**
  * Response for GetEvent.
@@ -466,7 +539,7 @@ export type GetEventResponse = Message<"weir.v1.GetEventResponse"> & {
  * Use `create(GetEventResponseSchema)` to create a new message.
  */
 export const GetEventResponseSchema: GenMessage<GetEventResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 12);
+  messageDesc(file_weir_v1_search, 13);
 
 /**
  * Request for WaitForEvent.
@@ -509,7 +582,7 @@ export type WaitForEventRequest = Message<"weir.v1.WaitForEventRequest"> & {
  * Use `create(WaitForEventRequestSchema)` to create a new message.
  */
 export const WaitForEventRequestSchema: GenMessage<WaitForEventRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 13);
+  messageDesc(file_weir_v1_search, 14);
 
 /**
  * Response for WaitForEvent.
@@ -560,7 +633,7 @@ export type WaitForEventResponse = Message<"weir.v1.WaitForEventResponse"> & {
  * Use `create(WaitForEventResponseSchema)` to create a new message.
  */
 export const WaitForEventResponseSchema: GenMessage<WaitForEventResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 14);
+  messageDesc(file_weir_v1_search, 15);
 
 /**
  * Request for GetEventJourney.
@@ -597,7 +670,7 @@ export type GetEventJourneyRequest = Message<"weir.v1.GetEventJourneyRequest"> &
  * Use `create(GetEventJourneyRequestSchema)` to create a new message.
  */
 export const GetEventJourneyRequestSchema: GenMessage<GetEventJourneyRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 15);
+  messageDesc(file_weir_v1_search, 16);
 
 /**
  * Response for GetEventJourney.
@@ -655,7 +728,7 @@ export type GetEventJourneyResponse = Message<"weir.v1.GetEventJourneyResponse">
  * Use `create(GetEventJourneyResponseSchema)` to create a new message.
  */
 export const GetEventJourneyResponseSchema: GenMessage<GetEventJourneyResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 16);
+  messageDesc(file_weir_v1_search, 17);
 
 /**
  * One step in an event's journey.
@@ -765,7 +838,7 @@ export type Station = Message<"weir.v1.Station"> & {
  * Use `create(StationSchema)` to create a new message.
  */
 export const StationSchema: GenMessage<Station> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17);
+  messageDesc(file_weir_v1_search, 18);
 
 /**
  * An application recorded the event in a transactional outbox. `position` is set once it is published. The step is
@@ -811,7 +884,7 @@ export type Station_Recorded = Message<"weir.v1.Station.Recorded"> & {
  * Use `create(Station_RecordedSchema)` to create a new message.
  */
 export const Station_RecordedSchema: GenMessage<Station_Recorded> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 0);
+  messageDesc(file_weir_v1_search, 18, 0);
 
 /**
  * The event was accepted and written to Kafka.
@@ -832,7 +905,7 @@ export type Station_Accepted = Message<"weir.v1.Station.Accepted"> & {
  * Use `create(Station_AcceptedSchema)` to create a new message.
  */
 export const Station_AcceptedSchema: GenMessage<Station_Accepted> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 1);
+  messageDesc(file_weir_v1_search, 18, 1);
 
 /**
  * The event's row was committed. `position` is the record that the row came from.
@@ -847,7 +920,7 @@ export type Station_Stored = Message<"weir.v1.Station.Stored"> & {
  * Use `create(Station_StoredSchema)` to create a new message.
  */
 export const Station_StoredSchema: GenMessage<Station_Stored> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 2);
+  messageDesc(file_weir_v1_search, 18, 2);
 
 /**
  * A later record had the same source, id and time, so it did not get its own row.
@@ -869,7 +942,7 @@ export type Station_Duplicate = Message<"weir.v1.Station.Duplicate"> & {
  * Use `create(Station_DuplicateSchema)` to create a new message.
  */
 export const Station_DuplicateSchema: GenMessage<Station_Duplicate> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 3);
+  messageDesc(file_weir_v1_search, 18, 3);
 
 /**
  * The record could not be stored and became a dead letter.
@@ -912,7 +985,7 @@ export type Station_DeadLettered = Message<"weir.v1.Station.DeadLettered"> & {
  * Use `create(Station_DeadLetteredSchema)` to create a new message.
  */
 export const Station_DeadLetteredSchema: GenMessage<Station_DeadLettered> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 4);
+  messageDesc(file_weir_v1_search, 18, 4);
 
 /**
  * A dead letter's record was republished. `position` is the new record.
@@ -955,7 +1028,7 @@ export type Station_Replayed = Message<"weir.v1.Station.Replayed"> & {
  * Use `create(Station_ReplayedSchema)` to create a new message.
  */
 export const Station_ReplayedSchema: GenMessage<Station_Replayed> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 5);
+  messageDesc(file_weir_v1_search, 18, 5);
 
 /**
  * The consumer moved past the position without reading a record.
@@ -994,7 +1067,7 @@ export type Station_Skipped = Message<"weir.v1.Station.Skipped"> & {
  * Use `create(Station_SkippedSchema)` to create a new message.
  */
 export const Station_SkippedSchema: GenMessage<Station_Skipped> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 6);
+  messageDesc(file_weir_v1_search, 18, 6);
 
 /**
  * Deliveries were created together with the event's row. There is no such station if no subscription matched, or
@@ -1016,7 +1089,7 @@ export type Station_FannedOut = Message<"weir.v1.Station.FannedOut"> & {
  * Use `create(Station_FannedOutSchema)` to create a new message.
  */
 export const Station_FannedOutSchema: GenMessage<Station_FannedOut> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 17, 7);
+  messageDesc(file_weir_v1_search, 18, 7);
 
 /**
  * A record that has not been consumed.
@@ -1052,7 +1125,7 @@ export type InFlight = Message<"weir.v1.InFlight"> & {
  * Use `create(InFlightSchema)` to create a new message.
  */
 export const InFlightSchema: GenMessage<InFlight> = /*@__PURE__*/
-  messageDesc(file_weir_v1_search, 18);
+  messageDesc(file_weir_v1_search, 19);
 
 /**
  * A summary of all matching events that can be returned with a page.
@@ -1123,7 +1196,7 @@ export const SearchService: GenService<{
    *   negative, order_by or a summary is unknown, or page_token is malformed or belongs to another filter or order
    *   (INVALID_PAGE_TOKEN).
    * - DEADLINE_EXCEEDED (QUERY_TIMEOUT) if the page exceeds the statement timeout. The message suggests how to narrow
-   *   the filter.
+   *   the filter. With allow_partial, a slow search returns a partial page instead.
    * - UNAVAILABLE, with RetryInfo, if too many searches are running (SEARCH_CAPACITY) or PostgreSQL is unavailable
    *   (DATABASE_UNAVAILABLE).
    *
