@@ -240,7 +240,7 @@ describe("docs/webhooks.md", () => {
 
   /** Runs the page's first command that starts with these words. */
   function runFromPage(start: string, port: string, ...more: readonly string[]): Promise<Run> {
-    const line = new RegExp(`^npx weir (${start}.*)$`, "m").exec(page)![1]!.replace("3000", port);
+    const line = new RegExp(`^weir (${start}.*)$`, "m").exec(page)![1]!.replace("3000", port);
     const [first, ...rest] = [...line.matchAll(/'([^']*)'|\S+/g)].map(([word, quoted]) => quoted ?? word);
     return weir(first!, ...rest, ...more);
   }
