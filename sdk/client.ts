@@ -1,3 +1,4 @@
+import { type Timestamp, timestampDate } from "@bufbuild/protobuf/wkt";
 import { type CallOptions, type Client, createClient } from "@connectrpc/connect";
 import type { WeirAdminClient } from "./admin.ts";
 import { fromNewEvent, type NewEvent, type PlainEvent, toPlainEvent } from "./cloudevents/plain-event.ts";
@@ -20,6 +21,11 @@ export interface EventQuery {
   readonly orderBy?: string | undefined;
   /** Events per page. Default 50, maximum 500. */
   readonly pageSize?: number | undefined;
+  /**
+   * Called repeatedly while a filter that no index serves is scanning, with the event time that the scan has reached. To
+   * stop the scan, abort the call's `signal`.
+   */
+  readonly onProgress?: ((searchedTo: Date) => void) | undefined;
 }
 
 /** Selects the events of `list`. */
@@ -73,8 +79,8 @@ export interface WeirClient extends WeirDeliveryClient {
   /** Finds events: searchEvents, getEvent, exportEvents. getEventJourney locates an event even if it is not stored. */
   readonly search: Client<typeof SearchService>;
   /**
-   * Yields all matching events, without their data. Pages are fetched as the loop reaches them. To get plain objects or
-   * the data, use `list`.
+   * Yields all matching events, without their data. Pages are fetched as the loop reaches them, and a slow scan
+   * yields events as it finds them. To get plain objects or the data, use `list`.
    *
    * @example
    * ```ts
@@ -122,21 +128,21 @@ export function createWeirClient(options: WeirClientOptions): WeirClient {
     const { filter = "", orderBy = "", pageSize = 0 } = query;
     let pageToken = "";
     do {
-      const request = { filter, orderBy, pageSize, pageToken, summaries: [Summary.NONE] };
+      const request = { filter, orderBy, pageSize, pageToken, summaries: [Summary.NONE], allowPartial: true };
       const page = await search.searchEvents(request, callOptions);
-      yield* page.events;
+      yield* eventsOf(page, query);
       pageToken = page.nextPageToken;
     } while (pageToken !== "");
   };
 
   async function* eventsWithData(query: EventQuery, callOptions: CallOptions = {}): AsyncIterable<Event> {
-    const request = { filter: query.filter ?? "", orderBy: query.orderBy || "time desc" };
+    const request = { filter: query.filter ?? "", orderBy: query.orderBy || "time desc", allowPartial: true };
     // Leaving the loop does not close a Connect stream.
     const done = new AbortController();
     const signal = AbortSignal.any([done.signal, ...(callOptions.signal ? [callOptions.signal] : [])]);
     try {
       for await (const page of search.exportEvents(request, { timeoutMs: 0, ...callOptions, signal }))
-        yield* page.events;
+        yield* eventsOf(page, query);
     } finally {
       done.abort();
     }
@@ -166,4 +172,13 @@ export function createWeirClient(options: WeirClientOptions): WeirClient {
     deliveries: lazyService(async () => (await delivery()).deliveries),
     consume: async (...args) => await (await delivery()).consume(...args),
   };
+}
+
+/** Yields a response's events, then reports its progress. */
+function* eventsOf(
+  { events, searchedTo }: { readonly events: readonly Event[]; readonly searchedTo?: Timestamp | undefined },
+  { onProgress }: EventQuery,
+): Iterable<Event> {
+  yield* events;
+  if (searchedTo) onProgress?.(timestampDate(searchedTo));
 }

@@ -31,6 +31,8 @@ export {
   type Histogram,
   type InFlight,
   type MissingSummary,
+  type PartialSummary,
+  type SearchEventsResponse,
   SearchService,
   type Station,
   Summary,

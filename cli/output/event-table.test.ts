@@ -2,7 +2,7 @@ import { stripVTControlCharacters } from "node:util";
 import { describe, expect, test } from "vitest";
 
 import { cloudEvent, type CloudEventInit, type Event, Severity } from "../../sdk/index.ts";
-import { createEventTable } from "./event-table.ts";
+import { createEventTable, createResultTable } from "./event-table.ts";
 
 function found(init: Partial<CloudEventInit> = {}, severity: Severity = Severity.UNSPECIFIED): Event {
   const time = "2026-11-01T09:30:00.123456Z";
@@ -58,4 +58,17 @@ describe("an event row", () => {
     delete event.cloudEvent!.attributes["time"];
     expect(stripVTControlCharacters(createEventTable(100).row(event))).toMatch(/^1970-01-01T00:00:00\.001Z /);
   });
+});
+
+test("a result table has one header, widens for later pages, and never truncates a name", () => {
+  const table = createResultTable();
+  const name = `events/${"n".repeat(100)}`;
+  const pages = [{ type: "t" }, { type: "longer", subject: "s".repeat(50) }];
+  const text = pages.map((init) => table([{ ...found(init, Severity.WARN), name }])).join("");
+  expect(stripVTControlCharacters(text).split("\n")).toEqual([
+    "TIME                      LEVEL  TYPE  SUBJECT  EVENT",
+    `2026-11-01T09:30:00.123Z  WARN   t              ${name}`,
+    `2026-11-01T09:30:00.123Z  WARN   longer  ${"s".repeat(39)}…  ${name}`,
+    "",
+  ]);
 });

@@ -15,6 +15,7 @@ const SEVERITY_WIDTH = 5;
 /** The width of the time and severity columns, including their separators. */
 const LEFT_WIDTH = TIME_WIDTH + SEVERITY_WIDTH + 4;
 const MIN_WIDTH = 80;
+const MAX_COLUMN_WIDTH = 40;
 
 /** Indexed by Severity. */
 const SEVERITY_NAMES = ["", "TRACE", "DEBUG", "INFO", "WARN", "ERROR", "FATAL"];
@@ -36,28 +37,49 @@ export function createEventTable(columns: number): EventTable {
   // Type and source are the most informative. The id comes last and takes the remaining width.
   const available = Math.max(columns, MIN_WIDTH) - LEFT_WIDTH;
   const [type, source, subject] = [0.34, 0.24, 0.18].map((part) => Math.floor(available * part));
+  const rest = available - type! - source! - subject! - 6;
   return {
-    row(event) {
-      const { cloudEvent, severity } = event;
-      const cells = [
-        fit(cloudEvent?.type ?? "", type!),
-        fit(cloudEvent?.source ?? "", source!),
-        fit(attributeOf(cloudEvent, "subject") ?? "", subject!),
-      ];
-      const rest = available - type! - source! - subject! - 6;
-      const level = fit(SEVERITY_NAMES[severity] ?? "", SEVERITY_WIDTH);
-      const style = STYLES[severity];
-      const time = fit(timeOf(event), TIME_WIDTH);
-      const row = [
-        styleText("dim", time),
-        style === undefined ? level : styleText(style, level),
-        ...cells,
-        styleText("dim", truncate(cloudEvent?.id ?? "", rest, "end")),
-      ];
-      return `${row.join("  ")}\n`;
-    },
+    row: (event) =>
+      formatRow(event, [
+        fit(typeOf(event), type!),
+        fit(event.cloudEvent?.source ?? "", source!),
+        fit(subjectOf(event), subject!),
+        styleText("dim", truncate(event.cloudEvent?.id ?? "", rest, "end")),
+      ]),
   };
 }
+
+/**
+ * Creates a table of search results, as a function that formats one page at a time. The first rows come with a header,
+ * and the columns widen to fit each page. The last column is the event's name, which is never truncated, so that it can
+ * be pasted into `weir get` or `weir where`.
+ */
+export function createResultTable(): (page: readonly Event[]) => string {
+  let [type, subject, hasHeader] = ["TYPE".length, "SUBJECT".length, false];
+  const widthOf = (width: number, cells: readonly string[]): number =>
+    Math.min(MAX_COLUMN_WIDTH, Math.max(width, ...cells.map(({ length }) => length)));
+  return (page) => {
+    [type, subject] = [widthOf(type, page.map(typeOf)), widthOf(subject, page.map(subjectOf))];
+    const titles = [fit("TIME", TIME_WIDTH), "LEVEL", fit("TYPE", type), fit("SUBJECT", subject), "EVENT"];
+    const header = hasHeader ? "" : `${styleText("bold", titles.join("  "))}\n`;
+    hasHeader = true;
+    const rows = page.map((event) =>
+      formatRow(event, [fit(typeOf(event), type), fit(subjectOf(event), subject), event.name]),
+    );
+    return header + rows.join("");
+  };
+}
+
+/** A line with the event's time and severity, followed by `cells`. */
+function formatRow(event: Event, cells: readonly string[]): string {
+  const level = fit(SEVERITY_NAMES[event.severity] ?? "", SEVERITY_WIDTH);
+  const style = STYLES[event.severity];
+  const time = styleText("dim", fit(timeOf(event), TIME_WIDTH));
+  return `${[time, style === undefined ? level : styleText(style, level), ...cells].join("  ")}\n`;
+}
+
+const typeOf = ({ cloudEvent }: Event): string => cloudEvent?.type ?? "";
+const subjectOf = ({ cloudEvent }: Event): string => attributeOf(cloudEvent, "subject") ?? "";
 
 /** The event's time, or its receive time if it has none. */
 function timeOf({ cloudEvent, receiveTime }: Event): string {

@@ -1,14 +1,26 @@
 const REDRAW_MS = 200;
 const BAR_WIDTH = 24;
 
+/** A progress line. Disposing of it erases it. */
+export interface Progress extends Disposable {
+  /** Erases the line until the next redraw, so that other output can be written to the same terminal. */
+  clear(): void;
+}
+
 /** Redraws `line()` five times a second until disposed. Does nothing if the stream is not a terminal. */
-export function showProgress(stream: NodeJS.WriteStream, line: () => string): Disposable {
-  if (!stream.isTTY) return { [Symbol.dispose]: () => {} };
-  const clear = (): void => void stream.write("\r\u001b[K");
-  const draw = (): void => void stream.write(`\r\u001b[K${line().slice(0, stream.columns - 1)}`);
+export function showProgress(stream: NodeJS.WriteStream, line: () => string): Progress {
+  if (!stream.isTTY) return { clear: () => {}, [Symbol.dispose]: () => {} };
+  let isVisible = false;
+  const show = (text: string): void => {
+    if (isVisible || text !== "") stream.write(`\r\u001b[K${text.slice(0, stream.columns - 1)}`);
+    isVisible = text !== "";
+  };
+  const clear = (): void => show("");
+  const draw = (): void => show(line());
   const timer = setInterval(draw, REDRAW_MS);
   draw();
   return {
+    clear,
     [Symbol.dispose]() {
       clearInterval(timer);
       clear();

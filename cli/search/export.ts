@@ -14,12 +14,14 @@ import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { Code, hasCode, reportFailure } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
+import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { openOutput, type Output } from "../output/output.ts";
 import { formatCount, formatRate, showProgress } from "../output/progress.ts";
 import { createResumePoint, type ResumePoint } from "../output/resume-point.ts";
 import { CSV_HEADER, hidesText, toCsvRow, toReadableLine } from "./export-formats.ts";
+import { describeScan } from "./scan-progress.ts";
 
 const FORMATS = { exact: toJsonLine, readable: toReadableLine, csv: toCsvRow };
 
@@ -79,10 +81,15 @@ async function exportEvents(options: Options, filter = ""): Promise<number> {
   const { url, client } = connect(options, createWeirClient);
   using stop = stopOnSignals();
   const output = openOutput(stop.signal);
-  const request = { filter, orderBy: options.oldest ? "time" : "time desc", pageToken: options.resume ?? "" };
+  const request = {
+    filter,
+    orderBy: options.oldest ? "time" : "time desc",
+    pageToken: options.resume ?? "",
+    allowPartial: true,
+  };
   const resumePoint = createResumePoint(output, request.pageToken);
   const started = performance.now();
-  let written = 0;
+  let [written, scanned] = [0, ""];
   let error: unknown;
   let encoded = 0;
   const format = (event: Event): string => {
@@ -92,14 +99,23 @@ async function exportEvents(options: Options, filter = ""): Promise<number> {
   };
   const header = options.format === "csv" && options.resume === undefined ? CSV_HEADER : "";
   {
-    const line = (): string =>
-      `${formatCount(written)} events written, ${formatRate(written, performance.now() - started)}`;
-    // On a terminal, a progress line would be mixed in with the events.
-    using _ = output.isTerminal ? undefined : showProgress(process.stderr, line);
+    // On a terminal, the events themselves show the progress, except during a scan.
+    using progress = showProgress(process.stderr, () =>
+      output.isTerminal && scanned === ""
+        ? ""
+        : `${formatCount(written)} events written${scanned || `, ${formatRate(written, performance.now() - started)}`}`,
+    );
+    const write = (text: string): Promise<boolean> => {
+      if (output.isTerminal) progress.clear();
+      return output.write(text);
+    };
     const signal = AbortSignal.any([stop.signal, output.closed]);
     error = await copy(
-      { client, output, request, resumePoint, signal, header, format },
-      (events) => (written += events),
+      { client, write, request, resumePoint, signal, header, format },
+      (events, searchedTo) => {
+        written += events;
+        scanned = describeScan(searchedTo, options.oldest);
+      },
     );
   }
   if (await output.wasClosedByReader()) return 3;
@@ -116,7 +132,7 @@ async function exportEvents(options: Options, filter = ""): Promise<number> {
   if (request.pageToken !== "") {
     const flag = resumePoint.position === "" ? "" : ` with --resume ${resumePoint.position}`;
     process.stderr.write(
-      `Interrupted after ${formatCount(written)} events. To resume, run the same command${flag} >> FILE\n${resumePoint.note}`,
+      `Interrupted after ${formatCount(written)} events${scanned}. To resume, run the same command${flag} >> FILE\n${resumePoint.note}`,
     );
   }
   return output.end(code);
@@ -129,38 +145,43 @@ function isTransient(error: WeirError): boolean {
 
 interface Copy {
   readonly client: WeirClient;
-  readonly output: Output;
+  readonly write: Output["write"];
   /** `pageToken` advances as events are written. */
-  readonly request: { readonly filter: string; readonly orderBy: string; pageToken: string };
+  readonly request: {
+    readonly filter: string;
+    readonly orderBy: string;
+    readonly allowPartial: boolean;
+    pageToken: string;
+  };
   readonly resumePoint: ResumePoint<string>;
   readonly signal: AbortSignal;
-  /** Written with the first events, so that an export that is rejected writes nothing. */
+  /** Written with the first message, so that an export that is rejected writes nothing. */
   readonly header: string;
   readonly format: (event: Event) => string;
 }
 
 /** Writes all remaining events, reconnecting as needed. Resolves with the error that stopped it early, if any. */
 async function copy(
-  { client, output, request, resumePoint, signal, header, format }: Copy,
-  onWritten: (events: number) => void,
+  { client, write, request, resumePoint, signal, header, format }: Copy,
+  onWritten: (events: number, searchedTo: Timestamp | undefined) => void,
 ): Promise<unknown> {
   let prefix = header;
   for (let attempts = 0; ;) {
     try {
       // The server limits the lifetime of a stream. Reaching that limit is retried like a broken connection.
-      for await (const { events, nextPageToken } of client.search.exportEvents(request, {
+      for await (const { events, nextPageToken, searchedTo } of client.search.exportEvents(request, {
         signal,
         timeoutMs: 0,
       })) {
         const text = prefix + events.map(format).join("");
-        if (!(await output.write(text))) return signal.reason;
+        if (text !== "" && !(await write(text))) return signal.reason;
         prefix = "";
         request.pageToken = nextPageToken;
         resumePoint.advance(nextPageToken, text);
-        onWritten(events.length);
+        onWritten(events.length, searchedTo);
         attempts = 0;
       }
-      if (prefix !== "") await output.write(prefix);
+      if (prefix !== "") await write(prefix);
       return undefined;
     } catch (error) {
       attempts += 1;

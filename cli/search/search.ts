@@ -1,11 +1,13 @@
-import { createWeirClient, Summary, type Total } from "../../sdk/index.ts";
+import { createWeirClient, type Event, type SearchEventsResponse, Summary } from "../../sdk/index.ts";
 import { filterArgument, integer } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { stopOnSignals } from "../command/stop.ts";
 import { toJsonLine } from "../output/event-json.ts";
+import { createResultTable } from "../output/event-table.ts";
 import { openOutput } from "../output/output.ts";
-import { formatCount } from "../output/progress.ts";
-import { createResultTable, type ResultTable } from "./table.ts";
+import { formatCount, showProgress } from "../output/progress.ts";
+import { describeScan } from "./scan-progress.ts";
 
 interface Options extends ConnectionOptions {
   readonly limit: number;
@@ -20,7 +22,8 @@ export function define(command: WeirCommand): void {
   command
     .description(
       "Search stored events, newest first. To see their data, use weir get or weir export.\n\n" +
-        "On a terminal, prints a table and the total number of matches. Otherwise prints one JSON CloudEvent per line.",
+        "On a terminal, prints a table and the total number of matches. Otherwise prints one JSON CloudEvent per line. " +
+        "If no index serves the filter, events are printed as they are found, and Ctrl-C stops the search.",
     )
     .addArgument(filterArgument("severity >= ERROR time >= now-1h"))
     .option("--limit <n>", "maximum number of events", integer(1), 50)
@@ -30,38 +33,62 @@ export function define(command: WeirCommand): void {
     .exitCodes({
       0: "success, even if nothing matched",
       2: "invalid arguments or filter",
-      3: "the search failed",
+      3: "the search failed or was interrupted",
     })
     .handler(search);
 }
 
 async function search(options: Options, filter = ""): Promise<number> {
   const { client } = connect(options, createWeirClient);
-  const output = openOutput();
+  using stop = stopOnSignals();
+  const output = openOutput(stop.signal);
+  const signal = AbortSignal.any([stop.signal, output.closed]);
   const isTable = output.isTerminal && !options.json;
-  const orderBy = options.oldest ? "time" : "time desc";
-  let [pageToken, shown] = ["", 0];
-  let total: Total | undefined;
-  let table: ResultTable | undefined;
-  do {
-    const summaries = [isTable && pageToken === "" ? Summary.TOTAL : Summary.NONE];
-    const pageSize = Math.min(options.limit - shown, MAX_PAGE_SIZE);
-    const page = await client.search.searchEvents({ filter, orderBy, pageSize, pageToken, summaries });
-    total ??= page.total;
-    if (isTable && table === undefined && page.events.length > 0) {
-      table = createResultTable(page.events);
-      await output.write(table.header);
-    }
-    if (page.events.length > 0) await output.write(page.events.map(table?.row ?? toJsonLine).join(""));
-    shown += page.events.length;
-    pageToken = page.nextPageToken;
-  } while (pageToken !== "" && shown < options.limit && !output.closed.aborted);
-  if (isTable) await output.write(`${footer(shown, total)}\n`);
+  const format = isTable
+    ? createResultTable()
+    : (events: readonly Event[]) => events.map(toJsonLine).join("");
+  const request = { filter, orderBy: options.oldest ? "time" : "time desc", allowPartial: true };
+  let [pageToken, shown, scanned] = ["", 0, ""];
+  let total: string | undefined;
+  try {
+    using progress = showProgress(
+      process.stderr,
+      () => scanned && `${formatCount(shown)} events found${scanned}`,
+    );
+    do {
+      const summaries = [isTable && pageToken === "" ? Summary.TOTAL : Summary.NONE];
+      const pageSize = Math.min(options.limit - shown, MAX_PAGE_SIZE);
+      const page = await client.search.searchEvents(
+        { ...request, pageSize, pageToken, summaries },
+        { signal },
+      );
+      total ??= totalOf(page);
+      if (page.events.length > 0) {
+        progress.clear();
+        await output.write(format(page.events));
+      }
+      shown += page.events.length;
+      [pageToken, scanned] = [page.nextPageToken, describeScan(page.searchedTo, options.oldest)];
+    } while (pageToken !== "" && shown < options.limit);
+  } catch (error) {
+    if (!signal.aborted) throw error;
+    if (await output.wasClosedByReader()) return 0;
+    process.stderr.write(`Interrupted after ${formatCount(shown)} events${scanned}.\n`);
+    return output.end(3);
+  }
+  if (isTable) await output.write(`${footer(shown, pageToken === "" ? formatCount(shown) : total)}\n`);
   return 0;
 }
 
-function footer(shown: number, total: Total | undefined): string {
-  if (total === undefined) return `${formatCount(shown)} events shown. Counting all matches timed out.`;
-  const all = total.capped ? "more than 10,000" : formatCount(Number(total.count));
-  return shown === 0 ? "No events match." : `${formatCount(shown)} of ${all} events.`;
+/** Undefined unless all matches were counted. */
+function totalOf({ total, partialSummaries }: SearchEventsResponse): string | undefined {
+  if (total === undefined || partialSummaries.length > 0) return undefined;
+  return total.capped ? "more than 10,000" : formatCount(Number(total.count));
+}
+
+function footer(shown: number, total: string | undefined): string {
+  if (shown === 0) return "No events match.";
+  return total === undefined
+    ? `${formatCount(shown)} events shown. There may be more: raise --limit.`
+    : `${formatCount(shown)} of ${total} events.`;
 }
