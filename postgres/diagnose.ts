@@ -3,7 +3,7 @@ import pg from "pg";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-import { type ConnectionFacts, inspectConnection } from "./db/connection.ts";
+import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
 import { isPermissionDenied } from "./db/errors.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
 import { compareHistory } from "./schema/migrate.ts";
@@ -137,8 +137,8 @@ function unmet(facts: ConnectionFacts, name: "version" | "encoding" | "pooler"):
   return requirement && { status: "problem", ...requirement };
 }
 
-async function queryRow<Row extends pg.QueryResultRow>(client: pg.Client, text: string): Promise<Row> {
-  return (await client.query<Row>(text)).rows[0]!;
+function inspect<Row extends pg.QueryResultRow>(client: pg.Client, text: string): Promise<Row> {
+  return queryRow(client, text, STEP_TIMEOUT_MS);
 }
 
 /** SQL: whether a table exists. Unlike to_regclass, it needs no right on the schema. */
@@ -147,7 +147,7 @@ function hasTable(schema: string, table: string): string {
 }
 
 async function checkRights(client: pg.Client): Promise<Result> {
-  const { isReadOnly, canCreate, role, database, owner } = await queryRow<{
+  const { isReadOnly, canCreate, role, database, owner } = await inspect<{
     isReadOnly: boolean;
     canCreate: boolean;
     role: string;
@@ -181,7 +181,7 @@ async function checkRights(client: pg.Client): Promise<Result> {
 }
 
 async function checkReadRights(client: pg.Client): Promise<Result> {
-  const { denied } = await queryRow<{ denied: string | null }>(
+  const { denied } = await inspect<{ denied: string | null }>(
     client,
     `select min(nspname || '.' || relname) as denied from pg_class join pg_namespace n on n.oid = relnamespace
     where nspname in ('consumer', 'delivery', 'events') and relkind in ('r', 'p')
@@ -193,7 +193,7 @@ async function checkReadRights(client: pg.Client): Promise<Result> {
 }
 
 async function checkSchema(client: pg.Client): Promise<Result> {
-  const { isMigrated, taken } = await queryRow<{ isMigrated: boolean; taken: string | null }>(
+  const { isMigrated, taken } = await inspect<{ isMigrated: boolean; taken: string | null }>(
     client,
     `select ${hasTable("migration", "applied")} as "isMigrated",
       (select min(nspname::text) from pg_namespace where nspname = any ('${SCHEMAS}') and nspname <> 'migration') as taken`,
@@ -215,7 +215,7 @@ async function checkSchema(client: pg.Client): Promise<Result> {
 
 async function checkClock(client: pg.Client): Promise<Result> {
   const before = Date.now();
-  const { now } = await queryRow<{ now: string }>(
+  const { now } = await inspect<{ now: string }>(
     client,
     "select (extract(epoch from clock_timestamp()) * 1000)::int8 as now",
   );
@@ -239,7 +239,7 @@ async function checkConnectionLimit(client: pg.Client, settings: PostgresSetting
   const { database, search, tail, admin, delivery } = settings;
   const server = search.poolSize + search.exports + tail.reads + admin.poolSize + FIXED_CONNECTIONS.server;
   const worker = database.poolSize + delivery.poolSize + FIXED_CONNECTIONS.worker;
-  const { allowed } = await queryRow<{ allowed: number }>(
+  const { allowed } = await inspect<{ allowed: number }>(
     client,
     `select least(
       current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
@@ -257,7 +257,7 @@ async function checkConnectionLimit(client: pg.Client, settings: PostgresSetting
 }
 
 async function checkDurability(client: pg.Client, facts: ConnectionFacts): Promise<Result> {
-  const { fsync, fullPageWrites, replicationRole } = await queryRow<{
+  const { fsync, fullPageWrites, replicationRole } = await inspect<{
     fsync: boolean;
     fullPageWrites: boolean;
     replicationRole: string;

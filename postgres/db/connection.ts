@@ -17,8 +17,7 @@ export interface ConnectionFacts {
   readonly synchronousCommit: string;
 }
 
-// A standby rejects every query while the default isolation level is serializable.
-const READ_FACTS = `set transaction isolation level read committed;
+const READ_FACTS = `
 select pg_catalog.pg_backend_pid() as pid, pg_catalog.current_setting('server_version_num')::int / 10000 as version,
   pg_catalog.current_setting('server_encoding') as encoding,
   pg_catalog.current_setting('synchronous_commit') as "synchronousCommit"`;
@@ -46,9 +45,20 @@ export function withTimeout(text: string, timeoutMs: number): pg.QueryConfig {
   return { text, query_timeout: timeoutMs } as pg.QueryConfig;
 }
 
-async function readFacts(client: pg.ClientBase, timeoutMs: number): Promise<Facts> {
-  const results: unknown = await client.query(withTimeout(READ_FACTS, timeoutMs));
-  return (results as pg.QueryResult<Facts>[])[1]!.rows[0]!;
+/** Returns the first row of a query on a connection whose session has not been set up. */
+export async function queryRow<Row extends pg.QueryResultRow>(
+  client: pg.ClientBase,
+  text: string,
+  timeoutMs: number,
+): Promise<Row> {
+  // A standby rejects every query while the default isolation level is serializable.
+  const statements = `set transaction isolation level read committed; ${text}`;
+  const results: unknown = await client.query(withTimeout(statements, timeoutMs));
+  return (results as pg.QueryResult<Row>[])[1]!.rows[0]!;
+}
+
+function readFacts(client: pg.ClientBase, timeoutMs: number): Promise<Facts> {
+  return queryRow(client, READ_FACTS, timeoutMs);
 }
 
 /**
