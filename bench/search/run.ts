@@ -20,12 +20,14 @@ import {
   type Prepared,
   queryOf,
 } from "./queries.ts";
-import { measureServer } from "./server.ts";
+import { measureScans } from "./scans.ts";
+import { measureServer, startSearchServer } from "./server.ts";
 import { openSearchStore, type SearchStore } from "./store.ts";
 import { percentile } from "../support/statistics.ts";
 
 // `npm run bench -- search`: measures search latency over a million events or more. Each scenario runs many queries of
 // one kind with different values, each once for warm-up. Targets apply to the p95.
+// `--scans` runs only the searches that no index serves (scans.ts).
 
 /** A scenario's latency, in milliseconds. */
 export interface Latency {
@@ -46,12 +48,17 @@ export async function run(args: readonly string[]): Promise<void> {
       rows: { type: "string", default: "1000000" },
       times: { type: "string", default: "200" },
       only: { type: "string", default: "" },
+      scans: { type: "boolean", default: false },
       explain: { type: "boolean", default: false },
       "under-load": { type: "boolean", default: false },
     },
   });
   const [rows, times] = [Number(values.rows), Number(values.times)];
   await using store = await openSearchStore(rows);
+  if (values.scans) {
+    await using server = await startSearchServer(store);
+    return await measureScans(server, rows);
+  }
   process.stdout.write(
     `${times} queries per scenario over ${rows.toLocaleString("en")} events, the newest 50 of each; load ${describeLoad()}; Node.js ${process.version}\n\n`,
   );
@@ -64,7 +71,11 @@ export async function run(args: readonly string[]): Promise<void> {
   }
   if (values.explain) return;
   await measureConcurrentUsers(db, prepared);
-  await measureServer(store, prepared);
+  {
+    await using server = await startSearchServer(store);
+    await measureServer(server, prepared);
+    if (values.only === "") await measureScans(server, rows);
+  }
   if (values["under-load"]) await compareUnderLoad(store, db, prepared, rows);
 }
 

@@ -1,4 +1,4 @@
-import { createClient } from "@connectrpc/connect";
+import { type Client, createClient } from "@connectrpc/connect";
 import { createConnectTransport } from "@connectrpc/connect-node";
 
 import { SearchService, Summary } from "#gen/weir/v1/search_pb.ts";
@@ -11,11 +11,16 @@ import { type SearchStore } from "./store.ts";
 import { percentile } from "../support/statistics.ts";
 import { startServer } from "../support/weir.ts";
 
-/** Repeats the queries over RPC against a server process, to show the server's overhead. */
-export async function measureServer(store: SearchStore, prepared: Prepared): Promise<void> {
+/** A server process that reads the store, and a client for it. */
+export interface SearchServer extends AsyncDisposable {
+  readonly client: Client<typeof SearchService>;
+}
+
+/** Starts a server with default limits. */
+export async function startSearchServer(store: SearchStore): Promise<SearchServer> {
   // Searches need no Kafka.
   const broker = { address: `127.0.0.1:${await freePort()}`, [Symbol.asyncDispose]: async () => {} };
-  await using server = await startServer(
+  const server = await startServer(
     broker,
     { WEIR_DATABASE_URL: store.url, WEIR_SEARCH_FACET_EXTENSIONS: "tenant,region" },
     "weir.v1.SearchService",
@@ -33,6 +38,11 @@ export async function measureServer(store: SearchStore, prepared: Prepared): Pro
       ],
     }),
   );
+  return { client, [Symbol.asyncDispose]: async () => await server[Symbol.asyncDispose]() };
+}
+
+/** Repeats the queries over RPC against a server process, to show the server's overhead. */
+export async function measureServer({ client }: SearchServer, prepared: Prepared): Promise<void> {
   for (const [{ what, kind, target }, queries] of prepared) {
     if (kind === "later page" || kind === "summaries" || target === undefined) continue;
     // The server's `now` differs from the events' fixed `now`.
@@ -42,18 +52,24 @@ export async function measureServer(store: SearchStore, prepared: Prepared): Pro
     const summaries = kind === "all" ? [] : [Summary.NONE];
     // A new process needs a few hundred calls to warm up.
     for (const filter of inRounds(filters, MEASURED_MS)) await client.searchEvents({ filter, summaries });
-    const warm: number[] = [];
+    const [warm, withOption]: [number[], number[]] = [[], []];
     for (const filter of inRounds(filters, MEASURED_MS)) {
-      const began = performance.now();
-      await client.searchEvents({ filter, summaries });
-      warm.push(performance.now() - began);
+      // The second call finds warmer caches, so they take turns.
+      for (const allowPartial of warm.length % 2 === 0 ? [false, true] : [true, false]) {
+        const began = performance.now();
+        await client.searchEvents({ filter, summaries, allowPartial });
+        (allowPartial ? withOption : warm).push(performance.now() - began);
+      }
     }
+    const describe = (took: readonly number[]): string =>
+      `p50 ${percentile(took, 0.5).toFixed(1)} ms, p95 ${percentile(took, 0.95).toFixed(1)} ms`;
     printRow({
       what: `over RPC, one call at a time: ${what}`,
-      measured: `p50 ${percentile(warm, 0.5).toFixed(1)} ms, p95 ${percentile(warm, 0.95).toFixed(1)} ms`,
+      measured: describe(warm),
       ratio: `${(percentile(warm, 0.95) / target).toFixed(2)} of the target`,
       target: `p95 < ${target} ms`,
       isMet: percentile(warm, 0.95) < target,
+      notes: [`with allow_partial: ${describe(withOption)}`],
     });
   }
 }
