@@ -91,7 +91,7 @@ export interface Proxy extends AsyncDisposable {
   /** Keeps accepting connections, but forwards nothing in either direction. */
   silence(): void;
   /**
-   * Closes the connection the next time a client sends `text`. "before" does not forward it. "after" forwards it and
+   * Closes the connection the next time a client sends a statement that ends with `text`. "before" does not forward it. "after" forwards it and
    * drops the server's response.
    */
   breakAt(text: string, when: "before" | "after"): void;
@@ -117,7 +117,7 @@ export async function createProxy(url: string): Promise<Proxy> {
     let breakOnResponse = false;
     client.on("data", (chunk) => {
       if (silent) return;
-      if (breakpoint !== undefined && chunk.includes(breakpoint.text)) {
+      if (breakpoint !== undefined && chunk.includes(`${breakpoint.text}\0`)) {
         const { when } = breakpoint;
         breakpoint = undefined;
         if (when === "before") return void client.destroy();

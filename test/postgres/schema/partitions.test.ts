@@ -62,7 +62,7 @@ test("a partition has the same statistics targets as the parent table", async ()
   await ensurePartitions(suite.db, new Date("2046-06-15T00:00:00Z"));
   const targetsOf = async (table: string): Promise<readonly unknown[]> => {
     const { rows } = await suite.db.pool.query({
-      text: "select attname, attstattarget from pg_attribute where attrelid = $1::regclass and attstattarget >= 0 order by 1",
+      text: "select attname, attstattarget from pg_attribute where attrelid = $1::regclass and attnum > 0 and attstattarget >= 0 order by 1",
       values: [table],
     });
     return rows;
