@@ -247,7 +247,7 @@ function judgeDeviation(
   const prefix = settingPrefix(topic);
   const alternatives: Readonly<Record<string, string>> = {
     "retention.ms": actual === "-1" ? `unset ${prefix}_RETENTION` : `set ${prefix}_RETENTION=${actual}ms`,
-    "max.message.bytes": `set ${prefix}_MAX_SIZE to match`,
+    ...(Number(actual) < Number(wanted) && { "max.message.bytes": `set ${prefix}_MAX_SIZE=${actual}B` }),
   };
   const remedy = config in alternatives ? `Run ${command}, or ${alternatives[config]}.` : `Run ${command}.`;
   return { check, status: severity === "note" ? "note" : "problem", message, remedy };

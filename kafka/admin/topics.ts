@@ -1,3 +1,4 @@
+import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { isRefusal } from "../errors.ts";
@@ -269,7 +270,7 @@ export function describeUnderReplication(topics: readonly FoundTopic[]): string 
   if (problems.length === 0) return undefined;
   return (
     `too few replicas: ${problems.join(", ")}. Acknowledged events may exist on only one broker. Add replicas with ` +
-    "kafka-reassign-partitions.sh, then run `weir migrate`. Set WEIR_TOPIC_REPLICATION to make new topics wait for " +
+    `kafka-reassign-partitions.sh, then run \`${weirCommand("migrate")}\`. Set WEIR_TOPIC_REPLICATION to make new topics wait for ` +
     "that many brokers"
   );
 }

@@ -1,4 +1,4 @@
-import { type Base } from "@platformatic/kafka";
+import { type Base, protocolErrorsCodesById } from "@platformatic/kafka";
 
 import { MEMBERSHIP } from "../adapter.ts";
 import { type ConnectionOptions } from "../connection.ts";
@@ -44,7 +44,9 @@ export function createReader(client: Base, connection: ConnectionOptions): Reade
         if (errorCode === OFFSET_OUT_OF_RANGE) return undefined;
         if (errorCode === 0 && found !== undefined) return toFetched(of, offset, found);
         if (!TRANSIENT_ERRORS.has(errorCode) || attempt > MEMBERSHIP.retries)
-          throw new KafkaError(`fetch failed with Kafka error code ${errorCode}`);
+          throw new KafkaError(
+            `fetch failed with ${protocolErrorsCodesById[errorCode] ?? `Kafka error code ${errorCode}`}`,
+          );
       }
     },
     destroy: () => pool.destroy(),
