@@ -43,7 +43,6 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
         `Check the settings, the services that they name, and the token in $WEIR_TOKEN if it is set. It changes nothing. ${SETTINGS}`,
       )
       .option("--json", "print the findings as JSON")
-      .option("--json", "print the findings as JSON")
       .exitCodes({ 0: "no problem was found", 1: "a problem was found" }),
   ),
   scriptCommand("config", "List every setting with its value", "runtime/list-settings.ts", (command) =>
