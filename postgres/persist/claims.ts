@@ -20,7 +20,7 @@ export interface Claim {
   /** The end of the last skip on this log, as of the takeover. Skips remain when a checkpoint is cleared. */
   readonly skippedTo?: bigint | undefined;
   /** An earlier takeover began reading at the log start, and no batch has been stored since. */
-  readonly hasBegun?: boolean | undefined;
+  readonly hasBegun?: boolean;
   /** The topic id that the offsets belong to; undefined if not known yet. See also {@link REJECTED_LOG}. */
   readonly logId: string | undefined;
   /** When reading of this log began, as PostgreSQL timestamp text. Rows recorded earlier belong to a previous log. */
@@ -135,7 +135,7 @@ export async function takeOver(
     nextOffset: row.next_offset === null ? undefined : BigInt(row.next_offset),
     highWater: row.high_water === null ? undefined : BigInt(row.high_water),
     skippedTo: row.skipped_to === null ? undefined : BigInt(row.skipped_to),
-    hasBegun: row.has_begun ?? undefined,
+    hasBegun: row.has_begun === true,
     logId: row.log_id ?? undefined,
     logSince: row.log_since,
   };

@@ -78,6 +78,7 @@ test("the first takeover finds no checkpoint, and the next finds what was stored
     generation: 1n,
     nextOffset: undefined,
     highWater: undefined,
+    hasBegun: false,
     logId: undefined,
     logSince: "-infinity",
   });
@@ -91,6 +92,7 @@ test("the first takeover finds no checkpoint, and the next finds what was stored
     generation: 1n,
     nextOffset: 8n,
     highWater: 8n,
+    hasBegun: false,
     logId: undefined,
     logSince: "-infinity",
   });
