@@ -60,7 +60,9 @@ test("prints JSON lines with --json", async () => {
   expect(await json()).toMatchObject(consumer);
   expect(await json("show", group)).toMatchObject(consumer);
   expect(await json("resume", group, "--wait", "0")).toMatchObject({ changed: false, consumer });
-  expect(await json("restart", group, "--to", "latest", "--dry-run")).toMatchObject({ dryRun: true });
+  expect(await json("restart", group, "--to", "latest", "--dry-run")).toMatchObject({
+    seeks: [{ skipped: "2" }, {}, {}],
+  });
 });
 
 test("accepts every option before or after any subcommand", async () => {

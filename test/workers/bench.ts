@@ -76,6 +76,8 @@ export async function openBench(partitions = 1, postgres?: string): Promise<Benc
   const events = await broker.topic(partitions, { "max.message.bytes": String(EVENTS.maxMessageBytes) });
   const deadLetters = await broker.topic(1, {
     "cleanup.policy": "compact,delete",
+    // Tests publish records with old timestamps, which the broker must not delete.
+    "retention.ms": "-1",
     "max.message.bytes": String(DEAD_LETTERS.maxMessageBytes),
   });
   const group = broker.name("persist");

@@ -32,3 +32,16 @@ test("a worker process applies WEIR_RETENTION and restores missing rows of the d
     .toBe(0);
   expect(await count("pg_inherits where inhparent = 'events.event'::regclass")).toBe(9);
 });
+
+test("a worker process reports the unresolved dead letters", async () => {
+  await using bench = await openBench();
+  await bench.db.pool.query(
+    `insert into consumer.dead_letter (time, record_time, "offset", partition, attempt, group_id, topic, letter_topic,
+       reason, detail, replayed_at, resolved_at)
+     select now(), now(), n, n % 2, 0, $1, $2, $3, 'MALFORMED', '', case n when 1 then now() end, case n when 2 then now() end
+     from generate_series(1, 5) as n`,
+    [bench.group, bench.events, bench.deadLetters],
+  );
+  await using worker = await startWorkerProcess(bench, { WEIR_WORKER_ROLES: "maintain" });
+  await expect.poll(() => worker.metrics("weir_dead_letters_unresolved"), soon).toEqual([3]);
+});

@@ -331,3 +331,16 @@ test("only one of two concurrent workers saves each portion", async () => {
   const counts = await Promise.all(workers.map(({ count }) => count("restored")));
   expect(counts.toSorted((a, b) => a - b)).toEqual([0, 40]);
 });
+
+test("adds attributes to rows that were written without them", async () => {
+  await using bench = await openBench();
+  await letters(bench, 2);
+  const { reconcile, count } = reconciling(bench);
+  await reconcile(NOW, NEVER);
+  const { rows } = await bench.db.pool.query('select source, id from consumer.dead_letter order by "offset"');
+  expect(rows).toEqual([
+    { source: "/test", id: "0" },
+    { source: "/test", id: "1" },
+  ]);
+  expect(await count("moved")).toBe(0);
+});
