@@ -2,7 +2,7 @@ import { CsvError, parse } from "csv-parse/sync";
 
 import { parseCloudEvent, type ParsedEvent } from "../../sdk/index.ts";
 import { UsageError } from "../command/usage-error.ts";
-import { type TimeZone, toRfc3339 } from "./csv-time.ts";
+import { type TimeZone, toRfc3339 } from "./time.ts";
 import { invalid } from "./record.ts";
 
 interface Dialect {

@@ -10,7 +10,7 @@ import {
   splitRow,
   UNCLOSED_QUOTE,
 } from "./csv-row.ts";
-import { type TimeZone } from "./csv-time.ts";
+import { type TimeZone } from "./time.ts";
 import { type Line, readLines } from "./lines.ts";
 import { ENCODING_ADVICE, type InputRecord, MAX_RECORD_BYTES } from "./record.ts";
 

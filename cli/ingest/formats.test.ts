@@ -1,7 +1,7 @@
 import { Readable } from "node:stream";
 import { describe, expect, test } from "vitest";
 import { attributeOf, dataOf } from "../../sdk/index.ts";
-import { timeZone, toRfc3339 } from "./csv-time.ts";
+import { timeZone, toRfc3339 } from "./time.ts";
 import { type ReadOptions, readRecords } from "./records.ts";
 
 const TIME = new Date().toISOString();
@@ -130,6 +130,29 @@ describe("JSON", () => {
     expect(await read("a.json", indented(event("a", 0)).replace('"data": 0', `"data":${data}`))).toEqual([
       `a ${time} ${data}`,
     ]);
+  });
+
+  test.each([
+    ["2026-11-01 09:30:00+00:00", {}, "2026-11-01T09:30:00+00:00"],
+    ["2026-11-01T09:30:00.5+0100", {}, "2026-11-01T09:30:00.5+01:00"],
+    ["2026-11-01T09:30:00", { timeZone: timeZone("Europe/Berlin") }, "2026-11-01T09:30:00+01:00"],
+  ])("reads the time %s, and leaves a time in the data alone", async (written, options, expected) => {
+    const data = { time: written };
+    const input = JSON.stringify({ data, subject: "time", ...event("a", data), time: written });
+    expect(await read("a.json", input, options)).toEqual([`a ${expected} ${JSON.stringify(data)}`]);
+  });
+
+  test.each([
+    [a.replace('Z"', '"'), "--time-zone"],
+    ["```json", "Markdown"],
+    ["1,//example.com/shop,t", "--format csv"],
+    ["// exported today, by hand", "comments"],
+    ["{'id': 'a', 'source': 'https://example.com'}", "double quotes"],
+    ['{"source":"https://example.com","data":{"n":-Infinity}}', "NaN or Infinity"],
+    ['{"id":"NaN",}', "comma"],
+    ['{"id":"NaN // ,}" 1}', "unexpected character"],
+  ])("names the cause in %s", async (input, cause) => {
+    expect(await read("a.json", `${input}\n${b}`)).toEqual([rejected(cause), expect.stringMatching(/^b /)]);
   });
 
   test("a line that is cut anywhere affects no other line", async () => {

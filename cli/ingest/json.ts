@@ -1,13 +1,12 @@
-import { isUtf8 } from "node:buffer";
-
-import { parseCloudEvent, type ParsedEvent } from "../../sdk/index.ts";
+import { type ParsedEvent } from "../../sdk/index.ts";
 import { ByteReader, isLineEnd } from "./byte-reader.ts";
-import { ENCODING_ADVICE, type InputRecord, invalid, KEPT_BYTES, MAX_RECORD_BYTES } from "./record.ts";
+import { BYTE_ORDER_MARK, parseJsonRecord } from "./json-record.ts";
+import { type InputRecord, invalid, KEPT_BYTES, MAX_RECORD_BYTES } from "./record.ts";
+import { type TimeZone } from "./time.ts";
 
 const codeOf = (character: string): number => character.charCodeAt(0);
 const [OPEN_OBJECT, CLOSE_OBJECT, OPEN_ARRAY, CLOSE_ARRAY] = ["{", "}", "[", "]"].map(codeOf);
 const [QUOTE, BACKSLASH, COMMA, COLON] = ['"', "\\", ",", ":"].map(codeOf);
-const BYTE_ORDER_MARK = Buffer.from("\ufeff");
 const LIMIT = MAX_RECORD_BYTES + 1;
 /** Limits how far a series of truncated lines is scanned as one object. */
 const MAX_DEPTH_AT_LINE_END = 256;
@@ -25,7 +24,10 @@ const UNCLOSED_ARRAY = invalid("The array has no closing bracket. The input may 
  * Yields the objects of a JSON input: one per line, indented, concatenated, or in arrays. After a syntax error, reading
  * continues on the next line that can start a record.
  */
-export async function* readJson(input: AsyncIterable<Buffer>): AsyncGenerator<InputRecord> {
+export async function* readJson(
+  input: AsyncIterable<Buffer>,
+  zone: TimeZone | undefined,
+): AsyncGenerator<InputRecord> {
   const reader = new ByteReader(input);
   const recordOf = (raw: Buffer, parse: () => ParsedEvent): InputRecord => ({
     line: reader.line,
@@ -53,23 +55,13 @@ export async function* readJson(input: AsyncIterable<Buffer>): AsyncGenerator<In
         yield recordOf(kept, () => TOO_LONG);
       } else {
         const raw = reader.take(length);
-        yield recordOf(raw, () => parseJsonRecord(raw));
+        yield recordOf(raw, () => parseJsonRecord(raw, zone));
       }
       // A malformed record runs to the end of its line, which may include the closing bracket.
       if (end === undefined && (await isAtEnd(reader, isInArray))) return;
     }
   }
   if (isInArray) yield recordOf(Buffer.alloc(0), () => UNCLOSED_ARRAY);
-}
-
-/** Parses one JSON CloudEvent, and names the flag to use if the input is in another encoding or format. */
-export function parseJsonRecord(raw: Buffer): ParsedEvent {
-  const parsed = parseCloudEvent(raw.subarray(0, 3).equals(BYTE_ORDER_MARK) ? raw.subarray(3) : raw);
-  if (parsed.event !== undefined) return parsed;
-  if (!isUtf8(raw)) return invalid(`The record is not UTF-8. ${ENCODING_ADVICE}`);
-  if (/^[^{[,;\t|]+[,;\t|]/.test(raw.toString("utf8", 0, KEPT_BYTES).trim()))
-    return invalid("The record is not a JSON object. If the input is CSV, add --format csv.");
-  return parsed;
 }
 
 /** Concatenated files can each start with a byte order mark. */

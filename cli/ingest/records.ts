@@ -3,9 +3,10 @@ import { extname } from "node:path";
 
 import { readCsv } from "./csv.ts";
 import { parseHeader, parseRow, splitRow } from "./csv-row.ts";
-import { type TimeZone } from "./csv-time.ts";
+import { type TimeZone } from "./time.ts";
 import { toUtf8 } from "./encoding.ts";
-import { parseJsonRecord, readJson } from "./json.ts";
+import { readJson } from "./json.ts";
+import { parseJsonRecord } from "./json-record.ts";
 import { type InputRecord, invalid } from "./record.ts";
 
 /** How to read an input. "ndjson" and "json" are the same format. */
@@ -34,7 +35,7 @@ export async function* readRecords(
     (bytes) => (decoded += bytes),
   );
   const isCsv = format === undefined ? /^\.[ct]sv$/i.test(extname(name)) : format === "csv";
-  for await (const record of isCsv ? readCsv(text, timeZone, onTitle) : readJson(text)) {
+  for await (const record of isCsv ? readCsv(text, timeZone, onTitle) : readJson(text, timeZone)) {
     // Positions only drive the progress bar, so an estimate is enough for a converted input.
     const position = Math.round(record.position * (read / decoded));
     yield { ...record, ...(isCsv ? undefined : unwrapRefused(record.raw, timeZone)), position };
@@ -70,6 +71,6 @@ function unwrapRefused(
   if (typeof record !== "string") return undefined;
   const raw = Buffer.from(record);
   const header = typeof text === "string" ? parseHeader(text) : undefined;
-  if (header === undefined) return { raw, parse: () => parseJsonRecord(raw) };
+  if (header === undefined) return { raw, parse: () => parseJsonRecord(raw, zone) };
   return { raw, header: header.text, parse: () => parseRow(header, splitRow(record, header), zone) };
 }

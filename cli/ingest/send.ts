@@ -12,7 +12,7 @@ import { UsageError } from "../command/usage-error.ts";
 import { openOutput } from "../output/output.ts";
 import { formatBar, formatCount, formatRate, showProgress } from "../output/progress.ts";
 import { type Checker, createChecker } from "./checker.ts";
-import { timeZone } from "./csv-time.ts";
+import { timeZone } from "./time.ts";
 import { dryRun } from "./dry-run.ts";
 import { encodingName } from "./encoding.ts";
 import { openInput } from "./input.ts";
@@ -58,11 +58,7 @@ export function define(command: WeirCommand): void {
       "the encoding of input without a byte order mark, such as windows-1252 (default: utf-8)",
       encodingName,
     )
-    .option(
-      "--time-zone <zone>",
-      "the zone of CSV times that have none, such as UTC or Europe/Berlin",
-      timeZone,
-    )
+    .option("--time-zone <zone>", "the zone of times that have none, such as UTC or Europe/Berlin", timeZone)
     .option("--dry-run", "check the input without contacting Weir or writing any file")
     .option(
       "--refused <file>",
