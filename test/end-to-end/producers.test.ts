@@ -75,10 +75,10 @@ function send(files: Readonly<Record<string, string>>): Promise<Run> {
 /** Waits until the source has this many stored events, and returns them with their data, newest first. */
 async function stored(source: string, count = 1): Promise<Event[]> {
   const read = async (): Promise<Event[]> => {
-    const pages = await Array.fromAsync(
-      fixture.clients.search.exportEvents({ filter: `source = "${source}"` }),
-    );
-    return pages.flatMap(({ events }) => events);
+    const all: Event[] = [];
+    for await (const { events } of fixture.clients.search.exportEvents({ filter: `source = "${source}"` }))
+      all.push(...events);
+    return all;
   };
   await expect.poll(read, soon).toHaveLength(count);
   return read();

@@ -45,10 +45,10 @@ for (const [language, offered, out, example] of [
       const env = { ...("peer" in offered && offered.peer), WEIR_URL: weir.baseUrl, WEIR_TOKEN: token };
       const options = { cwd: join(folder, language), env };
       const generated = await run("npm", ["--prefix", ROOT, "run", "client", "--", language, out], options);
-      expect(generated.code, generated.output).toBe(0);
+      if (generated.code !== 0) throw new Error(generated.output);
 
       const { code, stdout, output } = await run(example[0], example.slice(1), options);
-      expect(code, output).toBe(0);
+      if (code !== 0) throw new Error(output);
       const name = /^published (events\/%2Fexamples%2F\S+)/.exec(stdout)?.[1];
       expect(stdout).toBe(`published ${name}\nfound ${name}\ntailed ${name} {"amount":120}\n`);
     },
