@@ -20,6 +20,8 @@ export function encodeUtf8(text: string): Uint8Array {
 // Most text here is short ASCII, about a dozen strings per event. `encode` has a high fixed cost, `encodeInto` a lower
 // one, and a plain loop is fastest on the shortest strings.
 const SHORT = 32;
+/** Writing into a buffer also needs a view of it, which makes the loop the better choice for longer. */
+const SHORT_WRITE = 64;
 const MEDIUM = 4_096;
 
 function encodeAscii(text: string): Uint8Array | undefined {
@@ -38,7 +40,7 @@ function encodeAscii(text: string): Uint8Array | undefined {
 
 /** Writes text as UTF-8 at `start` and returns the offset after it. The buffer must have enough room. */
 export function writeUtf8(text: string, into: Uint8Array, start: number): number {
-  if (text.length > SHORT) return start + encoder.encodeInto(text, into.subarray(start)).written;
+  if (text.length > SHORT_WRITE) return start + encoder.encodeInto(text, into.subarray(start)).written;
   for (let at = 0; at < text.length; at += 1) {
     const code = text.charCodeAt(at);
     if (code > 127) return start + encoder.encodeInto(text, into.subarray(start)).written;
@@ -103,9 +105,13 @@ function eachDecoded(parts: readonly Uint8Array[]): TextsRead {
   return { texts: parts.map(decodeUtf8), arePrintable: false };
 }
 
+/** Matches a text that is not all ASCII. */
+export const NOT_ASCII: RegExp = /[\u0080-\uffff]/;
+
 /** Returns the UTF-8 length of the text without encoding it. */
 export function utf8Length(text: string): number {
   let length = text.length;
+  if (length > 12 && !NOT_ASCII.test(text)) return length;
   for (let at = 0; at < text.length; at += 1) {
     const unit = text.charCodeAt(at);
     if (unit < 0x80) continue;

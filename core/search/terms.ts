@@ -3,7 +3,7 @@ import { declaredForm, type SearchablePayload } from "./searchable.ts";
 import { severityOf } from "./severity.ts";
 import { tagsOf } from "./tags.ts";
 import { decodeUtf8 } from "../encoding/utf8.ts";
-import { wordsOf } from "./words.ts";
+import { forEachWord } from "./words.ts";
 
 // Terms are the hashes by which the term index finds an event. A search looks up the events that have all the terms of
 // a condition. Hashes collide, so the index returns a superset, and each condition is rechecked on the row. The hashes
@@ -35,13 +35,17 @@ export const ANY_ELEMENT: unique symbol = Symbol("any element");
 
 // The hash is 32-bit FNV-1a over UTF-16 code units, prefixed with the kind's name and U+0000, then mixed with
 // MurmurHash3's finalizer so that all bits matter. The result is a signed 32-bit integer.
-const FNV_BASIS = 0x811c9dc5;
+const FNV_BASIS = 0x811c9dc5 | 0;
 const FNV_PRIME = 0x01000193;
 
 function extend(state: number, text: string): number {
   let hash = state;
-  for (let at = 0; at < text.length; at += 1) hash = Math.imul(hash ^ text.charCodeAt(at), FNV_PRIME);
+  for (let at = 0; at < text.length; at += 1) hash = extendUnit(hash, text.charCodeAt(at));
   return hash;
+}
+
+function extendUnit(state: number, unit: number): number {
+  return Math.imul(state ^ unit, FNV_PRIME);
 }
 
 function finish(state: number): number {
@@ -58,18 +62,16 @@ function finish(state: number): number {
 const NUMBERED_BITS = 20;
 const NUMBERED_LENGTH = 3;
 
-function finishValue(state: number, value: string): number {
-  const term = finish(state);
-  return isNumbered(value) ? term >>> (32 - NUMBERED_BITS) : term;
-}
-
-function isNumbered(value: string): boolean {
-  if (value.length < NUMBERED_LENGTH) return false;
-  for (let at = 0; at < value.length; at += 1) {
+/** Extends the hash with a value, or a range of it, and returns the term. */
+function finishWith(state: number, value: string, from = 0, to: number = value.length): number {
+  let hash = state;
+  let hasDigit = false;
+  for (let at = from; at < to; at += 1) {
     const code = value.charCodeAt(at);
-    if (code >= 0x30 && code <= 0x39) return true;
+    hash = extendUnit(hash, code);
+    if (code >= 0x30 && code <= 0x39) hasDigit = true;
   }
-  return false;
+  return hasDigit && to - from >= NUMBERED_LENGTH ? finish(hash) >>> (32 - NUMBERED_BITS) : finish(hash);
 }
 
 const start = (kind: string): number => extend(FNV_BASIS, `${kind}\0`);
@@ -100,17 +102,19 @@ export const INCOMPLETE_TERM: number = finish(start("incomplete"));
 
 /** The terms required to contain all words of a text. Words of one code unit have no term. */
 export function wordTerms(text: string): readonly number[] {
-  return termsOfWords(wordsOf(text));
+  const terms: number[] = [];
+  addWords(text, (term) => terms.push(term));
+  return terms;
 }
 
 /** The term of an id. The whole id in lower case counts as one word, whatever its characters. */
 export function idTerm(id: string): number {
-  return wordTerm(id.toLowerCase());
+  return finishWith(WORD, id.toLowerCase());
 }
 
 /** The term of a tag. */
 export function tagTerm(tag: string): number {
-  return finishValue(extend(TAG, tag), tag);
+  return finishWith(TAG, tag);
 }
 
 /** The term of an OpenTelemetry severity number. */
@@ -120,7 +124,7 @@ export function severityTerm(severity: number): number {
 
 /** The terms required for an attribute to equal a value. */
 export function attributeTerms(name: TermAttribute, value: string): readonly number[] {
-  if (name === "subject") return termsOfValue(value, finishValue(extend(ATTRIBUTES.subject, value), value));
+  if (name === "subject") return termsOfValue(value, finishWith(ATTRIBUTES.subject, value));
   return name === "datacontenttype" && value === USUAL_MEDIA_TYPE ? [] : [nameTerm(name, value)];
 }
 
@@ -128,7 +132,7 @@ export function attributeTerms(name: TermAttribute, value: string): readonly num
 export function extensionTerms(name: string, value: string): readonly number[] {
   if (WORDS_ONLY.has(name)) return wordTerms(value);
   const number = numberOf(value);
-  const term = finishValue(extend(EXTENSION, `${name}\0${number ?? value}`), number ?? value);
+  const term = finishWith(extendUnit(extend(EXTENSION, name), 0), number ?? value);
   return number === undefined ? termsOfValue(value, term) : [term];
 }
 
@@ -156,24 +160,25 @@ export function dataTerms(path: readonly TermSegment[], value: JsonScalar): read
   return typeof value === "string" ? termsOfValue(value, term) : [term];
 }
 
-function termsOfValue(text: string, own: number): readonly number[] {
-  const words = wordsOf(text);
-  return isSingleWord(words) ? termsOfWords(words) : [own];
-}
-
 /** A single-word text has only that word's term. Any other text also has its own, more selective term. */
-function isSingleWord(words: readonly string[]): boolean {
-  return words.length === 1 && words[0]!.length > 1;
-}
-
-function termsOfWords(words: readonly string[]): number[] {
+function termsOfValue(text: string, own: number): readonly number[] {
   const terms: number[] = [];
-  for (const word of words) if (word.length > 1) terms.push(wordTerm(word));
-  return terms;
+  return addWords(text, (term) => terms.push(term)) ? terms : [own];
 }
 
-function wordTerm(word: string): number {
-  return finishValue(extend(WORD, word), word);
+type AddTerm = (term: number) => void;
+
+/** Adds the terms of a text's words. Returns whether the text is a single word that has a term. */
+function addWords(text: string, add: AddTerm): boolean {
+  let words = 0;
+  let terms = 0;
+  forEachWord(text, (lower, from, to) => {
+    words += 1;
+    if (to - from === 1) return;
+    terms += 1;
+    add(finishWith(WORD, lower, from, to));
+  });
+  return words === 1 && terms === 1;
 }
 
 /**
@@ -190,14 +195,17 @@ function numberOf(value: string): string | undefined {
   return NUMBER.test(value) ? String(Number(value)) : undefined;
 }
 
+/** The code units that mark the parts of a payload's term. */
+const [MEMBER, ELEMENT, STRING, NUMERIC, TRUE, FALSE, NULL, MAGNITUDE] = [0, 1, 2, 3, 4, 5, 6, 7] as const;
+
 function step(state: number, segment: TermSegment): number {
-  return segment === ANY_ELEMENT ? extend(state, "\u0001") : extend(extend(state, "\0"), segment);
+  return segment === ANY_ELEMENT ? extendUnit(state, ELEMENT) : extend(extendUnit(state, MEMBER), segment);
 }
 
 function valueTerm(path: number, value: JsonScalar): number {
-  if (typeof value === "string") return finishValue(extend(extend(path, "\u0002"), value), value);
-  if (typeof value === "number") return finishValue(extend(path, `\u0003${value}`), String(value));
-  return finish(extend(path, value === null ? "\u0006" : value ? "\u0004" : "\u0005"));
+  if (typeof value === "string") return finishWith(extendUnit(path, STRING), value);
+  if (typeof value === "number") return finishWith(extendUnit(path, NUMERIC), String(value));
+  return finish(extendUnit(path, value === null ? NULL : value ? TRUE : FALSE));
 }
 
 /**
@@ -210,7 +218,7 @@ function magnitudeOf(value: number): number {
 }
 
 function magnitudeTerm(path: number, magnitude: number): number {
-  return finish(extend(path, `\u0007${magnitude}`));
+  return finish(extend(extendUnit(path, MAGNITUDE), String(magnitude)));
 }
 
 /**
@@ -226,22 +234,22 @@ function magnitudeTerm(path: number, magnitude: number): number {
 export function termsOf(event: CloudEvent, payload?: SearchablePayload): readonly number[] {
   const { type, source, subject, dataschema, datacontenttype, extensions } = event;
   const terms = new Set<number>([idTerm(event.id), nameTerm("type", type), nameTerm("source", source)]);
-  const addAll = (more: readonly number[]): void => more.forEach((term) => terms.add(term));
-  addAll(wordTerms(event.id));
-  addAll(wordTerms(type));
-  addAll(wordTerms(source));
+  const add: AddTerm = (term) => terms.add(term);
+  addWords(event.id, add);
+  addWords(type, add);
+  addWords(source, add);
   const severity = severityOf(event);
   if (severity !== undefined) terms.add(severityTerm(severity));
   if (subject !== undefined) {
-    addAll(attributeTerms("subject", subject));
-    addAll(wordTerms(subject));
+    attributeTerms("subject", subject).forEach(add);
+    addWords(subject, add);
   }
   if (dataschema !== undefined) terms.add(nameTerm("dataschema", dataschema));
-  if (datacontenttype !== undefined) addAll(attributeTerms("datacontenttype", datacontenttype));
+  if (datacontenttype !== undefined) attributeTerms("datacontenttype", datacontenttype).forEach(add);
   for (const tag of tagsOf(event)) terms.add(tagTerm(tag));
   for (const [name, value] of extensions) {
-    addAll(extensionTerms(name, value));
-    addAll(wordTerms(value));
+    extensionTerms(name, value).forEach(add);
+    addWords(value, add);
   }
   const isComplete = addData(terms, event, payload);
   const all = [...terms];
@@ -250,13 +258,13 @@ export function termsOf(event: CloudEvent, payload?: SearchablePayload): readonl
 
 /** Adds the payload's terms. Returns false if the payload is too large to index. */
 function addData(terms: Set<number>, event: CloudEvent, payload: SearchablePayload | undefined): boolean {
-  const form = declaredForm(event);
+  const form = payload?.form ?? declaredForm(event);
   if (form === undefined || event.data === undefined) return true;
   if (event.data.bytes.byteLength > MAX_TERMS_BYTES) return false;
   const text = payload?.text ?? decodeUtf8(event.data.bytes);
   if (text === undefined) return true;
   if (form === "json") addJson(terms, payload?.form === "json" ? payload.root : parseJson(text));
-  else for (const term of wordTerms(text)) terms.add(term);
+  else addWords(text, (term) => terms.add(term));
   return true;
 }
 
@@ -277,11 +285,11 @@ function parseJson(text: string): unknown {
 
 function addJson(terms: Set<number>, root: unknown): void {
   const pending: PendingContainer[] = [];
+  const add: AddTerm = (term) => terms.add(term);
   function visit(value: unknown, path: number, depth: number): void {
     if (typeof value === "string") {
-      const words = wordsOf(value);
-      for (const word of termsOfWords(words)) terms.add(word);
-      if (!isSingleWord(words) && depth <= MAX_PATH && value.length <= MAX_VALUE_LENGTH)
+      const isSingleWord = addWords(value, add);
+      if (!isSingleWord && depth <= MAX_PATH && value.length <= MAX_VALUE_LENGTH)
         terms.add(valueTerm(path, value));
     } else if (typeof value === "object" && value !== null)
       pending.push({ container: value, path, depth: depth + 1 });
@@ -296,6 +304,9 @@ function addJson(terms: Set<number>, root: unknown): void {
     if (Array.isArray(container)) {
       const inside = step(path, ANY_ELEMENT);
       for (const element of container) visit(element, inside, depth);
-    } else for (const [name, member] of Object.entries(container)) visit(member, step(path, name), depth);
+    } else {
+      for (const name of Object.keys(container))
+        visit((container as Record<string, unknown>)[name], step(path, name), depth);
+    }
   }
 }

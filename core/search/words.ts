@@ -1,12 +1,13 @@
-import { asciiSet, isHexDigit, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
+import { asciiSet, LETTERS_AND_DIGITS } from "../encoding/ascii.ts";
+import { NOT_ASCII } from "../encoding/utf8.ts";
 
 /** Words are truncated to this many UTF-16 code units. */
 export const WORD_LENGTH = 64;
 
 const WORD = asciiSet(LETTERS_AND_DIGITS);
-const HYPHEN = 0x2d;
 const UUID_LENGTH = 36;
-const UUID_HYPHENS = [8, 13, 18, 23];
+const UUID_FIRST_GROUP = 8;
+const UUID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?![0-9a-z])/y;
 const UUID_OR_WORD = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?![\p{L}\p{M}\p{N}])|[\p{L}\p{M}\p{N}]+/gu;
 
 /**
@@ -18,29 +19,32 @@ const UUID_OR_WORD = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}(?![\p{L}\p{M}\
  * normalization, and a run in a script without spaces is one word.
  */
 export function wordsOf(text: string): string[] {
-  const lower = text.toLowerCase();
   const words: string[] = [];
-  for (let at = 0; at < lower.length; at += 1) {
-    const code = lower.charCodeAt(at);
-    if (code > 127) return unicodeWordsOf(lower);
-    if (WORD[code] === 0) continue;
-    const start = at;
-    if (lower.charCodeAt(at + 8) === HYPHEN && isUuidAt(lower, at)) at += UUID_LENGTH;
-    else while (WORD[lower.charCodeAt(at)] === 1) at += 1;
-    if (lower.charCodeAt(at) > 127) return unicodeWordsOf(lower);
-    words.push(lower.slice(start, at - start > WORD_LENGTH ? start + WORD_LENGTH : at));
-  }
+  forEachWord(text, (lower, start, end) => words.push(lower.slice(start, end)));
   return words;
 }
 
-/** The general case of {@link wordsOf}, for lower-case text. It is five times slower on ASCII. */
-function unicodeWordsOf(lower: string): string[] {
-  return (lower.replaceAll("ς", "σ").match(UUID_OR_WORD) ?? []).map((word) => word.slice(0, WORD_LENGTH));
+/** Visits the words of {@link wordsOf} without allocating them. Each is `lower.slice(start, end)`. */
+export function forEachWord(text: string, visit: (lower: string, start: number, end: number) => void): void {
+  const lower = text.toLowerCase();
+  if (NOT_ASCII.test(lower)) {
+    for (const word of lower.replaceAll("ς", "σ").match(UUID_OR_WORD) ?? [])
+      visit(word, 0, Math.min(word.length, WORD_LENGTH));
+    return;
+  }
+  // The same rule as UUID_OR_WORD, five times faster. Reading past the end of the text would deoptimise the loop.
+  const { length } = lower;
+  for (let at = 0; at < length; at += 1) {
+    if (WORD[lower.charCodeAt(at)] === 0) continue;
+    const start = at;
+    while (at < length && WORD[lower.charCodeAt(at)] === 1) at += 1;
+    if (at - start === UUID_FIRST_GROUP && isUuidAt(lower, start)) at = start + UUID_LENGTH;
+    visit(lower, start, Math.min(at, start + WORD_LENGTH));
+  }
 }
 
 function isUuidAt(lower: string, start: number): boolean {
-  for (const hyphen of UUID_HYPHENS) if (lower.charCodeAt(start + hyphen) !== HYPHEN) return false;
-  for (let at = 0; at < UUID_LENGTH; at += 1)
-    if (!isHexDigit(lower.charCodeAt(start + at)) && !UUID_HYPHENS.includes(at)) return false;
-  return WORD[lower.charCodeAt(start + UUID_LENGTH)] !== 1;
+  if (start + UUID_LENGTH > lower.length) return false;
+  UUID.lastIndex = start;
+  return UUID.test(lower);
 }

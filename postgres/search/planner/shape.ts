@@ -37,7 +37,21 @@ export function shapeOf(event: CloudEvent, payload: SearchablePayload | undefine
     text += value === undefined ? "-" : "+";
   for (const name of [...extensions.keys()].toSorted()) text += lengthPrefixed(name);
   if (payload?.form === "json") text += `(${pathsOf([payload.root], MAX_PATH)})`;
-  return BigInt.asIntN(64, BigInt(`0x${hash("sha256", text).slice(0, 16)}`));
+  return hashOf(text);
+}
+
+/** Most installations have few shapes, and a lookup costs a fifth of a hash. */
+const knownShapes = new Map<string, bigint>();
+const MAX_KNOWN_SHAPES = 1_000;
+const MAX_KNOWN_LENGTH = 2_048;
+
+function hashOf(text: string): bigint {
+  let shape = knownShapes.get(text);
+  if (shape !== undefined) return shape;
+  shape = hash("sha256", text, "buffer").readBigInt64BE();
+  if (knownShapes.size === MAX_KNOWN_SHAPES) knownShapes.clear();
+  if (text.length <= MAX_KNOWN_LENGTH) knownShapes.set(text, shape);
+  return shape;
 }
 
 /** Whether the shape alone decides a condition. Conditions that hold for every event do not count. */
@@ -101,6 +115,7 @@ function lengthPrefixed(text: string): string {
 /** Encodes the union of the values' paths as an unambiguous string. */
 function pathsOf(values: readonly unknown[], depth: number): string {
   if (depth === 0 || !values.some(isContainer)) return "";
+  if (values.length === 1 && !Array.isArray(values[0])) return pathsOfObject(values[0] as Container, depth);
   const elements: unknown[] = [];
   const members = new Map<string, unknown[]>();
   for (const value of values) {
@@ -119,6 +134,19 @@ function pathsOf(values: readonly unknown[], depth: number): string {
   return text;
 }
 
-function isContainer(value: unknown): value is Readonly<Record<string, unknown>> {
+/** {@link pathsOf} for a single object, which needs no union. */
+function pathsOfObject(object: Container, depth: number): string {
+  let text = "";
+  for (const name of Object.keys(object).toSorted()) {
+    if (!isFieldName(name)) continue;
+    const member = object[name];
+    text += `${lengthPrefixed(name)}${isContainer(member) ? pathsOf([member], depth - 1) : ""};`;
+  }
+  return text;
+}
+
+type Container = Readonly<Record<string, unknown>>;
+
+function isContainer(value: unknown): value is Container {
   return typeof value === "object" && value !== null;
 }
