@@ -8,6 +8,7 @@ const NULL = -1;
 const TEXT_OID = 25;
 const INT4_OID = 23;
 const JSONB_VERSION = 1;
+const TYPICAL_ROW_BYTES = 1_280;
 
 /** Writes a row's values in column order; undefined is NULL. Each method is named after a column type. */
 export interface RowWriter {
@@ -36,7 +37,8 @@ export function encodeCopy<T>(
   rows: readonly T[],
   writeRow: (writer: RowWriter, row: T) => void,
 ): Buffer {
-  let buffer = Buffer.allocUnsafe(Math.max(1_024, rows.length * 1_024));
+  let buffer = Buffer.allocUnsafe((rows.length + 1) * TYPICAL_ROW_BYTES);
+  let view = viewOf(buffer);
   let at = HEADER.copy(buffer);
 
   function reserve(bytes: number): void {
@@ -44,29 +46,37 @@ export function encodeCopy<T>(
     const larger = Buffer.allocUnsafe(Math.max(buffer.length * 2, at + bytes));
     buffer.copy(larger, 0, 0, at);
     buffer = larger;
+    view = viewOf(buffer);
+  }
+  function writeInt32(value: number): void {
+    view.setInt32(at, value);
+    at += 4;
+  }
+  function writeInt16(value: number): void {
+    view.setInt16(at, value);
+    at += 2;
   }
   /** Writes length-prefixed UTF-8. */
   function writeText(value: string): void {
     // A UTF-16 code unit takes at most three bytes.
     reserve(4 + value.length * 3);
     const end = writeUtf8(value, buffer, at + 4);
-    buffer.writeInt32BE(end - at - 4, at);
+    view.setInt32(at, end - at - 4);
     at = end;
   }
   function writeNull(): void {
     reserve(4);
-    at = buffer.writeInt32BE(NULL, at);
+    writeInt32(NULL);
   }
   /** Writes the header of a one-dimensional array (array_send). `endArray` fills in its byte length. */
   function beginArray(oid: number, length: number): number {
     reserve(24);
     const start = at;
     at += 4;
-    for (const word of length === 0 ? [0, 0, oid] : [1, 0, oid, length, 1])
-      at = buffer.writeInt32BE(word, at);
+    for (const word of length === 0 ? [0, 0, oid] : [1, 0, oid, length, 1]) writeInt32(word);
     return start;
   }
-  const endArray = (start: number): void => void buffer.writeInt32BE(at - start - 4, start);
+  const endArray = (start: number): void => view.setInt32(start, at - start - 4);
 
   const writer: RowWriter = {
     char(value) {
@@ -76,18 +86,19 @@ export function encodeCopy<T>(
     int2(value) {
       if (value === undefined) return writeNull();
       reserve(6);
-      at = buffer.writeInt32BE(2, at);
-      at = buffer.writeInt16BE(value, at);
+      writeInt32(2);
+      writeInt16(value);
     },
     int4(value) {
       reserve(8);
-      at = buffer.writeInt32BE(4, at);
-      at = buffer.writeInt32BE(value, at);
+      writeInt32(4);
+      writeInt32(value);
     },
     int8(value) {
       reserve(12);
-      at = buffer.writeInt32BE(8, at);
-      at = buffer.writeBigInt64BE(value, at);
+      writeInt32(8);
+      view.setBigInt64(at, value);
+      at += 8;
     },
     timestamptz(value) {
       writer.int8(since2000(value));
@@ -99,14 +110,14 @@ export function encodeCopy<T>(
     bytea(value) {
       if (value === undefined) return writeNull();
       reserve(4 + value.byteLength);
-      at = buffer.writeInt32BE(value.byteLength, at);
+      writeInt32(value.byteLength);
       buffer.set(value, at);
       at += value.byteLength;
     },
     jsonb(value) {
       reserve(5 + value.length * 3);
       const end = writeUtf8(value, buffer, at + 5);
-      buffer.writeInt32BE(end - at - 4, at);
+      view.setInt32(at, end - at - 4);
       buffer[at + 4] = JSONB_VERSION;
       at = end;
     },
@@ -119,18 +130,22 @@ export function encodeCopy<T>(
       const start = beginArray(INT4_OID, values.length);
       reserve(8 * values.length);
       for (const value of values) {
-        at = buffer.writeInt32BE(4, at);
-        at = buffer.writeInt32BE(value, at);
+        writeInt32(4);
+        writeInt32(value);
       }
       endArray(start);
     },
   };
   for (const row of rows) {
     reserve(2);
-    at = buffer.writeInt16BE(columns, at);
+    writeInt16(columns);
     writeRow(writer, row);
   }
   reserve(2);
-  at = buffer.writeInt16BE(NULL, at);
+  writeInt16(NULL);
   return buffer.subarray(0, at);
+}
+
+function viewOf(bytes: Buffer): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

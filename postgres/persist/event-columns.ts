@@ -21,11 +21,11 @@ interface Row extends StoredEvent {
 
 const FORMS: Readonly<Record<SearchableForm, string>> = { json: "j", text: "t" };
 
-function toRow(stored: StoredEvent): Row {
-  const { event } = stored;
+function toRow({ event, acceptTime, principal, traceParent, traceState, position }: StoredEvent): Row {
   const payload = searchablePayload(event);
   const form = payload && FORMS[payload.form];
-  return { ...stored, terms: termsOf(event, payload), form, shape: shapeOf(event, payload) };
+  const [terms, shape] = [termsOf(event, payload), shapeOf(event, payload)];
+  return { event, acceptTime, principal, traceParent, traceState, position, terms, form, shape };
 }
 
 /** How a column of events.event is encoded, for both COPY and INSERT. */

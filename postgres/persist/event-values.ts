@@ -31,7 +31,10 @@ export function* chunkBySize(events: readonly StoredEvent[]): Generator<readonly
 
 /** The extension attributes as a JSON object. */
 export function extensionsJson({ extensions }: Pick<CloudEvent, "extensions">): string {
-  return JSON.stringify(Object.fromEntries(extensions));
+  let members = "";
+  for (const [name, value] of extensions)
+    members += `${members === "" ? "" : ","}${JSON.stringify(name)}:${JSON.stringify(value)}`;
+  return `{${members}}`;
 }
 
 /** Converts milliseconds to microseconds. */
