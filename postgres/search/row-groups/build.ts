@@ -1,6 +1,5 @@
 import type pg from "pg";
 
-import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
 
 import { encodeArray, encodeTimestamptz } from "../../db/binary-format.ts";
@@ -14,6 +13,7 @@ import {
 import { type Database } from "../../db/pool.ts";
 import { transaction, type Tx } from "../../db/tx.ts";
 import { boundedText, bytesOf, createColumn, encodeColumn, MAX_EVENTS, TAGS_TEXT } from "./columns.ts";
+import { collectTerms, TERMS_TEXT } from "./terms.ts";
 
 /** The result of one step. */
 export interface GroupRowsResult {
@@ -34,13 +34,6 @@ export interface GroupRowsOptions {
 }
 
 const DEFAULT_MIN_OFFSETS = 2_048;
-/**
- * A group omits terms that occur in fewer than one in this many of its events; keeping all would take 250 bytes per
- * event. Small groups, such as those of late events, keep every term, or few terms could be looked up in them.
- */
-export const RARE_TERM_RATIO = 512;
-const SMALL_GROUP_ROWS = 1_024;
-
 const MICROS_PER_DAY = 86_400_000_000n;
 
 /** The columns of a row, in PostgreSQL's text format. The extension attributes come last. */
@@ -48,17 +41,11 @@ const [TIME, SEVERITY, TYPE, SOURCE, SUBJECT, TAGS, TERMS, EXTENSIONS] = [0, 1, 
 
 type Row = readonly (string | null)[];
 
-/**
- * The term limits per event and per group, which limit a step's memory. A group that exceeds either stores no terms.
- */
-const MAX_TERMS = 1_024;
-const MAX_ALL_TERMS = 2_000_000;
-
 const ROWS = `
 with ${RANGES}
 select stored.* from offset_range cross join lateral (
   select (extract(epoch from occurred_at) * 1000000)::numeric(24, 0), severity, ${["type", "source", "subject", TAGS_TEXT].map(boundedText).join(", ")},
-    case when cardinality(terms) <= ${MAX_TERMS} then terms::text end`;
+    ${TERMS_TEXT}`;
 
 /**
  * Groups the next batch of stored rows and advances the positions past them in one transaction, so no row is ever
@@ -162,71 +149,3 @@ async function insertGroup(
     ],
   });
 }
-
-/** The kept terms and, concatenated, the row indexes of each term's events. */
-interface Terms {
-  readonly minEvents: number;
-  readonly terms: readonly number[];
-  readonly ends: readonly number[];
-  readonly rowIndexes: Uint16Array;
-}
-
-/** Returns undefined if an event has incomplete terms or there are too many. */
-function collectTerms(texts: readonly (string | null)[]): Terms | undefined {
-  const events: number[][] = [];
-  const counts = new Map<number, number>();
-  let all = 0;
-  for (const text of texts) {
-    if (text === null || all > MAX_ALL_TERMS) return undefined;
-    const eventTerms = parseTerms(text);
-    all += eventTerms.length;
-    for (const term of eventTerms) counts.set(term, (counts.get(term) ?? 0) + 1);
-    events.push(eventTerms);
-  }
-  if (counts.has(INCOMPLETE_TERM)) return undefined;
-  const minEvents = texts.length <= SMALL_GROUP_ROWS ? 1 : Math.ceil(texts.length / RARE_TERM_RATIO);
-  const terms: number[] = [];
-  const ends: number[] = [];
-  const next = new Map<number, number>();
-  let end = 0;
-  for (const [term, count] of counts) {
-    if (count < minEvents) continue;
-    next.set(term, end);
-    terms.push(term);
-    ends.push((end += count));
-  }
-  const rowIndexes = new Uint16Array(end);
-  for (const [rowIndex, eventTerms] of events.entries()) {
-    for (const term of eventTerms) {
-      const at = next.get(term);
-      if (at === undefined) continue;
-      rowIndexes[at] = rowIndex;
-      next.set(term, at + 1);
-    }
-  }
-  return { minEvents, terms, ends, rowIndexes };
-}
-
-/**
- * Parses a PostgreSQL array literal such as `{1,-2}`. This dominates a step's time and is several times faster than
- * `split`.
- */
-function parseTerms(text: string): number[] {
-  const terms: number[] = [];
-  if (text === "{}") return terms;
-  let value = 0;
-  let sign = 1;
-  for (let at = 1; at < text.length; at += 1) {
-    const unit = text.charCodeAt(at);
-    if (unit >= DIGIT_ZERO && unit <= DIGIT_NINE) value = value * 10 + unit - DIGIT_ZERO;
-    else if (unit === MINUS) sign = -1;
-    else {
-      terms.push(sign * value);
-      value = 0;
-      sign = 1;
-    }
-  }
-  return terms;
-}
-
-const [MINUS, DIGIT_ZERO, DIGIT_NINE] = [0x2d, 0x30, 0x39];

@@ -3,7 +3,7 @@ import { setImmediate } from "node:timers/promises";
 import { compareStrings } from "#core/filter/strings.ts";
 
 import { estimateRows } from "../planner/estimates.ts";
-import { RARE_TERM_RATIO } from "./build.ts";
+import { RARE_TERM_RATIO } from "./terms.ts";
 import { allRows } from "./row-indexes.ts";
 import { type Database } from "../../db/pool.ts";
 import { type ColumnName, createGroupFilter } from "./filter.ts";
