@@ -146,7 +146,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     if (!isReading()) return undefined;
     const records = buffer.splice(0, batchRecords);
     for (const record of records) buffered -= size(record);
-    if (isPaused && buffered < bufferBytes / 2) resume();
+    if (isPaused && buffered < bufferBytes / 2 && buffer.length < batchRecords) resume();
     return records;
   }
 
@@ -221,7 +221,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
         buffer.push(record);
         buffered += size(record);
       }
-      if (buffered >= bufferBytes || buffer.length >= 2 * batchRecords) {
+      if (buffered >= bufferBytes || buffer.length >= batchRecords) {
         isPaused = true;
         source.pause();
       }

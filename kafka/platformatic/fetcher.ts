@@ -32,6 +32,8 @@ export interface Fetcher {
   destroy(): void;
 }
 
+const SHORT_WAIT_MS = 10;
+
 interface FetchState {
   offset: bigint;
   isPaused: boolean;
@@ -49,6 +51,10 @@ export function createFetcher(options: FetcherOptions): Fetcher {
   let states = new Map<number, FetchState>();
   /** The brokers with a fetch in flight. Contains undefined while a metadata lookup is in flight. */
   const busy = new Set<number | undefined>();
+  /** By broker: the index of the partition that its next fetch names first. */
+  const turns = new Map<number, number>();
+  /** When a partition was last paused, by `performance.now()`. */
+  let pausedAt = -Infinity;
   let isStale = false;
   let failures = 0;
   /** Detects a topic that was recreated under the same name. */
@@ -95,13 +101,19 @@ export function createFetcher(options: FetcherOptions): Fetcher {
     try {
       const broker = described.cluster.brokers.get(leader);
       if (broker === undefined) throw new Error(`a partition of ${topic.name} has no leader`);
-      const requested = new Map(partitions.map((partition) => [partition, states.get(partition)!.offset]));
+      // The broker exceeds the partition limit only for the first partition with records, so they take turns at that.
+      const first = (turns.get(leader) ?? 0) % partitions.length;
+      turns.set(leader, first + 1);
+      const rotated = [...partitions.slice(first), ...partitions.slice(0, first)];
+      const requested = new Map(rotated.map((partition) => [partition, states.get(partition)!.offset]));
+      // A partition that is paused for its buffer resumes shortly, and must not wait for a long poll of the others.
+      const isResumeDue = performance.now() - pausedAt < MEMBERSHIP.maxWaitMs;
       const response = await fetchFrom(fetchApi, await pool.get(broker), described.topic, {
         topic: topic.name,
         offsets: requested,
-        maxWaitMs: MEMBERSHIP.maxWaitMs,
+        maxWaitMs: isResumeDue ? SHORT_WAIT_MS : MEMBERSHIP.maxWaitMs,
         maxBytes: MEMBERSHIP.fetchBytes,
-        partitionMaxBytes: topic.maxMessageBytes,
+        partitionMaxBytes: MEMBERSHIP.partitionFetchBytes,
       });
       if (!ended.signal.aborted) await deliver(response, requested);
     } catch (error) {
@@ -161,6 +173,7 @@ export function createFetcher(options: FetcherOptions): Fetcher {
     pause(partition) {
       const state = states.get(partition);
       if (state !== undefined) state.isPaused = true;
+      pausedAt = performance.now();
     },
     resume(partition) {
       const state = states.get(partition);
