@@ -14,3 +14,11 @@ export function acceptTimeOf(headers: readonly KafkaHeader[]): number | undefine
   const time = value && parseTimestamp(decodeUtf8(value) ?? "");
   return time ? time.seconds * 1_000 + Math.floor(time.nanos / 1_000_000) : undefined;
 }
+
+let lastFormatted = { millis: Number.NaN, text: "" };
+
+/** Formats an accept time in RFC 3339. The events of a batch share a few milliseconds, so the last result is reused. */
+export function formatAcceptTime(millis: number): string {
+  if (millis !== lastFormatted.millis) lastFormatted = { millis, text: new Date(millis).toISOString() };
+  return lastFormatted.text;
+}

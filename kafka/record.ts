@@ -1,8 +1,8 @@
-import { ACCEPT_TIME, acceptTimeOf } from "#core/accept-time.ts";
+import { ACCEPT_TIME, acceptTimeOf, formatAcceptTime } from "#core/accept-time.ts";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
 import { reject } from "#core/violations.ts";
 import { decodeKafkaRecord, encodeKafkaBinary } from "#core/cloudevents/kafka-binary.ts";
-import { partitionFor, partitionKey } from "#core/partition-key.ts";
+import { partitionForKey, partitionKey } from "#core/partition-key.ts";
 import { type Result } from "#core/reason.ts";
 import { decodeUtf8, encodeUtf8 } from "#core/encoding/utf8.ts";
 import { type TraceContext, traceContextOf } from "#runtime/trace-context.ts";
@@ -24,22 +24,12 @@ const TRACE_STATE = "tracestate";
  */
 export function encodeRecord(accepted: AcceptedEvent, topic: string, partitions: number): OutgoingRecord {
   const { event, acceptTime, principal, traceParent, traceState } = accepted;
-  const key = partitionKey(event);
+  const key = encodeUtf8(partitionKey(event));
   const { headers, value } = encodeKafkaBinary(event);
-  return {
-    topic,
-    partition: partitionFor(key, partitions),
-    key: encodeUtf8(key),
-    value,
-    headers: [
-      ...headers,
-      [PRINCIPAL, principal],
-      [ACCEPT_TIME, new Date(acceptTime).toISOString()],
-      ...optional(TRACE_PARENT, traceParent),
-      ...optional(TRACE_STATE, traceState),
-    ],
-    timestamp: acceptTime,
-  };
+  headers.push([PRINCIPAL, principal], [ACCEPT_TIME, formatAcceptTime(acceptTime)]);
+  if (traceParent !== undefined) headers.push([TRACE_PARENT, traceParent]);
+  if (traceState !== undefined) headers.push([TRACE_STATE, traceState]);
+  return { topic, partition: partitionForKey(key, partitions), key, value, headers, timestamp: acceptTime };
 }
 
 /**
@@ -51,11 +41,13 @@ export function decodeRecord(record: ReceivedRecord): Result<StoredEvent> {
     const decoded = decodeKafkaRecord(record);
     if (!decoded.ok) return decoded;
     const { topic, partition, offset, headers, timestamp } = record;
+    const { traceParent, traceState } = traceContextOfRecord(record);
     const value: StoredEvent = {
       event: decoded.value,
       acceptTime: acceptTimeOf(headers) ?? timestamp,
       principal: principalOf(record) ?? "",
-      ...traceContextOfRecord(record),
+      traceParent,
+      traceState,
       position: { topic, partition, offset },
     };
     return { ok: true, value };

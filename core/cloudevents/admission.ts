@@ -60,14 +60,10 @@ export function checkAdmission(event: CloudEvent, now: number, limits: Limits): 
   };
   tooLarge("", () => "The event in its protobuf encoding", encodedSize(event), limits.eventBytes, "bytes");
   tooLarge("", () => "The event", event.extensions.size, limits.extensions, "extension attributes");
-  const valueLimits: Readonly<Record<string, number>> = {
-    id: limits.idBytes,
-    source: limits.sourceBytes,
-    subject: limits.subjectBytes,
-    type: limits.typeBytes,
-  };
   for (const [name, value] of attributesOf(event)) {
-    const limit = Object.hasOwn(valueLimits, name) ? valueLimits[name]! : limits.attributeValueBytes;
+    const limit = valueLimit(name, limits);
+    // A UTF-16 code unit takes at most three bytes, so most attributes need no measuring.
+    if (value.length * 3 <= limit && name.length <= limits.attributeNameBytes) continue;
     tooLarge(name, () => `The value of ${quote(name)}`, utf8Length(value), limit, "bytes");
     tooLarge(
       name,
@@ -81,6 +77,13 @@ export function checkAdmission(event: CloudEvent, now: number, limits: Limits): 
   if (window !== undefined) violations.add(window.field, window.reason, window.description, window.metadata);
   const result = violations.result(() => undefined);
   return result.ok ? [] : [...result.violations];
+}
+
+function valueLimit(name: string, limits: Limits): number {
+  if (name === "id") return limits.idBytes;
+  if (name === "source") return limits.sourceBytes;
+  if (name === "subject") return limits.subjectBytes;
+  return name === "type" ? limits.typeBytes : limits.attributeValueBytes;
 }
 
 function timeViolation({ time }: CloudEvent, now: number, limits: Limits): Violation | undefined {

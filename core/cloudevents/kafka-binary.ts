@@ -15,7 +15,8 @@ export type KafkaHeader = readonly [name: string, value: Uint8Array | null];
 
 /** An event encoded for a Kafka record. Header values are written as UTF-8. */
 export interface EncodedKafkaMessage {
-  readonly headers: readonly (readonly [name: string, value: string])[];
+  /** A new array, to which the caller may add. */
+  readonly headers: [name: string, value: string][];
   readonly value: Uint8Array | null;
 }
 
@@ -30,6 +31,12 @@ const PREFIX = "ce_";
 const CONTENT_TYPE = "content-type";
 /** Weir's own header for the type URL of a `proto_data` payload, which the binding cannot carry. */
 const DATA_TYPE = "weir-data-type";
+const CORE_HEADERS: ReadonlyMap<string, string> = new Map([
+  ...["specversion", "id", "source", "type", "subject", "time", "dataschema"].map(
+    (name) => [name, PREFIX + name] as const,
+  ),
+  ["datacontenttype", CONTENT_TYPE],
+]);
 
 /**
  * Decodes the event of a Kafka record, in binary mode or in structured mode with the JSON or the protobuf format (Kafka
@@ -65,11 +72,10 @@ export function encodeKafkaBinary(event: CloudEvent): EncodedKafkaMessage {
   if (event.datacontenttype !== undefined && isCloudEventsMediaType(event.datacontenttype)) {
     return { headers: [[CONTENT_TYPE, STRUCTURED_JSON], ...dataType], value: encodeStructuredJson(event) };
   }
-  const headers = attributesOf(event).map(([name, value]): [string, string] => [
-    name === "datacontenttype" ? CONTENT_TYPE : PREFIX + name,
-    value,
-  ]);
-  return { headers: [...headers, ...dataType], value: event.data?.bytes ?? null };
+  const headers = attributesOf(event);
+  for (const header of headers) header[0] = CORE_HEADERS.get(header[0]) ?? PREFIX + header[0];
+  headers.push(...dataType);
+  return { headers, value: event.data?.bytes ?? null };
 }
 
 function decodeBinary({ headers, value }: KafkaMessage, contentType: string | undefined): Result<CloudEvent> {

@@ -4,7 +4,7 @@ import { gzip, zstdCompress } from "node:zlib";
 import { crc32c } from "@platformatic/kafka";
 
 import { BATCH_OVERHEAD, contentSize, varintSize, zigzag } from "#core/record-size.ts";
-import { utf8Length, writeUtf8 } from "#core/encoding/utf8.ts";
+import { writeUtf8 } from "#core/encoding/utf8.ts";
 
 import { type Compression } from "../adapter.ts";
 import { type OutgoingRecord } from "../ports.ts";
@@ -21,7 +21,7 @@ export interface ProducerState {
 }
 
 const CODECS = {
-  none: { bits: 0, compress: (bytes: Buffer): Buffer => bytes },
+  none: { bits: 0, compress: undefined },
   gzip: { bits: 1, compress: promisify(gzip) as (bytes: Buffer) => Promise<Buffer> },
   zstd: { bits: 4, compress: promisify(zstdCompress) as (bytes: Buffer) => Promise<Buffer> },
 } as const;
@@ -35,9 +35,12 @@ export async function encodeRecordBatch(
   const { bits, compress } = CODECS[compression];
   const firstTime = records[0]?.timestamp ?? 0;
   const lastTime = records.reduce((last, { timestamp }) => Math.max(last, timestamp), firstTime);
-  const content = await compress(encodeRecords(records, firstTime));
+  const plain = encodeRecords(records, firstTime);
+  const batch =
+    compress === undefined
+      ? plain
+      : Buffer.concat([plain.subarray(0, BATCH_OVERHEAD), await compress(plain.subarray(BATCH_OVERHEAD))]);
 
-  const batch = Buffer.allocUnsafe(BATCH_OVERHEAD + content.length);
   // The broker assigns the base offset.
   batch.writeBigInt64BE(0n, 0);
   batch.writeInt32BE(batch.length - LENGTH_PREFIX_BYTES, 8);
@@ -51,7 +54,6 @@ export async function encodeRecordBatch(
   batch.writeInt16BE(producerEpoch, 51);
   batch.writeInt32BE(sequence, 53);
   batch.writeInt32BE(records.length, 57);
-  content.copy(batch, BATCH_OVERHEAD);
   batch.writeUInt32BE(crc32c(batch.subarray(CRC_START)), 17);
   return batch;
 }
@@ -62,13 +64,15 @@ const LENGTH_PREFIX_BYTES = 12;
 /** The first byte covered by the checksum. */
 const CRC_START = 21;
 
-/** Computes sizes first, so that everything is written once into a single buffer. */
+/** Computes sizes first, so that everything is written once into a single buffer. Leaves room for the header. */
 function encodeRecords(records: readonly OutgoingRecord[], firstTime: number): Buffer {
   const sizes = records.map(
     (record, index) => 1 + varintSize(record.timestamp - firstTime) + varintSize(index) + contentSize(record),
   );
-  const bytes = Buffer.allocUnsafe(sizes.reduce((sum, size) => sum + varintSize(size) + size, 0));
-  let at = 0;
+  const bytes = Buffer.allocUnsafe(
+    sizes.reduce((sum, size) => sum + varintSize(size) + size, BATCH_OVERHEAD),
+  );
+  let at = BATCH_OVERHEAD;
   for (const [index, { key, value, headers, timestamp }] of records.entries()) {
     at = writeVarint(sizes[index]!, bytes, at);
     bytes[at++] = 0;
@@ -93,7 +97,10 @@ function writeBytes(bytes: Uint8Array | null, into: Buffer, start: number): numb
 }
 
 function writeText(text: string, into: Buffer, start: number): number {
-  return writeUtf8(text, into, writeVarint(utf8Length(text), into, start));
+  // Nearly every header is ASCII. Writing it as such is cheaper than measuring it first.
+  const at = writeVarint(text.length, into, start);
+  const end = writeUtf8(text, into, at);
+  return end - at === text.length ? end : writeUtf8(text, into, writeVarint(end - at, into, start));
 }
 
 function writeVarint(value: number, into: Buffer, start: number): number {

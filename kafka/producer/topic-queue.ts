@@ -71,7 +71,8 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   const connected = Promise.withResolvers<void>();
   const stop = new AbortController();
   let waiting = new Set<PendingRecord>();
-  let wake = Promise.withResolvers<void>();
+  /** Set while the queue is idle. */
+  let wake: PromiseWithResolvers<void> | undefined;
   let session: ProduceSession | undefined;
   /** A batch that may have reached the broker. The current session must resend it unchanged. */
   let retryBatch: Batch | undefined;
@@ -135,6 +136,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
       if (retryBatch === undefined && waiting.size === 0) {
         // With nothing to send, recovery cannot be observed. The admin probe reports health until the next record.
         failure = undefined;
+        wake = Promise.withResolvers();
         await wake.promise;
         continue;
       }
@@ -271,8 +273,8 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   return {
     add(pending) {
       waiting.add(pending);
-      wake.resolve();
-      wake = Promise.withResolvers();
+      wake?.resolve();
+      wake = undefined;
     },
     remove(pending) {
       if (waiting.delete(pending)) options.onRemoved(pending);
@@ -293,7 +295,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
     },
     async close() {
       stop.abort();
-      wake.resolve();
+      wake?.resolve();
       await running;
       discardSession();
       for (const pending of [...(retryBatch?.values() ?? []), ...waiting].flat()) {

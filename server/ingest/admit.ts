@@ -113,7 +113,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
     if (!decoded.ok) throw new Error("An undecodable event must have a violation.");
     const event = decoded.value;
     const acceptTime = now();
-    const record = encodeRecord({ event, acceptTime, principal, ...trace }, topic, partitions);
+    const { traceParent, traceState } = trace;
+    const record = encodeRecord({ event, acceptTime, principal, traceParent, traceState }, topic, partitions);
     return { ok: true, event, key: partitionKey(event), acceptTime, record };
   };
 

@@ -11,13 +11,14 @@ export function toOutcome(admitted: Admitted): Exclude<EventResult["outcome"], {
     : { case: "error", value: toStatus(admitted.failure) };
 }
 
+/** An event's result in the response to a batch. */
+export function toEventResult(admitted: Admitted): EventResult {
+  return { $typeName: "weir.v1.EventResult", outcome: toOutcome(admitted) };
+}
+
 /** The response to a batch: one result per index. */
 export function toBatchResponse(admitted: readonly Admitted[]): BatchCreateEventsResponse {
-  const results = admitted.map((each): EventResult => ({
-    $typeName: "weir.v1.EventResult",
-    outcome: toOutcome(each),
-  }));
-  return { $typeName: "weir.v1.BatchCreateEventsResponse", results };
+  return { $typeName: "weir.v1.BatchCreateEventsResponse", results: admitted.map(toEventResult) };
 }
 
 /** The limits of a batch. */

@@ -1,21 +1,17 @@
-import { create, type DescMessage, type MessageShape, toJson } from "@bufbuild/protobuf";
+import { type DescMessage, type MessageShape, toJson } from "@bufbuild/protobuf";
 import { Code } from "@connectrpc/connect";
 import { errorToJson } from "@connectrpc/connect/protocol-connect";
-import {
-  BatchCreateEventsResponseSchema,
-  CreateEventResponseSchema,
-  ValidateEventResponseSchema,
-} from "#gen/weir/v1/ingest_pb.ts";
+import { EventResultSchema, ValidateEventResponseSchema } from "#gen/weir/v1/ingest_pb.ts";
 import { traceContextOf } from "#runtime/trace-context.ts";
 import { type Admission, type Admitted, type Submission } from "./admit.ts";
 import { throwIfInvalid, DETAIL_TYPES, type Failure, toHttpResponse, toConnectError } from "../rpc/errors.ts";
-import { decodeBatch, decodeEvent, isBatch } from "./event-formats.ts";
-import { type BatchLimits, batchSizeViolations, toBatchResponse } from "./event-results.ts";
+import { type Arrival, decodeBatch, decodeEvent, isBatch } from "./event-formats.ts";
+import { type BatchLimits, batchSizeViolations, toEventResult } from "./event-results.ts";
 import { type HttpResponse } from "../http/exchange.ts";
 import { jsonResponse } from "../http/response.ts";
 import { type HttpCall, type HttpRoute } from "../http/http-routes.ts";
 import { toValidation } from "./service.ts";
-import { toReceipt } from "../rpc/mappers.ts";
+import { receiptJson } from "./receipt-json.ts";
 
 /** Options of {@link createEventRoutes}. */
 export interface EventRoutesOptions {
@@ -44,9 +40,7 @@ export function createEventRoutes({
     throwIfInvalid(batchSizeViolations({ bytes: call.body.byteLength }, limits, ""));
     const arrivals = decodeBatch(call, limits.batchEvents);
     throwIfInvalid(batchSizeViolations({ events: arrivals.length }, limits, ""));
-    const sender = senderOf(call);
-    const submissions = arrivals.map((arrival) => ({ ...sender, ...arrival }));
-    return batchResponse(await admission.admitAll(submissions, call.signal));
+    return batchResponse(await admission.admitAll(arrivals.map(submissionsOf(call)), call.signal));
   }
   return [
     {
@@ -54,13 +48,9 @@ export function createEventRoutes({
       path: "/v1/events",
       async handle(call) {
         if (isBatch(call)) return admitBatch(call);
-        const admitted = await admission.admit({ ...senderOf(call), ...decodeEvent(call) }, call.signal);
+        const admitted = await admission.admit(submissionsOf(call)(decodeEvent(call)), call.signal);
         if (!admitted.ok) throw toConnectError(admitted.failure);
-        const receipt = toReceipt(admitted.acceptance);
-        return jsonResponse(
-          200,
-          toMessageJson(CreateEventResponseSchema, create(CreateEventResponseSchema, { receipt })),
-        );
+        return jsonResponse(200, { receipt: receiptJson(admitted.acceptance) });
       },
     },
     { method: "OPTIONS", path: "/v1/events", handle: handshake },
@@ -93,9 +83,10 @@ function handshake(call: HttpCall): HttpResponse {
   return { status: 200, headers, body: "" };
 }
 
-function senderOf(call: HttpCall): Omit<Submission, "decoded" | "path"> {
+/** Returns a function that adds the sender to the request's events. */
+function submissionsOf(call: HttpCall): (arrival: Arrival) => Submission {
   const trace = traceContextOf((name) => headerOf(call, name));
-  return { principal: call.principal, trace, protocol: "http" };
+  return ({ decoded, path }) => ({ decoded, path, principal: call.principal, trace, protocol: "http" });
 }
 
 /** Joins repeated headers, as HTTP allows for list-valued ones. */
@@ -105,9 +96,15 @@ function headerOf({ headers }: HttpCall, name: string): string | undefined {
 }
 
 function batchResponse(admitted: readonly Admitted[]): HttpResponse {
-  const failures = admitted.flatMap((each) => (each.ok ? [] : [each.failure]));
+  const failures = admitted.filter((each) => !each.ok).map(({ failure }) => failure);
   const primary = primaryFailure(failures);
-  const body = toMessageJson(BatchCreateEventsResponseSchema, toBatchResponse(admitted));
+  const body = {
+    results: admitted.map((each) =>
+      each.ok
+        ? { receipt: receiptJson(each.acceptance) }
+        : toMessageJson(EventResultSchema, toEventResult(each)),
+    ),
+  };
   if (primary === undefined) return jsonResponse(200, body);
   // The violations belong to one event and appear in its result.
   const { violations: _, ...failure } = primary;
