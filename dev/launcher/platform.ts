@@ -14,6 +14,7 @@ import { startKafka } from "../broker/kafka.ts";
 import { rememberedPorts } from "../process/ports.ts";
 import { choosePostgresLocation } from "../database/location.ts";
 import { POSTGRES_DATABASE, postgresUrl, startPostgres } from "../database/postgres.ts";
+import { LAUNCHER_SETTINGS } from "../database/settings.ts";
 import { type Progress } from "./progress.ts";
 import { type ExternalService, untilReached } from "./external-service.ts";
 import { type Supervisor } from "./supervisor.ts";
@@ -97,7 +98,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     const postgres = { ...location, logFile, port: ports.postgres, journal: options.journal };
     services.push((signal) =>
       progress.step(
-        () => startPostgres({ ...postgres, signal }),
+        () => startPostgres({ ...postgres, settings: LAUNCHER_SETTINGS, signal }),
         () => `PostgreSQL 18 at 127.0.0.1:${ports.postgres}`,
       ),
     );
