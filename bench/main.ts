@@ -9,6 +9,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   kafka: () => import("./kafka-clients/run.ts"),
   outbox: () => import("./outbox/run.ts"),
   persist: () => import("./persist/run.ts"),
+  pipeline: () => import("./pipeline/run.ts"),
   redrive: () => import("./dead-letters/run.ts"),
   search: () => import("./search/run.ts"),
   tail: () => import("./tail/run.ts"),

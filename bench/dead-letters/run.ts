@@ -24,7 +24,7 @@ import { createDeadLetters } from "../../test/support/dead-letters.ts";
 import { createServiceFolder, startLocalPostgres } from "../../test/support/local-services.ts";
 import { silentLogger } from "../../test/support/logger.ts";
 import { deleteTopics } from "../../test/support/topic.ts";
-import { cpuSeconds } from "../support/child-task.ts";
+import { cpuSeconds } from "../support/process-usage.ts";
 import { printRow } from "../support/report.ts";
 import { percentile } from "../support/statistics.ts";
 import { openBroker, startServer } from "../support/weir.ts";

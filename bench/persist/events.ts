@@ -6,7 +6,8 @@ import { createRandom } from "../support/random.ts";
 
 /** The size of an event, encoded as a protobuf CloudEvent. */
 const EVENT_BYTES = 600;
-const EVENTS_A_SECOND = 500;
+/** How densely the events' times follow each other. */
+export const EVENTS_PER_SECOND = 500;
 
 const TYPES = ["created", "paid", "packed", "shipped", "returned"].map((last) => `com.acme.order.${last}`);
 const FIRST_NAMES = "Ada Alan Grace Linus Edsger Barbara Donald Margaret Dennis Radia Frances Niklaus".split(
@@ -26,18 +27,22 @@ export const LOG_PARTITIONS: number = 12;
  * Creates shop order events with unique ids, {@link EVENT_BYTES} each, in time order.
  *
  * @param first the number of events already created, so that consecutive calls form one history.
+ * @param began when that history begins, in milliseconds since 1970.
  */
-export function createEvents(first: number, count: number): readonly StoredEvent[] {
+export function createEvents(
+  first: number,
+  count: number,
+  began: number = Date.UTC(2026, 10, 1),
+): readonly StoredEvent[] {
   const random = createRandom(first + 1);
   const pick = <T>(from: readonly T[]): T => from[random(from.length)]!;
   const hex = (digits: number): string =>
     Array.from({ length: digits }, () => random(16).toString(16)).join("");
   const uuid = (): string => `${hex(8)}-${hex(4)}-4${hex(3)}-a${hex(3)}-${hex(12)}`;
-  const began = Date.UTC(2026, 10, 1);
   const encoder = new TextEncoder();
   return Array.from({ length: count }, (_, index) => {
     const at = first + index;
-    const time = began + Math.floor((at * 1_000) / EVENTS_A_SECOND) + random(100);
+    const time = began + Math.floor((at * 1_000) / EVENTS_PER_SECOND) + random(100);
     const payload = {
       orderId: uuid(),
       customer: { id: `c-${random(50_000)}`, name: `${pick(FIRST_NAMES)} ${pick(LAST_NAMES)}` },

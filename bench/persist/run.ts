@@ -13,7 +13,7 @@ import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { silentLogger } from "../../test/support/logger.ts";
 import { createIndexTerms } from "../../workers/search/index-role.ts";
-import { cpuSeconds } from "../support/child-task.ts";
+import { cpuSeconds } from "../support/process-usage.ts";
 import { bytesOf, describeGrowth, sizesOf } from "../support/growth.ts";
 import { createEvents, LOG_PARTITIONS } from "./events.ts";
 import { type Server, startServer, type Store } from "./store.ts";

@@ -4,7 +4,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { type Cursor, SEARCH_SETTINGS } from "#postgres/search/search.ts";
 
 import { recordStatements } from "../../test/support/recorded-statements.ts";
-import { cpuSeconds } from "../support/child-task.ts";
+import { cpuSeconds } from "../support/process-usage.ts";
 import { describeLoad, printRow } from "../support/report.ts";
 import { underLoad } from "./load.ts";
 import {

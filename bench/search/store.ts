@@ -21,7 +21,8 @@ import { POSTGRES_DATABASE, postgresUrl, startPostgres } from "../../dev/databas
 import { freePort } from "../../dev/process/ports.ts";
 import { silentLogger } from "../../test/support/logger.ts";
 import { createIndexTerms } from "../../workers/search/index-role.ts";
-import { cpuSeconds, runClient } from "../support/child-task.ts";
+import { runClient } from "../support/child-task.ts";
+import { cpuSeconds } from "../support/process-usage.ts";
 import { bytesOf, describeGrowth } from "../support/growth.ts";
 import { createChunk, DAYS, END, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./events.ts";
 import type { FillOptions, FillResult } from "./fill-task.ts";

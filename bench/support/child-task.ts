@@ -1,7 +1,8 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
+
+import { cpuSeconds } from "./process-usage.ts";
 
 // Servers under test and load generators run as separate processes, which exchange options and results over IPC.
 
@@ -69,24 +70,6 @@ async function replyFrom(child: ChildProcess, entry: string): Promise<unknown> {
   });
   const [reply] = (await Promise.race([once(child, "message"), exited])) as [unknown];
   return reply;
-}
-
-/** Linux counts in ticks of 10 ms (see USER_HZ and fields 14 and 15 of stat in proc(5)). */
-const TICKS_PER_SECOND = 100;
-
-/** The user and system CPU time of these processes so far. Undefined on systems without /proc. */
-export function cpuSeconds(pids: readonly number[]): number | undefined {
-  try {
-    let ticks = 0;
-    for (const pid of pids) {
-      // The name, in parentheses, may contain spaces.
-      const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1)?.split(" ") ?? [];
-      ticks += Number(fields[11]) + Number(fields[12]);
-    }
-    return ticks / TICKS_PER_SECOND;
-  } catch {
-    return undefined;
-  }
 }
 
 /** Receives this client process's options from its parent. */

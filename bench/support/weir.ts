@@ -15,6 +15,8 @@ import { deleteTopics } from "../../test/support/topic.ts";
 export interface BenchBroker extends AsyncDisposable {
   /** `host:port`. */
   readonly address: string;
+  /** Undefined for a broker that the benchmark did not start. */
+  readonly pid?: number;
 }
 
 /** Uses the broker in WEIR_KAFKA_BROKERS, or starts one. */
@@ -22,9 +24,10 @@ export async function openBroker(): Promise<BenchBroker> {
   const given = process.env["WEIR_KAFKA_BROKERS"];
   if (given !== undefined) return { address: given, [Symbol.asyncDispose]: async () => {} };
   const { folder, remove } = createServiceFolder("weir-bench-");
-  const { address, stop } = await startLocalKafka(folder);
+  const { address, pid, stop } = await startLocalKafka(folder);
   return {
     address,
+    pid,
     async [Symbol.asyncDispose]() {
       await stop();
       remove();
@@ -63,7 +66,7 @@ export async function startServer(
   const server = await startChild({
     name: "server",
     command: process.execPath,
-    args: ["--disable-warning=TimeoutNegativeWarning", ...profiling(), "server/main.ts"],
+    args: ["--disable-warning=TimeoutNegativeWarning", ...profiling("server"), "server/main.ts"],
     cwd: join(import.meta.dirname, "../.."),
     env: {
       ...process.env,
@@ -82,31 +85,37 @@ export async function startServer(
   });
   stack.defer(() => server.stop());
   await Promise.race([untilReady(port, service), server.exited.then(() => failed(server))]);
-  const token = await new SignJWT({ scope: "events.write events.read admin.read" })
+  const token = await benchToken(secret);
+  const owned = stack.move();
+  return { port, pid: server.pid, token, topic, [Symbol.asyncDispose]: () => owned.disposeAsync() };
+}
+
+/** Signs a token that can write and read events for two hours. */
+export async function benchToken(secret: string): Promise<string> {
+  return await new SignJWT({ scope: "events.write events.read admin.read" })
     .setProtectedHeader({ alg: "HS256" })
     .setSubject("bench")
     .setIssuedAt()
     .setExpirationTime("2h")
     .sign(Buffer.from(secret));
-  const owned = stack.move();
-  return { port, pid: server.pid, token, topic, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }
 
 function failed(server: Child): never {
   throw new Error(describeExit(server));
 }
 
-/** BENCH_PROFILE=<folder> writes a CPU profile of every server there, for a browser's developer tools. */
-function profiling(): readonly string[] {
+/** The Node.js flags that write a CPU profile of a process under BENCH_PROFILE=<folder>, if that is set. */
+export function profiling(name: string): readonly string[] {
   const folder = process.env["BENCH_PROFILE"];
-  return folder === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${folder}`];
+  return folder === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${join(folder, name)}`];
 }
 
 /**
- * Resolves once the server on this port reports that a service (by default ingest) is ready. Rejects after a minute.
+ * Resolves once the server on this port reports that a service (by default ingest; "" for all) is ready. Rejects after a
+ * minute.
  */
 export async function untilReady(port: number, service: string = INGEST): Promise<void> {
-  const url = `http://127.0.0.1:${port}/readyz?service=${service}`;
+  const url = `http://127.0.0.1:${port}/readyz${service === "" ? "" : `?service=${service}`}`;
   const deadline = Date.now() + 60_000;
   while (!(await respondsOk(url))) {
     if (Date.now() > deadline) throw new Error(`${url} did not report ready within a minute.`);

@@ -22,7 +22,9 @@ export interface LocalService {
 }
 
 /** Starts a broker with all its data in the folder. The address is `host:port`. */
-export async function startLocalKafka(folder: string): Promise<LocalService & { readonly address: string }> {
+export async function startLocalKafka(
+  folder: string,
+): Promise<LocalService & { readonly address: string; readonly pid: number }> {
   const jars = await fetchKafkaJars(cacheFolder(), {
     say: (line) => process.stderr.write(`${line}\n`),
   });
@@ -35,7 +37,7 @@ export async function startLocalKafka(folder: string): Promise<LocalService & { 
     controllerPort,
     settings: TEST_BROKER_SETTINGS,
   });
-  return { address: `127.0.0.1:${port}`, stop: () => child.stop() };
+  return { address: `127.0.0.1:${port}`, pid: child.pid, stop: () => child.stop() };
 }
 
 /** A PostgreSQL that runs as a local process. */

@@ -1,0 +1,143 @@
+import { setTimeout as sleep } from "node:timers/promises";
+
+import { Pool } from "undici";
+
+import type { LoadOptions, LoadReport } from "../ingest/load-task.ts";
+import { requestBytes } from "../ingest/requests.ts";
+import { runClient } from "../support/child-task.ts";
+import { peakMebibytes, treeCpuSeconds } from "../support/process-usage.ts";
+import { type Installation } from "./installation.ts";
+
+/** The events in one request. */
+export const BATCH_EVENTS = 256;
+const BATCH_CONNECTIONS = 4;
+const SINGLE_CONNECTIONS = 32;
+const BATCH = { path: "/v1/events:batchCreate", contentType: "application/cloudevents-batch+json" } as const;
+const SINGLE = { path: "/v1/events", contentType: "application/cloudevents+json" } as const;
+
+const STORED = "select coalesce(sum(next_offset), 0) from consumer.checkpoint";
+/** The events that are not in the rollups or not in a row group yet, whichever are more. */
+const UNSUMMARISED = `select (${STORED}) - coalesce(sum(least(next_offset, grouped_offset)), 0) from events.rollup_era`;
+/** Workers leave fewer events than this ungrouped. */
+const SUMMARISED_WITHIN = 2_048;
+const MAX_WAIT_MS = 600_000;
+
+/** The request bodies of a run. */
+export interface Load {
+  /** Stored before the clock starts, so that the code is compiled and the tables have statistics. */
+  readonly warmUp: readonly Uint8Array[];
+  readonly batches: readonly Uint8Array[];
+  readonly single: Uint8Array;
+}
+
+/** What storing a load took. */
+export interface Stored {
+  /** Events per second, from the first request until the last event can be searched. */
+  readonly searchable: number;
+  /** Events per second, until the rollups and row groups have caught up as well. */
+  readonly summarised: number;
+  /** CPU microseconds per event, by process. */
+  readonly cpu: Readonly<Record<string, number>>;
+  /** Peak resident memory in MiB. */
+  readonly memory: Readonly<Record<"server" | "workers", number>>;
+  readonly bytesPerEvent: number;
+}
+
+/** Sends the load as fast as it is accepted, and waits until all of it is stored. */
+export async function measureStoring(
+  weir: Installation,
+  kafkaPid: number | undefined,
+  load: Load,
+): Promise<Stored> {
+  const before = load.warmUp.length * BATCH_EVENTS;
+  const events = load.batches.length * BATCH_EVENTS;
+  const pids = {
+    server: weir.server.pid,
+    workers: weir.workers.pid,
+    postgres: weir.postgresPid,
+    ...(kafkaPid !== undefined && { kafka: kafkaPid }),
+  };
+  await send(weir, load.warmUp);
+  await until(async () => (await weir.count(STORED)) === before);
+  const cpuBefore = Object.values(pids).map(treeCpuSeconds);
+  const began = performance.now();
+  const rate = (): number => (events * 1000) / (performance.now() - began);
+  await send(weir, load.batches);
+  await until(async () => (await weir.count(STORED)) === before + events);
+  const searchable = rate();
+  await until(async () => (await weir.count(UNSUMMARISED)) < SUMMARISED_WITHIN);
+  const summarised = rate();
+  const cpu = Object.entries(pids).map(([name, pid], at): [string, number] => [
+    name,
+    ((treeCpuSeconds(pid) - cpuBefore[at]!) * 1e6) / events,
+  ]);
+  const rows = await weir.count("select count(*) from events.event");
+  if (rows !== before + events)
+    throw new Error(`${before + events} events were sent, but ${rows} are stored.`);
+  return {
+    searchable,
+    summarised,
+    cpu: Object.fromEntries(cpu),
+    memory: { server: peakMebibytes(pids.server), workers: peakMebibytes(pids.workers) },
+    bytesPerEvent: (await weir.count("select pg_database_size(current_database())")) / rows,
+  };
+}
+
+/** Ingest alone, in events per second and the server's CPU microseconds per event. */
+export type Accepted = Readonly<Record<"batch" | "single", { readonly rate: number; readonly cpu: number }>>;
+
+/** Stops the workers, and measures how fast the server accepts events. */
+export async function measureIngest(weir: Installation, load: Load, seconds: number): Promise<Accepted> {
+  await weir.workers.stop();
+  const measure = async (
+    request: string,
+    connections: number,
+    events: number,
+  ): Promise<Accepted["batch"]> => {
+    const options: LoadOptions = {
+      port: weir.port,
+      request,
+      connections,
+      warmupSeconds: seconds / 2,
+      seconds,
+    };
+    const { result, watchedCpu } = await runClient<LoadReport>("ingest/load-task.ts", options, [
+      weir.server.pid,
+    ]);
+    const rate = result.perSecond * events;
+    return { rate, cpu: (watchedCpu! * 1e6) / (rate * seconds) };
+  };
+  const { token } = weir;
+  return {
+    batch: await measure(
+      requestBytes({ ...BATCH, token, body: load.batches[0]! }),
+      BATCH_CONNECTIONS,
+      BATCH_EVENTS,
+    ),
+    single: await measure(requestBytes({ ...SINGLE, token, body: load.single }), SINGLE_CONNECTIONS, 1),
+  };
+}
+
+async function send({ port, token }: Installation, bodies: readonly Uint8Array[]): Promise<void> {
+  const pool = new Pool(`http://127.0.0.1:${port}`, { connections: BATCH_CONNECTIONS });
+  const headers = { authorization: `Bearer ${token}`, "content-type": BATCH.contentType };
+  const remaining = bodies.values();
+  const sendRemaining = async (): Promise<void> => {
+    for (const body of remaining) {
+      const response = await pool.request({ method: "POST", path: BATCH.path, headers, body });
+      if (response.statusCode !== 200)
+        throw new Error(`The server returned ${response.statusCode}: ${await response.body.text()}`);
+      await response.body.dump();
+    }
+  };
+  await Promise.all(Array.from({ length: BATCH_CONNECTIONS }, sendRemaining));
+  await pool.close();
+}
+
+async function until(condition: () => Promise<boolean>): Promise<void> {
+  const deadline = Date.now() + MAX_WAIT_MS;
+  while (!(await condition())) {
+    if (Date.now() > deadline) throw new Error("The workers did not catch up within ten minutes.");
+    await sleep(100);
+  }
+}
