@@ -40,7 +40,7 @@ test("bigint and bytea values round-trip exactly", async () => {
 test.each(["UTC", "America/St_Johns", "Asia/Kathmandu"])(
   "timestamps round-trip to the microsecond in time zone %s, whatever the server's date style",
   async (timezone) => {
-    await using db = openDatabase(suite.url, { settings: { timezone, datestyle: "German" } });
+    await using db = openDatabase(`${suite.url}?options=-c%20DateStyle=German`, { settings: { timezone } });
     const times = [
       0n,
       -1n,
