@@ -199,6 +199,7 @@ describe("dead letters", () => {
     const event = (id: string) =>
       JSON.stringify({ specversion: "1.0", id, source: "/poison", type: HOSTILE_HTML, tenantId: "x" });
     const headers = [["content-type", "application/cloudevents+json"] as const];
+    await publish(suite.weir, [{ value: Buffer.from("does not match the filter") }]);
     await publish(
       suite.weir,
       ["p1", "p2", "p3"].map((id) => ({ value: Buffer.from(event(id)), headers })),
@@ -219,7 +220,7 @@ describe("dead letters", () => {
     await expectText(page, `Note ${HOSTILE_HTML}`);
     expect(await button(page, "Resolve…").isDisabled()).toBe(true);
 
-    await page.keyboard.press("Escape");
+    await page.goBack();
     await expect.poll(() => rows(page, "Dead letters").count()).toBe(2);
     await button(page, "Resolve all matching…").click();
     await expectText(page, "2 dead letters will be dismissed.");
