@@ -3,12 +3,13 @@ import { useEffect, useRef, useState } from "react";
 
 import { type Event, formatCloudEvent } from "#sdk/index.ts";
 import { download } from "../lib/download.ts";
-import { formatBytes, plural } from "../lib/format.ts";
+import { formatBytes, type Instant, plural } from "../lib/format.ts";
 import { Button } from "../ui/button.tsx";
 import { CodeBlock } from "../ui/details.tsx";
 import { Dialog } from "../ui/dialog.tsx";
 import { ErrorNotice, Notice } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
+import { Time } from "../ui/time.tsx";
 import { toast } from "../ui/toast.tsx";
 import { csvRecord } from "./csv.ts";
 import { requestOf, search } from "./queries.ts";
@@ -24,6 +25,11 @@ const FORMATS = [
 ] as const;
 type Format = (typeof FORMATS)[number]["value"];
 
+interface ExportProgress {
+  readonly count: number;
+  readonly searchedTo?: Instant | undefined;
+}
+
 /** Downloads all events that match a view. */
 export default function ExportDialog({
   view,
@@ -33,14 +39,14 @@ export default function ExportDialog({
   readonly onClose: () => void;
 }) {
   const [format, setFormat] = useState<Format>("ndjson");
-  const [count, setCount] = useState(0);
+  const [{ count, searchedTo }, setProgress] = useState<ExportProgress>({ count: 0 });
   const running = useRef<AbortController>(undefined);
   useEffect(() => () => running.current?.abort(), []);
   const { mutate, isPending, error, data } = useMutation({
     async mutationFn() {
       running.current = new AbortController();
-      setCount(0);
-      return await exportEvents(view, format, running.current.signal, setCount);
+      setProgress({ count: 0 });
+      return await exportEvents(view, format, running.current.signal, setProgress);
     },
     onSuccess({ file, exported, isComplete }) {
       download(file, `events.${format}`);
@@ -79,6 +85,11 @@ export default function ExportDialog({
             : "One CloudEvent per line, with its payload."}
         </span>
       </div>
+      {isPending && searchedTo && (
+        <p className="muted">
+          Searched {view.isOldestFirst ? "up" : "back"} to <Time value={searchedTo} />.
+        </p>
+      )}
       {data?.isComplete === false && (
         <Notice tone="warning">
           The file has only the first {plural(data.exported, "event")}, because the limit is{" "}
@@ -94,7 +105,7 @@ async function exportEvents(
   view: View,
   format: Format,
   signal: AbortSignal,
-  onProgress: (count: number) => void,
+  onProgress: (progress: ExportProgress) => void,
 ) {
   const columns = [...new Set(["time", "id", ...view.columns])];
   const toRow = rowMaker(columns, Infinity);
@@ -109,13 +120,14 @@ async function exportEvents(
   try {
     // The server limits how long a stream lasts.
     const options = { signal: AbortSignal.any([signal, done.signal]), timeoutMs: 0 };
-    for await (const { events } of search.exportEvents(requestOf(view), options)) {
+    for await (const { events, searchedTo } of search.exportEvents(requestOf(view), options)) {
       const part = new Blob(events.map(line));
       size += part.size;
       isComplete = size <= MAX_BYTES;
       if (!isComplete) break;
       parts.push(part);
-      onProgress((exported += events.length));
+      exported += events.length;
+      onProgress({ count: exported, searchedTo });
     }
   } finally {
     done.abort();

@@ -3,8 +3,9 @@ import { useState } from "react";
 
 import { type Facet } from "#sdk/index.ts";
 import { equals, not, requires, withCondition, withoutCondition } from "../filter/conditions.ts";
-import { formatCompact, formatCount } from "../lib/format.ts";
+import { formatCompact, formatCount, type Instant } from "../lib/format.ts";
 import { setParams } from "../lib/url-state.ts";
+import { Time } from "../ui/time.tsx";
 import { columnLabel } from "./table.tsx";
 
 const COLLAPSED_VALUES = 5;
@@ -12,12 +13,24 @@ const COLLAPSED_VALUES = 5;
 /** Severity has the fewest values and comes first. Subject has the most and comes last. */
 const rank = ({ field }: Facet): number => Number(field === "subject") - Number(field === "severity");
 
+interface FacetsProps {
+  readonly facets: readonly Facet[];
+  /** Set if earlier events were not counted. */
+  readonly since: Instant | undefined;
+  readonly filter: string;
+}
+
 /** The most frequent values of each field. A click includes a value, and its minus button excludes it. */
-export function Facets({ facets, filter }: { readonly facets: readonly Facet[]; readonly filter: string }) {
+export function Facets({ facets, since, filter }: FacetsProps) {
   const filled = facets.filter(({ values }) => values.length > 0).toSorted((a, b) => rank(a) - rank(b));
-  if (filled.length === 0) return <p className="muted facet-note">Frequent values appear here.</p>;
+  if (filled.length === 0 && !since) return <p className="muted facet-note">Frequent values appear here.</p>;
   return (
     <div className="facets">
+      {since && (
+        <p className="muted facet-note">
+          Counted only since <Time value={since} />.
+        </p>
+      )}
       {filled.map((facet) => (
         <FacetValues key={facet.field} facet={facet} filter={filter} />
       ))}

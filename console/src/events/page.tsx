@@ -3,8 +3,7 @@ import "./events.css";
 import { Download, Radio, RotateCw } from "lucide-react";
 import { lazy, Suspense, useEffect, useMemo, useRef, useState } from "react";
 
-import { type Histogram, Summary } from "#sdk/index.ts";
-import { queryClient } from "../api/client.ts";
+import { type SearchEventsResponse, Summary } from "#sdk/index.ts";
 import { SendButton } from "../event/send-button.tsx";
 import { problemsOf } from "../filter/conditions.ts";
 import { FilterBox } from "../filter/filter-box.tsx";
@@ -15,9 +14,10 @@ import { Chart, Legend } from "../ui/chart.tsx";
 import { Page } from "../ui/page.tsx";
 import { type Loadable, Panel } from "../ui/panel.tsx";
 import { severityChartData } from "../ui/severity.tsx";
+import { Time } from "../ui/time.tsx";
 import { Facets } from "./facets.tsx";
 import { LiveResults } from "./live-results.tsx";
-import { requestOf, useSummaries } from "./queries.ts";
+import { countedSince, refreshEvents, requestOf, useSummaries } from "./queries.ts";
 import { Results } from "./results.tsx";
 import { SavedSearches } from "./saved-searches.tsx";
 import { TimePicker } from "./time-picker.tsx";
@@ -36,7 +36,7 @@ export default function EventsPage() {
   const draft = useRef(view.filter);
 
   const run = (filter: string): void => {
-    if (filter === view.filter) void queryClient.invalidateQueries({ queryKey: ["events"] });
+    if (filter === view.filter) refreshEvents();
     else setParams({ filter });
   };
   // The buttons apply what has been typed, unless it is invalid.
@@ -86,11 +86,17 @@ export default function EventsPage() {
           <Results
             key={JSON.stringify(requestOf(view))}
             view={view}
-            total={volume.isPlaceholderData ? undefined : volume.data?.total}
+            total={
+              volume.isPlaceholderData || countedSince(volume.data, Summary.TOTAL)
+                ? undefined
+                : volume.data?.total
+            }
           />
         )}
         <Panel title="Fields" className="events-facets" flush query={facets}>
-          {(data) => <Facets facets={data.facets} filter={view.filter} />}
+          {(data) => (
+            <Facets facets={data.facets} since={countedSince(data, Summary.FACETS)} filter={view.filter} />
+          )}
         </Panel>
       </div>
       <Suspense>{isExporting && <ExportDialog view={view} onClose={() => setExporting(false)} />}</Suspense>
@@ -98,20 +104,26 @@ export default function EventsPage() {
   );
 }
 
-function VolumePanel({
-  query,
-}: {
-  readonly query: Loadable<{ readonly histogram?: Histogram | undefined }>;
-}) {
+function VolumePanel({ query }: { readonly query: Loadable<SearchEventsResponse> }) {
   const histogram = query.data?.histogram;
   const data = useMemo(() => histogram && severityChartData(histogram), [histogram]);
+  const since = countedSince(query.data, Summary.HISTOGRAM);
   const zoom = (fromMs: number, toMs: number): void =>
     setParams({ from: new Date(fromMs).toISOString(), to: new Date(toMs).toISOString(), live: undefined });
   return (
     <Panel
       title="Volume"
       className="events-volume"
-      description={data && `Events per ${formatDuration(data.intervalMs)}. Drag to zoom.`}
+      description={
+        <>
+          {since && (
+            <>
+              Counted only since <Time value={since} />.{" "}
+            </>
+          )}
+          {data && `Events per ${formatDuration(data.intervalMs)}. Drag to zoom.`}
+        </>
+      }
       actions={data && <Legend series={data.series} />}
       query={query}
     >
@@ -119,7 +131,7 @@ function VolumePanel({
         data ? (
           <Chart label="Events over time by severity" data={data} height={116} onZoom={zoom} />
         ) : (
-          <p className="muted">No events in this time range.</p>
+          <p className="muted">No events in {since ? "the part that was counted" : "this time range"}.</p>
         )
       }
     </Panel>

@@ -1,27 +1,32 @@
 import { createClient } from "@connectrpc/connect";
-import { useInfiniteQuery, useQuery } from "@tanstack/react-query";
+import { type InfiniteData, queryOptions, useInfiniteQuery, useQuery } from "@tanstack/react-query";
 
-import { type Event, SearchService, Summary } from "#sdk/index.ts";
-import { transport } from "../api/client.ts";
+import { type SearchEventsResponse, SearchService, Summary } from "#sdk/index.ts";
+import { queryClient, transport } from "../api/client.ts";
 import { dataColumns, rowMaker } from "./rows.ts";
 import { rangedFilter, type View } from "./view.ts";
 
 /** The search service, with the session's token. */
 export const search = createClient(SearchService, transport);
 
-const PAGE_SIZE = 100;
+/** The number of rows to load at a time. */
+export const PAGE_SIZE = 100;
 /** The table stops here. An export has the rest. */
-const MAX_PAGES = 100;
+const MAX_ROWS = 10_000;
 /** Going back from an event shows the same rows. */
 const STALE_MS = 30_000;
 const LIVE_REFRESH_MS = 5000;
 
-/** The filter and order of a view, as the search service takes them. */
-export function requestOf(view: View): { filter: string; orderBy: string } {
-  return { filter: rangedFilter(view), orderBy: view.isOldestFirst ? "time" : "time desc" };
+/** The request that searches or exports a view. */
+export function requestOf(view: View): { filter: string; orderBy: string; allowPartial: boolean } {
+  return {
+    filter: rangedFilter(view),
+    orderBy: view.isOldestFirst ? "time" : "time desc",
+    allowPartial: true,
+  };
 }
 
-/** The pages of matching events. */
+/** The pages of matching events. A page with `searchedTo` was ended by the server's time budget, and may be empty. */
 export function useEventPages(view: View) {
   const request = requestOf(view);
   const paths = dataColumns(view.columns);
@@ -29,26 +34,40 @@ export function useEventPages(view: View) {
     queryKey: ["events", "rows", request, paths],
     initialPageParam: "",
     async queryFn({ pageParam: pageToken, signal }) {
-      const { events, nextPageToken } = await (paths.length > 0
+      const { events, nextPageToken, searchedTo } = await (paths.length > 0
         ? pageWithData({ ...request, pageToken }, signal)
         : search.searchEvents(
             { ...request, pageToken, pageSize: PAGE_SIZE, summaries: [Summary.NONE] },
             { signal },
           ));
-      return { rows: events.map(rowMaker(paths)), nextPageToken };
+      return { rows: events.map(rowMaker(paths)), nextPageToken, searchedTo };
     },
     getNextPageParam: ({ nextPageToken }, pages) =>
-      nextPageToken !== "" && pages.length < MAX_PAGES ? nextPageToken : undefined,
+      nextPageToken !== "" && pages.reduce((sum, { rows }) => sum + rows.length, 0) < MAX_ROWS
+        ? nextPageToken
+        : undefined,
     staleTime: STALE_MS,
+    refetchOnMount: (query) => !hasScanned(query),
     structuralSharing: false,
   });
 }
 
+/** Runs the page's queries again. A scan starts over, because refetching its pages would show no progress. */
+export function refreshEvents(): void {
+  void queryClient.resetQueries({ queryKey: ["events", "rows"], predicate: hasScanned });
+  void queryClient.invalidateQueries({ queryKey: ["events"] }, { cancelRefetch: false });
+}
+
+function hasScanned({ state }: { readonly state: { readonly data: unknown } }): boolean {
+  const data = state.data as InfiniteData<Pick<SearchEventsResponse, "searchedTo">> | undefined;
+  return data?.pages.some(({ searchedTo }) => searchedTo !== undefined) ?? false;
+}
+
 /** Searches omit payloads, so this reads the first batch of an export instead. */
 async function pageWithData(
-  request: { filter: string; orderBy: string; pageToken: string },
+  request: ReturnType<typeof requestOf> & { pageToken: string },
   signal: AbortSignal,
-): Promise<{ events: Event[]; nextPageToken: string }> {
+): Promise<Pick<SearchEventsResponse, "events" | "nextPageToken" | "searchedTo">> {
   const done = new AbortController();
   try {
     for await (const batch of search.exportEvents(request, {
@@ -61,22 +80,36 @@ async function pageWithData(
   }
 }
 
-/** Summaries of the matching events. It fails with the server's message if the first one is missing. */
+/**
+ * Summaries of the matching events. Partial ones are shown at once, and replaced if the server can complete them within
+ * its statement timeout. The query fails with the server's message if the first summary is missing.
+ */
 export function useSummaries(view: View, ...summaries: readonly Summary[]) {
   const filter = rangedFilter(view);
-  return useQuery({
-    queryKey: ["events", "summaries", filter, summaries],
-    async queryFn({ signal }) {
-      const response = await search.searchEvents(
-        { filter, pageSize: 1, summaries: [...summaries] },
-        { signal },
-      );
-      const missing = response.missing.find(({ summary }) => summary === summaries[0]);
-      if (missing !== undefined) throw new Error(missing.message);
-      return response;
-    },
+  const optionsOf = (allowPartial: boolean) =>
+    queryOptions({
+      queryKey: ["events", "summaries", filter, summaries, allowPartial],
+      async queryFn({ signal }) {
+        const request = { filter, pageSize: 1, summaries: [...summaries], allowPartial };
+        const response = await search.searchEvents(request, { signal });
+        const missing = response.missing.find(({ summary }) => summary === summaries[0]);
+        if (missing !== undefined) throw new Error(missing.message);
+        return response;
+      },
+      staleTime: STALE_MS,
+    });
+  const first = useQuery({
+    ...optionsOf(true),
     placeholderData: (previous) => previous,
-    staleTime: STALE_MS,
     refetchInterval: view.isLive && LIVE_REFRESH_MS,
   });
+  const isPartial =
+    !view.isLive && !first.isPlaceholderData && (first.data?.partialSummaries.length ?? 0) > 0;
+  const complete = useQuery({ ...optionsOf(false), enabled: isPartial });
+  return isPartial && complete.isSuccess ? complete : first;
+}
+
+/** The time from which a summary counts events; undefined if it is complete. */
+export function countedSince(response: SearchEventsResponse | undefined, kind: Summary) {
+  return response?.partialSummaries.find(({ summary }) => summary === kind)?.startTime;
 }

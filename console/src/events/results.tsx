@@ -1,48 +1,97 @@
 import { useQuery } from "@connectrpc/connect-query";
-import { SearchX } from "lucide-react";
-import { useMemo, useRef } from "react";
+import { Play, Search, SearchX, Square } from "lucide-react";
+import { type ReactNode, useEffect, useMemo, useRef, useState } from "react";
 
 import { SearchService, Summary, type Total } from "#sdk/index.ts";
+import { queryClient } from "../api/client.ts";
 import { formatCount, plural } from "../lib/format.ts";
 import { createStore, useStore } from "../lib/store.ts";
 import { setParams } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { EmptyState, Skeleton } from "../ui/feedback.tsx";
 import { Panel } from "../ui/panel.tsx";
+import { Time } from "../ui/time.tsx";
 import { ColumnPicker } from "./column-picker.tsx";
 import { FirstEventGuide } from "./first-event.tsx";
-import { useEventPages } from "./queries.ts";
+import { PAGE_SIZE, useEventPages } from "./queries.ts";
 import { EventTable } from "./table.tsx";
 import { type View } from "./view.ts";
 
 /** The selection outlives the page, so that going back from an event returns to its row. */
 const selection = createStore<string | undefined>(undefined);
 
-/** The table of events that match a view. It loads more as the user scrolls. */
+/**
+ * The table of events that match a view. It loads more as the user scrolls. If the server has to scan, rows appear
+ * as they are found, and the user can stop the scan.
+ */
 export function Results({ view, total }: { readonly view: View; readonly total: Total | undefined }) {
   const query = useEventPages(view);
   const { data, hasNextPage, isFetching, isError, fetchNextPage } = query;
   const rows = useMemo(() => data?.pages.flatMap((page) => page.rows) ?? [], [data]);
   const scroller = useRef<HTMLDivElement>(null);
   const selected = useStore(selection);
-  const isCutOff = data !== undefined && !hasNextPage && data.pages.at(-1)?.nextPageToken !== "";
-  const count = total?.capped
-    ? `More than ${formatCount(total.count - 1n)} events`
-    : total && plural(total.count, "event");
+  const last = data?.pages.at(-1);
+  const [wanted, setWanted] = useState(PAGE_SIZE);
+  // A scan is identified by its first page, so running the search again is not affected by an earlier stop.
+  const [stoppedScan, setStoppedScan] = useState<object>();
+  const isStopped = data !== undefined && stoppedScan === data.pages[0];
+  const searchedTo = hasNextPage ? last?.searchedTo : undefined;
+  const isScanning = searchedTo !== undefined && rows.length < wanted && !isStopped && !isError;
+  const pages = data?.pages.length;
+  useEffect(() => {
+    if (isScanning && !isFetching) void fetchNextPage({ cancelRefetch: false });
+  }, [isScanning, isFetching, fetchNextPage, pages]);
+  const loadMore = (): void => {
+    setStoppedScan(undefined);
+    setWanted(rows.length + PAGE_SIZE);
+    void fetchNextPage({ cancelRefetch: false });
+  };
+  const stop = (): void => {
+    setStoppedScan(data?.pages[0]);
+    void queryClient.cancelQueries({ queryKey: ["events", "rows"] });
+  };
+
+  let description: ReactNode = total && describeTotal(total);
+  if (last?.nextPageToken === "") description = plural(rows.length, "event");
+  else if (last !== undefined && !hasNextPage)
+    description = `Showing the first ${formatCount(rows.length)}. Export to get the rest.`;
+  else if (searchedTo !== undefined)
+    description = (
+      <>
+        {formatCount(rows.length)} found. Searched {view.isOldestFirst ? "up" : "back"} to{" "}
+        <Time value={searchedTo} />.
+      </>
+    );
+  const actions = (
+    <>
+      {searchedTo !== undefined && (
+        <Button size="small" icon={isScanning ? Square : Play} onClick={isScanning ? stop : loadMore}>
+          {isScanning ? "Stop" : "Continue"}
+        </Button>
+      )}
+      <ColumnPicker columns={view.columns} />
+    </>
+  );
+  const empty =
+    searchedTo === undefined ? (
+      <NoResults view={view} />
+    ) : (
+      <EmptyState icon={Search} title={isScanning ? "Searching…" : "No matching events so far"}>
+        This filter has to check many events. A shorter time range makes it faster.
+      </EmptyState>
+    );
   return (
     <Panel
       title="Results"
       className="events-results"
-      description={
-        isCutOff ? `Showing the first ${formatCount(rows.length)}. Export to get the rest.` : count
-      }
-      actions={<ColumnPicker columns={view.columns} />}
+      description={description}
+      actions={actions}
       flush
       query={query}
     >
       {() =>
         rows.length === 0 ? (
-          <NoResults view={view} />
+          empty
         ) : (
           <EventTable
             rows={rows}
@@ -54,16 +103,16 @@ export function Results({ view, total }: { readonly view: View; readonly total: 
               isOldestFirst: view.isOldestFirst,
               toggle: () => setParams({ order: view.isOldestFirst ? undefined : "oldest" }),
             }}
-            onNearEnd={
-              hasNextPage && !isFetching && !isError
-                ? () => void fetchNextPage({ cancelRefetch: false })
-                : undefined
-            }
+            onNearEnd={hasNextPage && !isFetching && !isError && !isStopped ? loadMore : undefined}
           />
         )
       }
     </Panel>
   );
+}
+
+function describeTotal({ count, capped }: Total): string {
+  return capped ? `More than ${formatCount(count - 1n)} events` : plural(count, "event");
 }
 
 function NoResults({ view }: { readonly view: View }) {
