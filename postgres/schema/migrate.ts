@@ -210,6 +210,7 @@ async function apply(client: pg.Client, { name, text, sha256 }: Migration): Prom
     client.query("insert into migration.applied (name, sha256) values ($1, $2)", [name, sha256]);
   try {
     if (text.startsWith("-- no transaction\n")) {
+      await dropInvalidIndex(client, text);
       await client.query(text);
       await recordApplied();
       return;
@@ -227,4 +228,15 @@ async function apply(client: pg.Client, { name, text, sha256 }: Migration): Prom
       },
     );
   }
+}
+
+/** A failed concurrent build leaves an invalid index, which `if not exists` would take for a finished one. */
+async function dropInvalidIndex(client: pg.Client, text: string): Promise<void> {
+  const [, name, table] = /index concurrently if not exists (\w+)\s+on ([\w.]+)/.exec(text) ?? [];
+  const { rows } = await client.query<{ index: string }>(
+    `select indexrelid::regclass::text as index from pg_index join pg_class on pg_class.oid = indexrelid
+    where not indisvalid and relname = $1 and indrelid = to_regclass($2)`,
+    [name, table],
+  );
+  for (const { index } of rows) await client.query(`drop index concurrently ${index}`);
 }

@@ -131,6 +131,21 @@ test("a file marked 'no transaction' runs outside one while another process wait
   expect(rows).toEqual([{ indisvalid: true }]);
 });
 
+test("an index whose concurrent build failed is built again", async () => {
+  writeFile("0002_b.sql", "create table b (n int); insert into b values (1), (1)");
+  writeFile(
+    "0003_c.sql",
+    "-- no transaction\ncreate unique index concurrently if not exists b_n_idx on b (n)",
+  );
+  expect(await failureOf(run())).toMatchObject({ cause: { code: "23505" } });
+  await client.query("delete from b");
+  expect(await run()).toEqual(["0003_c.sql"]);
+  const { rows } = await client.query(
+    "select indisvalid from pg_index where indexrelid = 'b_n_idx'::regclass",
+  );
+  expect(rows).toEqual([{ indisvalid: true }]);
+});
+
 test("waiting for another process times out", async () => {
   await client.query("select pg_advisory_lock(hashtext('weir.migrate'))");
   await expect(run({ lockWaitMs: 300 })).rejects.toThrow(/^Another process has been migrating .* for 300 ms/);
