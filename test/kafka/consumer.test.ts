@@ -67,6 +67,19 @@ describe.each(CLIENTS)("%s", (name) => {
   const seconds = { timeout: 20_000 };
 
   describe("a consumer", () => {
+    test("delivers a large record while another partition has a backlog", seconds, async () => {
+      const topic = await broker.topic(2);
+      const backlog = Array.from({ length: 40 }, () => textRecord(topic, 0, "a".repeat(200_000)));
+      for (const record of [...backlog, textRecord(topic, 1, "b".repeat(900_000))])
+        await publishAll([record]);
+
+      await using consuming = consume(broker, topic);
+
+      await expect.poll(() => consuming.values().length).toBe(41);
+      const partitions = consuming.batches.flat().map(({ partition }) => partition);
+      expect(partitions.indexOf(1)).toBeLessThan(backlog.length);
+    });
+
     test("delivers every record in order, in batches that never overlap", async () => {
       const topic = await broker.topic(3);
       const values = await publish(topic, 3, 0, 3_000);
