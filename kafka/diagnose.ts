@@ -84,7 +84,8 @@ async function checkConnection(
     // First, because an unresponsive token provider would otherwise look like an unresponsive broker.
     if (sasl !== undefined && !("password" in sasl)) await bearerToken(sasl, requestTimeoutMs);
     const brokers = await admin.brokerCount();
-    const login = sasl?.mechanism ?? (tls?.clientCertificate ? "a client certificate" : "no login");
+    const withoutSasl = tls?.clientCertificate ? "a client certificate" : "no login";
+    const login = sasl === undefined ? withoutSasl : `SASL ${sasl.mechanism}`;
     const message = `Connected ${tls ? "over TLS" : "without TLS"} with ${login}. Brokers: ${brokers}.`;
     if (tls !== undefined || (sasl?.mechanism !== "plain" && sasl?.mechanism !== "oauthbearer"))
       return { check, status: "ok", message };

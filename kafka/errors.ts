@@ -22,7 +22,7 @@ function messagesOf(error: unknown): readonly string[] {
   // The libraries' own message is the generic text of the error code.
   const reason = "serverErrorMessage" in cause ? cause.serverErrorMessage : undefined;
   const own = typeof reason === "string" && reason !== "" ? [cause.message, reason] : [cause.message];
-  return [...own.map((message) => message.replace(/\.$/, "")), ...inOrder.flat()];
+  return [...own.map((message) => message.trimEnd().replace(/\.$/, "")), ...inOrder.flat()];
 }
 
 /** The error codes of a request that is not allowed (Kafka protocol guide, Error codes). */
