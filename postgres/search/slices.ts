@@ -78,9 +78,9 @@ export async function* readSlices<T extends { readonly isFull: boolean }>(
     if (found !== undefined || budget === undefined) return;
   }
   const { ms, minRows } = budget;
-  const hasTimeLeft = (): boolean => performance.now() - startedAt < ms * (1 - SLICE_SHARE);
   let [after, rows] = [query.after, query.sliceRows ?? minRows];
-  while (after === query.after || hasTimeLeft()) {
+  // A call ends only after a slice has been read, so that it has a new position and a slice size that works.
+  for (;;) {
     const sliceStartedAt = performance.now();
     const isSmall = rows <= minRows;
     const result = await tryWithin(isSmall ? Infinity : ms, signal, async (limited) => {
@@ -104,6 +104,7 @@ export async function* readSlices<T extends { readonly isFull: boolean }>(
     rows = Math.min(MAX_SLICE_ROWS, Math.max(Math.min(rows, minRows), Math.floor(rows * growth)));
     after = result.through;
     yield { ...result, sliceRows: rows };
+    if (performance.now() - startedAt >= ms * (1 - SLICE_SHARE)) return;
   }
 }
 

@@ -86,8 +86,13 @@ export function selectEvents(
       run[0].scan === "skewed"
         ? [IS_SKEWED, [compileReceived({ filter, now }, parameters)]]
         : [PAGE_INDEX_PREDICATE, compilePageIndexConditions(filter, parameters)];
-    const indexed = [index, ...indexConditions, compileRunRange(run, parameters), betweenCursors];
-    const isShort = run.reduce((sum, { candidates }) => sum + candidates, 0) <= SHORT_SCAN_ROWS;
+    const inRun = compileRunRange(run, parameters);
+    // PostgreSQL positions a backward scan by the first bound given. In a slice the cursor is the tighter one, by far
+    // if many events share its time.
+    const bounds = query.isOrderedScan ? [betweenCursors, inRun] : [inRun, betweenCursors];
+    const indexed = [index, ...indexConditions, ...bounds];
+    const isShort =
+      query.isOrderedScan || run.reduce((sum, { candidates }) => sum + candidates, 0) <= SHORT_SCAN_ROWS;
     // Index conditions cannot move to an outer query, so the windows are started one at a time.
     if (isPrefiltered(run) || (!isShort && indexConditions.length > 0))
       return each(
@@ -131,7 +136,8 @@ export function selectNth(
   parameters: Parameters,
 ): string {
   const inRange = isWithin("occurred_at", bindRange(rangeOf(query), parameters));
-  const conditions = where(PAGE_INDEX_PREDICATE, inRange, compileCursors(query, parameters));
+  // The cursor comes first, as in a slice's ordered scan.
+  const conditions = where(PAGE_INDEX_PREDICATE, compileCursors(query, parameters), inRange);
   const keys = `select occurred_at, partition, "offset" from events.event${conditions} order by ${orderBy(query.order)}`;
   return `select ${columns} from (${keys} offset ${parameters.bind(n - 1, "int8")} limit 1) as event`;
 }
