@@ -15,7 +15,8 @@ const FOLDERS =
 const NOT_SHIPPED = [
   /\.test\.ts$/,
   /\/(testing|dist|node_modules|package\.json|tsconfig[\w.]*\.json|README\.md)$/,
-  /^dev\/(package|check\.ts|fuzz\.ts|\w+\.mjs)$/,
+  // Of the scripts in dev/, only two are `weir` commands.
+  /^dev\/(package|(?!start\.ts|token\.ts)[\w.-]+\.(ts|mjs))$/,
 ];
 
 rmSync(dist, { recursive: true, force: true });
