@@ -229,6 +229,12 @@ test("the audit needs its scope, and exits with 3 if it cannot finish", async ()
 });
 
 test("reports a partition without a checkpoint as not audited, with exit code 1", async () => {
+  // A running worker would repair the checkpoints that this test and the next one change.
+  const admin = createWeirAdminClient({ baseUrl: weir.baseUrl, token: await weir.token() });
+  await admin.consumers.stopConsumer({
+    name: `consumers/${weir.topic.replace("events", "persist")}`,
+    wait: { seconds: 20n },
+  });
   await db.query("delete from consumer.checkpoint where partition = 0");
   const { code, stdout } = await audit();
   expect(stdout).toMatch(/^partition 0: not audited: the group has no checkpoint/m);
