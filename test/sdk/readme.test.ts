@@ -27,11 +27,9 @@ async function run(snippet = "", scope = "events.write events.read"): Promise<re
 test("the README has six snippets", () => expect(more).toEqual([]));
 
 test("an event is published and read back", async () => {
-  const lines = await run(first);
-  expect(lines).toEqual([
+  expect(await run(first)).toEqual([
     expect.stringMatching(/^accepted: events\/%2Fshop:[0-9a-f-]{36}$/),
     'stored: {"amount":120,"currency":"EUR"}',
-    `newest: ${lines[0]!.slice("accepted: ".length)}`,
   ]);
 });
 

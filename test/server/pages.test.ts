@@ -15,7 +15,7 @@ import { startWeir, type Weir } from "../support/weir.ts";
 const ROOT = join(import.meta.dirname, "../..");
 const commandsOf = (page: string, service: string): readonly string[] =>
   Array.from(
-    readFileSync(join(ROOT, page), "utf8").matchAll(/^(?:npx buf curl|curl) .*?(?=^```)/gms),
+    readFileSync(join(ROOT, page), "utf8").matchAll(/^(?:buf )?curl .*?(?=^```)/gms),
     ([command]) => command,
   ).filter((command) => command.includes(`weir.v1.${service}/`));
 const SEARCHES = commandsOf("docs/search.md", "SearchService");
@@ -58,8 +58,7 @@ test.each(TAILS)("%s", async (command) => {
   expect(written).toContain('"opened"');
 });
 
-const here = (command: string): string =>
-  command.replace("npx ", "").replace("http://127.0.0.1:8080", weir.baseUrl);
+const here = (command: string): string => command.replace("http://127.0.0.1:8080", weir.baseUrl);
 
 const surroundings = async () => ({
   cwd: ROOT,
@@ -67,6 +66,6 @@ const surroundings = async () => ({
     // Without HOME, buf would put its cache in the repository.
     ...process.env,
     PATH: `${join(ROOT, "node_modules/.bin")}${delimiter}${process.env["PATH"] ?? ""}`,
-    TOKEN: await weir.token(),
+    WEIR_TOKEN: await weir.token(),
   },
 });

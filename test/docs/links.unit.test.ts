@@ -1,0 +1,53 @@
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expect, test } from "vitest";
+
+import { FILES, PAGES, proseOf, read, ROOT } from "./markdown.ts";
+
+/** The anchors that GitHub gives a page's headings. */
+function anchorsOf(page: string): readonly string[] {
+  return Array.from(proseOf(page).matchAll(/^#+ (.+)$/gm), ([, title]) =>
+    title!
+      .toLowerCase()
+      .replaceAll(/[^\p{L}\p{N} _-]/gu, "")
+      .replaceAll(" ", "-"),
+  );
+}
+
+/** A page's relative links, as paths from the root with their anchors. */
+function linksOf(page: string): readonly string[] {
+  const prose = proseOf(page).replaceAll(/`[^`]*`/g, "");
+  return Array.from(prose.matchAll(/\]\((?!\w+:)([^)\s]+)\)/g), ([, target]) =>
+    target!.startsWith("#") ? page + target! : join(dirname(page), target!),
+  );
+}
+
+function resolves(target: string): boolean {
+  const [file = "", anchor] = target.split("#");
+  return existsSync(join(ROOT, file)) && (anchor === undefined || anchorsOf(file).includes(anchor));
+}
+
+test("every relative link and anchor in the Markdown files resolves", () => {
+  const links = PAGES.flatMap((page) => linksOf(page).map((target) => ({ page, target })));
+  expect(links.length).toBeGreaterThan(100);
+  expect(links.filter(({ target }) => !resolves(target))).toEqual([]);
+});
+
+test("every page that a file cites by its path exists, with the cited section", () => {
+  // A released migration cannot be edited.
+  const files = FILES.filter((file) => !file.startsWith("migrations/") && !file.endsWith(".png"));
+  const citations = files.flatMap((file) => {
+    const text = read(file).replaceAll(/https?:\/\/\S+/g, "");
+    return Array.from(text.matchAll(/\bdocs\/[\w/-]+\.md(#[\w-]+)?/g), ([target]) => ({ file, target }));
+  });
+  expect(citations.length).toBeGreaterThan(50);
+  expect(citations.filter(({ target }) => !resolves(target))).toEqual([]);
+});
+
+test.each([
+  ["README.md", "docs"],
+  ["docs/decisions/README.md", "docs/decisions"],
+])("%s links to every page in %s", (index, folder) => {
+  const linked = [index, ...linksOf(index)];
+  expect(PAGES.filter((page) => dirname(page) === folder && !linked.includes(page))).toEqual([]);
+});
