@@ -65,3 +65,11 @@ export function nextBatch(waiting: Iterable<PendingRecord>, maxBatchBytes: numbe
   }
   return batch;
 }
+
+/**
+ * Copies a set whose members change all the time. V8 links each of a set's hash tables to the next, with its old
+ * members. Once one table reaches the old generation, that chain promotes every later record, however short its life.
+ */
+export function renewed(records: ReadonlySet<PendingRecord>): Set<PendingRecord> {
+  return new Set(records.values());
+}

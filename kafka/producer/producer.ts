@@ -7,7 +7,7 @@ import { createCancellationRegistry } from "./cancellation.ts";
 import { type ConnectionOptions } from "../connection.ts";
 import { createTopicQueue, type TopicQueue } from "./topic-queue.ts";
 import { type OutgoingRecord, type Producer, type PublishRejection, type PublishResult } from "../ports.ts";
-import { settleAsFailed, type PendingRecord } from "./pending-record.ts";
+import { renewed, settleAsFailed, type PendingRecord } from "./pending-record.ts";
 import { type Topic } from "../admin/topics.ts";
 
 /** Options for a producer. Durations are in milliseconds and sizes in bytes. */
@@ -29,6 +29,8 @@ export interface ProducerOptions {
 
 /** The close deadline when a producer is disposed without calling `close`. */
 const CLOSE_MS = 5_000;
+/** How many records are offered before the set of unsettled ones is renewed. */
+const RENEW_EVERY = 512;
 
 /** Creates a producer that connects immediately and stays connected until it is closed. */
 export function createProducer(
@@ -46,7 +48,8 @@ export function createProducer(
   const log = options.log.scope("kafka.producer");
   const queued = { records: 0, bytes: 0 };
   /** Unsettled records in insertion order, which is also deadline order. */
-  const open = new Set<PendingRecord>();
+  let open = new Set<PendingRecord>();
+  let offered = 0;
   let timer: NodeJS.Timeout | undefined;
   const cancellations = createCancellationRegistry<PendingRecord>((pending) => {
     end(pending, "CANCELLED", "the request was cancelled before the record was acknowledged");
@@ -145,6 +148,8 @@ export function createProducer(
         resolve(result);
       },
     };
+    offered += 1;
+    if (offered % RENEW_EVERY === 0) open = renewed(open);
     open.add(pending);
     if (signal !== undefined) cancellations.add(signal, pending);
     timer ??= setTimeout(expire, publishTimeoutMs);

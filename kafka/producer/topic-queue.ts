@@ -12,7 +12,7 @@ import {
 import { errorText } from "../errors.ts";
 import { KafkaError } from "../ports.ts";
 import { produceError } from "./produce-errors.ts";
-import { type Batch, settleAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
+import { type Batch, renewed, settleAsFailed, nextBatch, type PendingRecord } from "./pending-record.ts";
 import { createRejectionTracker } from "./rejection-tracker.ts";
 import { backoff, pause, within } from "../waiting.ts";
 
@@ -152,6 +152,7 @@ export function createTopicQueue(options: TopicQueueOptions): TopicQueue {
   function takeBatch(): Batch {
     const batch = nextBatch(waiting, options.maxBatchBytes);
     for (const records of batch.values()) for (const each of records) waiting.delete(each);
+    waiting = renewed(waiting);
     return batch;
   }
 
