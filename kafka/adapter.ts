@@ -167,10 +167,7 @@ export const MEMBERSHIP = {
   /** How long a fetch waits for records. This also limits how long a resumed partition waits for its first fetch. */
   maxWaitMs: 500,
   fetchBytes: 16_777_216,
-  /**
-   * How much of one partition a fetch returns, unless its first batch is larger. Decoded records take about five times
-   * this much memory.
-   */
+  /** How much of one partition a fetch returns, unless its first batch is larger. */
   partitionFetchBytes: 262_144,
   leaveMs: 5_000,
   /** How many times a request is retried, 0.1 to 1 s apart. */

@@ -24,7 +24,10 @@ export interface OutgoingRecord extends RecordContent {
 
 /** A record as read from the log. */
 export interface ReceivedRecord extends RecordContent, LogPosition {
+  /** A client may decode these on every access, so read them once. */
   readonly headers: readonly RecordHeader[];
+  /** Its size in bytes, if the client knows that without decoding the headers. */
+  readonly encodedSize?: number;
 }
 
 /** The outcome of publishing a record. */

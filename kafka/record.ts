@@ -38,14 +38,15 @@ export function encodeRecord(accepted: AcceptedEvent, topic: string, partitions:
  */
 export function decodeRecord(record: ReceivedRecord): Result<StoredEvent> {
   try {
-    const decoded = decodeKafkaRecord(record);
-    if (!decoded.ok) return decoded;
     const { topic, partition, offset, headers, timestamp } = record;
-    const { traceParent, traceState } = traceContextOfRecord(record);
+    const content = { headers, value: record.value };
+    const decoded = decodeKafkaRecord(content);
+    if (!decoded.ok) return decoded;
+    const { traceParent, traceState } = traceContextOfRecord(content);
     const value: StoredEvent = {
       event: decoded.value,
       acceptTime: acceptTimeOf(headers) ?? timestamp,
-      principal: principalOf(record) ?? "",
+      principal: principalOf(content) ?? "",
       traceParent,
       traceState,
       position: { topic, partition, offset },
@@ -70,7 +71,7 @@ export function withTraceContext(record: OutgoingRecord, context: TraceContext):
 }
 
 /** Returns a record's trace context. An invalid traceparent is treated as absent. */
-export function traceContextOfRecord({ headers }: RecordContent): TraceContext {
+export function traceContextOfRecord({ headers }: Pick<RecordContent, "headers">): TraceContext {
   return traceContextOf((name) => text(headers, name));
 }
 
@@ -78,7 +79,7 @@ export function traceContextOfRecord({ headers }: RecordContent): TraceContext {
  * Returns the token subject of whoever sent the record through Weir, even if it is not a valid event. A value with
  * control characters is treated as absent: no subject has them, and a NUL would keep PostgreSQL from storing the event.
  */
-export function principalOf({ headers }: RecordContent): string | undefined {
+export function principalOf({ headers }: Pick<RecordContent, "headers">): string | undefined {
   const principal = text(headers, PRINCIPAL);
   return principal === undefined || /\p{Cc}/u.test(principal) ? undefined : principal;
 }

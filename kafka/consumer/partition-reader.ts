@@ -241,8 +241,12 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
   };
 }
 
-function size({ key, value, headers }: ReceivedRecord): number {
-  let bytes = 100 + (key?.length ?? 0) + (value?.length ?? 0);
+const RECORD_OVERHEAD = 100;
+
+function size(record: ReceivedRecord): number {
+  if (record.encodedSize !== undefined) return RECORD_OVERHEAD + record.encodedSize;
+  const { key, value, headers } = record;
+  let bytes = RECORD_OVERHEAD + (key?.length ?? 0) + (value?.length ?? 0);
   for (const [name, content] of headers) bytes += name.length + (content?.length ?? 0);
   return bytes;
 }

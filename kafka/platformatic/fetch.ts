@@ -1,14 +1,59 @@
 import {
+  type Base,
   type ClusterTopicMetadata,
   type Connection,
-  type fetchV17,
-  ResponseError,
+  createAPI,
+  fetchV12,
+  fetchV13,
+  fetchV14,
+  fetchV15,
+  fetchV16,
+  fetchV17,
+  type Reader,
 } from "@platformatic/kafka";
 
-/** The library's Fetch API. */
-export type FetchApi = typeof fetchV17.api;
-/** A decoded Fetch response. */
-export type FetchResponse = fetchV17.FetchResponse;
+import { type AbortedTransaction } from "../consumer/aborted-transactions.ts";
+import { KafkaError } from "../ports.ts";
+import { getApi } from "./library.ts";
+
+/** One partition of a Fetch response. */
+export interface FetchedPartition {
+  readonly partition: number;
+  readonly errorCode: number;
+  readonly highWatermark: bigint;
+  readonly abortedTransactions: readonly AbortedTransaction[];
+  /** The record batches, not yet decoded. */
+  readonly bytes: Buffer;
+}
+
+/** A Fetch response for one topic. */
+export interface FetchResponse {
+  readonly errorCode: number;
+  readonly partitions: readonly FetchedPartition[];
+}
+
+/** The versions of the Fetch API that share one response format, with the library's requests and our parser. */
+const FETCH = [fetchV17, fetchV16, fetchV15, fetchV14, fetchV13, fetchV12].map(({ api, createRequest }) =>
+  createAPI<Parameters<typeof fetchV17.createRequest>, FetchResponse>(
+    api.key,
+    api.version,
+    createRequest,
+    parseResponse,
+  ),
+);
+
+/** A version of the Fetch API. */
+export type FetchApi = (typeof FETCH)[number];
+
+/** Returns the newest Fetch API that the brokers support. */
+export async function getFetchApi(client: Base): Promise<FetchApi> {
+  const { version } = await getApi<typeof fetchV17.api>(client, "Fetch");
+  const chosen = FETCH.find((each) => each.version === version);
+  if (chosen !== undefined) return chosen;
+  throw new KafkaError(
+    `the broker supports Fetch API version ${version}, but 12 or later is required. Upgrade Kafka or set WEIR_KAFKA_CLIENT=kafkajs`,
+  );
+}
 
 /** Partition errors that clear once the leader is known again (Kafka protocol guide, Error codes). */
 export const TRANSIENT_ERRORS: ReadonlySet<number> = new Set([
@@ -56,23 +101,39 @@ export async function fetchFrom(
     lastFetchedEpoch: -1,
     partitionMaxBytes,
   }));
-  try {
-    return await api.async(
-      connection,
-      maxWaitMs,
-      1,
-      maxBytes,
-      READ_COMMITTED,
-      NO_SESSION.id,
-      NO_SESSION.epoch,
-      [{ topicId: api.version >= TOPIC_IDS ? described.id : topic, partitions }],
-      [],
-      "",
-    );
-  } catch (error) {
-    // The library throws if any partition failed, but the response still holds the other partitions' records.
-    if (error instanceof ResponseError)
-      return (error as ResponseError & { response: FetchResponse }).response;
-    throw error;
-  }
+  return await api.async(
+    connection,
+    maxWaitMs,
+    1,
+    maxBytes,
+    READ_COMMITTED,
+    NO_SESSION.id,
+    NO_SESSION.epoch,
+    [{ topicId: api.version >= TOPIC_IDS ? described.id : topic, partitions }],
+    [],
+    "",
+  );
+}
+
+/** Kafka protocol guide, Fetch, versions 12 to 17. The library's parser would also decode the records. */
+function parseResponse(_correlationId: number, _key: number, version: number, reader: Reader): FetchResponse {
+  // The throttle time comes before the error code, and the session id after it.
+  const errorCode = reader.skip(4).readInt16();
+  const topics = reader.skip(4).readArray(() => {
+    if (version >= TOPIC_IDS) reader.readUUID();
+    else reader.readString();
+    return reader.readArray(readPartition);
+  });
+  return { errorCode, partitions: topics.flat() };
+}
+
+function readPartition(reader: Reader): FetchedPartition {
+  const [partition, errorCode, highWatermark] = [reader.readInt32(), reader.readInt16(), reader.readInt64()];
+  // Skips the last stable offset and the log start offset.
+  const abortedTransactions = reader
+    .skip(16)
+    .readNullableArray(() => ({ producerId: reader.readInt64(), firstOffset: reader.readInt64() }));
+  // Skips the preferred read replica.
+  const bytes = reader.skip(4).readNullableBytes() ?? Buffer.alloc(0);
+  return { partition, errorCode, highWatermark, abortedTransactions: abortedTransactions ?? [], bytes };
 }

@@ -8,11 +8,12 @@ import {
   type FetchApi,
   fetchFrom,
   type FetchResponse,
+  getFetchApi,
   OFFSET_OUT_OF_RANGE,
   TRANSIENT_ERRORS,
 } from "./fetch.ts";
 import { toFetched } from "./fetched.ts";
-import { type Described, describeTopic, getApi, topicIdOf } from "./library.ts";
+import { type Described, describeTopic, topicIdOf } from "./library.ts";
 
 /** Options for a fetcher. */
 export interface FetcherOptions extends Pick<MemberOptions, "connection" | "topic" | "onFetched"> {
@@ -75,7 +76,7 @@ export function createFetcher(options: FetcherOptions): Fetcher {
       if (topicId !== undefined && found !== topicId)
         return onFailed(new KafkaError(`topic ${topic.name} was recreated, so its old offsets are invalid`));
       topicId = found;
-      const fetchApi = await getApi<FetchApi>(client, "Fetch");
+      const fetchApi = await getFetchApi(client);
       const leaders = Map.groupBy(
         wanted(),
         (partition) => described.topic.partitions[partition]?.leader ?? -1,
@@ -128,18 +129,16 @@ export function createFetcher(options: FetcherOptions): Fetcher {
     if (response.errorCode !== 0)
       throw new KafkaError(`fetch failed with Kafka error code ${response.errorCode}`);
     let transientCode: number | undefined;
-    for (const { partitions } of response.responses) {
-      for (const found of partitions) {
-        const { partitionIndex: partition, errorCode } = found;
-        const from = requested.get(partition);
-        const state = states.get(partition);
-        // The partition was repositioned or revoked during the fetch.
-        if (from === undefined || state === undefined || state.offset !== from) continue;
-        if (TRANSIENT_ERRORS.has(errorCode)) transientCode = errorCode;
-        else if (errorCode !== 0) return onFailed(fetchError(partition, from, errorCode));
-        const fetched = toFetched({ topic: topic.name, partition }, from, found);
-        if (fetched !== undefined && onFetched(partition, fetched)) state.offset = fetched.next;
-      }
+    for (const found of response.partitions) {
+      const { partition, errorCode } = found;
+      const from = requested.get(partition);
+      const state = states.get(partition);
+      // The partition was repositioned or revoked during the fetch.
+      if (from === undefined || state === undefined || state.offset !== from) continue;
+      if (TRANSIENT_ERRORS.has(errorCode)) transientCode = errorCode;
+      else if (errorCode !== 0) return onFailed(fetchError(partition, from, errorCode));
+      const fetched = toFetched({ topic: topic.name, partition }, from, found);
+      if (fetched !== undefined && onFetched(partition, fetched)) state.offset = fetched.next;
     }
     if (transientCode !== undefined)
       throw new Error(`fetching a partition failed with Kafka error code ${transientCode}`);

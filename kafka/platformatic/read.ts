@@ -5,9 +5,9 @@ import { type ConnectionOptions } from "../connection.ts";
 import { type Fetched } from "../consumer/partition-reader.ts";
 import { KafkaError, type TopicPartition } from "../ports.ts";
 import { clientOptions, openPool } from "./client.ts";
-import { type FetchApi, fetchFrom, OFFSET_OUT_OF_RANGE, TRANSIENT_ERRORS } from "./fetch.ts";
+import { fetchFrom, getFetchApi, OFFSET_OUT_OF_RANGE, TRANSIENT_ERRORS } from "./fetch.ts";
 import { toFetched } from "./fetched.ts";
-import { describeTopic, getApi } from "./library.ts";
+import { describeTopic } from "./library.ts";
 
 /** Reads partitions at any offset without joining a group. */
 export interface Reader {
@@ -27,19 +27,14 @@ export function createReader(client: Base, connection: ConnectionOptions): Reade
         if (attempt === 1 && of.partition >= topic.partitions.length) continue;
         const broker = cluster.brokers.get(topic.partitions[of.partition]?.leader ?? -1);
         if (broker === undefined) throw new KafkaError(`partition ${of.partition} has no leader`);
-        const response = await fetchFrom(
-          await getApi<FetchApi>(client, "Fetch"),
-          await pool.get(broker),
-          topic,
-          {
-            topic: of.topic,
-            offsets: new Map([[of.partition, offset]]),
-            maxWaitMs: 0,
-            maxBytes,
-            partitionMaxBytes: maxBytes,
-          },
-        );
-        const found = response.responses[0]?.partitions[0];
+        const response = await fetchFrom(await getFetchApi(client), await pool.get(broker), topic, {
+          topic: of.topic,
+          offsets: new Map([[of.partition, offset]]),
+          maxWaitMs: 0,
+          maxBytes,
+          partitionMaxBytes: maxBytes,
+        });
+        const found = response.partitions[0];
         const errorCode = found?.errorCode ?? response.errorCode;
         if (errorCode === OFFSET_OUT_OF_RANGE) return undefined;
         if (errorCode === 0 && found !== undefined) return toFetched(of, offset, found);

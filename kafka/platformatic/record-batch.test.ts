@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { asReceived } from "#core/testing/kafka-message.ts";
 import { BATCH_OVERHEAD, recordSize, SHARED_OVERHEAD } from "#core/record-size.ts";
 
+import { readBatches } from "./batch-reader.ts";
 import { encodeRecordBatch } from "./record-batch.ts";
 
 // These tests decode batches with the library. test/kafka checks that brokers and the other client accept them.
@@ -62,6 +63,45 @@ test.each(["none", "gzip", "zstd"] as const)(
     );
   },
 );
+
+const partition = { topic: "t", partition: 3 };
+
+test.each(["none", "gzip", "zstd"] as const)(
+  "our reader agrees with the library's on %s",
+  async (compression) => {
+    await fc.assert(
+      fc.asyncProperty(records, async (given) => {
+        const encoded = await encodeRecordBatch(given.slice(0, 20), state, compression);
+        const expected = readRecordsBatch(Reader.from(encoded));
+        const [batch] = readBatches(encoded, partition);
+        expect(batch).toMatchObject({
+          producerId: state.producerId,
+          lastOffset: BigInt(expected.lastOffsetDelta),
+        });
+        // Replays copy records by spreading them.
+        expect(batch!.records.map((each) => ({ ...each }))).toEqual(
+          expected.records.map(({ offsetDelta, timestampDelta, key, value, headers }) => ({
+            ...partition,
+            offset: BigInt(offsetDelta),
+            timestamp: Number(expected.firstTimestamp + timestampDelta),
+            key,
+            value,
+            headers: headers.map(([name, content]) => [String(name), content]),
+          })),
+        );
+      }),
+      { numRuns: 20, seed: 1 },
+    );
+  },
+);
+
+test("the reader leaves out a truncated last batch, and rejects a batch with missing records", async () => {
+  const batch = await encodeRecordBatch(fc.sample(record, { numRuns: 2, seed: 1 }), state, "none");
+  for (const length of [0, 5, 12, batch.length - 1])
+    expect(readBatches(Buffer.concat([batch, batch.subarray(0, length)]), partition)).toHaveLength(1);
+  batch.writeInt32BE(3, 57);
+  expect(() => readBatches(batch, partition)).toThrow("t partition 3, offset 0: the record batch is corrupt");
+});
 
 test("a record's size is exact on its own and within the shared overhead in a larger batch", async () => {
   await fc.assert(
