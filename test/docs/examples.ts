@@ -1,0 +1,257 @@
+import { type Block } from "./markdown.ts";
+
+/** How a block of the manual is tested. It has one of `prints`, `runBy` and `notRun`. */
+export interface Example {
+  /** Text that only this block of the page contains. Without it, the entry covers all of the page's blocks. */
+  readonly has?: string;
+  /** guides.slow.test.ts runs the block, and its output must match. */
+  readonly prints?: RegExp;
+  /** Shell commands that prepare what the block assumes. */
+  readonly before?: string;
+  /** Shell commands that wait for the block's effect, or print it. */
+  readonly after?: string;
+  /** Replacements for the block's placeholders. */
+  readonly replace?: Readonly<Record<string, string>>;
+  /** The block runs until it is interrupted, which happens once its output matches. */
+  readonly isEndless?: true;
+  /** The test that runs the block. */
+  readonly runBy?: string;
+  /** Why no test runs the block as it is written. */
+  readonly notRun?: string;
+}
+
+/** Whether a block is code, and not data or output. */
+export function isExample({ language }: Block): boolean {
+  return !["", "text", "json", "yaml", "csv", "ini"].includes(language);
+}
+
+const SETTINGS = "set -a; . .weir/env; set +a";
+const ORDERS_TABLE = `psql "$DATABASE_URL" -c 'create table if not exists orders (id int primary key, status text, total int)'`;
+const UNPERSISTABLE = `
+  psql "$DATABASE_URL" -c "
+    create or replace function reject() returns trigger language plpgsql as
+      'begin raise data_exception; end';
+    create trigger reject before insert on events.event for each row execute function reject()"
+  weir publish --source /rejected --type rejected
+  eventually 'weir dead-letters list --reason UNPERSISTABLE --json | grep /rejected'
+  psql "$DATABASE_URL" -c 'drop trigger reject on events.event'`;
+
+const stored = (filter: string): string => `eventually "weir search '${filter}' | grep specversion"`;
+const notRun = (reason: string, ...blocks: readonly string[]): Example[] =>
+  blocks.map((has) => ({ has, notRun: reason }));
+const runBy = (test: string, ...blocks: readonly string[]): Example[] =>
+  blocks.map((has) => ({ has, runBy: test }));
+
+/** Every example of the manual, by page. Those with `prints` run in this order, against one Weir. */
+export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
+  "README.md": [
+    ...notRun("CI runs npm test, and test/dev/start.slow.test.ts the launcher.", "npm start "),
+    { has: "alias weir", after: stored("id = order-1"), prints: /"receipt".*events\/%2Fshop:order-1/ },
+    { has: "weir search", prints: /(order-1[^]*){2}EUR[^]*stored/i },
+    {
+      has: "subscriptions create",
+      after: "eventually 'weir deliveries list shop | grep -i delivered'",
+      prints: /whsec_[^]*delivered/i,
+    },
+    { has: "record_event", after: stored("id = shipment-1"), prints: /COMMIT[^]*com\.acme\.order\.shipped/ },
+  ],
+  "docs/ingest.md": [{ has: "ce-specversion", prints: /"receipt".*reading-7/ }],
+  "docs/cli.md": [
+    { has: "weir publish", prints: /^events\/%2Fshop:[^]*order-1/ },
+    { has: "weir completion", after: "complete -p weir", prints: /^complete .* weir$/m },
+  ],
+  "docs/files.md": [
+    {
+      has: "weir send",
+      before: `
+        now=$(date -u +%Y-%m-%dT%H:%M:%SZ)
+        printf 'id,source,type,time\\ncsv,/files,t,%s\\n' $now > orders.csv
+        printf '{"specversion":"1.0","id":"json","source":"/files","type":"t","time":"%s"}' $now > more.json`,
+      replace: { "https://other.example": "$WEIR_URL" },
+      after: `${stored("id = csv")}; ${stored("id = json")}; cat shop.jsonl`,
+      prints: /"id":"csv"[^]*"id":"json"[^]*"id":"order-1"/,
+    },
+  ],
+  "docs/search.md": [
+    {
+      has: "weir search",
+      before: "weir publish --source /shop --type com.acme.failed --ext severitytext=ERROR --wait",
+      after: "cat orders.jsonl",
+      prints: /com\.acme\.failed[^]*EUR[^]*"specversion"/,
+    },
+    ...runBy(
+      "test/server/pages.test.ts",
+      "page_size",
+      "*der-1*",
+      "/GetEvent ",
+      "/GetEventJourney",
+      "/ExportEvents",
+    ),
+  ],
+  "docs/tail.md": [
+    {
+      has: "weir tail",
+      before:
+        "while weir publish --source /tailed --type t --ext severitytext=WARN > /dev/null; do :; done &",
+      isEndless: true,
+      prints: /\/tailed/,
+    },
+    ...runBy("test/server/pages.test.ts", "/TailEvents"),
+  ],
+  "docs/webhooks.md": [
+    ...runBy("test/cli/webhooks.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
+    { has: "subscriptions create", prints: /whsec_/ },
+    { has: "subscriptions test", prints: /\b20\d\b/ },
+    {
+      has: "weir listen",
+      before: "while weir publish --source /shop --type com.acme.order.heard > /dev/null; do :; done &",
+      isEndless: true,
+      prints: /com\.acme\.order\.heard/,
+    },
+    { has: "deliveries recover", prints: /--yes/ },
+  ],
+  "docs/recoveries.md": [{ has: "deliveries recover", prints: /--yes/ }],
+  "docs/outbox.md": [
+    {
+      has: "insert into orders (id, total) values (17",
+      before: ORDERS_TABLE,
+      after: stored("subject = order-17"),
+      prints: /"order-17"/,
+    },
+    { has: "com.acme.hello", after: stored("source = /first"), prints: /com\.acme\.hello/ },
+    ...runBy("test/outbox/application.ts", "to shop_app", "to shop_relay"),
+    ...notRun("These are signatures.", "weir.record_event(type text"),
+    { has: "recordEvent", after: stored("subject = order-18"), prints: /"order-18"/ },
+    { has: "weir.watch_table", prints: /watch_table[^]*unwatch_table/ },
+    {
+      has: "weir outbox list",
+      before: `entry=$(psql "$DATABASE_URL" -qAt -c "
+        select from weir.record_event('com.acme.poisoned', '/shop');
+        update weir.outbox set retry_at = now();
+        with moved as (delete from weir.outbox returning *)
+        insert into weir.poisoned select * from moved returning seq" | tail -1)`,
+      // A requeued entry would be published, and leave nothing to discard.
+      replace: { "--all-poisoned": "--all-poisoned --dry-run", "/42": "/$entry", " 42": " $entry --yes" },
+      prints: /com\.acme\.poisoned[^]*discarded/i,
+    },
+  ],
+  "docs/dead-letters.md": [
+    { has: "dead-letters list", prints: /invoice-42[^]*invoice-42/ },
+    {
+      has: "dead-letters resolve",
+      replace: { "/load-test'": "/billing' --yes" },
+      prints: /resolved|dismissed/i,
+    },
+    {
+      has: "dead-letters replay",
+      before: UNPERSISTABLE,
+      replace: { "--reason": "--yes --reason" },
+      prints: /published/,
+    },
+    {
+      has: "dead-letters redrive ",
+      before: UNPERSISTABLE,
+      // A redrive of one dead letter may end before it can be paused.
+      replace: { "--reason": "--yes --reason", "redrives/ID": "--help" },
+      prints: /redrives\/(?!ID)/,
+    },
+    { has: "letter_scan", prints: /^DELETE/ },
+  ],
+  "docs/doctor.md": [
+    { has: "weir doctor", before: SETTINGS, replace: { "…": "$WEIR_TOKEN" }, prints: /"ok": ?true/ },
+  ],
+  "docs/postgresql.md": [
+    { has: "create role", replace: { " weir": " another" }, prints: /CREATE ROLE\nCREATE DATABASE/ },
+    {
+      has: "weir migrate",
+      before: SETTINGS,
+      replace: { "'postgres://weir:…@db.example/weir?sslmode=verify-full'": "$DATABASE_URL" },
+      prints: /^ok +Settings/m,
+    },
+    {
+      has: "pg_class",
+      before: `psql "$DATABASE_URL" -c 'create table events.event_2020_01 (like events.event_default)'`,
+      replace: { "2026_01": "2020_01" },
+      prints: /event_2020_01[^]*DROP TABLE/,
+    },
+  ],
+  "docs/upgrading.md": [{ has: "weir migrate", before: SETTINGS, prints: /^ok +Settings/m }],
+  "docs/local.md": [
+    ...notRun("test/dev/package.slow.test.ts runs weir start.", "weir start "),
+    {
+      has: "weir workers",
+      // Each command would have its own terminal.
+      replace: { "weir tail": "weir tail &", "8081 weir server": "0 weir server &" },
+      isEndless: true,
+      prints: /Listening/,
+    },
+  ],
+  "docs/running.md": [
+    ...notRun("It installs globally. test/dev/package.slow.test.ts installs into a folder.", "npm pack"),
+    ...notRun("It only sets variables.", "WEIR_KAFKA_BROKERS"),
+    { has: "weir server", before: `${SETTINGS}; export WEIR_PORT=0`, isEndless: true, prints: /Listening/ },
+    { has: "/readyz", prints: /"status":"ready"/ },
+  ],
+  "docs/operations.md": [{ runBy: "test/deploy/runbook.slow.test.ts" }],
+  "sdk/README.md": [
+    ...notRun("It needs a registry. test/sdk/installed.ts packs and installs without one.", "npm pack"),
+    ...runBy(
+      "test/sdk/readme.test.ts",
+      "Refund",
+      "createEvent(",
+      "publisher(",
+      "searchEvents(",
+      "tail.cursor",
+      "weir.consume",
+    ),
+  ],
+  "docs/deploy.md": [
+    ...notRun(
+      "It needs a container engine or a cluster.",
+      "docker build",
+      "umask",
+      "weir generate",
+      "helm upgrade",
+      "port-forward",
+    ),
+    {
+      has: "runbook_url",
+      after: "cat weir-alerts.yaml",
+      prints: /runbook_url: https:\S+\/main\/docs\/operations/,
+    },
+  ],
+  "docs/kafka.md": [
+    ...notRun("It needs Kafka's own scripts.", "kafka-topics.sh", "kafka-acls.sh"),
+    ...notRun(
+      "It only sets variables.",
+      "MAX_SIZE",
+      "CA_FILE",
+      "scram-sha-512",
+      "CERT_FILE",
+      "oauthbearer",
+      "aws-msk-iam",
+    ),
+  ],
+  "docs/authentication.md": notRun(
+    "It only sets variables.",
+    "login.example.com",
+    "auth0.com",
+    "/realms/",
+    "microsoftonline.com",
+    "okta.com",
+    "amazonaws.com",
+  ),
+  "docs/telemetry.md": notRun("It only sets variables.", "OTEL_METRICS_EXPORTER"),
+  "docs/clients.md": notRun(
+    "test/interop/generated-clients.slow.test.ts generates both clients, and runs the fuller examples in examples/clients.",
+    "client -- python",
+    "import grpc",
+    "client -- go",
+  ),
+  "examples/shop/README.md": notRun(
+    "test/examples/shop.slow.test.ts runs the same script and request on other ports.",
+    "npm run shop",
+    "8090/orders",
+  ),
+  "CONTRIBUTING.md": notRun("These commands run the tests themselves.", "npm run check"),
+};

@@ -1,0 +1,94 @@
+import { type Command } from "commander";
+import { expect, test } from "vitest";
+
+import { unknownVariables } from "#runtime/config.ts";
+import { WeirCommand } from "../../cli/command/command.ts";
+import { COMMANDS } from "../../cli/main.ts";
+import { EXAMPLES, isExample } from "./examples.ts";
+import { blocksOf, FILES, PAGES, proseOf, read } from "./markdown.ts";
+
+/** The changelog may name commands and settings of other versions. */
+const MANUAL = PAGES.filter((page) => page !== "CHANGELOG.md");
+
+const weir = new WeirCommand("weir");
+for (const [name, , load] of COMMANDS) (await load()).define(weir.command(name));
+weir.command("help");
+
+/** A page's shell blocks and inline code, without quoted text and comments. */
+function codeOf(page: string): string {
+  const blocks = blocksOf(page).flatMap(({ language, text }) => (language === "sh" ? [text] : []));
+  const spans = Array.from(proseOf(page).matchAll(/`([^`]+)`/g), ([, span]) => span!.replaceAll("\n", " "));
+  return [...blocks, ...spans].join("\n").replaceAll(/'[^'\n]*'| # .*/g, "");
+}
+
+/** Whether these arguments name a command of `weir`, and only flags that it has. */
+function exists(args: string): boolean {
+  const words = args.trim().split(/ +/);
+  let command: Command = weir;
+  const flags = ["--help"];
+  for (const word of words) {
+    if (command.commands.length === 0 || !/^[a-z]/.test(word)) break;
+    const subcommand = command.commands.find((each) => each.name() === word);
+    if (subcommand === undefined) return false;
+    command = subcommand;
+    flags.push(...command.options.map(({ long }) => long!));
+  }
+  return words.every((word) => !word.startsWith("--") || flags.includes(word.split("=")[0]!));
+}
+
+test("every example is run, or test/docs/examples.ts says why not", () => {
+  const unlisted = PAGES.flatMap((page) =>
+    blocksOf(page)
+      .filter(isExample)
+      .filter(({ text }) => !EXAMPLES[page]?.some(({ has }) => has === undefined || text.includes(has)))
+      .map(({ text }) => ({ page, text })),
+  );
+  expect(unlisted).toEqual([]);
+});
+
+test("every entry in test/docs/examples.ts selects one block, and names a test that exists", () => {
+  const stale = Object.entries(EXAMPLES).flatMap(([page, examples]) =>
+    examples
+      .filter(({ has, runBy }) => {
+        const isOne =
+          has === undefined || blocksOf(page).filter(({ text }) => text.includes(has)).length === 1;
+        return !isOne || (runBy !== undefined && !FILES.includes(runBy));
+      })
+      .map((example) => ({ page, ...example })),
+  );
+  expect(stale).toEqual([]);
+});
+
+test("every weir command and flag in the manual exists", () => {
+  const uses = MANUAL.flatMap((page) =>
+    Array.from(
+      codeOf(page).matchAll(/(?<![\w./=:@-])weir (?:-- )?([a-z][a-z-]*(?![\w/.-])[^\n|&;)>]*)/g),
+      ([, args]) => ({ page, args: args! }),
+    ),
+  );
+  expect(uses.length).toBeGreaterThan(100);
+  expect(uses.filter(({ args }) => !exists(args))).toEqual([]);
+  expect(["serch", "outbox lst", "search --colour"].filter(exists)).toEqual([]);
+});
+
+test("every npm script in the manual exists", () => {
+  const { scripts } = JSON.parse(read("package.json")) as { scripts: object };
+  const uses = MANUAL.flatMap((page) =>
+    Array.from(codeOf(page).matchAll(/\bnpm run (?:--silent )?([a-z][\w:]*)/g), ([, name]) => ({
+      page,
+      name,
+    })),
+  );
+  expect(uses.filter(({ name }) => !(name! in scripts))).toEqual([]);
+});
+
+test("every setting in the manual exists", () => {
+  const names = MANUAL.flatMap((page) => read(page).match(/\bWEIR_[A-Z_]*[A-Z]\b/g) ?? []);
+  // The runbook defines this variable for its own commands.
+  const settings = names.filter((name) => name !== "WEIR_WORKERS_URL");
+  expect(unknownVariables(Object.fromEntries(settings.map((name) => [name, "set"])))).toEqual([]);
+});
+
+test("the manual never has npx fetch the unrelated packages weir and buf", () => {
+  expect(MANUAL.filter((page) => /\bnpx (weir|buf)\b/.test(read(page)))).toEqual([]);
+});
