@@ -3,6 +3,7 @@ import { errorText } from "../errors.ts";
 import { type Fetched } from "../consumer/partition-reader.ts";
 import { type Admin, KafkaError, type ReceivedRecord, type TopicPartition } from "../ports.ts";
 import { within } from "../waiting.ts";
+import { defaultMinInSync, MIN_IN_SYNC } from "./topic-config.ts";
 
 interface OpenSession {
   readonly session: AdminSession;
@@ -139,8 +140,10 @@ async function findUnhealthyReason(
   if (underReplicated.length === 0) return undefined;
   const described = await session.describeTopics(underReplicated.map(({ name }) => name));
   for (const { name, partitions } of underReplicated) {
-    const required = Number(described.get(name)?.config.get("min.insync.replicas"));
+    // Undefined if this login may not read the topic's configs.
+    const configured = described.get(name)?.config.get(MIN_IN_SYNC);
     for (const { isr, replicas } of partitions) {
+      const required = Number(configured ?? defaultMinInSync(replicas.length));
       // Kafka caps min.insync.replicas at the replica count.
       if (isr.length < Math.min(required, replicas.length))
         return `a partition of topic ${name} cannot accept writes: it has ${isr.length} in-sync replicas and needs ${required}`;

@@ -44,14 +44,27 @@ export function essentialConfig(topic: TopicLayout): Readonly<Record<string, str
   };
 }
 
+/** The essential configs, and those that keep acknowledged records safe. */
+export function durableConfig(topic: TopicLayout, minInSync: number): Readonly<Record<string, string>> {
+  return {
+    ...essentialConfig(topic),
+    [MIN_IN_SYNC]: String(minInSync),
+    "unclean.leader.election.enable": "false",
+  };
+}
+
+/** The min.insync.replicas that Weir sets for a replication factor. */
+export function defaultMinInSync(replication: number): number {
+  return replication >= 3 ? 2 : 1;
+}
+
 /** All configs of a new topic. */
 export function fullConfig(topic: TopicLayout, minInSync: number): Readonly<Record<string, string>> {
   return {
     ...essentialConfig(topic),
     "message.timestamp.type": "CreateTime",
     "compression.type": "uncompressed",
-    [MIN_IN_SYNC]: String(minInSync),
-    "unclean.leader.election.enable": "false",
+    ...durableConfig(topic, minInSync),
   };
 }
 
@@ -102,7 +115,10 @@ function judge(topic: Topic, config: string, actual: string): Verdict | undefine
       // With CreateTime, another producer's old timestamps would make its records expire early.
       return report("note", "records carry the time of the append, not the time at which they were accepted");
     case "compression.type":
-      return correct("note", "a highly compressed batch can take much more memory than its size in the log");
+      return correct(
+        "note",
+        "another producer's compressed record can take far more memory than its size in the log, or be too large to be dead-lettered",
+      );
     case MIN_IN_SYNC:
       return correct("risk", "an acknowledged record may exist on only one broker");
     case "unclean.leader.election.enable":
@@ -135,7 +151,10 @@ function judgeSize({ holds, maxMessageBytes }: Topic, actual: number): Verdict |
   }
   return holdsDeadLetters
     ? undefined
-    : correct("note", "another producer can write a record that is too large to be dead-lettered");
+    : correct(
+        "note",
+        "another producer can write a record that is too large to be dead-lettered and blocks its partition",
+      );
 }
 
 function correct(severity: Verdict["severity"], effect: string): Verdict {

@@ -4,8 +4,10 @@ import { type Logger } from "#runtime/log.ts";
 import { isRefusal } from "../errors.ts";
 import { type Admin, KafkaError, type TopicDescription } from "../ports.ts";
 import {
+  defaultMinInSync,
   describeDeviation,
   type Deviation,
+  durableConfig,
   essentialConfig,
   findDeviations,
   fullConfig,
@@ -223,16 +225,20 @@ async function createTopics(
   for (const topic of topics) await createTopic(admin, topic, replication);
 }
 
-/** Managed services forbid some configs, so a refused topic is tried again with only the essential ones. */
+/** Managed services forbid some configs, so a refused topic is tried again with fewer. Durability is given up last. */
 async function createTopic(admin: Admin, topic: TopicLayout, replication: number): Promise<void> {
   const { name, partitions } = topic;
   const create = (config: Readonly<Record<string, string>>): Promise<void> =>
     admin.createTopic({ name, partitions, replication, config });
+  const fallBackTo = (config: Readonly<Record<string, string>>) => (error: unknown) => {
+    if (!isRefusal(error)) throw error;
+    return create(config);
+  };
+  const minInSync = defaultMinInSync(replication);
   try {
-    await create(fullConfig(topic, defaultMinInSync(replication))).catch((error: unknown) => {
-      if (!isRefusal(error)) throw error;
-      return create(essentialConfig(topic));
-    });
+    await create(fullConfig(topic, minInSync))
+      .catch(fallBackTo(durableConfig(topic, minInSync)))
+      .catch(fallBackTo(essentialConfig(topic)));
   } catch (error) {
     if (!isRefusal(error)) throw error;
     throw new KafkaError(
@@ -253,10 +259,6 @@ export async function replicationForNewTopics(admin: Admin, { replication }: Top
  */
 function wantedMinInSync({ replication, inSync, config }: TopicDescription): number {
   return Math.max(Number(config.get(MIN_IN_SYNC) ?? 1), inSync >= 2 ? defaultMinInSync(replication) : 1);
-}
-
-function defaultMinInSync(replication: number): number {
-  return replication >= 3 ? 2 : 1;
 }
 
 /** Returns a warning with a remedy if a topic's replication factor or min.insync.replicas is too low. */
