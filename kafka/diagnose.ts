@@ -2,6 +2,7 @@ import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { silentLogger } from "#runtime/log.ts";
 
+import { deliveryTopicLayouts } from "./admin/delivery-topics.ts";
 import {
   describeDeviation,
   type Deviation,
@@ -17,7 +18,10 @@ import { type Admin } from "./ports.ts";
 import { within } from "./waiting.ts";
 
 /** The groups of settings that {@link diagnoseKafka} reads. */
-export type KafkaDiagnosisSettings = Pick<Config, "kafka" | "topics" | "deliveryTopics" | "workers">;
+export type KafkaDiagnosisSettings = Pick<
+  Config,
+  "kafka" | "topics" | "deliveryTopics" | "delivery" | "workers"
+>;
 
 interface Context extends KafkaDiagnosisSettings {
   readonly admin: Admin;
@@ -131,14 +135,13 @@ async function checkVersion({ inspector, kafka }: Context): Promise<readonly Fin
   ];
 }
 
-function usedTopics({ topics, deliveryTopics }: KafkaDiagnosisSettings): readonly UsedTopic[] {
-  const [events, deadLetters] = topicTable(topics);
-  const { results, deadLetters: failed, state, partitions } = deliveryTopics;
+function usedTopics(settings: KafkaDiagnosisSettings): readonly UsedTopic[] {
   return [
-    ...[events, deadLetters].map((layout) => ({ layout, needs: ["Read", "Write"] as const })),
-    ...[results, failed, state]
-      .filter((name) => name !== null)
-      .map((name) => ({ layout: { ...events, name, partitions }, needs: ["Write"] as const })),
+    ...topicTable(settings.topics).map((layout) => ({ layout, needs: ["Read", "Write"] as const })),
+    ...Array.from(deliveryTopicLayouts(settings).values(), (layout) => ({
+      layout,
+      needs: ["Write"] as const,
+    })),
   ];
 }
 

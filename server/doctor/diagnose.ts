@@ -15,7 +15,7 @@ export async function diagnose(sampleToken: string | undefined): Promise<readonl
     run("TLS certificate", ["http"], checkCertificate),
     run("PostgreSQL", ["database", "search", "tail", "admin", "delivery"], diagnosePostgres),
     run("Outboxes", ["outbox"], diagnoseOutboxes),
-    run("Kafka", ["kafka", "topics", "deliveryTopics", "workers"], diagnoseKafka),
+    run("Kafka", ["kafka", "topics", "deliveryTopics", "delivery", "workers"], diagnoseKafka),
     run("Issuer clock", ["jwt"], checkIssuerClock),
     run("Tokens", ["jwt", "http"], (config) => checkTokens(config, sampleToken)),
   ]);

@@ -138,7 +138,7 @@ describe.each(CLIENTS)("%s", (name) => {
 
     test("are diagnosed before and after they exist", async () => {
       const topics = settings();
-      const config = loadConfig(["kafka", "deliveryTopics", "workers"], {
+      const config = loadConfig(["kafka", "deliveryTopics", "delivery", "workers"], {
         WEIR_KAFKA_BROKERS: broker.connection.brokers.join(),
         WEIR_KAFKA_CLIENT: name,
       });

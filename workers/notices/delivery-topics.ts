@@ -1,17 +1,16 @@
 import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
-import { DELIVERY_TOPICS, type DeliveryTopic, messagesOf } from "#core/deliveries/change-events.ts";
+import { messagesOf } from "#core/deliveries/change-events.ts";
 import { type DeliveryChange } from "#core/deliveries/change.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { partitionFor } from "#core/partition-key.ts";
-import { createMissingTopics, type TopicLayout } from "#kafka/admin/topics.ts";
+import { deliveryTopicLayouts } from "#kafka/admin/delivery-topics.ts";
+import { createMissingTopics } from "#kafka/admin/topics.ts";
 import { type OutgoingRecord, type Producer } from "#kafka/ports.ts";
 import { type Notice } from "#postgres/deliveries/publishing.ts";
 import { OperatorError } from "#runtime/service.ts";
 
 import { type WorkerContext } from "../context.ts";
 import { type Destination } from "./publisher.ts";
-
-const DAY_MS = 86_400_000;
 
 /**
  * The results, dead-letter and state topics. They are created when the first change is published.
@@ -20,7 +19,7 @@ const DAY_MS = 86_400_000;
  */
 export function createDeliveryTopics(context: WorkerContext): Destination {
   const { config, kafka, admin, resources, telemetry, log } = context;
-  const topics = layoutsOf(config);
+  const topics = deliveryTopicLayouts(config);
   const layouts = [...topics.values()];
   const names = [config.topics.events, config.topics.deadLetters, ...layouts.map(({ name }) => name)];
   const repeated = layouts.find(({ name }) => names.indexOf(name) !== names.lastIndexOf(name));
@@ -77,25 +76,4 @@ export function createDeliveryTopics(context: WorkerContext): Destination {
         telemetry.count("weir.deliveries.finished", { state }, length);
     },
   };
-}
-
-function layoutsOf({
-  topics,
-  deliveryTopics,
-  delivery,
-}: WorkerContext["config"]): ReadonlyMap<DeliveryTopic, TopicLayout> {
-  const policies = {
-    results: { cleanup: "delete", retentionMs: 7 * DAY_MS },
-    deadLetters: { cleanup: "delete", retentionMs: 30 * DAY_MS },
-    // No delivery is retrying for longer than the expiry, so an older snapshot is one whose tombstone was dropped.
-    state: { cleanup: "compact,delete", retentionMs: delivery.expiryMs + DAY_MS },
-  } as const;
-  const { partitions } = deliveryTopics;
-  const maxMessageBytes = Math.min(1024 * 1024, topics.eventsMaxBytes);
-  return new Map(
-    DELIVERY_TOPICS.flatMap((kind) => {
-      const name = deliveryTopics[kind];
-      return name === null ? [] : [[kind, { ...policies[kind], name, partitions, maxMessageBytes }]];
-    }),
-  );
 }

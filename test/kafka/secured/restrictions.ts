@@ -15,7 +15,7 @@ const problemsOf = (findings: readonly Finding[]): readonly Finding[] =>
 /** Defines the tests of what Weir does and says when ACLs or a policy restrict it. */
 export function describeRestrictions(suite: Suite): void {
   const settingsOf = (events: string, env: Env): KafkaDiagnosisSettings =>
-    loadConfig(["kafka", "topics", "deliveryTopics", "workers"], {
+    loadConfig(["kafka", "topics", "deliveryTopics", "delivery", "workers"], {
       WEIR_KAFKA_CLIENT: suite.client,
       WEIR_TOPIC_EVENTS: events,
       WEIR_TOPIC_EVENTS_PARTITIONS: "1",
