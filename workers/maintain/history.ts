@@ -38,7 +38,7 @@ const RECENT_MS = 120 * 24 * 3_600_000;
 const TIMEOUTS = { lockTimeoutMs: 1_000, statementTimeoutMs: 3_000 };
 /** Each failed attempt can stall other sessions, so the pause after one doubles between these bounds. */
 const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [2_000, 60_000];
-/** The pause for a month that needs an operator. */
+/** The pause for a month that is over the partition limit, until retention may have made room. */
 const SKIP_MS = 3_600_000;
 
 /** {@link createHistoryPartitions} with a worker's settings. */
@@ -64,8 +64,8 @@ export function createHistoryPartitions(options: HistoryOptions): HistoryPartiti
     return Date.UTC(oldest.getUTCFullYear(), oldest.getUTCMonth());
   }
 
-  function skip(month: string, message: string): void {
-    skippedUntil.set(month, now() + SKIP_MS);
+  function skip(month: string, ms: number, message: string): void {
+    skippedUntil.set(month, now() + ms);
     log.warn(`${message} The month's events stay in the default partition.`, { month, maxPartitions });
   }
 
@@ -74,10 +74,15 @@ export function createHistoryPartitions(options: HistoryOptions): HistoryPartiti
       const outcome = await createPartitionWithin(db, month, { ...TIMEOUTS, maxPartitions });
       if (outcome === "created") log.info("Table partition created", { month });
       if (outcome === "too many")
-        skip(month, "There are too many table partitions. Raise WEIR_MAX_TABLE_PARTITIONS.");
+        skip(month, SKIP_MS, "There are too many table partitions. Raise WEIR_MAX_TABLE_PARTITIONS.");
     } catch (error) {
+      // The month only grows, so every further attempt would stall storing and searches in vain.
       if (isQueryTimeout(error))
-        skip(month, "Creating a table partition took too long. Create it with the partition command.");
+        skip(
+          month,
+          Infinity,
+          "Creating a table partition took too long. Create it with the partition command.",
+        );
       throw error;
     }
   }
