@@ -1,3 +1,4 @@
+import { readText } from "#runtime/http.ts";
 import { type OAuthLogin } from "#runtime/settings/kafka-login.ts";
 
 import { errorText } from "../errors.ts";
@@ -48,17 +49,11 @@ async function request(
 }
 
 /** Returns an empty object for anything but a JSON object. */
-async function readJson({ body }: Response): Promise<Readonly<Record<string, unknown>>> {
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
-    bytes += chunk.length;
-    if (bytes > MAX_RESPONSE_BYTES)
-      throw new Error(`its response is larger than ${MAX_RESPONSE_BYTES} bytes`);
-    chunks.push(chunk);
-  }
+async function readJson(response: Response): Promise<Readonly<Record<string, unknown>>> {
+  const text = await readText(response, MAX_RESPONSE_BYTES);
+  if (text === undefined) throw new Error(`its response is larger than ${MAX_RESPONSE_BYTES} bytes`);
   try {
-    return { ...(JSON.parse(Buffer.concat(chunks).toString()) as object) };
+    return { ...(JSON.parse(text) as object) };
   } catch {
     return {};
   }

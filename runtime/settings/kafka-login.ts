@@ -1,5 +1,6 @@
 import { createSecureContext } from "node:tls";
 
+import { isLoopbackHost } from "../http.ts";
 import { listOf, oneOf, reloadableFile, text, url } from "./schemas.ts";
 import { type Group, type Report } from "./setting.ts";
 
@@ -255,5 +256,5 @@ function isSafeForSecrets(address: string): boolean {
   if (parsed === null) return true;
   const { protocol, hostname, username, password } = parsed;
   if (username !== "" || password !== "") return false;
-  return protocol === "https:" || /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname);
+  return protocol === "https:" || isLoopbackHost(hostname);
 }

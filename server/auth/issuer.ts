@@ -1,5 +1,7 @@
 import { createLocalJWKSet, errors, type JSONWebKeySet, type JWTVerifyGetKey } from "jose";
 
+import { readText } from "#runtime/http.ts";
+
 const FETCH_TIMEOUT_MS = 5_000;
 const MAX_DOCUMENT_BYTES = 256 * 1024;
 
@@ -47,12 +49,7 @@ async function fetchJson(url: string): Promise<unknown> {
     headers: { accept: "application/jwk-set+json, application/json" },
   });
   if (response.status !== 200) throw new Error(`returned ${String(response.status)} instead of 200`);
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  for await (const chunk of response.body ?? []) {
-    size += chunk.byteLength;
-    if (size > MAX_DOCUMENT_BYTES) throw new Error(`is larger than ${MAX_DOCUMENT_BYTES} bytes`);
-    chunks.push(chunk);
-  }
-  return JSON.parse(Buffer.concat(chunks).toString("utf8"));
+  const text = await readText(response, MAX_DOCUMENT_BYTES);
+  if (text === undefined) throw new Error(`is larger than ${MAX_DOCUMENT_BYTES} bytes`);
+  return JSON.parse(text);
 }

@@ -1,5 +1,6 @@
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
+import { isLoopbackHost } from "#runtime/http.ts";
 import { silentLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
 
@@ -8,7 +9,6 @@ import { createTokenKeys, type TokenKeys } from "../auth/token-keys.ts";
 import { checkSampleToken } from "./sample-token.ts";
 
 const check = "Token keys";
-const LOOPBACK = /^(localhost|127(\.\d+){3}|\[::1\])$/;
 
 /** Checks that tokens can be verified, and verifies the sample token if there is one. */
 export async function checkTokens(
@@ -42,7 +42,7 @@ async function checkKeys({ key, algorithm }: Config["jwt"], keys: TokenKeys): Pr
   }
   const message = `The issuer has a key for ${algorithm}.`;
   const { protocol, hostname } = new URL(url);
-  if (protocol === "https:" || LOOPBACK.test(hostname)) return { check, status: "ok", message };
+  if (protocol === "https:" || isLoopbackHost(hostname)) return { check, status: "ok", message };
   const remedy = `Use an HTTPS URL in ${setting}.`;
   return { check, status: "note", message: `${message} Without TLS, it can be replaced in transit.`, remedy };
 }
