@@ -1,4 +1,5 @@
 import {
+  type API,
   type Base,
   type ClusterTopicMetadata,
   type Connection,
@@ -33,17 +34,18 @@ export interface FetchResponse {
 }
 
 /** The versions of the Fetch API that share one response format, with the library's requests and our parser. */
-const FETCH = [fetchV17, fetchV16, fetchV15, fetchV14, fetchV13, fetchV12].map(({ api, createRequest }) =>
-  createAPI<Parameters<typeof fetchV17.createRequest>, FetchResponse>(
-    api.key,
-    api.version,
-    createRequest,
-    parseResponse,
-  ),
+const FETCH: readonly FetchApi[] = [fetchV17, fetchV16, fetchV15, fetchV14, fetchV13, fetchV12].map(
+  ({ api, createRequest }) =>
+    createAPI<Parameters<typeof fetchV17.createRequest>, FetchResponse>(
+      api.key,
+      api.version,
+      createRequest,
+      parseResponse,
+    ),
 );
 
 /** A version of the Fetch API. */
-export type FetchApi = (typeof FETCH)[number];
+export type FetchApi = API<Parameters<typeof fetchV17.createRequest>, FetchResponse>;
 
 /** Returns the newest Fetch API that the brokers support. */
 export async function getFetchApi(client: Base): Promise<FetchApi> {
