@@ -145,7 +145,10 @@ describe("after an upgrade from the released version", () => {
     expect([before.secondPage, before.byWord, before.deadLetters].map(({ length }) => length)).toEqual([
       2, 1, 3,
     ]);
-    expect(await readEverything(before.pageToken)).toEqual(before);
+    const after = await readEverything(before.pageToken);
+    // Fields that were added since the release are unknown to its SDK.
+    for (const { deadLetter } of after.deadLetters) delete deadLetter!.$unknown;
+    expect(after).toEqual(before);
   });
 
   it("the consumer is still paused, and the tail cursor continues with what was published meanwhile", async () => {
