@@ -1,7 +1,6 @@
 import { quote } from "../violations.ts";
 import { ANY_ELEMENT, MAX_PATH } from "../search/terms.ts";
-import { reportNull, reportUnit } from "./foreign-syntax.ts";
-import { printedField } from "./print.ts";
+import { reportForeignValue } from "./foreign-syntax.ts";
 import { type Scanner, type Literal } from "./scanner.ts";
 import {
   type Condition,
@@ -41,10 +40,7 @@ export function filterOf(
     });
     return undefined;
   }
-  const isText = field.kind === "string" || field.kind === "extension";
-  if (isText && reportNull(scanner, printedField(field), op, value)) return undefined;
-  const isDynamicallyTyped = field.kind === "data" || field.kind === "extension";
-  if (isDynamicallyTyped && /^[<>]/.test(op) && reportUnit(scanner, value)) return undefined;
+  if (!scanner.isStored && reportForeignValue(scanner, field, op, value)) return undefined;
   if (field.kind === "data" && op === ":") return hasFilter(scanner, position, field, value);
   const condition = conditionOf(scanner, field, op === "!=" || op === ":" ? "=" : op, value);
   return op === "!=" && condition !== undefined ? { kind: "not", of: condition } : condition;

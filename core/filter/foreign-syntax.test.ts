@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 
-import { parseFilter } from "./parse.ts";
+import { parseFilter, parseStoredFilter } from "./parse.ts";
 import { printFilter } from "./print.ts";
 
 it.each([
@@ -16,7 +16,27 @@ it.each([
   ["type LIKE 'order.%'", 'type = "text*"'],
   ["type like 'order.%'", 'type = "text*"'],
   ["type IN ('order.paid', 'order.sent')", "type = a OR type = b"],
-  ["type NOT IN ('order.paid')", "type = a OR type = b"],
+  ["type NOT IN ('order.paid')", "NOT IN is not an operator in Weir. Write type != a AND type != b."],
+  ["NOT type IN ('order.paid')", "Write type != a AND type != b."],
+  ["status NOT IN (1)", "Write FIELD != a AND FIELD != b."],
+  ["type not like 'order.%'", 'Write NOT type = "text*"'],
+  ["data.ms NOT BETWEEN 100 AND 300", "Write data.ms < a OR data.ms > b."],
+  ["subject IS NOT NULL", "Write subject:* if it is set, or subject != VALUE."],
+  ["NOT EXISTS subject", "Write NOT subject:*."],
+  ["subject != None", "To match the text, put it in quotes. Did you mean subject:*?"],
+  ["subject = nil", "Did you mean NOT subject:*?"],
+  ["ext.tenant = undefined", "Did you mean NOT ext.tenant:*?"],
+  ["data.user != undefined", "Write data.user != null, or data.user:* to test presence."],
+  ["type = order.paid|user.made", "Write type = a OR type = b."],
+  ["source != /a|/b", "Write source != a AND source != b."],
+  ["data.ms = 100..300", "Did you mean data.ms >= 100 AND data.ms <= 300?"],
+  ["ext.ms != 0.5..3", "Did you mean ext.ms < 0.5 OR ext.ms > 3?"],
+  ["timeout LIMIT 1", "Set the request's page size"],
+  ["timeout ORDER BY time", "Set the request's order"],
+  ["+timeout", "Did you mean timeout?"],
+  ["type = order.%", "Did you mean order.*?"],
+  ["subject = %order%", "Did you mean *order*?"],
+  ["data.path = /api/%", "Did you mean /api/*?"],
   ["EXISTS subject", "Write subject:*."],
   ["exists data.total", "Write data.total:*."],
   ["subject IS NULL", "NOT subject:*"],
@@ -44,6 +64,14 @@ it.each([
   'type "LIKE" "|"',
   "payment is in review",
   "don’t",
+  'subject = "None" type = "a|b" type = "order.%" data.ms = "1..3" "+timeout" "LIMIT" 1',
+  "data.mode = None ext.mode = None subject = none",
+  "source = /my%20folder subject = %2Fhome subject = 50% data.unit = % data.dir = %TEMP% data.metric = cpu%",
+  "data.path = ../a/../b data.commits = 12ab..34cd subject = 1..3",
+  "rate limit 100",
+  "LIMIT exceeded",
+  "order by phone",
+  "+4912345 data.phone = +4912345",
   "data.took = 100ms",
   'data.took > "100ms"',
   "data.n > 1e3 timeout",
@@ -51,4 +79,13 @@ it.each([
 ])("%s keeps its meaning, also in canonical form", (text) => {
   const parsed = parseFilter(text);
   expect(parsed.ok && parseFilter(printFilter(parsed.value))).toEqual(parsed);
+});
+
+it.each([
+  ["subject != None", 'subject != "None"'],
+  ["type = a|b data.ms = 1..3 type = order.%", 'type = "a|b" AND data.ms = "1..3" AND type = "order.%"'],
+  ["+timeout LIMIT 1", '"+timeout" AND "LIMIT" AND "1"'],
+])("the stored filter %s is taken literally", (text, canonical) => {
+  const parsed = parseStoredFilter(text);
+  expect(parsed.ok && printFilter(parsed.value)).toBe(canonical);
 });

@@ -1,6 +1,8 @@
 import { quote } from "../violations.ts";
 import { isFieldName } from "./field.ts";
+import { printedField } from "./print.ts";
 import { type Literal, peek, type Scanner, take } from "./scanner.ts";
+import { type Field } from "./tree.ts";
 
 // Syntax from other query languages would parse as full-text words or plain strings, and match the wrong events without
 // any error. It is rejected with the Weir form instead. Quoting always gives the literal text.
@@ -27,6 +29,13 @@ const FIELD_OPERATORS: Readonly<Record<string, (field: string) => string>> = {
   lte: (field) => `${field} <= VALUE`,
 };
 
+/** The negations that NOT in front of the form in FIELD_OPERATORS would get wrong. */
+const NEGATED_OPERATORS: Readonly<Record<string, (field: string) => string>> = {
+  in: (field) => `${field} != a AND ${field} != b`,
+  between: (field) => `${field} < a OR ${field} > b`,
+  is: (field) => `${field}:* if it is set, or ${field} != VALUE`,
+};
+
 /** In upper case these are operators wherever they stand. The rest of FIELD_OPERATORS are only after a field name. */
 const SQL_KEYWORDS = /^(?:LIKE|ILIKE|IN|IS|EXISTS|BETWEEN|CONTAINS)$/;
 const NEXT_WORD = /\s+(?:not\s+)?[a-z_]+(?=[\s("']|$)/iy;
@@ -37,15 +46,21 @@ const UNIT_AFTER_SPACE = new RegExp(String.raw`\s+(?:${UNITS})(?=[\s)]|$)`, "iy"
 
 /**
  * Reports a bare word, just read, that belongs to another language's syntax, and skips the rest of that construct.
- * Returns whether it did.
+ * Returns whether it did. `isNegated` means that NOT or "-" precedes the word.
  */
-export function reportForeignWord(scanner: Scanner, word: string, position: number): boolean {
+export function reportForeignWord(
+  scanner: Scanner,
+  word: string,
+  position: number,
+  isNegated: boolean,
+): boolean {
   const next = peek(scanner, NEXT_WORD);
   const operator = next?.split(/\s+/).at(-1) ?? "";
   if (next !== undefined && isFieldName(word) && formOf(operator) !== undefined) {
     const at = scanner.at + next.length - operator.length;
     scanner.at += next.length;
-    reportOperator(scanner, at, operator, word);
+    const hasNot = /^\s+not\s/i.test(next) || isFollowedByNot(scanner, operator);
+    reportOperator(scanner, at, operator, word, isNegated !== hasNot);
     if (operator.toLowerCase() !== "exists") take(scanner, OPERAND);
     if (operator.toLowerCase() === "between") take(scanner, /\s+and\s+[^\s()]+/iy);
     return true;
@@ -53,8 +68,27 @@ export function reportForeignWord(scanner: Scanner, word: string, position: numb
   const following = peek(scanner, /\s+[^\s()]+/y)?.trim() ?? "";
   if (word.toLowerCase() === "exists" && isFieldName(following)) {
     take(scanner, OPERAND);
-    reportOperator(scanner, position, word, following);
-  } else if (SQL_KEYWORDS.test(word)) reportOperator(scanner, position, word, "FIELD");
+    reportOperator(scanner, position, word, following, isNegated);
+  } else if (SQL_KEYWORDS.test(word))
+    reportOperator(scanner, position, word, "FIELD", isNegated !== isFollowedByNot(scanner, word));
+  else if (word === "LIMIT" && take(scanner, /\s+\d+(?=\s*;?\s*$|\s+OFFSET\s)/y) !== undefined)
+    scanner.report(
+      position,
+      "LIMIT is not part of a filter. Set the request's page size instead. To search for this word, put it in quotes.",
+    );
+  else if (word === "ORDER" && take(scanner, /\s+BY\s+[^\s()]+/y) !== undefined)
+    scanner.report(
+      position,
+      'ORDER BY is not part of a filter. Set the request\'s order to "time" or "time desc" instead. To search for these words, put them in quotes.',
+    );
+  else if (/^\+\p{L}/u.test(word))
+    scanner.report(
+      position,
+      'Every word is required, so leave out the "+". To search for it, put the text in quotes.',
+      {
+        suggestion: word.slice(1),
+      },
+    );
   else if (word.includes("|"))
     scanner.report(
       position + word.indexOf("|"),
@@ -80,22 +114,60 @@ export function reportForeignQuotes(scanner: Scanner, text: string, position: nu
   return true;
 }
 
-/** Reports an unquoted `null` for a field that is either text or absent, and returns whether the value is one. */
-export function reportNull(scanner: Scanner, field: string, op: string, value: Literal): boolean {
-  if (value.isQuoted || value.runs.join("*").toLowerCase() !== "null") return false;
-  scanner.report(
-    value.position,
-    `${field} is never null: it is either set or absent. To match the text, write "null" in quotes.`,
-    {
-      suggestion: op === "!=" ? `${field}:*` : `NOT ${field}:*`,
-    },
+/** Reports a condition's unquoted value if it belongs to another language's syntax, and returns whether it does. */
+export function reportForeignValue(scanner: Scanner, field: Field, op: string, value: Literal): boolean {
+  if (value.isQuoted) return false;
+  const problem = valueProblem(field, op === "!=", value.runs.join("*"));
+  if (problem !== undefined) {
+    const [description, suggestion] = problem;
+    scanner.report(value.position, `${description} To match the text, put it in quotes.`, {
+      ...(suggestion !== undefined && { suggestion }),
+    });
+    return true;
+  }
+  return (
+    (field.kind === "data" || field.kind === "extension") && /^[<>]/.test(op) && reportUnit(scanner, value)
   );
-  return true;
+}
+
+/** Attributes whose values do not contain "|" in practice. Others do, such as the subject auth0|123. */
+const FIELDS_WITHOUT_PIPES = ["type", "source", "dataschema", "datacontenttype"];
+const RANGE = /^(-?\d+(?:\.\d+)?)\.{2,3}(-?\d+(?:\.\d+)?)$/;
+
+// Payloads and extensions hold arbitrary text, such as None, cpu% or %TEMP%, so fewer values are rejected there.
+function valueProblem(
+  field: Field,
+  isNegated: boolean,
+  text: string,
+): readonly [description: string, suggestion?: string] | undefined {
+  const isAttribute = field.kind === "string";
+  if (!isAttribute && field.kind !== "extension" && field.kind !== "data") return undefined;
+  const name = printedField(field);
+  const op = isNegated ? "!=" : "=";
+  const presence = isNegated ? `${name}:*` : `NOT ${name}:*`;
+
+  const isNullWord = text === "nil" || text === "undefined" || (isAttribute && text === "None");
+  if (field.kind !== "data" && (isNullWord || text.toLowerCase() === "null"))
+    return [`${name} is never ${text}: it is either set or absent.`, presence];
+  if (isNullWord) return [`JSON has no ${text}. Write ${name} ${op} null, or ${presence} to test presence.`];
+
+  if (isAttribute && FIELDS_WITHOUT_PIPES.includes(name) && text.includes("|"))
+    return [`"|" does not separate values. Write ${operatorForm("in", name, isNegated)}.`];
+
+  const [, low, high] = RANGE.exec(text) ?? [];
+  if (!isAttribute && low !== undefined)
+    return [
+      "Ranges are not supported.",
+      isNegated ? `${name} < ${low} OR ${name} > ${high}` : `${name} >= ${low} AND ${name} <= ${high}`,
+    ];
+
+  if ((isAttribute ? /\D%$|^%(?![\da-f]{2})./i : /.[./]%$/).test(text))
+    return ['The wildcard is "*", not "%".', text.replaceAll(/^%|%$/g, "*")];
+  return undefined;
 }
 
 /** Reports an unquoted number with a unit, just read as the value of <, <=, > or >=. Returns whether it is one. */
-export function reportUnit(scanner: Scanner, value: Literal): boolean {
-  if (value.isQuoted) return false;
+function reportUnit(scanner: Scanner, value: Literal): boolean {
   const text = value.runs.join("*");
   const [, currency, number, attached] = /^([$€£¥]?)(-?\d+(?:\.\d+)?)([a-zµ%$€£¥]*)$/i.exec(text) ?? [];
   if (number === undefined) return false;
@@ -114,10 +186,28 @@ function formOf(operator: string): ((field: string) => string) | undefined {
   return Object.hasOwn(FIELD_OPERATORS, name) ? FIELD_OPERATORS[name] : undefined;
 }
 
-function reportOperator(scanner: Scanner, position: number, operator: string, field: string): void {
-  const form = formOf(operator)!(field.slice(0, 100));
+function operatorForm(operator: string, field: string, isNegated: boolean): string {
+  const form = formOf(operator)!(field);
+  return isNegated ? (NEGATED_OPERATORS[operator.toLowerCase()]?.(field) ?? `NOT ${form}`) : form;
+}
+
+/** Whether the operator, just read, is the start of IS NOT. */
+function isFollowedByNot(scanner: Scanner, operator: string): boolean {
+  return operator.toLowerCase() === "is" && peek(scanner, /\s+not\s/iy) !== undefined;
+}
+
+function reportOperator(
+  scanner: Scanner,
+  position: number,
+  operator: string,
+  field: string,
+  isNegated: boolean,
+): void {
+  const form = operatorForm(operator, field.slice(0, 100), isNegated);
+  const name = operator.toUpperCase();
+  const negatedName = name === "IS" ? "IS NOT" : `NOT ${name}`;
   scanner.report(
     position,
-    `${operator.toUpperCase()} is not an operator in Weir. Write ${form}. To search for this word, put it in quotes.`,
+    `${isNegated ? negatedName : name} is not an operator in Weir. Write ${form}. To search for this word, put it in quotes.`,
   );
 }

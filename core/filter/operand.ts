@@ -39,7 +39,7 @@ export function takeValue(scanner: Scanner): Literal | undefined {
   const value = peek(scanner, VALUE);
   if (value !== undefined && !/^(?:AND|OR|NOT)$/.test(value)) {
     scanner.at += value.length;
-    if (reportForeignQuotes(scanner, value, position)) return undefined;
+    if (!scanner.isStored && reportForeignQuotes(scanner, value, position)) return undefined;
     const rest = value === "now" ? peek(scanner, /\s+[+-]\s*\d+[a-z]\b|[+-]\s+\d+[a-z]\b/y) : undefined;
     if (rest === undefined) return bareLiteral(value, position);
     scanner.at += rest.length;

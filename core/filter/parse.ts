@@ -35,7 +35,19 @@ export const MAX_CONDITIONS = 64;
  * @param allowedFields restricts the filter to these fields and disables full-text search.
  */
 export function parseFilter(text: string, allowedFields?: readonly string[]): Result<Filter | undefined> {
-  const scanner = createScanner(text, allowedFields);
+  return parse(createScanner(text, allowedFields));
+}
+
+/**
+ * Parses a filter that `parseFilter` accepted when it was stored. It skips the checks for other query languages, so
+ * that adding such a check never invalidates a stored filter.
+ */
+export function parseStoredFilter(text: string): Result<Filter | undefined> {
+  return parse(createScanner(text, undefined, true));
+}
+
+function parse(scanner: Scanner): Result<Filter | undefined> {
+  const { text } = scanner;
   const bytes = utf8Length(text);
   const invalidAt = text.isWellFormed() ? text.indexOf("\0") : 0;
   if (bytes > MAX_FILTER_BYTES)
@@ -168,12 +180,12 @@ function takeTerm(scanner: Scanner, depth: number): Filter | undefined {
     }
     isNegated = !isNegated;
   }
-  const filter = takeSimple(scanner, depth);
+  const filter = takeSimple(scanner, depth, isNegated);
   if (filter === undefined || !isNegated) return filter;
   return filter.kind === "not" ? filter.of : { kind: "not", of: filter };
 }
 
-function takeSimple(scanner: Scanner, depth: number): Filter | undefined {
+function takeSimple(scanner: Scanner, depth: number, isNegated: boolean): Filter | undefined {
   const position = scanner.at;
   const first = scanner.text[position] ?? "";
   if (first === "(") return takeGroup(scanner, depth);
@@ -189,7 +201,7 @@ function takeSimple(scanner: Scanner, depth: number): Filter | undefined {
     peek(scanner, /\[|\s*(?:[=<>:~]|!=)/y) !== undefined ||
     (word.endsWith(".") && peek(scanner, /["']/y) !== undefined);
   if (!isField)
-    return reportForeignWord(scanner, word, position)
+    return !scanner.isStored && reportForeignWord(scanner, word, position, isNegated)
       ? undefined
       : textFilter(scanner, bareLiteral(word, position));
   scanner.at = position;

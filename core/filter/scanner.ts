@@ -8,6 +8,8 @@ export interface Scanner {
   readonly text: string;
   /** If set, only these fields may be used and full-text search is disabled. */
   readonly allowedFields: readonly string[] | undefined;
+  /** If true, text that resembles another query language is taken literally instead of being rejected. */
+  readonly isStored: boolean;
   at: number;
   /** Records an error at a position. Parsing continues. */
   report(position: number, description: string, hints?: Hints): void;
@@ -26,11 +28,12 @@ export interface Hints {
 }
 
 /** Creates a scanner at the start of the text. */
-export function createScanner(text: string, allowedFields?: readonly string[]): Scanner {
+export function createScanner(text: string, allowedFields?: readonly string[], isStored = false): Scanner {
   const violations = createViolationCollector();
   return {
     text,
     allowedFields,
+    isStored,
     at: 0,
     report(position, description, hints) {
       const suggestion = hints?.suggestion === undefined ? "" : ` Did you mean ${hints.suggestion}?`;

@@ -1,6 +1,6 @@
 import { type StoredEvent } from "#core/event.ts";
 import { examine } from "#core/filter/examine.ts";
-import { parseFilter } from "#core/filter/parse.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
 import { createMatcher, type Matcher } from "#core/subscriptions/matcher.ts";
 
 import { isNull } from "../db/drizzle.ts";
@@ -48,7 +48,7 @@ async function currentMatcher(tx: Tx): Promise<Matcher<Recipient> | undefined> {
     .from(subscriptions)
     .where(isNull(deletedAt));
   const filters = list.map((subscription) => {
-    const parsed = parseFilter(subscription.filter);
+    const parsed = parseStoredFilter(subscription.filter);
     // Skipping the subscription would lose its events silently, so storing stops instead.
     if (!parsed.ok)
       throw new Error(`This worker cannot parse the filter of subscriptions/${subscription.id}. Upgrade it.`);

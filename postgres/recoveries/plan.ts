@@ -1,6 +1,6 @@
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine } from "#core/filter/examine.ts";
-import { parseFilter } from "#core/filter/parse.ts";
+import { parseStoredFilter } from "#core/filter/parse.ts";
 
 import { and, eq, gt, sql } from "../db/drizzle.ts";
 import { encodeTimestamptz } from "../db/binary-format.ts";
@@ -86,7 +86,7 @@ async function planMissing(
   { since, until }: RecoveryRange,
   cursor: PlanCursor,
 ): Promise<PlanPage> {
-  const filter = parseFilter(subscription.filter);
+  const filter = parseStoredFilter(subscription.filter);
   if (!filter.ok) throw new Error("This version of Weir cannot parse the subscription's filter. Upgrade it.");
   const matches = createEvaluator(filter.value);
   const [time = since, source = "", id = ""] = cursor ?? [];
