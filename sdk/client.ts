@@ -1,10 +1,18 @@
 import { type Timestamp, timestampDate } from "@bufbuild/protobuf/wkt";
 import { type CallOptions, type Client, createClient } from "@connectrpc/connect";
 import type { WeirAdminClient } from "./admin.ts";
-import { fromNewEvent, type NewEvent, type PlainEvent, toPlainEvent } from "./cloudevents/plain-event.ts";
+import { checkKeys } from "./check-keys.ts";
+import {
+  fromNewEvent,
+  type NewEvent,
+  type PlainEvent,
+  type PlainReceipt,
+  toPlainEvent,
+  toPlainReceipt,
+} from "./cloudevents/plain-event.ts";
 import type { WeirDeliveryClient } from "./deliveries.ts";
 import { IngestService } from "./gen/weir/v1/ingest_pb.ts";
-import { type Event, type Receipt } from "./gen/weir/v1/event_pb.ts";
+import { type Event } from "./gen/weir/v1/event_pb.ts";
 import { SearchService, Summary } from "./gen/weir/v1/search_pb.ts";
 import { createPublisher, type Publisher, type PublisherOptions } from "./ingest/publisher.ts";
 import { lazyService, lazyTail, loadOnce, type PlainTail } from "./lazy.ts";
@@ -35,6 +43,20 @@ export interface ListQuery extends EventQuery {
 }
 
 const PUBLISH_TIMEOUT_MS = 30_000;
+const CALL_KEYS = ["signal", "timeoutMs", "headers", "onHeader", "onTrailer", "contextValues"];
+const LIST_KEYS = ["filter", "orderBy", "pageSize", "withData", "onProgress"];
+const TAIL_KEYS = [
+  "filter",
+  "cursor",
+  "fromTime",
+  "last",
+  "withData",
+  "signal",
+  "onGap",
+  "onOpen",
+  "onLost",
+  "heartbeatMs",
+];
 
 /**
  * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for tails, subscriptions and
@@ -55,11 +77,11 @@ export interface WeirClient extends WeirDeliveryClient {
   publish<Data = unknown>(
     event: NewEvent<Data>,
     options?: { readonly signal?: AbortSignal | undefined },
-  ): Promise<Receipt>;
+  ): Promise<PlainReceipt>;
   /** Returns a stored event with its data. An event is stored a moment after it is published; until then, this fails with EVENT_NOT_FOUND. */
   get<Data = unknown>(name: string, options?: CallOptions): Promise<PlainEvent<Data>>;
   /**
-   * Yields all matching events as plain objects, newest first by default.
+   * Yields all matching events as plain objects, newest first by default. The loop throws a TypeError for an unknown key.
    *
    * @example
    * ```ts
@@ -153,20 +175,27 @@ export function createWeirClient(options: WeirClientOptions): WeirClient {
     search,
     events,
     publisher,
-    async publish(event, publishOptions) {
+    async publish(event, publishOptions = {}) {
+      checkKeys(publishOptions, ["signal"]);
       sharedPublisher ??= publisher({ lingerMs: 0, timeoutMs: PUBLISH_TIMEOUT_MS });
-      return await sharedPublisher.publish(fromNewEvent(event), publishOptions);
+      return toPlainReceipt(await sharedPublisher.publish(fromNewEvent(event), publishOptions));
     },
-    get: async (name, callOptions) => toPlainEvent((await search.getEvent({ name }, callOptions)).event!),
-    async *list(query = {}, callOptions) {
+    async get(name, callOptions = {}) {
+      if (typeof name !== "string") throw new TypeError("name must be a string");
+      checkKeys(callOptions, CALL_KEYS);
+      return toPlainEvent((await search.getEvent({ name }, callOptions)).event!);
+    },
+    async *list(query = {}, callOptions = {}) {
+      checkKeys(query, LIST_KEYS);
+      checkKeys(callOptions, CALL_KEYS);
       for await (const event of (query.withData ? eventsWithData : events)(query, callOptions))
         yield toPlainEvent(event);
     },
-    tail: (tailOptions) =>
-      lazyTail(
-        async () => (await import("./tail.ts")).createWeirTailClient(options).tail(tailOptions),
-        tailOptions?.cursor,
-      ),
+    tail: (tailOptions = {}) =>
+      lazyTail(async () => {
+        checkKeys(tailOptions, TAIL_KEYS);
+        return (await import("./tail.ts")).createWeirTailClient(options).tail(tailOptions);
+      }, tailOptions?.cursor),
     admin: loadOnce(async () => (await import("./admin.ts")).createWeirAdminClient(options)),
     subscriptions: lazyService(async () => (await delivery()).subscriptions),
     deliveries: lazyService(async () => (await delivery()).deliveries),

@@ -14,7 +14,12 @@ export {
   dataOf,
   type ExtensionValue,
 } from "./cloudevents/cloud-event.ts";
-export { type NewEvent, type PlainEvent, toPlainEvent } from "./cloudevents/plain-event.ts";
+export {
+  type NewEvent,
+  type PlainEvent,
+  type PlainReceipt,
+  toPlainEvent,
+} from "./cloudevents/plain-event.ts";
 export type { ConsumedDelivery, ConsumeHandler, ConsumeOptions } from "./deliveries/consume.ts";
 export { type PlainTail } from "./lazy.ts";
 export { type Violation, type WeirError, weirErrorOf } from "./rpc/error.ts";

@@ -1,8 +1,8 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
-import { EventSchema } from "../gen/weir/v1/event_pb.ts";
+import { EventSchema, ReceiptSchema } from "../gen/weir/v1/event_pb.ts";
 import { attributeOf, dataOf } from "./cloud-event.ts";
-import { fromNewEvent, type NewEvent, toPlainEvent } from "./plain-event.ts";
+import { fromNewEvent, type NewEvent, toPlainEvent, toPlainReceipt } from "./plain-event.ts";
 
 const BASE = { source: "/shop", type: "t" };
 
@@ -11,6 +11,27 @@ test("fills in a new UUID and the time", () => {
   expect(first.id).toMatch(/^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/);
   expect(second.id).not.toBe(first.id);
   expect(attributeOf(first, "time")).toMatch(/^\d{4}-.*Z$/);
+});
+
+test("leaves out an extension whose value is undefined", () => {
+  const { attributes } = fromNewEvent({ ...BASE, extensions: { tenant: undefined, retry: false } });
+  expect(Object.keys(attributes)).toEqual(["time", "retry"]);
+});
+
+test("a plain receipt survives JSON with every digit of its offset", () => {
+  const position = { topic: "events", partition: 1, offset: 2n ** 53n + 1n };
+  const receipt = create(ReceiptSchema, {
+    name: "n",
+    partitionKey: "k",
+    position,
+    acceptTime: { seconds: 1n },
+  });
+  expect(JSON.parse(JSON.stringify(toPlainReceipt(receipt)))).toEqual({
+    name: "n",
+    partitionKey: "k",
+    position: { ...position, offset: "9007199254740993" },
+    acceptTime: "1970-01-01T00:00:01.000Z",
+  });
 });
 
 test.each([
@@ -29,6 +50,8 @@ test.each([
 
 test.each([
   [{ ...BASE, payload: {} }, 'Unknown key "payload"'],
+  [{ ...BASE, time: 1_790_000_000_000 }, "time must be a Date or an RFC 3339 string"],
+  ["/shop", "Expected an object"],
   [{ type: "t" }, "source must be a string"],
   [{ ...BASE, id: 17 }, "id must be a string"],
   [{ ...BASE, data: new Map() }, "data must be a string, bytes or a JSON value"],

@@ -1,18 +1,36 @@
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
 import { isJsonMediaType } from "../../core/cloudevents/media-type.ts";
+import { checkKeys } from "../check-keys.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
-import { type Event } from "../gen/weir/v1/event_pb.ts";
-import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloud-event.ts";
+import { type Event, type Receipt } from "../gen/weir/v1/event_pb.ts";
+import { attributeOf, cloudEvent, type CloudEventInit, dataOf, type ExtensionValue } from "./cloud-event.ts";
 
 /** An event to publish. `Data` is the type of its JSON payload. */
-export interface NewEvent<Data = unknown> extends Omit<CloudEventInit, "id" | "time" | "data"> {
+export interface NewEvent<Data = unknown> extends Omit<
+  CloudEventInit,
+  "id" | "time" | "data" | "extensions"
+> {
   /** Default: a random UUID. Events with the same source, id and time are stored once. */
   readonly id?: string | undefined;
   /** A Date or an RFC 3339 string. Default: now. */
   readonly time?: Date | string | undefined;
   /** A string or bytes are sent unchanged. Any other value is sent as JSON. */
   readonly data?: Data | undefined;
+  /** Extension attributes by name. One whose value is undefined is left out. */
+  readonly extensions?: Readonly<Record<string, ExtensionValue | undefined>> | undefined;
+}
+
+/** The receipt for a published event, as a plain object that survives `JSON.stringify`. */
+export interface PlainReceipt {
+  /** The resource name, "events/{source}:{id}". */
+  readonly name: string;
+  /** The key that chose the event's partition. Events with the same key stay in order. */
+  readonly partitionKey: string;
+  /** The event's position in Kafka. The offset is a decimal string, because it has 64 bits. */
+  readonly position: { readonly topic: string; readonly partition: number; readonly offset: string };
+  /** When Weir accepted the event, in RFC 3339. */
+  readonly acceptTime: string;
 }
 
 /**
@@ -46,16 +64,30 @@ const KEYS = ["id", "source", "type", ...OPTIONAL_ATTRIBUTES, "data", "extension
 
 /** Builds the message for a new event. Throws a TypeError for an unknown key, a missing attribute or an invalid value. */
 export function fromNewEvent(event: NewEvent): CloudEvent {
-  const unknown = Object.keys(event).find((key) => !KEYS.includes(key));
-  if (unknown !== undefined)
-    throw new TypeError(
-      `Unknown key "${unknown}". Move it into data or extensions, or use: ${KEYS.join(", ")}`,
-    );
+  checkKeys(event, KEYS);
   const { id = randomUuid(), time = new Date(), data } = event;
   for (const [name, value] of Object.entries({ id, source: event.source, type: event.type })) {
     if (typeof value !== "string") throw new TypeError(`${name} must be a string`);
   }
-  return cloudEvent({ ...event, id, time, data: data as CloudEventInit["data"] });
+  if (typeof time !== "string" && typeof time?.getTime !== "function")
+    throw new TypeError("time must be a Date or an RFC 3339 string");
+  const extensions = Object.fromEntries(
+    Object.entries(event.extensions ?? {}).filter(
+      (entry): entry is [string, ExtensionValue] => entry[1] !== undefined,
+    ),
+  );
+  return cloudEvent({ ...event, id, time, extensions, data: data as CloudEventInit["data"] });
+}
+
+/** Converts a receipt message to a plain object. */
+export function toPlainReceipt({ name, partitionKey, position, acceptTime }: Receipt): PlainReceipt {
+  const { topic, partition, offset } = position!;
+  return {
+    name,
+    partitionKey,
+    position: { topic, partition, offset: String(offset) },
+    acceptTime: timestampDate(acceptTime!).toISOString(),
+  };
 }
 
 /** Converts an event message, such as one from `search.getEvent`, to a plain object. */

@@ -1,5 +1,6 @@
 import { durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
+import { checkKeys } from "../check-keys.ts";
 import { type PlainEvent, toPlainEvent } from "../cloudevents/plain-event.ts";
 import { type DeliveryService, type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
@@ -51,6 +52,7 @@ export async function consume<Data>(
   options: ConsumeOptions = {},
   hasFreshTokens = false,
 ): Promise<void> {
+  checkKeys(options, ["concurrency", "maxLeaseMs", "signal", "onOpen", "onLost"]);
   const { concurrency = 10, maxLeaseMs = 3_600_000, signal, onOpen, onLost } = options;
   if (typeof handler !== "function") throw new TypeError("handler must be a function");
   if (!Number.isInteger(concurrency) || concurrency < 1)
