@@ -67,7 +67,7 @@ export function define(command: WeirCommand): void {
   command
     .description(
       "Show and control consumer groups across all workers. A paused or stopped group stays that way even if workers " +
-        "or servers restart. Each command also prints the equivalent buf curl command.",
+        "or servers restart. Without --json, each command also prints the equivalent buf curl command.",
     )
     .defaultSubcommand("list")
     .helpCommand(false)
@@ -188,14 +188,14 @@ async function display(
   render: (call: { readonly signal?: AbortSignal }) => Promise<string>,
 ): Promise<number> {
   if (!options.watch) {
-    process.stderr.write(curl);
+    printCurl(options, curl);
     await openOutput().write(await render({}));
     return 0;
   }
   using stop = stopOnSignals();
   const output = openOutput(stop.signal);
   const header = output.isTerminal && !options.json ? CLEAR_SCREEN + curl : "";
-  if (header === "") process.stderr.write(curl);
+  if (header === "") printCurl(options, curl);
   const signal = AbortSignal.any([stop.signal, output.closed]);
   const describeError = (error: unknown): string => {
     const weirError = weirErrorOf(error);
@@ -219,7 +219,7 @@ async function display(
 
 async function act(context: Context, [, rpc, method]: (typeof ACTIONS)[number]): Promise<number> {
   const { client, name, waitSeconds } = context;
-  process.stderr.write(curlOf(context, rpc, { name, wait: `${waitSeconds}s` }));
+  printCurl(context.options, curlOf(context, rpc, { name, wait: `${waitSeconds}s` }));
   const response = await client[method]({ name, wait: toDuration(waitSeconds) }, timeoutOf(context));
   const text = `${response.changed ? "" : "Nothing to change.\n"}${describeConsumer(consumerOf(response))}`;
   await openOutput().write(format(context, [response], text));
@@ -232,7 +232,7 @@ async function restart(context: Context): Promise<number> {
   const plan = await client.restartConsumer({ name, target, dryRun: true });
   await printPlan(context, plan, describePlan(plan.seeks));
   const request = { name, ...json, wait: `${waitSeconds}s`, dry_run: options.plan === true };
-  process.stderr.write(curlOf(context, "RestartConsumer", request));
+  printCurl(options, curlOf(context, "RestartConsumer", request));
   if (options.plan) return 0;
   if (!options.yes && !(await confirm(group))) return 1;
   const wait = toDuration(waitSeconds);
@@ -245,12 +245,16 @@ async function clearCheckpoints(context: Context): Promise<number> {
   const { client, group, name, options } = context;
   const plan = await client.clearCheckpoints({ name, dryRun: true });
   await printPlan(context, plan, describeCleared(plan.cleared));
-  process.stderr.write(curlOf(context, "ClearCheckpoints", { name, dry_run: options.plan === true }));
+  printCurl(options, curlOf(context, "ClearCheckpoints", { name, dry_run: options.plan === true }));
   if (options.plan) return 0;
   if (!options.yes && !(await confirm(group))) return 1;
   const response = await client.clearCheckpoints({ name, dryRun: false });
   await openOutput().write(format(context, [response], "Checkpoints cleared.\n"));
   return 0;
+}
+
+function printCurl({ json }: Options, curl: string): void {
+  if (!json) process.stderr.write(`The same call with buf curl:\n${curl}`);
 }
 
 /** Returns the buf curl command that makes the same call. */

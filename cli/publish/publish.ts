@@ -1,6 +1,14 @@
 import { randomUUID } from "node:crypto";
 
-import { type CloudEvent, cloudEvent, createWeirClient, Stage, weirErrorOf } from "../../sdk/index.ts";
+import {
+  type CloudEvent,
+  cloudEvent,
+  createWeirClient,
+  type LogPosition,
+  Stage,
+  type WeirClient,
+  weirErrorOf,
+} from "../../sdk/index.ts";
 import { repeated, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
@@ -26,6 +34,8 @@ interface Options extends ConnectionOptions {
 /** After these, the event may be on the log. */
 const UNCERTAIN_CODES = [Code.Unknown, Code.DeadlineExceeded, Code.Internal, Code.Unavailable];
 
+const JOURNEY_TIMEOUT_MS = 5_000;
+
 /** Defines `weir publish`. */
 export function define(command: WeirCommand): void {
   command
@@ -43,7 +53,7 @@ export function define(command: WeirCommand): void {
     .connectionOptions("the scope events.write")
     .exitCodes({
       0: "the event was accepted",
-      1: "the event was accepted, but --wait ended before it was stored",
+      1: "the event was accepted, but with --wait it was not stored: it is delayed, a conflict or a dead letter",
       2: "invalid arguments or event",
       3: "publishing failed",
     })
@@ -60,12 +70,16 @@ async function publish(options: Options): Promise<number> {
       event,
       ...(options.wait && { waitFor: Stage.STORED }),
     });
-    const { name, position, stage } = receipt!;
+    const { name, position, stage, deadLetter } = receipt!;
     const { topic, partition, offset } = position!;
     const json = { name, time, position: { topic, partition, offset: String(offset) } };
     await openOutput().write(options.json ? jsonLine(json) : `${name}\n`);
+    if (stage === Stage.DEAD_LETTERED) {
+      process.stderr.write(`The event was not stored, and became the dead letter ${deadLetter}.\n`);
+      return 1;
+    }
     if (!options.wait || stage >= Stage.STORED) return 0;
-    process.stderr.write(`The event is not stored yet. To follow it, run: weir where ${name}\n`);
+    process.stderr.write(`${await explainNotStored(client, name, position!)}\n`);
     return 1;
   } catch (error) {
     const code = reportFailure(error, `weir publish at ${url}`);
@@ -75,6 +89,27 @@ async function publish(options: Options): Promise<number> {
     }
     return code;
   }
+}
+
+/** The receipt does not tell a conflict from a delay, but the journey does. */
+async function explainNotStored(client: WeirClient, name: string, position: LogPosition): Promise<string> {
+  const where = `weir where ${name}`;
+  // The lookup needs the scope events.read, which a producer's token may lack.
+  const journey = await client.search
+    .getEventJourney({ name, position }, { timeoutMs: JOURNEY_TIMEOUT_MS })
+    .catch(() => undefined);
+  if (journey === undefined)
+    return `The event is not stored: it is delayed, or conflicts with a stored event. To find out, run: ${where}`;
+  const isConflict = journey.stations.some(
+    ({ station, position: at }) =>
+      station.case === "duplicate" &&
+      station.value.differs &&
+      at?.partition === position.partition &&
+      at.offset === position.offset,
+  );
+  return isConflict
+    ? `The event will never be stored: a stored event has the same source, id and time, but different content. Use another id. For details, run: ${where}`
+    : `The event is not stored yet. To follow it, run: ${where}`;
 }
 
 function eventOf(

@@ -120,8 +120,9 @@ async function exportEvents(options: Options, filter = ""): Promise<number> {
   }
   if (await output.wasClosedByReader()) return 3;
   if (encoded > 0) {
+    const subject = encoded === 1 ? "1 event has its" : `${formatCount(encoded)} events have their`;
     process.stderr.write(
-      `${formatCount(encoded)} events have their text in data_base64, which keeps every byte. To read it as data, add --format readable.\n`,
+      `${subject} text in data_base64, which keeps every byte. To read it as data, add --format readable.\n`,
     );
   }
   if (error === undefined) {

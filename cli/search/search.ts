@@ -10,11 +10,12 @@ import { formatCount, showProgress } from "../output/progress.ts";
 import { describeScan } from "./scan-progress.ts";
 
 interface Options extends ConnectionOptions {
-  readonly limit: number;
+  readonly limit?: number;
   readonly oldest?: true;
   readonly json?: true;
 }
 
+const DEFAULT_LIMIT = 50;
 const MAX_PAGE_SIZE = 500;
 
 /** Defines `weir search`. */
@@ -26,7 +27,7 @@ export function define(command: WeirCommand): void {
         "If no index serves the filter, events are printed as they are found, and Ctrl-C stops the search.",
     )
     .addArgument(filterArgument("severity >= ERROR time >= now-1h"))
-    .option("--limit <n>", "maximum number of events", integer(1), 50)
+    .option("--limit <n>", `maximum number of events (default: ${DEFAULT_LIMIT})`, integer(1))
     .option("--oldest", "print the oldest events first")
     .option("--json", "print JSON lines even on a terminal")
     .connectionOptions("the scope events.read")
@@ -39,6 +40,7 @@ export function define(command: WeirCommand): void {
 }
 
 async function search(options: Options, filter = ""): Promise<number> {
+  const { limit = DEFAULT_LIMIT } = options;
   const { client } = connect(options, createWeirClient);
   using stop = stopOnSignals();
   const output = openOutput(stop.signal);
@@ -57,7 +59,7 @@ async function search(options: Options, filter = ""): Promise<number> {
     );
     do {
       const summaries = [isTable && pageToken === "" ? Summary.TOTAL : Summary.NONE];
-      const pageSize = Math.min(options.limit - shown, MAX_PAGE_SIZE);
+      const pageSize = Math.min(limit - shown, MAX_PAGE_SIZE);
       const page = await client.search.searchEvents(
         { ...request, pageSize, pageToken, summaries },
         { signal },
@@ -69,7 +71,7 @@ async function search(options: Options, filter = ""): Promise<number> {
       }
       shown += page.events.length;
       [pageToken, scanned] = [page.nextPageToken, describeScan(page.searchedTo, options.oldest)];
-    } while (pageToken !== "" && shown < options.limit);
+    } while (pageToken !== "" && shown < limit);
   } catch (error) {
     if (!signal.aborted) throw error;
     if (await output.wasClosedByReader()) return 0;
@@ -77,6 +79,11 @@ async function search(options: Options, filter = ""): Promise<number> {
     return output.end(3);
   }
   if (isTable) await output.write(`${footer(shown, pageToken === "" ? formatCount(shown) : total)}\n`);
+  else if (pageToken !== "" && options.limit === undefined) {
+    process.stderr.write(
+      `Stopped at the default limit of ${DEFAULT_LIMIT} events. For more, raise --limit, or use weir export to get every match.\n`,
+    );
+  }
   return 0;
 }
 

@@ -58,6 +58,7 @@ test("prints JSON lines with --json", async () => {
     JSON.parse((await run(...args, "--json")).stdout);
   const consumer = { name: `consumers/${group}`, lag: "2" };
   expect(await json()).toMatchObject(consumer);
+  expect((await run("list", "--json")).stderr).toBe("");
   expect(await json("show", group)).toMatchObject(consumer);
   expect(await json("resume", group, "--wait", "0")).toMatchObject({ changed: false, consumer });
   expect(await json("restart", group, "--to", "latest", "--dry-run")).toMatchObject({
@@ -73,7 +74,7 @@ test("an action is idempotent, and prints the equivalent buf curl command", asyn
   const paused = await run("pause", group, "--wait", "0");
   expect(paused).toMatchObject({ code: 0 });
   expect(paused.stdout).toContain(`${group}: desired state PAUSED, set by alice`);
-  const [line] = paused.stderr.split("\n");
+  const [, line] = paused.stderr.split("\n");
   expect(line).toMatch(/^npx @bufbuild.buf curl /);
   const env = { ...process.env, WEIR_TOKEN: token };
   const again = await promisify(execFile)("sh", ["-c", line!], { cwd: ROOT, env });

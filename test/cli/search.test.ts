@@ -83,7 +83,9 @@ describe("weir search", () => {
     expect(linesOf(run)[0]).toMatchObject({ specversion: "1.0", source: "/cli", type: "com.acme.even" });
     expect(linesOf(run)[0]).not.toHaveProperty("data_base64");
     expect(idsOf(await start("search", "--oldest", "--limit", "2").ended)).toEqual(["e0", "e1"]);
-    expect(idsOf(await start("search").ended)).toHaveLength(50);
+    const limited = await start("search").ended;
+    expect(idsOf(limited)).toHaveLength(50);
+    expect(limited).toMatchObject({ code: 0, stderr: expect.stringContaining("raise --limit") as string });
     expect(await start("search", "id = none").ended).toEqual({ code: 0, stdout: "", stderr: "" });
   });
 
@@ -114,7 +116,9 @@ test("an internal error exits with 70", async () => {
 });
 
 describe("weir export", () => {
-  const base64Note: unknown = expect.stringMatching(/^[\d,]+ events have their text in data_base64.*\n$/);
+  const base64Note: unknown = expect.stringMatching(
+    /^[\d,]+ (events have their|event has its) text in data_base64.*\n$/,
+  );
 
   /** Creates a folder in which exports, oldest first, are redirected to a file by a line of sh. */
   function makeFolder(): {
