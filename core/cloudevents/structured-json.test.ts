@@ -367,3 +367,10 @@ describe("encoding", () => {
     expect(encoded("1", undefined)).toContain('"data_base64":"MQ=="}');
   });
 });
+
+test("a value of the wrong JSON type is described with the attribute's name", () => {
+  const event = encodeUtf8('{"specversion":"1.0","id":7,"source":"/a","type":"t"}');
+  expect(decodeStructuredJson(event)).toMatchObject({
+    violations: [{ description: expect.stringContaining('The value of "id" must be') as string }],
+  });
+});

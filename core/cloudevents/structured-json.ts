@@ -8,7 +8,7 @@ import {
 } from "./attributes.ts";
 import { decodeBase64, encodeBase64 } from "../encoding/base64.ts";
 import { type CloudEvent, type EventData } from "../event.ts";
-import { createViolationCollector, type ViolationCollector, reject } from "../violations.ts";
+import { createViolationCollector, type ViolationCollector, quote, reject } from "../violations.ts";
 import { isJsonValue, type JsonMember, readJsonObject, readJsonString } from "../encoding/json.ts";
 import { isJsonMediaType, isUtf8MediaType } from "./media-type.ts";
 import { decodeUtf8, encodeUtf8 } from "../encoding/utf8.ts";
@@ -150,7 +150,8 @@ function attributeValue(
     if (value === (value | 0)) return String(value | 0);
   }
   const allowed = isCore ? "a JSON string" : "a JSON string, a boolean or a 32-bit integer";
-  violations.add(name, "INVALID_ATTRIBUTES", `The value must be ${allowed}, or null to leave it out.`);
+  const description = `The value of ${quote(name)} must be ${allowed}, or null to leave it out.`;
+  violations.add(name, "INVALID_ATTRIBUTES", description);
   return undefined;
 }
 
