@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { join } from "node:path";
 import { SignJWT } from "jose";
@@ -27,17 +28,27 @@ const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope S
   --ttl    the lifetime, such as 30m, 12h or 7d; 24h by default, at most 365d
 `;
 
+const SECRET_FILE = "jwt-secret";
+
 const ttlSchema = duration("1s", "365d");
 
 /** The HS256 secret of a local Weir. Created if missing. */
 export function devSecret(dataFolder: string): string {
-  return readOrCreateSecret(join(dataFolder, "jwt-secret"));
+  return readOrCreateSecret(join(dataFolder, SECRET_FILE));
 }
 
 /** The secret from a .weir/env that this shell has sourced, or else the secret of the data folder. */
 function activeSecret(): string {
   const { WEIR_JWT_ISSUER: issuer, WEIR_JWT_SECRET: secret } = process.env;
-  return issuer === DEV_ISSUER && secret ? secret : devSecret(openDataFolder());
+  if (issuer === DEV_ISSUER && secret) return secret;
+  const folder = openDataFolder();
+  if (!existsSync(join(folder, SECRET_FILE))) {
+    process.stderr.write(
+      `Creating a new signing key in ${folder}. A Weir that is already running will reject this token: ` +
+        "run the command in the folder where that Weir was started.\n",
+    );
+  }
+  return devSecret(folder);
 }
 
 /** Signs a development token, with scopes formatted as in RFC 8693. `ttlMs` is rounded down to whole seconds. */

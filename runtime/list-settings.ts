@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { unknownVariables } from "./config.ts";
-import { settingsProblems, settingsList, settingsPage } from "./settings-page.ts";
+import { settingsJson, settingsProblems, settingsList, settingsPage } from "./settings-page.ts";
 import { telemetryPage } from "./telemetry-page.ts";
 
 // `npm run config` lists every setting with its current value, and prints problems to standard error. It exits with 1
@@ -11,7 +11,7 @@ if (process.argv.includes("--markdown")) {
   writeFileSync(new URL("../docs/telemetry.md", import.meta.url), telemetryPage());
 } else {
   const problems = settingsProblems();
-  process.stdout.write(settingsList());
+  process.stdout.write(process.argv.includes("--json") ? settingsJson() : settingsList());
   process.stderr.write([...problems, ...unknownVariables()].map((line) => `${line}\n`).join(""));
   process.exitCode = problems.length === 0 ? 0 : 1;
 }

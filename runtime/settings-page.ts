@@ -18,14 +18,26 @@ export function settingsList(): string {
   return lines.join("\n");
 }
 
+/** One JSON line for each setting. The value is null for a secret, and if there is neither a value nor a default. */
+export function settingsJson(): string {
+  const lines = GROUPS.flatMap((group) => Object.values(group.settings)).map((setting) => {
+    const text = settingText(setting);
+    const isSecret = setting.secret === true;
+    const value = isSecret ? undefined : (text?.replaceAll(USER_INFO, HIDDEN_USER_INFO) ?? setting.default);
+    return JSON.stringify({ name: setting.name, value: value ?? null, isSet: text !== undefined, isSecret });
+  });
+  return `${lines.join("\n")}\n`;
+}
+
 function currentValue(setting: Setting): string {
   const text = settingText(setting);
   if (text === undefined) return setting.default === undefined ? "(not set)" : shown(setting.default);
-  return setting.secret === true ? "(set, hidden)" : text.replaceAll(USER_INFO, "://(hidden)@");
+  return setting.secret === true ? "(set, hidden)" : text.replaceAll(USER_INFO, HIDDEN_USER_INFO);
 }
 
 /** The user and password of a URL. */
 const USER_INFO = /:\/\/[^/?#\s]*@/g;
+const HIDDEN_USER_INFO = "://(hidden)@";
 
 function defaultOf(setting: Setting): string {
   if (setting.default !== undefined) return `default ${shown(setting.default)}`;

@@ -48,6 +48,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   scriptCommand("config", "List every setting with its value", "runtime/list-settings.ts", (command) =>
     command
       .description("List every setting with its value in this environment. Secrets are hidden.")
+      .option("--json", "print one JSON line for each setting")
       .exitCodes({ 0: "the settings are valid", 1: "a setting is missing or invalid" }),
   ),
   scriptCommand("token", "Create a token for a local Weir", "dev/token.ts", (command) =>

@@ -39,3 +39,25 @@ test("a package that was packed without its build says so", () => {
     stderr: expect.stringContaining("without --ignore-scripts") as string,
   });
 });
+
+test("weir config --json prints a line for each setting, without secrets", () => {
+  const env = {
+    WEIR_PORT: "9",
+    WEIR_JWT_SECRET: "hunter2",
+    WEIR_JWKS_URL: "https://user:hunter2@issuer.example/keys",
+  };
+  const { stdout } = spawnSync(process.execPath, [WEIR, "config", "--json"], { env, encoding: "utf8" });
+  expect(stdout).not.toContain("hunter2");
+  expect(
+    stdout
+      .trim()
+      .split("\n")
+      .map((line): unknown => JSON.parse(line)),
+  ).toEqual(
+    expect.arrayContaining([
+      { name: "WEIR_PORT", value: "9", isSet: true, isSecret: false },
+      { name: "WEIR_HOST", value: "127.0.0.1", isSet: false, isSecret: false },
+      { name: "WEIR_JWT_SECRET", value: null, isSet: true, isSecret: true },
+    ]),
+  );
+});

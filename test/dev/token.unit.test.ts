@@ -29,10 +29,15 @@ it("knows the server's scopes", () => {
   expect(ALL_SCOPES).toEqual(SCOPES);
 });
 
+it("says when it creates a key, because a running Weir does not know that key", () => {
+  rmSync(join(folder, "jwt-secret"), { force: true });
+  expect(token()).toMatchObject({ status: 0, stderr: expect.stringContaining("new signing key") as string });
+});
+
 it("prints only a token, signed with the development key, by default with every scope for a day", async () => {
+  const secret = readOrCreateSecret(join(folder, "jwt-secret"));
   const { status, stdout, stderr } = token();
   expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
-  const secret = readOrCreateSecret(join(folder, "jwt-secret"));
   const { payload, protectedHeader } = await jwtVerify(stdout.trim(), Buffer.from(secret), {
     issuer: "weir-dev",
   });
