@@ -19,7 +19,7 @@ export async function discoverKeySet(issuer: string, algorithm: string): Promise
   const { issuer: named, jwks_uri: uri } = metadata;
   if (named !== issuer)
     throw new Error(
-      `names the issuer ${JSON.stringify(named)?.slice(0, 200)}, which differs from WEIR_JWT_ISSUER`,
+      `the metadata names the issuer ${JSON.stringify(named)?.slice(0, 200)}, which differs from WEIR_JWT_ISSUER`,
     );
   const url = typeof uri === "string" ? URL.parse(uri) : null;
   if (url === null) throw new Error("has no valid jwks_uri");

@@ -22,6 +22,10 @@ export async function checkSampleToken(
     const remedy = "Set WEIR_TOKEN to an access token from your issuer, and check again.";
     return { check, status: "note", message: "No token was checked.", remedy };
   }
+  if (/^Bearer\s/i.test(token)) {
+    const remedy = 'Remove "Bearer" from WEIR_TOKEN, so that it holds only the token.';
+    return { check, status: "problem", message: 'It starts with "Bearer".', remedy };
+  }
   const authorize = createAuthorize({ ...jwt, keys });
   for (const scope of SCOPES) {
     const result = await authorize(`Bearer ${token}`, scope);
@@ -34,6 +38,15 @@ export async function checkSampleToken(
       };
     }
     const { failure } = result;
+    if (failure.reason === "KEYS_UNAVAILABLE") {
+      const remedy = "Fix the problem with the token keys, and check again.";
+      return {
+        check,
+        status: "problem",
+        message: "It cannot be verified without the issuer's keys.",
+        remedy,
+      };
+    }
     if (failure.reason !== "SCOPE_MISSING")
       return { check, status: "problem", message: failure.message, remedy: remedyFor(failure, token, jwt) };
   }
@@ -48,7 +61,6 @@ export async function checkSampleToken(
 }
 
 function remedyFor({ reason, metadata }: Failure, token: string, { algorithm }: Config["jwt"]): string {
-  if (reason === "KEYS_UNAVAILABLE") return "Make the issuer's keys available, and check again.";
   const claim = metadata?.["claim"];
   if (reason === "TOKEN_EXPIRED" || claim === "nbf")
     return "Use a new token. If it is new, check this machine's clock.";

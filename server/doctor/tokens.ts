@@ -37,8 +37,17 @@ async function checkKeys({ key, algorithm }: Config["jwt"], keys: TokenKeys): Pr
   const [setting, url] = key.kind === "jwks" ? ["WEIR_JWKS_URL", key.url] : ["WEIR_JWT_ISSUER", key.issuer];
   const reason = await keys.probe?.();
   if (reason !== undefined) {
-    const remedy = `Check ${setting} and WEIR_JWT_ALGORITHM, and that the issuer is reachable from here.`;
-    return { check, status: "problem", message: `For now, ${reason}.`, remedy };
+    const exactly =
+      key.kind === "discovery"
+        ? " It must match the issuer's name exactly, including any trailing slash."
+        : "";
+    const remedy = `Check ${setting}.${exactly} Also check WEIR_JWT_ALGORITHM, and that the issuer is reachable from here.`;
+    return {
+      check,
+      status: "problem",
+      message: `${reason.charAt(0).toUpperCase()}${reason.slice(1)}.`,
+      remedy,
+    };
   }
   const message = `The issuer has a key for ${algorithm}.`;
   const { protocol, hostname } = new URL(url);

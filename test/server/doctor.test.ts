@@ -1,7 +1,9 @@
 import { randomUUID } from "node:crypto";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
+import { join } from "node:path";
 import pg from "pg";
-import { afterAll, beforeAll, expect, inject, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, inject, onTestFinished, test, vi } from "vitest";
 
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
@@ -126,4 +128,24 @@ test.each([
   const config = loadConfig(["jwt", "http"], { ...issuer.env, ...env });
   const findings = await checkTokens(config, await issuer.token(claims));
   expect(findings.at(-1)).toMatchObject({ status: "problem", remedy: expect.stringContaining(remedy) });
+});
+
+test("points out a trailing slash on the issuer, and does not suggest waiting", async () => {
+  const env = { ...issuer.env, WEIR_JWKS_URL: "", WEIR_JWT_ISSUER: `${issuer.url}/` };
+  const findings = JSON.stringify(
+    await checkTokens(loadConfig(["jwt", "http"], env), await issuer.token({})),
+  );
+  expect(findings).toMatch(/the metadata names the issuer.*trailing slash/);
+  expect(findings).not.toMatch(/For now|Retry later/);
+});
+
+test("points out a local Weir's settings file, and a token that starts with Bearer", async () => {
+  const cwd = mkdtempSync(join(tmpdir(), "weir-doctor-"));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  mkdirSync(join(cwd, ".weir"));
+  writeFileSync(join(cwd, ".weir/env"), "");
+  const env = { ...issuer.env, WEIR_TOKEN: `Bearer ${await issuer.token({})}` };
+  const { stdout } = await startCommand(["doctor"], { cwd, env }).ended;
+  expect(stdout).toContain("set -a; . .weir/env; set +a");
+  expect(stdout).toContain('Remove "Bearer" from WEIR_TOKEN');
 });
