@@ -107,6 +107,10 @@ describe("the package, installed from a tarball without install scripts", () => 
     expect([...loaded].filter((name) => !(name in dependencies))).toEqual([]);
   });
 
+  it("has the manual, which its messages refer to", () => {
+    expect(globSync("node_modules/@weir/platform/docs/settings.md", { cwd: project })).toHaveLength(1);
+  });
+
   it("has the licences of the console's fonts", () => {
     const licences = readFileSync(
       join(project, "node_modules/@weir/platform/dist/console/dist/licenses.md"),

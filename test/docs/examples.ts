@@ -209,7 +209,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...notRun(
       "It needs a container engine or a cluster.",
       "docker build",
-      "umask",
+      "docker compose up",
       "weir generate",
       "helm upgrade",
       "port-forward",
