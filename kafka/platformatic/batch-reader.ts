@@ -3,9 +3,10 @@ import { compressionsAlgorithmsByBitmask } from "@platformatic/kafka";
 import { BATCH_OVERHEAD } from "#core/record-size.ts";
 
 import { KafkaError, type ReceivedRecord, type RecordHeader, type TopicPartition } from "../ports.ts";
+import { LENGTH_PREFIX_BYTES, MAGIC } from "./record-batch.ts";
 
 // Decodes record batches (Kafka protocol guide, Record batch). The library's decoder makes about fifty objects per
-// record, and they all live until the record is stored. Collecting them took a third of a worker's CPU time.
+// record, and they all live until the record is stored. Collecting them would take a third of a worker's CPU time.
 
 /** A record batch from a Fetch response. */
 export interface RecordBatch {
@@ -21,9 +22,6 @@ const COMPRESSION = 0b111;
 const LOG_APPEND_TIME = 1 << 3;
 const TRANSACTIONAL = 1 << 4;
 const CONTROL = 1 << 5;
-const MAGIC = 2;
-/** The batch length excludes the base offset and the length field itself. */
-const LENGTH_PREFIX_BYTES = 12;
 
 /**
  * Decodes the batches of one partition. A fetch may end in the middle of a batch, which is left out.

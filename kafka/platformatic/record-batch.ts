@@ -58,9 +58,10 @@ export async function encodeRecordBatch(
   return batch;
 }
 
-const MAGIC = 2;
+/** The version of the record batch format. */
+export const MAGIC = 2;
 /** The batch length excludes the base offset and the length field itself. */
-const LENGTH_PREFIX_BYTES = 12;
+export const LENGTH_PREFIX_BYTES = 12;
 /** The first byte covered by the checksum. */
 const CRC_START = 21;
 
