@@ -45,8 +45,8 @@ async function untilListening(): Promise<void> {
   await expect
     .poll(async () => {
       const { rows } = await suite.db.pool.query<{ count: number }>(
-        "select count(*)::int as count from pg_stat_activity where datname = current_database() and query = $1",
-        [`listen ${PROGRESS_CHANNEL}`],
+        "select count(*)::int as count from pg_stat_activity where datname = current_database() and query like $1",
+        [`%listen ${PROGRESS_CHANNEL}`],
       );
       return rows[0]!.count;
     })
