@@ -61,10 +61,9 @@ export function defaultMinInSync(replication: number): number {
 /** All configs of a new topic. */
 export function fullConfig(topic: TopicLayout, minInSync: number): Readonly<Record<string, string>> {
   return {
-    ...essentialConfig(topic),
+    ...durableConfig(topic, minInSync),
     "message.timestamp.type": "CreateTime",
     "compression.type": "uncompressed",
-    ...durableConfig(topic, minInSync),
   };
 }
 
