@@ -21,6 +21,8 @@ export interface OwnBroker extends AsyncDisposable {
   start(): Promise<void>;
   /** The broker's own port, bypassing the proxy. */
   readonly port: number;
+  /** The port of its controller. */
+  readonly controllerPort: number;
 }
 
 /** Changes to the default broker. */
@@ -38,6 +40,18 @@ export async function startOwnBroker(options: OwnBrokerOptions = {}): Promise<Ow
   const node = await prepareNode(await freePort(), await freePort(), options);
   await node.start();
   return node;
+}
+
+/** Starts a broker that joins the cluster of a single broker and is not a controller. */
+export function startAddedBroker({ controllerPort }: OwnBroker, id: number): Promise<OwnBroker> {
+  return startOwnBroker({
+    properties: (plain) => ({
+      "process.roles": "broker",
+      "node.id": String(id),
+      "controller.quorum.voters": `1@127.0.0.1:${controllerPort}`,
+      listeners: plain["listeners"]!.replace(/,CONTROLLER:.*/, ""),
+    }),
+  });
 }
 
 /**
@@ -116,6 +130,7 @@ async function prepareNode(
   return {
     address: proxy.address,
     port,
+    controllerPort,
     proxy,
     async start() {
       child = await startChild({

@@ -8,7 +8,7 @@ import { cacheFolder, fetchKafkaJars } from "../../../dev/broker/jars.ts";
 import { freePort } from "../../../dev/process/ports.ts";
 import { runTool } from "../../../dev/process/tool.ts";
 import { createCertificate, type TestCertificate } from "../../support/certificate.ts";
-import { startOwnBroker } from "../own-broker.ts";
+import { startAddedBroker, startOwnBroker } from "../own-broker.ts";
 
 /** Settings as environment variables. */
 export type Env = Readonly<Record<string, string>>;
@@ -37,6 +37,12 @@ export interface SecuredBroker extends AsyncDisposable {
   /** The settings with which a user logs in. */
   login(user: User): Env;
   grant(grants: readonly Grant[]): Promise<void>;
+  /** The names of the configs that are set on a topic itself. */
+  ownConfigs(topic: string): Promise<ReadonlySet<string>>;
+  /** Adds brokers 2 and 3 to the cluster and stops them. */
+  addOfflineBrokers(): Promise<void>;
+  /** Creates a topic whose one partition has its replicas on these brokers. */
+  createTopicOn(topic: string, replicas: readonly number[]): Promise<void>;
   /** Writes a temporary file and returns its path. */
   file(name: string, content: string): string;
 }
@@ -54,7 +60,7 @@ export async function startSecuredBroker(): Promise<SecuredBroker> {
   const [sasl, ssl] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${await freePort()}`];
   const listeners = `SASL_SSL://${sasl},SSL://${ssl}`;
   const users = ["weir", "server", "workers"].map((user) => `user_${user}="secret"`).join(" ");
-  const { address } = stack.use(
+  const node = stack.use(
     await startOwnBroker({
       classes: folder,
       properties: (plain) => ({
@@ -85,6 +91,7 @@ export async function startSecuredBroker(): Promise<SecuredBroker> {
       ]),
     }),
   );
+  const { address } = node;
   const admin = new kafkajs.Kafka({ brokers: [address], logLevel: kafkajs.logLevel.NOTHING }).admin();
   await admin.connect();
   stack.defer(() => admin.disconnect());
@@ -119,6 +126,23 @@ export async function startSecuredBroker(): Promise<SecuredBroker> {
         resourcePatternType: kafkajs.ResourcePatternTypes.LITERAL,
       }));
       await admin.createAcls({ acl });
+    },
+    async ownConfigs(name) {
+      const described = await admin.describeConfigs({
+        resources: [{ type: kafkajs.ConfigResourceTypes.TOPIC, name }],
+        includeSynonyms: false,
+      });
+      const own = described.resources[0]!.configEntries.filter(
+        ({ configSource }) => configSource === kafkajs.ConfigSource.TOPIC_CONFIG,
+      );
+      return new Set(own.map(({ configName }) => configName));
+    },
+    async addOfflineBrokers() {
+      await Promise.all([2, 3].map(async (id) => (await startAddedBroker(node, id))[Symbol.asyncDispose]()));
+    },
+    async createTopicOn(topic, replicas) {
+      const replicaAssignment = [{ partition: 0, replicas: [...replicas] }];
+      await admin.createTopics({ topics: [{ topic, replicaAssignment }], waitForLeaders: false });
     },
     [Symbol.asyncDispose]: () => resources.disposeAsync(),
   };

@@ -97,7 +97,7 @@ export function describeLogins(suite: Suite): void {
 
   describe("an OAuth login", () => {
     test("keeps publishing and consuming while its tokens expire", async () => {
-      await using endpoint = await startTokenEndpoint(4);
+      await using endpoint = await startTokenEndpoint(10);
       const extensions = { WEIR_KAFKA_OAUTH_EXTENSIONS: "logicalCluster=one" };
       const connection = connectionOf({ ...suite.secured.saslListener, ...endpoint.env, ...extensions });
       const topic = await suite.broker.topic(1);

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from "vitest";
 
-import { ensureTopics } from "#kafka/admin/topics.ts";
+import { createMissingTopics, ensureTopics, topicTable } from "#kafka/admin/topics.ts";
 import { diagnoseKafka, type KafkaDiagnosisSettings } from "#kafka/diagnose.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
@@ -53,6 +53,19 @@ export function describeRestrictions(suite: Suite): void {
         },
       };
       expect(await ensureTopics(suite.broker.admin, topics)).toMatchObject([expected, expected]);
+    });
+
+    const ESSENTIAL = ["cleanup.policy", "max.message.bytes", "retention.ms"];
+    test.for([
+      ["standard", [...ESSENTIAL, "min.insync.replicas", "unclean.leader.election.enable"]],
+      ["serverless", ESSENTIAL],
+    ] as const)("gets the durability settings unless it forbids those too (%s)", async ([plan, configs]) => {
+      const { topics } = settingsOf(`managed.${plan}.${suite.client}`, suite.secured.login("weir"));
+      const [events] = topicTable(topics);
+      await vi.waitFor(async () => {
+        await createMissingTopics(suite.broker.admin, [events], topics);
+        expect(await suite.secured.ownConfigs(events.name)).toEqual(new Set(configs));
+      }, SOON);
     });
   });
 
