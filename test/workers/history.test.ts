@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { insertEvents } from "#postgres/persist/events.ts";
-import { MONTHLY_PARTITIONS } from "#postgres/schema/partitions.ts";
+import { ensureMonthlyPartition, MONTHLY_PARTITIONS } from "#postgres/schema/partitions.ts";
 
 import { createHistoryPartitions, type HistoryOptions } from "../../workers/maintain/history.ts";
 import { createRecordingLogger } from "../kafka/broker.ts";
@@ -80,6 +80,30 @@ test("an open reader does not keep events from being stored, and they are moved 
   await sweep();
   expect(await partitionsOf(events)).toEqual(["2014_01", "2014_02"]);
 });
+
+test("a month that is too large to move is tried only once, and does not hold back other months", async () => {
+  let now = NOW;
+  const { sweep, log } = setUp({ now: () => now });
+  const events = eventsIn("2016-02", "2016-01");
+  await insert(events);
+  // Moving the rows outlasts the statement timeout on any machine.
+  await suite.db.pool.query(
+    `create function stall() returns trigger language plpgsql as $$ begin perform pg_sleep(3600); return old; end $$;
+     create trigger stall before delete on events.event_default for each row execute function stall()`,
+  );
+  await sweep();
+  await suite.db.pool.query("drop function stall cascade");
+  expect(log.lines).toContainEqual([
+    "warn",
+    expect.stringContaining("took too long"),
+    expect.objectContaining({ month: "2016-02" }),
+  ]);
+  now += 30 * 86_400_000;
+  await sweep();
+  expect(await partitionsOf(events)).toEqual(["default", "2016_01"]);
+  expect(await ensureMonthlyPartition(suite.db, "2016-02")).toBe("made");
+  expect(await partitionsOf(events)).toEqual(["2016_02", "2016_01"]);
+}, 60_000);
 
 test("a month that retention has detached is not created again", async () => {
   const events = eventsIn("2015-01");
