@@ -1,11 +1,17 @@
+import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 
 import { type OutgoingRecord } from "#kafka/ports.ts";
+import { encodeRecord } from "#kafka/record.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { persistBatch } from "#postgres/persist/commit.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 
-import { type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
+import { runInProcess } from "../cli/command.ts";
+import { openBroker } from "../kafka/broker.ts";
+import { publish, sql } from "../server/dead-letters/poison.ts";
+import { startWeir } from "../support/weir.ts";
+import { accepted, type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
 const soon = { timeout: 20_000, interval: 50 };
 
@@ -81,6 +87,36 @@ test("a restored database that has no checkpoint yet starts at the log start, wh
   await using _worker = bench.work();
   await expect.poll(() => bench.rows(), soon).toBe(4);
 });
+
+test("after a restore from before the first assignment, the logged command stores the skipped events", async () => {
+  await using broker = await openBroker();
+  const group = broker.name("persist");
+  await using weir = await startWeir({ env: { WEIR_PERSIST_GROUP: group, WEIR_WORKER_ROLES: "persist" } });
+  const token = await weir.token();
+  const cli = (...args: string[]) => runInProcess([...args, "--url", weir.baseUrl, "--token", token]);
+  const skipped = () => sql(weir, "select kind, to_offset::int as to from consumer.skip");
+  const stored = () => sql(weir, "select from events.event");
+  const patiently = { timeout: 60_000, interval: 100 };
+  await publish(
+    weir,
+    range(0, 5).map(() => ({ ...encodeRecord(accepted(), weir.topic, 3), partition: 0 })),
+  );
+  // As if the first four had been stored after the backup was taken.
+  await expect
+    .poll(() => broker.admin.moveOffsets(group, weir.topic, new Map([[0, 4n]])), patiently)
+    .toBe(true);
+  const worker = await weir.startWorker();
+  await expect.poll(stored, patiently).toHaveLength(1);
+  expect(await skipped()).toEqual([{ kind: "ELSEWHERE", to: 4 }]);
+  const remedy = `consumers restart ${group} --to earliest`;
+  await expect.poll(() => readFileSync(worker.logFile, "utf8"), patiently).toContain(remedy);
+  expect(await cli("audit"), "A recorded skip does not fail the audit.").toMatchObject({ code: 0 });
+
+  await cli(...remedy.split(" "), "--yes");
+  await expect.poll(stored, patiently).toHaveLength(5);
+  expect(await skipped()).toEqual([]);
+  expect(await cli("audit")).toMatchObject({ code: 0 });
+}, 180_000);
 
 test("a checkpoint below the log start is a gap: it is counted once and logged, and reading resumes at the log start", async () => {
   await using bench = await openBench();
