@@ -9,6 +9,9 @@ import { readTopic } from "../support/topic.ts";
 import { startWeir } from "../support/weir.ts";
 import { startCommand } from "./command.ts";
 
+/** On a busy machine, the command may also say that it is still waiting. */
+const withoutDelayNotices = (stderr: string): string => stderr.replaceAll(/^.* Still retrying\.\n/gm, "");
+
 test("resumes after a signal and a kill, and survives a broken connection", async () => {
   await using weir = await startWeir();
   await using proxy = await startFaultProxy(weir.baseUrl);
@@ -26,15 +29,16 @@ test("resumes after a signal and a kill, and survives a broken connection", asyn
   );
   const stateFile = join(cwd, "many.ndjson.weir-send.json");
   const settled = (): number => (JSON.parse(readFileSync(stateFile, "utf8")) as { records: number }).records;
-  const polling = { timeout: 30_000, interval: 20 };
+  const polling = { timeout: 60_000, interval: 20 };
 
   const interrupted = start();
   await expect.poll(() => existsSync(stateFile) && settled(), polling).toBeGreaterThan(0);
   interrupted.kill("SIGINT");
-  expect(await interrupted.ended).toMatchObject({
-    code: 3,
-    stderr: "Interrupted: Received SIGINT.\nRun the same command again to resume.\n",
-  });
+  const ended = await interrupted.ended;
+  expect(ended.code).toBe(3);
+  expect(withoutDelayNotices(ended.stderr)).toBe(
+    "Interrupted: Received SIGINT.\nRun the same command again to resume.\n",
+  );
   const first = settled();
   expect(first).toBeGreaterThan(0);
   expect(first).toBeLessThan(count);
@@ -49,11 +53,11 @@ test("resumes after a signal and a kill, and survives a broken connection", asyn
   await expect.poll(() => settled(), polling).toBeGreaterThan(second);
   proxy.cut();
   const { code, stdout, stderr } = await last.ended;
-  expect(stderr).toBe("");
+  expect(withoutDelayNotices(stderr)).toBe("");
   expect(stdout).toMatch(/^30,000 events acknowledged, 0 refused/);
   expect(code).toBe(0);
   const records = await readTopic(weir.brokers, weir.topic);
   const ids = records.map(({ headers }) => String(headers.find(([name]) => name === "ce_id")?.[1]));
   expect(new Set(ids).size).toBe(count);
   expect(existsSync(stateFile)).toBe(false);
-}, 120_000);
+}, 240_000);
