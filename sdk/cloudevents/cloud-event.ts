@@ -210,6 +210,8 @@ function dataField(data: Uint8Array | string | undefined): CloudEvent["data"] {
 export function isWellFormed(value: unknown): boolean {
   if (typeof value === "string") return value.isWellFormed();
   if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return true;
+  // Array indexes in the loop below would make V8 deoptimize it for every object.
+  if (Array.isArray(value)) return value.every(isWellFormed);
   // This runs for every event, so avoid allocating an array of entries.
   for (const name in value) {
     if (!name.isWellFormed() || !isWellFormed((value as Record<string, unknown>)[name])) return false;
