@@ -113,6 +113,17 @@ test("an undecodable record becomes a dead letter in the documented format, and 
   expect(await worker.metric('weir_dead_letters_total{reason="INVALID_ATTRIBUTES"}')).toBe(1);
 });
 
+test("a record with one invalid attribute is indexed by the others without reconciliation", async () => {
+  await using bench = await openBench();
+  await bench.publish(foreign(bench, { headers: [...CE, ["ce_time", text("yesterday")]] }));
+  await using _worker = bench.work();
+  await expect.poll(() => bench.checkpoint(0), soon).toBe(1n);
+  const { rows } = await bench.db.pool.query("select reason, source, id, type from consumer.dead_letter");
+  expect(rows).toEqual([
+    { reason: "INVALID_ATTRIBUTES", source: "/test", id: "1", type: "com.example.test" },
+  ]);
+});
+
 test("a batch of only poison records advances the checkpoint", async () => {
   await using bench = await openBench();
   await bench.publish(foreign(bench, {}), foreign(bench, {}), foreign(bench, {}));
