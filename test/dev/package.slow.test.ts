@@ -14,7 +14,7 @@ import { copyRepository, install, ROOT, shell, USER_ENV } from "./package.ts";
 // Installs the package as a user would. Dependencies come from npm's cache or the registry.
 
 const WEIR = "node_modules/.bin/weir";
-const INSTALL_MS = 600_000;
+const INSTALL_MS = 1_200_000;
 const START_MS = 120_000;
 
 const folder = mkdtempSync(join(tmpdir(), "weir-package-"));
@@ -27,10 +27,9 @@ beforeAll(async () => {
   await copyRepository(repository);
   symlinkSync(join(ROOT, "node_modules"), join(repository, "node_modules"));
   const tarball = await shell(repository, "npm pack --silent");
-  await Promise.all([
-    install(fromTarball, `--ignore-scripts ../repository/${tarball}`),
-    install(fromGit, `--omit=optional git+file://${repository}`),
-  ]);
+  // One at a time, because each keeps a core busy, and other test files run meanwhile.
+  await install(fromTarball, `--ignore-scripts ../repository/${tarball}`);
+  await install(fromGit, `--omit=optional git+file://${repository}`);
 }, INSTALL_MS);
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }), INSTALL_MS);
