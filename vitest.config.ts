@@ -7,8 +7,10 @@ const SLOW = "**/*.slow.test.ts";
 const common = {
   // kafkajs sets timers with negative delays, and Node.js warns about each.
   execArgv: ["--disable-warning=TimeoutNegativeWarning"],
-  // The default of one second is too short on a busy machine.
-  expect: { poll: { timeout: 10_000 } },
+  // These only end a test that hangs. They allow for a machine that is several times slower for a while.
+  expect: { poll: { timeout: 30_000 } },
+  testTimeout: 60_000,
+  hookTimeout: 120_000,
 };
 
 const withServices = {
@@ -16,8 +18,6 @@ const withServices = {
   globalSetup: "./test/support/services.ts",
   // Most suites wait more than they compute, so three at a time is fastest even on two cores.
   maxWorkers: 3,
-  testTimeout: 30_000,
-  hookTimeout: 60_000,
 };
 
 export default defineConfig({
@@ -31,7 +31,6 @@ export default defineConfig({
           name: "unit",
           include: [`${folders}/**/*.test.ts`, UNIT],
           exclude: [SLOW, "**/node_modules/**"],
-          testTimeout: 20_000,
         },
       },
       {

@@ -9,6 +9,9 @@ import { COMMANDS } from "../../cli/main.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 
+/** Printed whenever the server is slow, so it depends on the load of the machine. */
+const OUTAGE_NOTICE = /^\S+ has acknowledged nothing for .*\n/gm;
+
 /** A finished run of the `weir` command. */
 export interface Run {
   readonly code: number | null;
@@ -18,6 +21,7 @@ export interface Run {
 
 /** A running `weir` command. */
 export interface Running {
+  /** Its `stderr` omits the notice that the server has acknowledged nothing for a while. */
   readonly ended: Promise<Run>;
   kill(signal: NodeJS.Signals): void;
   /** Its standard output so far. */
@@ -88,7 +92,11 @@ export function startCommand(
   const ended = new Promise<Run>((resolve, reject) => {
     child.once("error", reject);
     child.once("close", (code) =>
-      resolve({ code, stdout: Buffer.concat(stdout).toString(), stderr: Buffer.concat(stderr).toString() }),
+      resolve({
+        code,
+        stdout: Buffer.concat(stdout).toString(),
+        stderr: Buffer.concat(stderr).toString().replaceAll(OUTAGE_NOTICE, ""),
+      }),
     );
   });
   return {

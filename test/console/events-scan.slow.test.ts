@@ -1,13 +1,11 @@
 import { fromBinary } from "@bufbuild/protobuf";
 import { type Locator, type Page, type Route } from "playwright-core";
-import { beforeEach, expect, test, vi } from "vitest";
+import { beforeEach, expect, test } from "vitest";
 
 import { type SearchEventsRequest, SearchEventsRequestSchema, Summary } from "#gen/weir/v1/search_pb.ts";
 
 import { NEEDLE_FILTER, NEEDLES, SLICE_ENV, storeHaystack } from "../server/search/haystack.ts";
 import { expectAccessible, screenshot, useConsole } from "./support.ts";
-
-vi.setConfig({ testTimeout: 60_000 });
 
 const suite = useConsole({ env: SLICE_ENV, workers: false });
 
@@ -57,7 +55,7 @@ test("a scan shows rows as it finds them, and can be stopped and continued", asy
   const first = await reached();
   await expect.poll(() => held.length).toBe(1);
   await held[0]!.continue();
-  await expect.poll(() => held.length, { timeout: 15_000 }).toBe(2);
+  await expect.poll(() => held.length).toBe(2);
   expect(Date.parse((await reached())!)).toBe(Date.parse(first!) - 1_000_000);
 
   await Promise.all([page.waitForEvent("requestfailed"), button(page, "Stop").click()]);
@@ -89,7 +87,7 @@ test("rows do not wait for summaries, and partial summaries name their range unt
     ({ summaries }) => !summaries.includes(Summary.NONE),
   );
   const releaseBoth = async (): Promise<void> => {
-    await expect.poll(() => held.length, { timeout: 15_000 }).toBe(2);
+    await expect.poll(() => held.length).toBe(2);
     await Promise.all(held.splice(0).map((route) => route.continue()));
   };
   await panel(page, "Results").getByText("hay-0", { exact: true }).waitFor();
@@ -104,5 +102,5 @@ test("rows do not wait for summaries, and partial summaries name their range unt
 
   await releaseBoth();
   await panel(page, "Results").getByText("3,497 events").waitFor();
-  await expect.poll(() => page.getByText("Counted only since").count(), { timeout: 15_000 }).toBe(0);
+  await expect.poll(() => page.getByText("Counted only since").count()).toBe(0);
 });

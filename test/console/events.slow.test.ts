@@ -1,7 +1,7 @@
 import { text } from "node:stream/consumers";
 
 import { type Locator, type Page } from "playwright-core";
-import { beforeEach, describe, expect, test, vi } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 
 import { formatEventName, parseCloudEvent } from "../../sdk/index.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
@@ -9,8 +9,6 @@ import { createClients } from "../server/clients.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { shopTraffic, store } from "./events-traffic.ts";
 import { expectAccessible, HOSTILE_HTML, screenshot, useConsole } from "./support.ts";
-
-vi.setConfig({ testTimeout: 60_000 });
 
 const suite = useConsole({
   env: {

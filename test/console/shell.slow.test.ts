@@ -3,12 +3,10 @@ import { createServer, request as forward } from "node:http";
 import { type AddressInfo } from "node:net";
 import { gzipSync } from "node:zlib";
 
-import { afterAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, expect, onTestFinished, test } from "vitest";
 
 import { type Provider, startProvider } from "./shell-provider.ts";
 import { type ConsoleSuite, expectAccessible, screenshot, useConsole } from "./support.ts";
-
-vi.setConfig({ testTimeout: 60_000 });
 
 let provider: Provider | undefined;
 const suite: ConsoleSuite = useConsole(async () => {

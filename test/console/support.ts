@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import axe from "axe-core";
 import { type Browser, type Page } from "playwright-core";
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from "vitest";
 
 import { buildConsole } from "../../dev/launcher/console.ts";
 import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
@@ -33,6 +33,7 @@ interface OpenOptions {
 
 /** Builds the console, and starts Weir with workers and Chromium, for the tests of the calling file. */
 export function useConsole(options: WeirOptions | (() => Promise<WeirOptions>) = {}): ConsoleSuite {
+  vi.setConfig({ testTimeout: 120_000 });
   let weir: Weir | undefined;
   let browser: Browser | undefined;
   beforeAll(async () => {
@@ -64,7 +65,7 @@ async function open(browser: Browser, weir: Weir, path: string, options: OpenOpt
     timezoneId: "Europe/Berlin",
     permissions: ["clipboard-read", "clipboard-write"],
   });
-  context.setDefaultTimeout(15_000);
+  context.setDefaultTimeout(30_000);
   const page = await context.newPage();
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(`Uncaught error: ${error.message}`));

@@ -19,4 +19,4 @@ test("a 32 KiB token signs in, and its scopes are read from the claim that the s
   const searched = page.waitForResponse(/SearchEvents/);
   await page.getByRole("link", { name: "Events" }).click();
   expect((await searched).status()).toBe(200);
-}, 60_000);
+});

@@ -93,7 +93,9 @@ describe("WaitForEvent", () => {
 
   it("responds before the call's deadline if the timeout is longer", async () => {
     const request = { name: formatEventName("/never", "1"), timeout: millis(60_000) };
-    const { stage } = await fixture.clients.search.waitForEvent(request, { timeoutMs: 1_500 });
+    // Only the server has the deadline, so a slow machine cannot make the client give up first.
+    const headers = { "connect-timeout-ms": "1500" };
+    const { stage } = await fixture.clients.search.waitForEvent(request, { headers });
     expect(stage).toBe(Stage.UNSPECIFIED);
   });
 

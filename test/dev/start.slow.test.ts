@@ -53,7 +53,7 @@ function partOf(processes: ReadonlyMap<string, ProcessIdentity>, name: string): 
 
 async function expectEventually(line: string, text: string): Promise<void> {
   await vi.waitFor(async () => expect(await paste(line, "sh")).toContain(text), {
-    timeout: 20_000,
+    timeout: 40_000,
     interval: 100,
   });
 }
@@ -125,7 +125,7 @@ describe("a local Weir", () => {
     expect((await call("IngestService/CreateEvent")).status).toBe(403);
   });
 
-  it("rejects a second start and says where the first is running", { timeout: 30_000 }, async () => {
+  it("rejects a second start and says where the first is running", async () => {
     const second = await startLauncher(data(), { WEIR_PORT: String(await freePort()) }).ended;
     expect(second.code).toBe(1);
     expect(second.stderr.trim()).toBe(
@@ -227,7 +227,7 @@ describe("a local Weir", () => {
       await paste(lineOf(output, "curl "), "bash");
       const total = async (): Promise<number> =>
         (await paste(lineOf(output, "WEIR_URL="), "sh")).match(/"hello-\d+"/g)?.length ?? 0;
-      await expect.poll(total, { timeout: 20_000 }).toBe(2);
+      await expect.poll(total, { timeout: 40_000 }).toBe(2);
     },
   );
 

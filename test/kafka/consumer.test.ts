@@ -67,7 +67,7 @@ describe.each(CLIENTS)("%s", (name) => {
   const seconds = { timeout: 20_000 };
 
   describe("a consumer", () => {
-    test("delivers a large record while another partition has a backlog", seconds, async () => {
+    test("delivers a large record while another partition has a backlog", async () => {
       const topic = await broker.topic(2);
       const backlog = Array.from({ length: 40 }, () => textRecord(topic, 0, "a".repeat(200_000)));
       for (const record of [...backlog, textRecord(topic, 1, "b".repeat(900_000))])

@@ -73,14 +73,14 @@ describe.each(CLIENTS)("%s", (name) => {
 
     test("reports an unknown outcome if the acknowledgement times out, and continues in order", async () => {
       const topic = await broker.topic(1);
-      await using producer = await open(topic, { publishTimeoutMs: 1_500 });
+      await using producer = await open(topic, { publishTimeoutMs: 4_000 });
       own.proxy.mode = "swallow";
       const lost = own.proxy.withheld();
       const result = producer.publish(textRecord(topic, 0, "sent"));
       await lost;
       expect(await result).toMatchObject({
         outcome: "unknown",
-        detail: expect.stringContaining("not acknowledged within 1500 ms"),
+        detail: expect.stringContaining("not acknowledged within 4000 ms"),
       });
       own.proxy.mode = "pass";
       await expect.poll(() => producer.unhealthyReason, seconds).toBeUndefined();
@@ -90,7 +90,7 @@ describe.each(CLIENTS)("%s", (name) => {
 
     test("rejects records while the broker is unavailable, publishes none of them, and recovers", async () => {
       const topic = await broker.topic(1);
-      await using producer = await open(topic, { publishTimeoutMs: 3_000 });
+      await using producer = await open(topic, { publishTimeoutMs: 4_000 });
       own.proxy.mode = "refuse";
       own.proxy.cut();
       const waiting = producer.publish(textRecord(topic, 0, "waiting"));
@@ -123,14 +123,14 @@ describe.each(CLIENTS)("%s", (name) => {
 
     test("times out records if the broker hangs, and recovers", async () => {
       const topic = await broker.topic(1);
-      await using producer = await open(topic, { publishTimeoutMs: 1_500 });
+      await using producer = await open(topic, { publishTimeoutMs: 4_000 });
       own.proxy.mode = "stall";
       const [first, second] = await Promise.all(
         ["a", "b"].map((value) => producer.publish(textRecord(topic, 0, value))),
       );
       expect(first).toMatchObject({
         outcome: "unknown",
-        detail: expect.stringContaining("not acknowledged within 1500 ms"),
+        detail: expect.stringContaining("not acknowledged within 4000 ms"),
       });
       expect(second?.outcome).toMatch(/unknown|refused/);
       own.proxy.mode = "pass";

@@ -96,14 +96,14 @@ describe.each([
       createConsumer: (options) => createConsumer(hanging, options),
     };
     await publish(topic, "before");
-    await using consuming = consume(broker, topic, {}, { client, stuckMs: 2_000 });
+    await using consuming = consume(broker, topic, {}, { client, stuckMs: 4_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["before"]);
     // Waiting is not a stall while there is nothing to fetch.
     stuck = members;
     await publish(topic, "then");
     await expect.poll(() => consuming.values(), soon).toEqual(["before", "then"]);
     expect(members).toBe(stuck + 1);
-    expect(interruptions(/nothing fetched at offset 1 for ([2-9]|\d{2,}) s/)).toBe(1);
+    expect(interruptions(/nothing fetched at offset 1 for ([4-9]|\d{2,}) s/)).toBe(1);
     await publish(topic, "and on");
     await expect.poll(() => consuming.values(), soon).toEqual(["before", "then", "and on"]);
     expect(await broker.members(consuming.group)).toBe(1);
@@ -113,7 +113,7 @@ describe.each([
     const topic = await broker.topic(1);
     await publish(topic, "only");
     const { client, untilChecked } = observeWatchdog();
-    await using consuming = consume(broker, topic, {}, { client, stuckMs: 1_000 });
+    await using consuming = consume(broker, topic, {}, { client, stuckMs: 3_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["only"]);
     const before = broker.log.lines.length;
     await untilChecked();
@@ -126,7 +126,7 @@ describe.each([
     const topic = await broker.topic(1);
     await publish(topic, "before");
     const { client, untilChecked } = observeWatchdog();
-    await using consuming = consume(broker, topic, {}, { client, stuckMs: 1_000 });
+    await using consuming = consume(broker, topic, {}, { client, stuckMs: 3_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["before"]);
     const open = await broker.openTransaction(topic, "held");
     await publish(topic, "after");

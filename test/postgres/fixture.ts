@@ -17,7 +17,7 @@ export function openDatabase(url: string, options: Partial<DatabaseOptions> = {}
     poolSize: 4,
     applicationName: "weir test",
     statementTimeoutMs: 10_000,
-    connectTimeoutMs: 2_000,
+    connectTimeoutMs: 10_000,
     logger: silentLogger,
     ...options,
   });

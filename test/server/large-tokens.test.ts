@@ -15,7 +15,7 @@ beforeAll(async () => {
   issuer = await startIssuer();
   weir = await startWeir({ env: issuer.env });
   token = await longestToken((claims) => issuer.token({ ...claims, scp: ["events.read", "events.write"] }));
-}, 60_000);
+});
 afterAll(async () => {
   await weir[Symbol.asyncDispose]();
   await issuer[Symbol.asyncDispose]();
@@ -46,4 +46,4 @@ test("HTTP ingest, the SDK and the CLI work with a 32 KiB token", async () => {
   );
   const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: token };
   expect(await startCommand(["search"], { cwd: tmpdir(), env }).ended).toMatchObject({ code: 0 });
-}, 30_000);
+});

@@ -155,7 +155,7 @@ function startWorker(
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const db = openDatabase(databaseUrl, {
-    connectTimeoutMs: 1_000,
+    connectTimeoutMs: 3_000,
     statementTimeoutMs: options.statementTimeoutMs ?? 10_000,
   });
   const letters = { name: deadLetters, partitions: 1 };

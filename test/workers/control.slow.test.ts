@@ -44,9 +44,9 @@ beforeAll(async () => {
   const [server] = await Promise.all([cluster.startServer(), startWorkers(4)]);
   ({ consumers } = server.clients);
   bob = createClients(server.baseUrl, await server.token({ sub: "bob" })).consumers;
-}, 60_000);
+});
 
-afterAll(() => resources.disposeAsync(), 60_000);
+afterAll(() => resources.disposeAsync());
 
 async function startWorkers(count: number): Promise<void> {
   workers.push(

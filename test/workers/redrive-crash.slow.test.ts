@@ -7,7 +7,7 @@ import { letters, replayedIds, currentRedrive, soon, start, unreplayed, upTo } f
 test("another worker resumes a redrive after a kill, and every event is stored once", async () => {
   await using bench = await openBench();
   await letters(bench, 3_000);
-  const redrive = await start(bench, { maxPerSecond: 1_000 });
+  const redrive = await start(bench, { maxPerSecond: 400 });
   await using persist = await startWorkerProcess(bench, { WEIR_WORKER_ROLES: "persist" });
   {
     await using killed = await startWorkerProcess(bench, { WEIR_WORKER_ROLES: "redrive" });

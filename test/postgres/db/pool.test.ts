@@ -28,7 +28,7 @@ test("the pool reconnects after an outage, and logs the loss of idle connections
   expect(await probe(db)).toBeUndefined();
 
   await proxy.cut();
-  await vi.waitFor(() => expect(warn).toHaveBeenCalledTimes(2)); // the pool's connection and the probe's
+  await expect.poll(() => warn.mock.calls).toHaveLength(2); // the pool's connection and the probe's
   expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
   expect(await probe(db)).toMatch(/is unavailable: .*ECONNREFUSED/);
 

@@ -119,7 +119,7 @@ describe("progress", () => {
     await proxy.cut();
     await moveTo("lost", 0, 3);
     await proxy.restore();
-    await expect.poll(() => updates.at(-1)?.get(0), { timeout: 5_000 }).toBe(3n);
+    await expect.poll(() => updates.at(-1)?.get(0)).toBe(3n);
     expect(log.info).toHaveBeenCalledWith("Receiving PostgreSQL notifications again");
   });
 

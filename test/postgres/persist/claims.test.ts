@@ -66,7 +66,7 @@ const untilSomeoneWaits = (statement: string): Promise<void> =>
       [`%${statement}%`],
     );
     expect(rowCount).toBe(1);
-  });
+  }, 30_000);
 
 test("the first takeover finds no checkpoint, and the next finds what was stored", async () => {
   const partition = freshPartition();
@@ -211,7 +211,7 @@ test("a takeover terminates a worker's session that has stalled in the middle of
   expect(claim.epoch).toBe(former.epoch + 1n);
   expect(await checkpointOf(partition.topic)).toMatchObject({ owner: "b", records: 0 });
   await ended.promise;
-}, 20_000);
+});
 
 test("next_offset never decreases within a generation, and high_water never decreases", async () => {
   const partition = freshPartition();

@@ -162,7 +162,7 @@ test("a terminated migration leaves no lock and no partial changes", async () =>
     );
     expect(rowCount).toBe(1);
   };
-  await vi.waitFor(terminate);
+  await vi.waitFor(terminate, { timeout: 30_000 });
   expect(await running).toMatchObject({ cause: { code: "57P01" } });
   writeFile("0002_b.sql", "create table b (n int)");
   expect(await run()).toEqual(["0002_b.sql"]);

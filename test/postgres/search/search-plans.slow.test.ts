@@ -81,7 +81,7 @@ beforeAll(async () => {
   await mergeTerms(loader);
   await loader.pool.query("analyze events.event");
   return () => db[Symbol.asyncDispose]();
-}, 60_000);
+});
 
 /** The executed plan nodes of the statements that `run` sends. */
 async function nodesOf(run: (db: Database) => Promise<unknown>): Promise<readonly PlanNode[]> {

@@ -43,7 +43,7 @@ test("while PostgreSQL is unavailable events are accepted and reads are rejected
 
   await proxy.cut();
   await untilReady(weir.server, async () => !(await readyServices(weir))["weir.v1.SearchService"], {
-    timeoutMs: 10_000,
+    timeoutMs: 30_000,
   });
   expect(await readyServices(weir)).toMatchObject({
     "weir.v1.IngestService": true,
@@ -60,7 +60,7 @@ test("while PostgreSQL is unavailable events are accepted and reads are rejected
 
   await proxy.restore();
   await untilReady(weir.server, async () => (await readyServices(weir))["weir.v1.SearchService"] === true, {
-    timeoutMs: 10_000,
+    timeoutMs: 30_000,
   });
   expect((await search.searchEvents({})).events).toEqual([]);
 });
@@ -119,7 +119,7 @@ test("an unmigrated database is reported with the command to run, while events a
 
   await migrate({ url: database.url, logger: silentLogger });
   await untilReady(weir.server, async () => (await readyServices(weir))["weir.v1.SearchService"] === true, {
-    timeoutMs: 10_000,
+    timeoutMs: 30_000,
   });
   expect((await search.searchEvents({})).events).toEqual([]);
   expect(weir.log().filter(({ level }) => level === "error")).toEqual([]);
@@ -213,7 +213,7 @@ test("ingest is not ready while the broker rejects every record, and recovers wh
   const setting = "message.timestamp.before.max.ms";
 
   await broker.admin.changeTopic(weir.topic, { [setting]: "0" });
-  await untilReady(weir.server, async () => !(await isIngestReady()), { timeoutMs: 10_000 });
+  await untilReady(weir.server, async () => !(await isIngestReady()), { timeoutMs: 30_000 });
   const report = await fetch(`${weir.baseUrl}/readyz?service=weir.v1.IngestService`);
   expect(await report.json()).toMatchObject({
     reasons: [
@@ -222,7 +222,7 @@ test("ingest is not ready while the broker rejects every record, and recovers wh
   });
 
   await broker.admin.changeTopic(weir.topic, { [setting]: "3600000" });
-  await untilReady(weir.server, isIngestReady, { timeoutMs: 10_000 });
+  await untilReady(weir.server, isIngestReady, { timeoutMs: 30_000 });
   expect((await post(weir, token)).status).toBe(200);
 });
 
@@ -250,7 +250,7 @@ describe("with a broker that stops responding", () => {
       await startWeir({
         brokers: `127.0.0.1:${port}`,
         // Room for one record in flight and two queued behind it.
-        env: { WEIR_REQUEST_TIMEOUT: "3s", WEIR_PRODUCER_QUEUE: "3" },
+        env: { WEIR_REQUEST_TIMEOUT: "6s", WEIR_PRODUCER_QUEUE: "3" },
       }),
     );
     token = await weir.token();
@@ -265,10 +265,10 @@ describe("with a broker that stops responding", () => {
     process.kill(broker.pid, "SIGSTOP");
     try {
       const sentCall = rejectionOf(ingest.createEvent({ event: sent }));
-      await untilReady(weir.server, async () => (await queued(weir)) === 1, { timeoutMs: 2_500 });
+      await untilReady(weir.server, async () => (await queued(weir)) === 1, { timeoutMs: 5_500 });
       const waitingCall = rejectionOf(ingest.createEvent({ event: waiting }));
       const waitingPost = post(weir, token).then(httpRejectionOf);
-      await untilReady(weir.server, async () => (await queued(weir)) === 3, { timeoutMs: 2_500 });
+      await untilReady(weir.server, async () => (await queued(weir)) === 3, { timeoutMs: 5_500 });
 
       const overflow = await rejectionOf(ingest.createEvent({ event: toMessage(sketch()) }));
       expect(overflow).toMatchObject({

@@ -83,11 +83,11 @@ describe("SearchEvents with a filter", () => {
   });
 
   test("keeps the first page's value of now on later pages", async () => {
-    // The filter matches all events now, but will exclude the oldest in a second or two.
-    const age = Math.ceil((Date.now() - START) / 1_000) + 1;
+    // The filter matches all events now, but will exclude the oldest in a few seconds.
+    const age = Math.ceil((Date.now() - START) / 1_000) + 4;
     const filter = `time >= now-${age}s`;
     const first = await clients.search.searchEvents({ filter, pageSize: 30 });
-    await expect.poll(async () => (await found(filter)).includes("e0"), { timeout: 5_000 }).toBe(false);
+    await expect.poll(async () => (await found(filter)).includes("e0")).toBe(false);
     const rest = await clients.search.searchEvents({ filter, pageToken: first.nextPageToken });
     expect(ids(rest).at(-1)).toBe("e0");
   });

@@ -17,8 +17,8 @@ beforeAll(async () => {
     env: {
       WEIR_SEARCH_CONCURRENCY: "1",
       WEIR_SEARCH_QUEUE: "1",
-      WEIR_SEARCH_QUEUE_WAIT: "2s",
-      WEIR_READ_DATABASE_STATEMENT_TIMEOUT: "4s",
+      WEIR_SEARCH_QUEUE_WAIT: "6s",
+      WEIR_READ_DATABASE_STATEMENT_TIMEOUT: "12s",
     },
   });
 });
@@ -82,7 +82,7 @@ test("a queued read leaves the queue when its deadline expires", async () => {
     await blocker.query("lock table events.event in access exclusive mode");
     const running = search.searchEvents(PAGE);
     await untilMetric('weir_database_connections{pool="read",state="used"}', 1);
-    const impatient = rejectionOf(search.searchEvents(PAGE, { timeoutMs: 1_500 }));
+    const impatient = rejectionOf(search.searchEvents(PAGE, { timeoutMs: 4_000 }));
     await untilMetric("weir_search_waiting", 1);
     expect((await impatient).code).toBe(Code.DeadlineExceeded);
     await untilMetric("weir_search_waiting", 0);

@@ -16,7 +16,7 @@ const suite = useTails({
     WEIR_TAIL_RING: "1MiB",
     WEIR_TAIL_STREAMS: "1200",
     WEIR_MAX_STREAMS: "1300",
-    WEIR_HEADER_TIMEOUT: "1s",
+    WEIR_HEADER_TIMEOUT: "5s",
   },
 });
 const cleanUp: (() => void)[] = [];
@@ -211,14 +211,14 @@ describe("a tail's slot is released", () => {
     await storeMany("/h2", 200, 10_000);
     expect(await suite.metric("weir_tail_streams")).toBe(1);
     disconnect(stream);
-    await expect.poll(() => suite.metric("weir_tail_streams"), { timeout: 10_000 }).toBe(0);
+    await expect.poll(() => suite.metric("weir_tail_streams")).toBe(0);
   });
 
   test("when an idle client disconnects over HTTP/2", async () => {
     const session = http2.connect(suite.weir.baseUrl);
     await openStalledH2(session, "source = /h2/idle", { heartbeatInterval: "1s" });
     session.destroy();
-    await expect.poll(() => suite.metric("weir_tail_streams"), { timeout: 10_000 }).toBe(0);
+    await expect.poll(() => suite.metric("weir_tail_streams")).toBe(0);
   });
 
   test("when the request is rejected", async () => {
@@ -262,7 +262,7 @@ describe("a cursor that retention has passed", () => {
       rejectionOf(suite.clients.tail.tailEvents(request)[Symbol.asyncIterator]().next());
     // The server caches the retention floor for a few seconds.
     await expect
-      .poll(async () => (await expired({ start }).catch(() => undefined))?.reason, { timeout: 15_000 })
+      .poll(async () => (await expired({ start }).catch(() => undefined))?.reason)
       .toBe("CURSOR_EXPIRED");
     const rejection = await expired({ start });
     expect(rejection.code).toBe(Code.OutOfRange);

@@ -36,7 +36,7 @@ test("logs repeated read failures once, and logs the recovery", async () => {
   await proxy.cut();
   for (let tried = 1; tried <= 3; tried += 1) {
     passed(BigInt(tried));
-    await vi.waitFor(() => expect(connect.mock.settledResults[tried - 1]?.type).toBe("rejected"));
+    await expect.poll(() => connect.mock.settledResults[tried - 1]?.type).toBe("rejected");
   }
   await proxy.restore();
   passed(4n);
