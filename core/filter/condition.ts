@@ -31,6 +31,7 @@ export function filterOf(
   { position, field, op, value }: ConditionParts,
 ): Filter | undefined {
   if (op === ":" && !value.isQuoted && plainText(value) === "*") return { kind: "present", field };
+  if (!scanner.isStored && reportForeignValue(scanner, field, op, value)) return undefined;
   if (field.kind === "tags" && op !== ":") {
     const has = `tags:${scanner.text.slice(value.position, scanner.at)}`;
     const suggestion = op === "=" ? has : op === "!=" ? `NOT ${has}` : undefined;
@@ -40,7 +41,6 @@ export function filterOf(
     });
     return undefined;
   }
-  if (!scanner.isStored && reportForeignValue(scanner, field, op, value)) return undefined;
   if (field.kind === "data" && op === ":") return hasFilter(scanner, position, field, value);
   const condition = conditionOf(scanner, field, op === "!=" || op === ":" ? "=" : op, value);
   return op === "!=" && condition !== undefined ? { kind: "not", of: condition } : condition;

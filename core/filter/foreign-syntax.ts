@@ -117,10 +117,12 @@ export function reportForeignQuotes(scanner: Scanner, text: string, position: nu
 /** Reports a condition's unquoted value if it belongs to another language's syntax, and returns whether it does. */
 export function reportForeignValue(scanner: Scanner, field: Field, op: string, value: Literal): boolean {
   if (value.isQuoted) return false;
-  const problem = valueProblem(field, op === "!=", value.runs.join("*"));
+  const [text, isNegated] = [value.runs.join("*"), op === "!="];
+  const problem = constantProblem(field, isNegated, text) ?? patternProblem(field, isNegated, text);
   if (problem !== undefined) {
     const [description, suggestion] = problem;
-    scanner.report(value.position, `${description} To match the text, put it in quotes.`, {
+    const isText = field.kind !== "time" && field.kind !== "severity";
+    scanner.report(value.position, `${description}${isText ? " To match the text, put it in quotes." : ""}`, {
       ...(suggestion !== undefined && { suggestion }),
     });
     return true;
@@ -130,26 +132,39 @@ export function reportForeignValue(scanner: Scanner, field: Field, op: string, v
   );
 }
 
+type Problem = readonly [description: string, suggestion?: string];
+
+/** Only in the spelling of a programming language, because none, NONE and NIL are ordinary values. */
+const NULL_WORDS = ["None", "nil", "undefined", "nullptr"];
+
+/** Finds a null or a boolean that would be compared as text. For data, `filterOf` reads true, false and null itself. */
+function constantProblem(field: Field, isNegated: boolean, text: string): Problem | undefined {
+  if (field.kind === "position") return undefined;
+  const name = printedField(field);
+  const presence = isNegated ? `${name}:*` : `NOT ${name}:*`;
+  if (field.kind === "data") {
+    const comparison = `${name} ${isNegated ? "!=" : "="} null`;
+    return NULL_WORDS.includes(text)
+      ? [`JSON has no ${text}. Write ${comparison}, or ${presence} to test presence.`]
+      : undefined;
+  }
+  const lower = text.toLowerCase();
+  if (lower === "null" || NULL_WORDS.includes(text))
+    return [`${name} is never ${text}: it is either set or absent.`, presence];
+  if (field.kind === "extension" && text !== lower && (lower === "true" || lower === "false"))
+    return ["A boolean extension is true or false, in lower case.", lower];
+  return undefined;
+}
+
 /** Attributes whose values do not contain "|" in practice. Others do, such as the subject auth0|123. */
 const FIELDS_WITHOUT_PIPES = ["type", "source", "dataschema", "datacontenttype"];
 const RANGE = /^(-?\d+(?:\.\d+)?)\.{2,3}(-?\d+(?:\.\d+)?)$/;
 
-// Payloads and extensions hold arbitrary text, such as None, cpu% or %TEMP%, so fewer values are rejected there.
-function valueProblem(
-  field: Field,
-  isNegated: boolean,
-  text: string,
-): readonly [description: string, suggestion?: string] | undefined {
+// Payloads and extensions hold arbitrary text, such as cpu% or %TEMP%, so fewer values are rejected there.
+function patternProblem(field: Field, isNegated: boolean, text: string): Problem | undefined {
   const isAttribute = field.kind === "string";
   if (!isAttribute && field.kind !== "extension" && field.kind !== "data") return undefined;
   const name = printedField(field);
-  const op = isNegated ? "!=" : "=";
-  const presence = isNegated ? `${name}:*` : `NOT ${name}:*`;
-
-  const isNullWord = text === "nil" || text === "undefined" || (isAttribute && text === "None");
-  if (field.kind !== "data" && (isNullWord || text.toLowerCase() === "null"))
-    return [`${name} is never ${text}: it is either set or absent.`, presence];
-  if (isNullWord) return [`JSON has no ${text}. Write ${name} ${op} null, or ${presence} to test presence.`];
 
   if (isAttribute && FIELDS_WITHOUT_PIPES.includes(name) && text.includes("|"))
     return [`"|" does not separate values. Write ${operatorForm("in", name, isNegated)}.`];

@@ -142,7 +142,7 @@ export function createSubscriptionService(
             headers.map(([name, value]) => [name, value || (stored.get(name.toLowerCase()) ?? "")]),
           );
         }
-        const spec = readSpec(merged, policy, violations);
+        const spec = readSpec(merged, policy, violations, current.filter);
         valueOf(violations.result(() => spec));
         const { destination, secrets } = await prepare(spec, merged, { id, current }, context);
         const { result: isUpdated, subscription } = await change(id, context, async (locked) => {

@@ -41,11 +41,16 @@ const SIGNATURES: Readonly<Partial<Record<number, WebhookDestination["signature"
 
 type Invalid = (field: string, description: string) => void;
 
-/** Checks a subscription message and fills in the defaults. The result is meaningful only if no violation was added. */
+/**
+ * Checks a subscription message and fills in the defaults. The result is meaningful only if no violation was added.
+ *
+ * @param storedFilter the filter before an update. It stays valid, even if it would be rejected as a new filter.
+ */
 export function readSpec(
   message: Subscription,
   policy: AddressPolicy,
   violations: ViolationCollector,
+  storedFilter?: string,
 ): SubscriptionSpec {
   const invalid: Invalid = (field, description) =>
     violations.add(`subscription.${field}`, "INVALID_REQUEST", description);
@@ -56,7 +61,7 @@ export function readSpec(
     !description.isWellFormed()
   )
     invalid("description", `Must be text of at most ${MAX_DESCRIPTION_BYTES} bytes.`);
-  checkFilter(filter, violations);
+  if (filter !== storedFilter) checkFilter(filter, violations);
   if (destination.case === undefined) invalid("destination", 'Set either "webhook" or "pull".');
   return {
     description,
