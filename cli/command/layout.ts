@@ -1,3 +1,4 @@
+import type { LogPosition } from "../../sdk/index.ts";
 import { type Timestamp, toDate } from "./time.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { toTable } from "../output/table.ts";
@@ -29,6 +30,11 @@ export function table(
 /** Formats a time to the second, or returns "". */
 export function time(timestamp: Timestamp | undefined): string {
   return timestamp === undefined ? "" : `${toDate(timestamp).toISOString().slice(0, -".000Z".length)}Z`;
+}
+
+/** Formats a Kafka position as `weir where --at` takes it. */
+export function formatPosition({ topic, partition, offset }: LogPosition): string {
+  return `${topic}/${partition}/${offset}`;
 }
 
 /** The lower-case name of an enum value. A newer server may send values that have no name here. */

@@ -1,14 +1,10 @@
 import { styleText } from "node:util";
 
-import {
-  type GetEventJourneyResponse,
-  type InFlight,
-  type LogPosition,
-  type Station,
-} from "../../sdk/index.ts";
+import { type GetEventJourneyResponse, type InFlight, type Station } from "../../sdk/index.ts";
+import { formatPosition } from "../command/layout.ts";
 import { formatTimestamp, toDate } from "../command/time.ts";
 import { escapeControls, withoutControls } from "../output/control-characters.ts";
-import { formatCount } from "../output/progress.ts";
+import { formatCount, plural } from "../output/progress.ts";
 import { deliveryAsJson, describeDelivery } from "./deliveries.ts";
 
 /** Formats a journey as text, with one line per station. */
@@ -78,12 +74,12 @@ function describeStation(station: Station["station"]): string {
       const { principal, cause } = station.value;
       return `replayed${by(principal)}${cause === "" ? "" : ` in ${cause}`}`;
     }
+    case "dismissed":
+      return `dead letter dismissed${by(station.value.principal)}`;
     case "skipped":
       return styleText("yellow", `skipped: ${station.value.kind}`);
-    case "fannedOut": {
-      const { deliveryCount } = station.value;
-      return `fanned out to ${formatCount(deliveryCount)} ${deliveryCount === 1 ? "subscription" : "subscriptions"}`;
-    }
+    case "fannedOut":
+      return `fanned out to ${plural(station.value.deliveryCount, "subscription")}`;
     case "delivery":
       return describeDelivery(station.value);
     case undefined:
@@ -99,10 +95,7 @@ function describeRecorded({
 }: Extract<Station["station"], { case: "recorded" }>["value"]): string {
   const recorded = `recorded as ${entry}`;
   if (state === "PUBLISHED") return recorded;
-  const why =
-    failures === 0
-      ? ""
-      : ` after ${failures} ${failures === 1 ? "failure" : "failures"}: ${withoutControls(lastError)}`;
+  const why = failures === 0 ? "" : ` after ${plural(failures, "failure")}: ${withoutControls(lastError)}`;
   return `${recorded}, ${styleText(state === "POISONED" ? "red" : "cyan", state.toLowerCase())}${why}`;
 }
 
@@ -121,8 +114,4 @@ function inFlightLine({ position, highWater, logEnd }: InFlight): string {
 
 function by(principal: string): string {
   return principal === "" ? "" : ` by ${withoutControls(principal)}`;
-}
-
-function formatPosition({ topic, partition, offset }: LogPosition): string {
-  return `${topic}/${partition}/${offset}`;
 }

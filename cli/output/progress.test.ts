@@ -1,6 +1,6 @@
 import { PassThrough } from "node:stream";
 import { expect, test } from "vitest";
-import { formatBar, formatCount, formatRate, showProgress } from "./progress.ts";
+import { formatBar, formatCount, formatRate, plural, showProgress } from "./progress.ts";
 
 /** A terminal with this width, or a non-terminal stream. */
 function stream(columns: number | undefined): NodeJS.WriteStream {
@@ -36,4 +36,14 @@ test("formats bars, counts and rates", () => {
     "2,000/s",
     "1,000/s",
   ]);
+});
+
+test("only a count of one has a singular noun", () => {
+  expect([0, 1, 1n, 1_001].map((count) => plural(count, "event"))).toEqual([
+    "0 events",
+    "1 event",
+    "1 event",
+    "1,001 events",
+  ]);
+  expect(plural(2, "entry", "entries")).toBe("2 entries");
 });

@@ -41,6 +41,11 @@ export function formatCount(value: number): string {
   return Math.round(value).toLocaleString("en");
 }
 
+/** A count with its noun, for example "1 event" or "1,234 events". */
+export function plural(count: number | bigint, one: string, many = `${one}s`): string {
+  return `${formatCount(Number(count))} ${Number(count) === 1 ? one : many}`;
+}
+
 /** Events per second, for example "1,234/s". */
 export function formatRate(events: number, ms: number): string {
   return `${formatCount(events / Math.max(ms / 1_000, 0.001))}/s`;

@@ -49,6 +49,7 @@ export interface DeadLetterFact {
   readonly recordTime: bigint;
   readonly replays: number;
   readonly lastReplay: bigint | undefined;
+  readonly dismissal: { readonly time: bigint; readonly principal: string } | undefined;
   /** Undefined unless the record's source and id could be read. */
   readonly event: EventIdentity | undefined;
   /** Undefined if `event` is. */
@@ -114,7 +115,7 @@ const STORED = `${SUMMARY_COLUMNS}, ${MICROS("occurred_at", "key")}, ${MICROS("s
 const DUPLICATE = `topic, partition, "offset", source, id, differs, ${MICROS("occurred_at", "key")}, ${MICROS("recorded_at", "recorded_micros")}`;
 const DEAD_LETTER = `group_id, topic, partition, "offset", reason, detail, attempt, principal, replays, source, id,
   ${MICROS("time", "time")}, ${MICROS("recorded_at", "recorded_micros")}, ${MICROS("record_time", "record_micros")}, ${MICROS("replayed_at", "replay_micros")},
-  ${MICROS("coalesce(event_time, record_time)", "key")}`;
+  resolved_by, ${MICROS("resolved_at", "resolved_micros")}, ${MICROS("coalesce(event_time, record_time)", "key")}`;
 const REPLAY = `group_id, topic, partition, "offset", attempt, to_topic, to_partition, to_offset, principal, cause,
   ${MICROS("replayed_at", "time")}`;
 
@@ -312,6 +313,8 @@ interface DeadLetterRow extends PositionRow {
   readonly recorded_micros: string;
   readonly record_micros: string;
   readonly replay_micros: string | null;
+  readonly resolved_by: string | null;
+  readonly resolved_micros: string | null;
   readonly key: string;
 }
 
@@ -367,6 +370,10 @@ function toDeadLetter(row: DeadLetterRow): DeadLetterFact {
     recordedAt: BigInt(row.recorded_micros),
     recordTime: BigInt(row.record_micros),
     lastReplay: row.replay_micros === null ? undefined : BigInt(row.replay_micros),
+    dismissal:
+      row.resolved_by === null
+        ? undefined
+        : { time: BigInt(row.resolved_micros!), principal: row.resolved_by },
     event,
     eventTime: event && BigInt(row.key),
   };

@@ -43,6 +43,7 @@ function deadLetterAt(
     recordTime: 1_000n,
     replays: 0,
     lastReplay: undefined,
+    dismissal: undefined,
     event: NAME,
     eventTime: 0n,
     ...more,

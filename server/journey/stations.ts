@@ -67,6 +67,12 @@ export function stationsOf({ facts, accepted, skips }: Known): Station[] {
     const value = { deadLetter: formatDeadLetterName(deadLetter), reason, detail, attempt };
     add(sortKeys.deadLettered(posKey), deadLetter, { case: "deadLettered", value }, time);
   }
+  for (const [posKey, { deadLetter, dismissal }] of deadLetters) {
+    if (dismissal === undefined) continue;
+    const { time, principal } = dismissal;
+    const value = { deadLetter: formatDeadLetterName(deadLetter), principal };
+    add(after(sortKeys.deadLettered(posKey), at(time)), deadLetter, { case: "dismissed", value }, time);
+  }
   for (const [posKey, { deadLetter, attempt, principal, cause, position, time }] of replays) {
     const value = { deadLetter: formatDeadLetterName(deadLetter), attempt, principal, cause };
     add(sortKeys.replay(posKey), position, { case: "replayed", value }, time);

@@ -80,8 +80,34 @@ test("replay, redrive and resolve leave nothing that needs attention", async () 
     stdout: "Resolved 2 dead letters.\n",
   });
   expect((await run("get", suite.nameOf(0))).stdout).toMatch(/State +dismissed\n[^]*Note +from a test\n/);
+  const steps = (await weir("where", "/poison", "p1")).stdout.trim().split("\n");
+  expect(steps.map((step) => JSON.parse(step) as unknown)).toMatchObject([
+    { accepted: {} },
+    { deadLettered: {} },
+    { time: expect.any(String) as string, dismissed: { deadLetter: suite.nameOf(0), principal: "alice" } },
+  ]);
   expect((await run("list")).stdout).toBe("No unresolved dead letters.\n");
   expect(await json("list", "--all")).toHaveLength(5);
   expect((await weir("status")).stdout).toMatch(/^dead letters +ok +none unresolved$/m);
   expect((await weir("audit")).code).toBe(0);
 }, 60_000);
+
+test("publish --wait names the dead letter that its event became, and exits with 1", async () => {
+  await publishRejected(suite.weir, 1);
+  let published!: Run;
+  // The wait of one attempt can end before the worker has read the event.
+  await expect
+    .poll(
+      async () => {
+        published = await weir("publish", "--source", "/rejected", "--type", "t", "--wait");
+        return published.stderr;
+      },
+      { timeout: 100_000 },
+    )
+    .toContain("became the dead letter");
+  expect(published.code).toBe(1);
+  const [name] = /deadLetters\/\S+\d/.exec(published.stderr)!;
+  expect(await json("get", name)).toMatchObject([
+    { event: published.stdout.trim(), reason: "UNPERSISTABLE" },
+  ]);
+}, 120_000);

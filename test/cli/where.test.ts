@@ -103,6 +103,7 @@ test("formats a journey with one line per station, followed by what is unknown",
         station: { case: "replayed", value: { principal: "bob", cause: "redrives/1", attempt: 1 } },
       },
       { station: { case: "replayed", value: {} } },
+      { time: time(2), position: at(1n), station: { case: "dismissed", value: { principal: "eve" } } },
       { time: time(3), position: at(9n), station: { case: "stored", value: {} } },
       { time: time(4), position: at(10n), station: { case: "duplicate", value: {} } },
       { time: time(5), position: at(11n), station: { case: "duplicate", value: { differs: true } } },
@@ -119,6 +120,7 @@ test("formats a journey with one line per station, followed by what is unknown",
 1970-01-01T00:00:01.123Z  dead-lettered: UNPERSISTABLE, no\ufffd2J\ufffd (deadLetters/g:events:3:1) events/3/1
 1970-01-01T00:00:02.123Z  replayed by bob in redrives/1 events/3/9
 time unknown              replayed
+1970-01-01T00:00:02.123Z  dead letter dismissed by eve events/3/1
 1970-01-01T00:00:03.123Z  stored events/3/9
 1970-01-01T00:00:04.123Z  identical duplicate events/3/10
 1970-01-01T00:00:05.123Z  duplicate with different content: not stored events/3/11
@@ -142,6 +144,7 @@ Another event with this name has the time 1969-12-31T23:59:59.123456789Z. Use --
     { deadLettered: { reason: "UNPERSISTABLE" } },
     { position: { offset: "9" }, replayed: { principal: "bob", cause: "redrives/1", attempt: 1 } },
     { replayed: {} },
+    { dismissed: { principal: "eve" } },
     { stored: {} },
     { duplicate: { differs: false } },
     { duplicate: { differs: true } },

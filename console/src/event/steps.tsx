@@ -58,6 +58,13 @@ export function stepOf({ station, position }: Station): Step {
         title: station.value.principal ? `Replayed by ${station.value.principal}` : "Replayed",
         notes: [station.value.cause, place],
       };
+    case "dismissed":
+      return {
+        icon: Ban,
+        tone: "neutral",
+        title: station.value.principal ? `Dismissed by ${station.value.principal}` : "Dismissed",
+        notes: ["The dead letter was resolved without a replay."],
+      };
     case "skipped": {
       const { kind, fromOffset, toOffset } = station.value;
       return {

@@ -97,7 +97,7 @@ export async function publishPoison(suite: Poisoned): Promise<void> {
 export async function publishRejected(weir: Weir, count: number): Promise<() => Promise<void>> {
   await sql(
     weir,
-    `create function break() returns trigger language plpgsql as $$ begin
+    `create or replace function break() returns trigger language plpgsql as $$ begin
        raise exception 'not yet' using errcode = '22023'; end $$;
      create trigger broken before insert on events.event for each row execute function break()`,
   );

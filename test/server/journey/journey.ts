@@ -29,6 +29,8 @@ export function lineOf({ position, station }: Station): string {
       const { attempt, principal, cause } = station.value;
       return `replayed ${where} attempt ${attempt} by ${principal} in ${cause.split("/")[0]}`;
     }
+    case "dismissed":
+      return `dismissed ${where} by ${station.value.principal}`;
     case "skipped":
       return `skipped ${where} ${station.value.kind}`;
     case "fannedOut":
