@@ -1,7 +1,7 @@
 import { Option } from "commander";
 
 import { type toApiJson } from "../../sdk/admin.ts";
-import { type WeirClientOptions, weirErrorOf } from "../../sdk/index.ts";
+import { type WeirClientOptions, type WeirError, weirErrorOf } from "../../sdk/index.ts";
 import { openOutput } from "../output/output.ts";
 import { integer } from "./arguments.ts";
 import { type WeirCommand } from "./command.ts";
@@ -13,13 +13,16 @@ import { jsonLine } from "./json.ts";
 // What the subcommands that manage resources have in common: --json, --limit, --dry-run, --yes and exit codes.
 
 /** A message of Weir's API. */
-export type Message = Parameters<typeof toApiJson>[0];
+type Message = Parameters<typeof toApiJson>[0];
 
 /** What a subcommand runs with. */
 export interface SubcommandContext<Client, Options> {
   readonly client: Client;
+  readonly url: string;
   readonly options: Options & { readonly json?: true };
-  /** Prints the text, or with --json one line for each message. */
+  /** Returns the text, or with --json one line for each message. */
+  format(this: void, messages: readonly Message[], text: string): string;
+  /** Prints what `format` returns. */
   print(this: void, messages: readonly Message[], text: string): Promise<void>;
 }
 
@@ -38,12 +41,18 @@ export const EXIT_CODES = {
   3: "the call failed",
 };
 
-export const JSON_HELP = "print one line of JSON for each result, as the API returns it";
+const JSON_HELP = "print one line of JSON for each result, as the API returns it";
 
-/** Returns the {@link Handle} for subcommands that use one kind of client. */
+/**
+ * Returns the {@link Handle} for subcommands that use one kind of client.
+ *
+ * @param isNotDone selects the errors that give exit code 1.
+ */
 export function createHandle<Client>(
   createClient: (options: WeirClientOptions) => Client,
   toJson: (message: Message) => unknown,
+  isNotDone = (error: WeirError | undefined): boolean =>
+    hasCode(error, Code.NotFound, Code.AlreadyExists, Code.FailedPrecondition, Code.Aborted),
 ): Handle<Client> {
   return (command, scopes, run, exitCodes = {}) => {
     type Context = Parameters<typeof run>[0];
@@ -53,16 +62,15 @@ export function createHandle<Client>(
       .exitCodes({ ...EXIT_CODES, ...exitCodes })
       .handler(async (options: Context["options"] & ConnectionOptions, ...args: unknown[]) => {
         const { url, client } = connect(options, createClient);
+        const format: Context["format"] = (messages, text) =>
+          options.json ? messages.map((each) => jsonLine(toJson(each))).join("") : text;
         const print: Context["print"] = async (messages, text) => {
-          await openOutput().write(
-            options.json ? messages.map((each) => jsonLine(toJson(each))).join("") : text,
-          );
+          await openOutput().write(format(messages, text));
         };
         try {
-          return (await run({ client, options, print }, ...(args as never))) ?? 0;
+          return (await run({ client, url, options, format, print }, ...(args as never))) ?? 0;
         } catch (error) {
-          const codes = [Code.NotFound, Code.AlreadyExists, Code.FailedPrecondition, Code.Aborted];
-          if (!hasCode(weirErrorOf(error), ...codes)) throw error;
+          if (!isNotDone(weirErrorOf(error))) throw error;
           reportFailure(error, `weir ${command.parent!.name()} ${command.name()} at ${url}`);
           return 1;
         }
@@ -72,7 +80,7 @@ export function createHandle<Client>(
 
 /** The options that {@link withPlanOptions} adds. */
 export interface PlanOptions {
-  readonly dryRun?: true;
+  readonly dryRun?: true | undefined;
   readonly yes?: true;
 }
 

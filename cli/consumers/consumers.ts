@@ -5,34 +5,35 @@ import { InvalidArgumentError, Option } from "commander";
 import { type Consumer, createWeirAdminClient, toApiJson, type WeirAdminClient } from "../../sdk/admin.ts";
 import { weirErrorOf } from "../../sdk/index.ts";
 import { type WeirCommand } from "../command/command.ts";
-import { confirm } from "../command/confirm.ts";
-import { connect, type ConnectionOptions } from "../command/connection.ts";
-import { Code, hasCode, reportFailure } from "../command/failure.ts";
-import { jsonLine } from "../command/json.ts";
+import { Code, hasCode } from "../command/failure.ts";
 import { stopOnSignals } from "../command/stop.ts";
-import { JSON_HELP, type Message } from "../command/subcommand.ts";
+import { createHandle, type PlanOptions, runPlan, type SubcommandContext } from "../command/subcommand.ts";
 import { openOutput } from "../output/output.ts";
 import { describeCleared, describeConsumer, describeConsumers, describePlan } from "./format.ts";
 import { parseTarget } from "./restart-target.ts";
 
-interface Options extends ConnectionOptions {
+interface Options {
   readonly to?: string;
+  /** Set by --dry-run too. */
   readonly plan?: true;
   readonly yes?: true;
-  readonly json?: true;
   readonly watch?: true;
   readonly wait?: number;
 }
 
-interface Context {
-  readonly client: WeirAdminClient["consumers"];
-  readonly url: string;
-  readonly options: Options;
+interface Context extends SubcommandContext<WeirAdminClient["consumers"], Options & PlanOptions> {
   readonly group: string;
   /** The group's resource name. */
   readonly name: string;
   readonly waitSeconds: number;
 }
+
+const handle = createHandle(
+  (options) => createWeirAdminClient(options).consumers,
+  toApiJson,
+  // Weir's own DEADLINE_EXCEEDED means that its wait ended. After any other timeout, the outcome is unknown.
+  (error) => hasCode(error, Code.NotFound, Code.FailedPrecondition) || error?.reason === "DEADLINE_EXCEEDED",
+);
 
 const ACTIONS = [
   ["pause", "PauseConsumer", "pauseConsumer", "Pause a group until it is resumed"],
@@ -90,13 +91,20 @@ export function define(command: WeirCommand): void {
   ) => {
     const subcommand = command.command(usage).description(description);
     for (const option of options) subcommand.addOption(option);
-    return subcommand
-      .option("--json", JSON_HELP)
-      .connectionOptions(
-        options.includes(watch) ? "the scope admin.read" : "the scopes admin.read and admin.write",
-      )
-      .exitCodes(EXIT_CODES)
-      .handler((parsed: Options, group?: string) => execute(subcommand.name(), run, parsed, group));
+    handle<Options, [group?: string]>(
+      subcommand,
+      options.includes(watch) ? "the scope admin.read" : "the scopes admin.read and admin.write",
+      (context, group = "") =>
+        run({
+          ...context,
+          options: { ...context.options, dryRun: context.options.plan },
+          group,
+          name: `consumers/${encodeURIComponent(group)}`,
+          waitSeconds: context.options.wait ?? DEFAULT_WAIT_SECONDS,
+        }),
+      EXIT_CODES,
+    );
+    return subcommand;
   };
   add("list", "List all groups (the default)", [watch], list);
   add("show <group>", "Show a group's workers and partitions", [watch], show);
@@ -134,31 +142,10 @@ function parseWait(text: string): number {
   throw new InvalidArgumentError(`Use 0 to ${MAX_WAIT_SECONDS} seconds.`);
 }
 
-async function execute(
-  subcommand: string,
-  run: (context: Context) => Promise<number>,
-  options: Options,
-  group = "",
-): Promise<number> {
-  const { url, client } = connect(options, createWeirAdminClient);
-  const name = `consumers/${encodeURIComponent(group)}`;
-  const waitSeconds = options.wait ?? DEFAULT_WAIT_SECONDS;
-  try {
-    return await run({ client: client.consumers, url, options, group, name, waitSeconds });
-  } catch (error) {
-    const code = reportFailure(error, `weir consumers ${subcommand} at ${url}`);
-    const weirError = weirErrorOf(error);
-    // Weir's own DEADLINE_EXCEEDED means that its wait ended. After any other timeout, the outcome is unknown.
-    const isNotDone =
-      hasCode(weirError, Code.NotFound, Code.FailedPrecondition) || weirError?.reason === "DEADLINE_EXCEEDED";
-    return isNotDone ? 1 : code;
-  }
-}
-
 function list(context: Context): Promise<number> {
   return display(context, curlOf(context, "ListConsumers", {}), async (call) => {
     const { consumers } = await context.client.listConsumers({}, call);
-    return format(context, consumers, describeConsumers(consumers));
+    return context.format(consumers, describeConsumers(consumers));
   });
 }
 
@@ -166,19 +153,8 @@ function show(context: Context): Promise<number> {
   const { client, name } = context;
   return display(context, curlOf(context, "GetConsumer", { name }), async (call) => {
     const consumer = consumerOf(await client.getConsumer({ name }, call));
-    return format(context, [consumer], describeConsumer(consumer));
+    return context.format([consumer], describeConsumer(consumer));
   });
-}
-
-/** Returns the text, or with --json one line for each message. */
-function format({ options }: Context, messages: readonly Message[], text: string): string {
-  return options.json ? messages.map((each) => jsonLine(toApiJson(each))).join("") : text;
-}
-
-/** With --json, standard output has only the final response, so a plan that will be carried out goes to standard error. */
-async function printPlan(context: Context, plan: Message, text: string): Promise<void> {
-  if (context.options.json && !context.options.plan) process.stderr.write(text);
-  else await openOutput().write(format(context, [plan], text));
 }
 
 /** Prints what `render` returns, once or, with --watch, every second. */
@@ -222,38 +198,39 @@ async function act(context: Context, [, rpc, method]: (typeof ACTIONS)[number]):
   printCurl(context.options, curlOf(context, rpc, { name, wait: `${waitSeconds}s` }));
   const response = await client[method]({ name, wait: toDuration(waitSeconds) }, timeoutOf(context));
   const text = `${response.changed ? "" : "Nothing to change.\n"}${describeConsumer(consumerOf(response))}`;
-  await openOutput().write(format(context, [response], text));
+  await context.print([response], text);
   return 0;
 }
 
 async function restart(context: Context): Promise<number> {
-  const { client, group, name, waitSeconds, options } = context;
+  const { client, group, name, waitSeconds, options, print } = context;
   const { target, json } = parseTarget(options.to);
-  const plan = await client.restartConsumer({ name, target, dryRun: true });
-  await printPlan(context, plan, describePlan(plan.seeks));
-  const request = { name, ...json, wait: `${waitSeconds}s`, dry_run: options.plan === true };
+  const response = await client.restartConsumer({ name, target, dryRun: true });
+  const request = { name, ...json, wait: `${waitSeconds}s`, dry_run: options.dryRun === true };
   printCurl(options, curlOf(context, "RestartConsumer", request));
-  if (options.plan) return 0;
-  if (!options.yes && !(await confirm(group))) return 1;
-  const wait = toDuration(waitSeconds);
-  const response = await client.restartConsumer({ name, target, wait, dryRun: false }, timeoutOf(context));
-  await openOutput().write(format(context, [response], describeConsumer(consumerOf(response))));
-  return 0;
+  return runPlan(
+    context,
+    { response, text: describePlan(response.seeks), isEmpty: false },
+    group,
+    async () => {
+      const wait = toDuration(waitSeconds);
+      const run = await client.restartConsumer({ name, target, wait, dryRun: false }, timeoutOf(context));
+      await print([run], describeConsumer(consumerOf(run)));
+    },
+  );
 }
 
 async function clearCheckpoints(context: Context): Promise<number> {
-  const { client, group, name, options } = context;
-  const plan = await client.clearCheckpoints({ name, dryRun: true });
-  await printPlan(context, plan, describeCleared(plan.cleared));
-  printCurl(options, curlOf(context, "ClearCheckpoints", { name, dry_run: options.plan === true }));
-  if (options.plan) return 0;
-  if (!options.yes && !(await confirm(group))) return 1;
-  const response = await client.clearCheckpoints({ name, dryRun: false });
-  await openOutput().write(format(context, [response], "Checkpoints cleared.\n"));
-  return 0;
+  const { client, group, name, options, print } = context;
+  const response = await client.clearCheckpoints({ name, dryRun: true });
+  printCurl(options, curlOf(context, "ClearCheckpoints", { name, dry_run: options.dryRun === true }));
+  const text = describeCleared(response.cleared);
+  return runPlan(context, { response, text, isEmpty: false }, group, async () => {
+    await print([await client.clearCheckpoints({ name, dryRun: false })], "Checkpoints cleared.\n");
+  });
 }
 
-function printCurl({ json }: Options, curl: string): void {
+function printCurl({ json }: Context["options"], curl: string): void {
   if (!json) process.stderr.write(`The same call with buf curl:\n${curl}`);
 }
 

@@ -11,7 +11,7 @@ import {
 } from "../../sdk/admin.ts";
 import { toDate } from "../command/time.ts";
 import { withoutControls } from "../output/control-characters.ts";
-import { formatCount } from "../output/progress.ts";
+import { formatCount, plural } from "../output/progress.ts";
 import { toTable } from "../output/table.ts";
 
 const UNKNOWN = "?";
@@ -107,7 +107,7 @@ export function describePlan(seeks: readonly Seek[]): string {
   return lines([
     ...toTable(["partition", "current offset", "new offset", "records "], rows),
     "",
-    `Up to ${number(skipped)} records will be skipped and ${number(repeated)} reread. Reread records are not stored twice.`,
+    `Up to ${plural(skipped, "record")} will be skipped and ${number(repeated)} reread. Reread records are not stored twice.`,
     ...(sum(fromNewLog) > 0n
       ? [`Another ${number(sum(fromNewLog))} will be read from logs that are new to the group.`]
       : []),

@@ -121,7 +121,9 @@ test("a restart shows its plan, and needs confirmation or --yes", async () => {
   expect(plan).toMatchObject({ code: 0 });
   expect(plan.stdout).toMatch(/^ +0 +- +1 +- 1 skipped$/m);
   const unconfirmed = await run("restart", group, "--to", "0=1");
-  expect(unconfirmed).toMatchObject({ code: 1, stdout: plan.stdout });
+  expect(plan.stdout).toContain("Up to 1 record will be skipped");
+  expect(unconfirmed).toMatchObject({ code: 1, stdout: "" });
+  expect(unconfirmed.stderr).toContain(plan.stdout);
   expect(unconfirmed.stderr).toContain("Pass --yes");
   const done = await run("restart", group, "--to", "0=1", "--yes", "--wait", "0");
   expect(done).toMatchObject({ code: 0 });
