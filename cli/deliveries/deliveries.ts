@@ -5,6 +5,7 @@ import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { EXIT_CODES, limitOption, readPages } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
+import { describeWait } from "../subscriptions/format.ts";
 import { describeDeliveries, describeDelivery, describeRecoveries, describeRecovery } from "./format.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
 import {
@@ -69,9 +70,10 @@ export function define(command: WeirCommand): void {
     handle(
       add(name, description).argument("<delivery>", "its name (subscriptions/{id}/deliveries/{id})"),
       scopes,
-      async ({ client, print }, deliveryName: string) => {
+      async ({ client, options, print }, deliveryName: string) => {
         const { delivery } = await client.deliveries[method]({ name: deliveryName });
         await print([delivery!], describeDelivery(delivery!));
+        if (name === "retry" && !options.json) await reportWait(client, delivery!.name);
       },
     );
   }
@@ -114,6 +116,13 @@ export function define(command: WeirCommand): void {
       await print([recovery!], describeRecovery(recovery!));
     },
   );
+}
+
+async function reportWait(client: Context["client"], deliveryName: string): Promise<void> {
+  const name = deliveryName.slice(0, deliveryName.lastIndexOf("/deliveries/"));
+  // The retry has succeeded, even if this lookup fails.
+  const response = await client.subscriptions.getSubscription({ name }).catch(() => undefined);
+  if (response !== undefined) process.stderr.write(describeWait(response.subscription!));
 }
 
 async function list({ client, options, print }: Context<ListOptions>, subscription = "-"): Promise<void> {

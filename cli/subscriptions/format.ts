@@ -64,6 +64,16 @@ export function problemsOf({ health }: Subscription): string[] {
   ];
 }
 
+/** Why the subscription's deliveries are not being sent, as a sentence about one of them, or "" if they are. */
+export function describeWait({ name, state, health }: Subscription): string {
+  const waits = "The delivery waits, because";
+  if (state !== SubscriptionState.ACTIVE)
+    return `${waits} its subscription is ${nameOf(SubscriptionState, state)}. To send it, run: weir subscriptions resume ${name}\n`;
+  const until = health?.holdTime === undefined ? "" : ` Nothing is sent before ${time(health.holdTime)}.`;
+  if (health?.circuit === CircuitState.OPEN) return `${waits} its subscription's circuit is open.${until}\n`;
+  return until === "" ? "" : `${waits} the endpoint sent Retry-After.${until}\n`;
+}
+
 /** The number of unfinished deliveries. */
 export function backlogOf({ health }: Subscription): string {
   return formatCount(Number(health?.backlog ?? 0)) + (health?.backlogCapped ? "+" : "");

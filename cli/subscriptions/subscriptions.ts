@@ -2,7 +2,8 @@ import { AttemptOutcome } from "../../sdk/deliveries.ts";
 import { duration, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
-import { fromMillis } from "../command/duration.ts";
+import { formatDuration, fromMillis } from "../command/duration.ts";
+import { time } from "../command/layout.ts";
 import { EXIT_CODES } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeAttempts } from "../deliveries/format.ts";
@@ -31,6 +32,8 @@ const ACTIONS = [
 
 /** For calls that wait for the endpoint, whose own timeout is at most a minute. */
 const ENDPOINT_CALL = { timeoutMs: 70_000 };
+
+const DEFAULT_OVERLAP_MS = 24 * 3_600_000;
 
 /** Defines `weir subscriptions` and its subcommands. */
 export function define(command: WeirCommand): void {
@@ -134,11 +137,17 @@ async function rotateSecret(
   { client, options, print }: Context<{ overlap?: number }>,
   id: string,
 ): Promise<void> {
-  const response = await client.subscriptions.rotateSecret({
-    name: subscriptionName(id),
-    ...(options.overlap !== undefined && { overlap: fromMillis(options.overlap) }),
-  });
+  const { overlap: overlapMs = DEFAULT_OVERLAP_MS } = options;
+  const overlap = fromMillis(overlapMs);
+  const response = await client.subscriptions.rotateSecret({ name: subscriptionName(id), overlap });
   await print([response], describeSubscription(response.subscription!, response.secret));
+  if (options.json) return;
+  const expiry = time(fromMillis(Date.now() + overlapMs));
+  process.stderr.write(
+    overlapMs === 0
+      ? "The old key has expired.\n"
+      : `The old key expires in ${formatDuration(overlap)}, at ${expiry}. Until then, both keys sign each request.\n`,
+  );
 }
 
 async function test({ client, print }: Context, id: string): Promise<number> {

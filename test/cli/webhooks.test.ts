@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { freePort } from "../../dev/process/ports.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
+import { sql } from "../server/dead-letters/poison.ts";
 import { type Run, runInProcess, startCommand } from "./command.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
@@ -54,6 +55,9 @@ describe("weir subscriptions", () => {
       retry: { delays: ["1s", "300s", "300s"] },
       webhook: { url: receiver.url, timeout: "2s" },
     });
+    expect((await weir("subscriptions rotate-secret shop")).stderr).toMatch(
+      /^The old key expires in 1d, at /,
+    );
     const { secret } = await json<{ secret: string }>("subscriptions rotate-secret shop --overlap 0");
     expect(await json("subscriptions test shop")).toMatchObject({ httpStatus: 200 });
     const { headers, body } = receiver.requests[0]!;
@@ -78,6 +82,17 @@ describe("weir subscriptions", () => {
     });
     expect(await weir("subscriptions delete shop --yes")).toMatchObject({ code: 0 });
     expect(await weir("subscriptions get shop")).toMatchObject({ code: 1 });
+  });
+
+  test("updates a subscription whose stored filter would be rejected as a new one", async () => {
+    const { name } = await fixture.pull({}, { filter: "source = /stored" });
+    const filter = "source = /stored data.mode = None";
+    await sql(
+      fixture.weir,
+      `update delivery.subscription set filter = '${filter}' where filter = 'source = /stored'`,
+    );
+    expect(await json(`subscriptions update ${name} --lease 1m`)).toMatchObject({ filter });
+    expect(await weir(`subscriptions update ${name} --filter data.plan=None`)).toMatchObject({ code: 2 });
   });
 
   test("checks a pull subscription without creating it, and names an invalid field", async () => {
@@ -122,6 +137,16 @@ describe("weir deliveries", () => {
     expect(await weir(`deliveries retry ${name}`)).toMatchObject({ code: 0 });
     await subscription.until("a", "DELIVERED");
     expect(await weir(`deliveries cancel ${name}`)).toMatchObject({ code: 1 });
+  });
+
+  test("says why a retried delivery waits", async () => {
+    await using receiver = await startReceiver(() => 400);
+    const subscription = await fixture.webhook({ url: receiver.url });
+    await subscription.publish("a");
+    const { name } = await subscription.until("a", "FAILED");
+    await weir(`subscriptions pause ${subscription.name}`);
+    expect((await weir(`deliveries retry ${name}`)).stderr).toContain("because its subscription is paused");
+    await weir(`subscriptions delete ${subscription.name} --yes`);
   });
 
   test("plans a recovery unless --yes is given, and cancels a delivery", async () => {

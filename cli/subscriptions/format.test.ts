@@ -1,0 +1,14 @@
+import { expect, test } from "vitest";
+
+import { CircuitState, type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
+import { describeWait } from "./format.ts";
+
+const waitOf = (health: object): string =>
+  describeWait({ state: SubscriptionState.ACTIVE, health } as Subscription);
+
+test("a delivery waits while the circuit is open or the endpoint has asked for a pause", () => {
+  const holdTime = { seconds: 60n, nanos: 0 };
+  expect(waitOf({ circuit: CircuitState.OPEN, holdTime })).toMatch(/circuit is open.* 1970-01-01T00:01:00Z/);
+  expect(waitOf({ circuit: CircuitState.CLOSED, holdTime })).toContain("Retry-After");
+  expect(waitOf({ circuit: CircuitState.CLOSED })).toBe("");
+});
