@@ -4,7 +4,7 @@ import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { reportFailure } from "../command/failure.ts";
 import { openOutput } from "../output/output.ts";
-import { formatCount } from "../output/progress.ts";
+import { formatCount, plural } from "../output/progress.ts";
 import { toTable } from "../output/table.ts";
 
 interface Options extends ConnectionOptions {
@@ -151,18 +151,19 @@ function formatReport(
   );
   const gaps = partitions.flatMap((each) =>
     each.unaccountedRanges.map(
-      ({ from, to }) => `partition ${each.partition}: offsets ${from} to ${to - 1} are unaccounted for`,
+      ({ from, to }) =>
+        `partition ${each.partition}: ${to - from === 1 ? `offset ${from} is` : `offsets ${from} to ${to - 1} are`} unaccounted for`,
     ),
   );
   const unchecked = partitions
     .filter((each) => each.unchecked > 0)
     .map(
       (each) =>
-        `partition ${each.partition}: ${formatCount(each.unchecked)} skipped offsets were not checked against the log`,
+        `partition ${each.partition}: ${plural(each.unchecked, "skipped offset was", "skipped offsets were")} not checked against the log`,
     );
   const verdict =
     unaccounted > 0
-      ? `${formatCount(unaccounted)} offsets are unaccounted for: events may be missing.`
+      ? `${plural(unaccounted, "offset is", "offsets are")} unaccounted for: events may be missing.`
       : doubts.length > 0
         ? "The audit is inconclusive: some offsets could not be verified."
         : "Every offset is accounted for.";

@@ -2,7 +2,8 @@ import { ReplayAction } from "../../sdk/admin.ts";
 import { type Context } from "../command/admin.ts";
 import { type PlanOptions, runPlan } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
-import { countOf, describeDeadLetters, describeRedrive, describeSteps } from "./format.ts";
+import { plural } from "../output/progress.ts";
+import { describeDeadLetters, describeRedrive, describeSteps } from "./format.ts";
 
 /** The options that select dead letters. */
 export interface Selection {
@@ -40,8 +41,8 @@ export async function replay(context: Context<Selection & PlanOptions>, names: s
   const summary = [
     isBlocked
       ? "Nothing is replayed unless every named dead letter can be."
-      : `Would replay ${countOf(planned.length)}.`,
-    ...(skipped > 0 ? [`${countOf(skipped)} cannot be replayed.`] : []),
+      : `Would replay ${plural(planned.length, "dead letter")}.`,
+    ...(skipped > 0 ? [`${plural(skipped, "dead letter")} cannot be replayed.`] : []),
     ...(truncated ? ["There may be more. To replay all of them, run: weir dead-letters redrive"] : []),
   ];
   const text = `${describeSteps(plan)}${summary.join(" ")}\n`;
@@ -50,7 +51,10 @@ export async function replay(context: Context<Selection & PlanOptions>, names: s
     // By name, so that a dead letter that arrived after the plan was shown is left alone.
     const run = await client.deadLetters.replayDeadLetters({ names: planned, dryRun: false }, LONG_CALL);
     const stop = run.stopReason === "" ? "" : ` The replay stopped early (${run.stopReason}).`;
-    await print([run], `${describeSteps(run.plan)}Replayed ${countOf(run.published)}.${stop}\n`);
+    await print(
+      [run],
+      `${describeSteps(run.plan)}Replayed ${plural(run.published, "dead letter")}.${stop}\n`,
+    );
     return run.published === planned.length ? 0 : 1;
   });
   return isBlocked ? 1 : code;
@@ -79,13 +83,13 @@ export async function resolve(
   const response = await resolveAll({ ...request, dryRun: true });
   const { resolved, sample, snapshotTime } = response;
   const isEmpty = resolved === 0n;
-  const shown = resolved > sample.length ? ` The first ${sample.length} are shown.` : "";
+  const shown = resolved > sample.length ? ` The table shows only ${sample.length}.` : "";
   const text = isEmpty
     ? "No matching unresolved dead letters.\n"
-    : `${describeDeadLetters(sample, "")}\nWould resolve ${countOf(resolved)}.${shown}\n`;
+    : `${describeDeadLetters(sample, "")}\nWould resolve ${plural(resolved, "dead letter")}.${shown}\n`;
   return runPlan(context, { response, text, isEmpty }, "resolve", async () => {
     const run = await resolveAll({ ...request, snapshotTime: snapshotTime!, dryRun: false });
-    await print([run], `Resolved ${countOf(run.resolved)}.\n`);
+    await print([run], `Resolved ${plural(run.resolved, "dead letter")}.\n`);
   });
 }
 

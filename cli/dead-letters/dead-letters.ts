@@ -14,7 +14,7 @@ interface ListOptions extends Selection {
 const REDRIVE_ACTIONS = [
   ["pause-redrive", "pauseRedrive", "Pause a redrive after its current chunk"],
   ["resume-redrive", "resumeRedrive", "Resume a paused redrive, or retry a waiting one now"],
-  ["cancel-redrive", "cancelRedrive", "Stop a redrive for good. Its replays are not undone"],
+  ["cancel-redrive", "cancelRedrive", "Stop a redrive permanently. Its replays are not undone"],
 ] as const;
 
 const NOT_CONFIRMED = { 1: "not found, not possible in the current state, or not confirmed" };

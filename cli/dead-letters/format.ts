@@ -7,15 +7,10 @@ import {
   ReplayOutcome,
   type ReplayStep,
 } from "../../sdk/admin.ts";
-import { excerpt, type Field, fields, nameOf, table, time } from "../command/layout.ts";
+import { excerpt, type Field, fields, formatPosition, nameOf, table, time } from "../command/layout.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { textOf } from "../output/payload.ts";
 import { formatCount } from "../output/progress.ts";
-
-/** Formats a number of dead letters. */
-export function countOf(count: number | bigint): string {
-  return `${formatCount(Number(count))} dead ${Number(count) === 1 ? "letter" : "letters"}`;
-}
 
 /** Formats dead letters as a table. */
 export function describeDeadLetters(letters: readonly DeadLetter[], ifEmpty: string): string {
@@ -76,7 +71,7 @@ export function describeSteps(steps: readonly ReplayStep[]): string {
   const rows = steps.map(({ name, action, outcome, why, position }) => [
     name,
     isPlan ? nameOf(ReplayAction, action) : nameOf(ReplayOutcome, outcome),
-    why || (position ? `${position.topic}/${position.partition}/${position.offset}` : ""),
+    why || (position ? formatPosition(position) : ""),
   ]);
   return `${table(["DEAD LETTER ", isPlan ? "PLAN " : "OUTCOME ", "DETAIL "], rows, "")}\n`;
 }

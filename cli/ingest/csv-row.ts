@@ -2,6 +2,7 @@ import { CsvError, parse } from "csv-parse/sync";
 
 import { parseCloudEvent, type ParsedEvent } from "../../sdk/index.ts";
 import { UsageError } from "../command/usage-error.ts";
+import { plural } from "../output/progress.ts";
 import { type TimeZone, toRfc3339 } from "./time.ts";
 import { invalid } from "./record.ts";
 
@@ -83,7 +84,9 @@ export function parseRow(
 ): ParsedEvent {
   if (error !== undefined) return invalid(error);
   if (cells.length > names.length || names.slice(cells.length).some((name) => name !== ""))
-    return invalid(`The row has ${String(cells.length)} cells, but the header has ${String(names.length)}.`);
+    return invalid(
+      `The row has ${plural(cells.length, "cell")}, but the header has ${String(names.length)}.`,
+    );
   const members = new Map([["specversion", "1.0"]]);
   for (const [index, cell] of cells.entries()) {
     const name = names[index]!;

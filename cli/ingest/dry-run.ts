@@ -1,4 +1,4 @@
-import { formatCount } from "../output/progress.ts";
+import { formatCount, plural } from "../output/progress.ts";
 import { type Checker } from "./checker.ts";
 import { type InputRecord } from "./record.ts";
 
@@ -16,6 +16,6 @@ export async function dryRun(
       checker.reportRejection(record.line, result.rejection);
     }
   }
-  const counts = `${formatCount(valid)} events would be sent, ${formatCount(refused)} refused.`;
+  const counts = `${plural(valid, "event")} would be sent, ${formatCount(refused)} refused.`;
   return { summary: `${counts} The server's time window and size limit were not checked.`, refused };
 }

@@ -8,7 +8,7 @@ import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { openOutput } from "../output/output.ts";
-import { formatCount, formatRate, showProgress } from "../output/progress.ts";
+import { formatCount, formatRate, plural, showProgress } from "../output/progress.ts";
 import { createOutageNotice } from "./outage.ts";
 import { createTraffic, TRAFFIC_TYPES } from "./traffic.ts";
 
@@ -67,7 +67,7 @@ async function generate(options: Options): Promise<number> {
   let firstError: PublishError | undefined;
   const elapsed = (): number => performance.now() - started;
   const line = (): string =>
-    `${formatCount(acknowledged)} events acknowledged, ${formatCount(refused)} refused, ${formatRate(acknowledged, elapsed())}`;
+    `${plural(acknowledged, "event")} acknowledged, ${formatCount(refused)} refused, ${formatRate(acknowledged, elapsed())}`;
   const outage = createOutageNotice(process.stderr, url);
   const ended = new AbortController();
   {

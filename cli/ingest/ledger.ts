@@ -6,6 +6,7 @@ import { dirname, join, relative, resolve } from "node:path";
 import { createRefusedFile, LINE_START, type RefusedFile, reopenRefusedFile } from "./refused-file.ts";
 import { openStateFile, type SendState, type StateFile } from "./send-state.ts";
 import { UsageError } from "../command/usage-error.ts";
+import { plural } from "../output/progress.ts";
 
 /** Why a record was rejected. */
 export interface Rejection {
@@ -144,7 +145,7 @@ export function openLedger(files: LedgerFiles): Ledger {
   };
   const inputChangedError = (): UsageError =>
     new UsageError(
-      `The input has changed since an earlier run sent ${String(start.records)} records. Delete ${String(files.state)} to send all of it.`,
+      `The input has changed since an earlier run sent ${plural(start.records, "record")}. Delete ${String(files.state)} to send all of it.`,
     );
   /** Counts and drops the leading settled records. */
   const advance = (): void => {

@@ -1,6 +1,6 @@
 import { createHash, type Hash } from "node:crypto";
-import { closeSync, fstatSync, ftruncateSync, openSync, readSync, writeFileSync } from "node:fs";
-import { parse, format } from "node:path";
+import { closeSync, existsSync, fstatSync, ftruncateSync, openSync, readSync, writeFileSync } from "node:fs";
+import { parse, format, resolve } from "node:path";
 
 import { UsageError } from "../command/usage-error.ts";
 
@@ -29,7 +29,7 @@ const CHUNK_BYTES = 1024 * 1024;
  */
 export function createRefusedFile(path: string, isExplicit: boolean): RefusedFile {
   for (let number = 1; number <= MAX_NAMES; number++) {
-    const name = number === 1 ? path : numbered(path, number);
+    const name = numbered(path, number);
     try {
       return toRefusedFile(name, openSync(name, "wx"), { bytes: 0, hash: createHash("sha256") });
     } catch (error) {
@@ -45,6 +45,17 @@ export function createRefusedFile(path: string, isExplicit: boolean): RefusedFil
   throw new UsageError(
     `${path} and its numbered variants up to ${String(MAX_NAMES)} already exist. Choose another name with --refused.`,
   );
+}
+
+/** Says which refused files with this default name exist besides `own`, the file of this run, or returns "". */
+export function describeEarlierFiles(path: string, own: string): string {
+  const names: string[] = [];
+  for (let number = 1; number <= MAX_NAMES && existsSync(numbered(path, number)); number++)
+    names.push(numbered(path, number));
+  const earlier = names.filter((name) => resolve(name) !== resolve(own));
+  return earlier.length === 0
+    ? ""
+    : `Records that were refused earlier are kept until you delete them: ${earlier.join(", ")}\n`;
 }
 
 /**
@@ -119,6 +130,7 @@ function hashPrefix(file: number, bytes: number): { readonly hash: Hash; readonl
 }
 
 function numbered(path: string, number: number): string {
+  if (number === 1) return path;
   const { dir, name, ext } = parse(path);
   return format({ dir, name: `${name}-${String(number)}`, ext });
 }

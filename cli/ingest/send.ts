@@ -10,7 +10,7 @@ import { Code, hasCode } from "../command/failure.ts";
 import { type Stop, stopOnSignals } from "../command/stop.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { openOutput } from "../output/output.ts";
-import { formatBar, formatCount, formatRate, showProgress } from "../output/progress.ts";
+import { formatBar, formatCount, formatRate, plural, showProgress } from "../output/progress.ts";
 import { type Checker, createChecker } from "./checker.ts";
 import { timeZone } from "./time.ts";
 import { dryRun } from "./dry-run.ts";
@@ -20,6 +20,7 @@ import { type Ledger, openLedger, type Rejection } from "./ledger.ts";
 import { createOutageNotice, type OutageNotice, printNotice, reportIfUnreachable } from "./outage.ts";
 import { type InputRecord } from "./record.ts";
 import { type ReadOptions, readRecords } from "./records.ts";
+import { describeEarlierFiles } from "./refused-file.ts";
 
 interface Options extends ConnectionOptions, ReadOptions {
   readonly dryRun?: true;
@@ -177,6 +178,8 @@ async function sendFile(
   else ledger.finish();
   const where = ledger.counts.refused > 0 ? `Refused records and reasons: ${ledger.refused}\n` : "";
   await openOutput().write(`${label}${summarize(ledger, performance.now() - started)}\n${where}`);
+  if (!stop.signal.aborted && ledger.counts.refused === 0 && state !== undefined)
+    process.stderr.write(describeEarlierFiles(refusedFileOf(name), ledger.refused));
   if (!stop.signal.aborted) return ledger.counts.refused > 0 ? 1 : 0;
   const next =
     state === undefined
@@ -237,7 +240,7 @@ function isInvalidEvent({ answer, reason }: PublishError): boolean {
 function summarize({ counts, before }: Ledger, ms: number): string {
   const { records, refused } = counts;
   const speed = formatRate(records - before.records, ms);
-  return `${formatCount(records - refused)} events acknowledged, ${formatCount(refused)} refused, ${speed}`;
+  return `${plural(records - refused, "event")} acknowledged, ${formatCount(refused)} refused, ${speed}`;
 }
 
 /** For example, "in/orders.refused.ndjson" for "in/orders.csv". */

@@ -1,8 +1,8 @@
 import { type Outbox, type OutboxEntry, OutboxEntryState, RelayState } from "../../sdk/admin.ts";
-import { excerpt, fields, nameOf, table, time } from "../command/layout.ts";
+import { excerpt, fields, formatPosition, nameOf, table, time } from "../command/layout.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { textOf } from "../output/payload.ts";
-import { formatCount } from "../output/progress.ts";
+import { formatCount, plural } from "../output/progress.ts";
 
 /** Formats outboxes as a table. */
 export function describeOutboxes(outboxes: readonly Outbox[]): string {
@@ -50,7 +50,7 @@ export function describeEntry(entry: OutboxEntry): string {
     ["Next attempt", time(entry.nextAttemptTime)],
     ["Poisoned", time(entry.poisonTime)],
     ["Published", time(entry.publishTime)],
-    ["Position", position && `${position.topic}/${position.partition}/${position.offset}`],
+    ["Position", position && formatPosition(position)],
   ]);
   const attributes = Object.entries(recordedEvent?.attributes ?? {}).map(
     ([name, value]) => `${name}: ${value}`,
@@ -60,7 +60,7 @@ export function describeEntry(entry: OutboxEntry): string {
 
 function describeData({ dataSize, recordedEvent }: OutboxEntry): string[] {
   if (dataSize === undefined) return ["(no data)"];
-  const size = `${formatCount(Number(dataSize))} bytes`;
+  const size = plural(dataSize, "byte");
   if (recordedEvent?.data === undefined)
     return [`(${size}, not shown: too large, or the token lacks events.read)`];
   const { data } = recordedEvent;

@@ -13,7 +13,7 @@ import {
   withPlanOptions,
 } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
-import { formatCount } from "../output/progress.ts";
+import { plural } from "../output/progress.ts";
 import { describeEntries, describeEntry, describeOutboxes } from "./format.ts";
 import { install, printSql, uninstall } from "./schema.ts";
 
@@ -142,7 +142,7 @@ async function repair(
   const response = await client.outboxes[method]({ parent, names, allPoisoned, dryRun: true });
   const planned = response.entries.map(({ name }) => name);
   const isEmpty = planned.length === 0;
-  const count = `${formatCount(planned.length)} ${planned.length === 1 ? "entry" : "entries"}`;
+  const count = plural(planned.length, "entry", "entries");
   const more = response.truncated ? " More are poisoned; run the command again for those." : "";
   const listed = describeEntries(response.entries, "No poisoned entries.");
   const text = isEmpty ? listed : `${listed}\nWould ${action} ${count}.${more}\n`;

@@ -75,7 +75,9 @@ async function publish(options: Options): Promise<number> {
     const json = { name, time, position: { topic, partition, offset: String(offset) } };
     await openOutput().write(options.json ? jsonLine(json) : `${name}\n`);
     if (stage === Stage.DEAD_LETTERED) {
-      process.stderr.write(`The event was not stored, and became the dead letter ${deadLetter}.\n`);
+      process.stderr.write(
+        `The event was not stored, and became the dead letter ${deadLetter}. To see why, run: weir where ${name}\n`,
+      );
       return 1;
     }
     if (!options.wait || stage >= Stage.STORED) return 0;

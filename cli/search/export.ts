@@ -18,7 +18,7 @@ import { type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { openOutput, type Output } from "../output/output.ts";
-import { formatCount, formatRate, showProgress } from "../output/progress.ts";
+import { formatRate, plural, showProgress } from "../output/progress.ts";
 import { createResumePoint, type ResumePoint } from "../output/resume-point.ts";
 import { CSV_HEADER, hidesText, toCsvRow, toReadableLine } from "./export-formats.ts";
 import { describeScan } from "./scan-progress.ts";
@@ -103,7 +103,7 @@ async function exportEvents(options: Options, filter = ""): Promise<number> {
     using progress = showProgress(process.stderr, () =>
       output.isTerminal && scanned === ""
         ? ""
-        : `${formatCount(written)} events written${scanned || `, ${formatRate(written, performance.now() - started)}`}`,
+        : `${plural(written, "event")} written${scanned || `, ${formatRate(written, performance.now() - started)}`}`,
     );
     const write = (text: string): Promise<boolean> => {
       if (output.isTerminal) progress.clear();
@@ -120,20 +120,20 @@ async function exportEvents(options: Options, filter = ""): Promise<number> {
   }
   if (await output.wasClosedByReader()) return 3;
   if (encoded > 0) {
-    const subject = encoded === 1 ? "1 event has its" : `${formatCount(encoded)} events have their`;
+    const subject = plural(encoded, "event has its", "events have their");
     process.stderr.write(
       `${subject} text in data_base64, which keeps every byte. To read it as data, add --format readable.\n`,
     );
   }
   if (error === undefined) {
-    if (process.stderr.isTTY) process.stderr.write(`${formatCount(written)} events written.\n`);
+    if (process.stderr.isTTY) process.stderr.write(`${plural(written, "event")} written.\n`);
     return 0;
   }
   const code = stop.signal.aborted ? 3 : reportFailure(error, `weir export at ${url}`);
   if (request.pageToken !== "") {
     const flag = resumePoint.position === "" ? "" : ` with --resume ${resumePoint.position}`;
     process.stderr.write(
-      `Interrupted after ${formatCount(written)} events${scanned}. To resume, run the same command${flag} >> FILE\n${resumePoint.note}`,
+      `Interrupted after ${plural(written, "event")}${scanned}. To resume, run the same command${flag} >> FILE\n${resumePoint.note}`,
     );
   }
   return output.end(code);

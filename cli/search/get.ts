@@ -8,7 +8,7 @@ import { formatTimestamp, type Timestamp } from "../command/time.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { openOutput } from "../output/output.ts";
-import { formatCount } from "../output/progress.ts";
+import { plural } from "../output/progress.ts";
 
 interface Options extends ConnectionOptions {
   readonly time?: Timestamp;
@@ -73,7 +73,7 @@ export function describeEvent(event: Event): string {
   const { data } = event.cloudEvent!;
   if (data.case === undefined) return attributes;
   if (data.case !== "textData")
-    return `${attributes}\n${formatCount(Number(event.dataSize))} bytes of binary data. Use --json to get them.\n`;
+    return `${attributes}\n${plural(event.dataSize!, "byte")} of binary data. Use --json to get the data.\n`;
   const lines = data.value.trimEnd().replaceAll("\t", "  ").split(/\r?\n/);
   return `${attributes}\n${lines.map(withoutControls).join("\n")}\n`;
 }

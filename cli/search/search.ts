@@ -6,7 +6,7 @@ import { stopOnSignals } from "../command/stop.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { createResultTable } from "../output/event-table.ts";
 import { openOutput } from "../output/output.ts";
-import { formatCount, showProgress } from "../output/progress.ts";
+import { formatCount, plural, showProgress } from "../output/progress.ts";
 import { describeScan } from "./scan-progress.ts";
 
 interface Options extends ConnectionOptions {
@@ -55,7 +55,7 @@ async function search(options: Options, filter = ""): Promise<number> {
   try {
     using progress = showProgress(
       process.stderr,
-      () => scanned && `${formatCount(shown)} events found${scanned}`,
+      () => scanned && `${plural(shown, "event")} found${scanned}`,
     );
     do {
       const summaries = [isTable && pageToken === "" ? Summary.TOTAL : Summary.NONE];
@@ -75,10 +75,10 @@ async function search(options: Options, filter = ""): Promise<number> {
   } catch (error) {
     if (!signal.aborted) throw error;
     if (await output.wasClosedByReader()) return 0;
-    process.stderr.write(`Interrupted after ${formatCount(shown)} events${scanned}.\n`);
+    process.stderr.write(`Interrupted after ${plural(shown, "event")}${scanned}.\n`);
     return output.end(3);
   }
-  if (isTable) await output.write(`${footer(shown, pageToken === "" ? formatCount(shown) : total)}\n`);
+  if (isTable) await output.write(`${footer(shown, pageToken === "" ? plural(shown, "event") : total)}\n`);
   else if (pageToken !== "" && options.limit === undefined) {
     process.stderr.write(
       `Stopped at the default limit of ${DEFAULT_LIMIT} events. For more, raise --limit, or use weir export to get every match.\n`,
@@ -90,12 +90,12 @@ async function search(options: Options, filter = ""): Promise<number> {
 /** Undefined unless all matches were counted. */
 function totalOf({ total, partialSummaries }: SearchEventsResponse): string | undefined {
   if (total === undefined || partialSummaries.length > 0) return undefined;
-  return total.capped ? "more than 10,000" : formatCount(Number(total.count));
+  return total.capped ? "more than 10,000 events" : plural(total.count, "event");
 }
 
 function footer(shown: number, total: string | undefined): string {
   if (shown === 0) return "No events match.";
   return total === undefined
-    ? `${formatCount(shown)} events shown. There may be more: raise --limit.`
-    : `${formatCount(shown)} of ${total} events.`;
+    ? `${plural(shown, "event")} shown. There may be more: raise --limit.`
+    : `${formatCount(shown)} of ${total}.`;
 }

@@ -178,10 +178,10 @@ describe("weir export", () => {
   test("writes nothing between the events on a terminal", async () => {
     const env = { WEIR_URL: proxy.baseUrl, WEIR_TOKEN: token };
     const running = startCommand(["export", "id = e7"], { cwd: tmpdir(), env, isOnTerminal: true });
-    await expect.poll(() => running.written, { timeout: 60_000 }).toContain("events written.");
+    await expect.poll(() => running.written, { timeout: 60_000 }).toContain("written.");
     running.type("");
     expect((await running.ended).stdout).toMatch(
-      /^\{.*\}\r\n.*--format readable\.\r\n1 events written\.\r\n$/,
+      /^\{.*\}\r\n.*--format readable\.\r\n1 event written\.\r\n$/,
     );
   });
 
@@ -234,7 +234,7 @@ describe("weir export", () => {
     const { code, stderr } = await running.ended;
     expect(code).toBe(3);
     expect(stderr).toMatch(
-      /^Interrupted after 1 events\. .* --resume before >> FILE\nThe last lines will be repeated/,
+      /^Interrupted after 1 event\. .* --resume before >> FILE\nThe last lines will be repeated/,
     );
   });
 

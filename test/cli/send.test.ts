@@ -145,11 +145,22 @@ test("reports a conflict across files, and accepts the corrected refused file", 
   const run = await weirRun(["send", "a.json", "b.csv"]);
   expect(run).toMatchObject(conflict);
   expect(run.stdout).toMatch(
-    /^a\.json: 1 events acknowledged, 0 refused.*\nb\.csv: 0 events acknowledged, 1 refused/,
+    /^a\.json: 1 event acknowledged, 0 refused.*\nb\.csv: 0 events acknowledged, 1 refused/,
   );
   write("b.refused.ndjson", read("b.refused.ndjson").replace('"record":"1;', '"record":"2;'));
   expect(await weirRun(["send", "b.refused.ndjson"])).toMatchObject({ code: 0, stderr: "" });
   expect(Object.fromEntries(await logged(source))).toEqual({ 1: '{"number":1}', 2: "second" });
+});
+
+test("keeps the refused files of earlier runs, and names them once nothing is refused", async () => {
+  write("orders.refused.ndjson", "first");
+  write("orders.refused-2.ndjson", "second");
+  write("orders.ndjson", line("/cli/corrected", 1));
+  expect(await weirRun(["send", "orders.ndjson"])).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/ orders\.refused\.ndjson, orders\.refused-2\.ndjson\n$/) as string,
+  });
+  expect([read("orders.refused.ndjson"), read("orders.refused-2.ndjson")]).toEqual(["first", "second"]);
 });
 
 test("stops immediately if the token lacks the scope, without writing a refused file", async () => {

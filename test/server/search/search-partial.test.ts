@@ -139,7 +139,7 @@ describe.each(["search", "export"])("weir %s", (command) => {
     expect(running.written).toContain(NEEDLES[0]);
     running.type("\u0003");
     const { code, stdout } = await running.ended;
-    expect(stdout).toContain(`Interrupted after 1 events, ${reached}.`);
+    expect(stdout).toContain(`Interrupted after 1 event, ${reached}.`);
     expect(code).toBe(3);
   }, 90_000);
 });
