@@ -110,7 +110,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { has: "deliveries recover", prints: /--yes/ },
   ],
-  "docs/recoveries.md": [{ has: "deliveries recover", prints: /--yes/ }],
   "docs/outbox.md": [
     {
       has: "insert into orders (id, total) values (17",
@@ -118,7 +117,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       after: stored("subject = order-17"),
       prints: /"order-17"/,
     },
-    { has: "com.acme.hello", after: stored("source = /first"), prints: /com\.acme\.hello/ },
     ...runBy("test/outbox/application.ts", "to shop_app", "to shop_relay"),
     ...notRun("These are signatures.", "weir.record_event(type text"),
     { has: "recordEvent", after: stored("subject = order-18"), prints: /"order-18"/ },
@@ -157,17 +155,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { has: "letter_scan", prints: /^DELETE/ },
   ],
-  "docs/doctor.md": [
-    { has: "weir doctor", before: SETTINGS, replace: { "…": "$WEIR_TOKEN" }, prints: /"ok": ?true/ },
-  ],
   "docs/postgresql.md": [
     { has: "create role", replace: { " weir": " another" }, prints: /CREATE ROLE\nCREATE DATABASE/ },
-    {
-      has: "weir migrate",
-      before: SETTINGS,
-      replace: { "'postgres://weir:…@db.example/weir?sslmode=verify-full'": "$DATABASE_URL" },
-      prints: /^ok +Settings/m,
-    },
     {
       has: "pg_class",
       before: `psql "$DATABASE_URL" -c 'create table events.event_2020_01 (like events.event_default)'`,
@@ -190,6 +179,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     ...notRun("It installs globally. test/dev/package.slow.test.ts installs into a folder.", "npm pack"),
     ...notRun("It only sets variables.", "WEIR_KAFKA_BROKERS"),
     { has: "weir server", before: `${SETTINGS}; export WEIR_PORT=0`, isEndless: true, prints: /Listening/ },
+    { has: "doctor --json", before: SETTINGS, replace: { "…": "$WEIR_TOKEN" }, prints: /"ok": ?true/ },
     { has: "/readyz", prints: /"status":"ready"/ },
   ],
   "docs/operations.md": [{ runBy: "test/deploy/runbook.slow.test.ts" }],
