@@ -67,7 +67,10 @@ test("never deletes or overwrites a file that it did not create", async () => {
     expect(run).toMatchObject({ code: 2, stdout: "" });
     expect(run.stderr).toContain("already exists");
   }
-  expect(await send("orders.ndjson")).toMatchObject({ code: 0, stderr: "" });
+  expect(await send("orders.ndjson")).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/: orders\.refused\.ndjson\n$/) as string,
+  });
   expect(readdirSync(folder).toSorted()).toEqual(names);
   expect(names.map(read)).toEqual(before);
 
