@@ -7,6 +7,7 @@ import { Webhook } from "standardwebhooks";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 
 import { freePort } from "../../dev/process/ports.ts";
+import { createWeirClient } from "../../sdk/index.ts";
 import { type DeliveryFixture, startDeliveryFixture } from "../deliveries/fixture.ts";
 import { startReceiver } from "../deliveries/receiver.ts";
 import { sql } from "../server/dead-letters/poison.ts";
@@ -244,7 +245,7 @@ describe("weir publish, get, search and status", () => {
   }, 60_000);
 
   test("reports the status, and skips what the token may not read", async () => {
-    expect((await weir("status")).stdout).toMatch(/^consumers\/\S+ +ok +running/m);
+    await expect.poll(async () => (await weir("status")).stdout).toMatch(/^consumers\/\S+ +ok +running/m);
     const { stdout } = await weir(
       "status --json --token",
       await fixture.weir.token({ scope: "events.read" }),
@@ -275,34 +276,33 @@ describe("docs/webhooks.md", () => {
   test.each([
     ["hmac", 0, "WEBHOOK_SECRET"],
     ["ed25519", 1, "WEBHOOK_PUBLIC_KEY"],
-  ])(
-    "the %s receiver verifies a webhook, and rejects a wrong key",
-    async (scheme, index, variable) => {
-      const port = String(await freePort());
-      await weir("subscriptions delete orders --yes");
-      const { stdout } = await runFromPage("subscriptions create", port, "--signature", scheme);
-      const code = receivers[index]!.replace("3000", port);
-      const receiver = spawn(process.execPath, ["--input-type=module", "--eval", code], {
-        cwd: ROOT,
-        env: { [variable]: /\bwh(sec|pk)_\S+/.exec(stdout)![0] },
-        stdio: ["ignore", "pipe", "inherit"],
-      });
-      onTestFinished(() => void receiver.kill());
-      let printed = "";
-      await once(
-        receiver.stdout.on("data", (chunk: Buffer) => (printed += String(chunk))),
-        "data",
-      );
+  ])("the %s receiver verifies a webhook, and rejects a wrong key", async (scheme, index, variable) => {
+    const port = String(await freePort());
+    await weir("subscriptions delete orders --yes");
+    const { stdout } = await runFromPage("subscriptions create", port, "--signature", scheme);
+    const code = receivers[index]!.replace("3000", port);
+    const receiver = spawn(process.execPath, ["--input-type=module", "--eval", code], {
+      cwd: ROOT,
+      env: { [variable]: /\bwh(sec|pk)_\S+/.exec(stdout)![0] },
+      stdio: ["ignore", "pipe", "inherit"],
+    });
+    onTestFinished(() => void receiver.kill());
+    let printed = "";
+    await once(
+      receiver.stdout.on("data", (chunk: Buffer) => (printed += String(chunk))),
+      "data",
+    );
 
-      await runFromPage("publish", port);
-      await expect.poll(() => printed).toBe(`listening\n${/The receiver prints `(.*?)`/.exec(page)![1]}\n`);
-      await expect
-        .poll(async () => (await runFromPage("deliveries list", port)).stdout)
-        .toContain("delivered");
-      expect(await runFromPage("subscriptions test", port)).toMatchObject({ code: 0 });
-      await weir("subscriptions rotate-secret orders --overlap 0");
-      expect((await runFromPage("subscriptions test", port)).stdout).toMatch(/rejected +401/);
-    },
-    30_000,
-  );
+    await runFromPage("publish", port);
+    await expect.poll(() => printed).toBe(`listening\n${/The receiver prints `(.*?)`/.exec(page)![1]}\n`);
+    await expect.poll(async () => (await runFromPage("deliveries list", port)).stdout).toContain("delivered");
+    const cloudEvent = { source: "/shop", type: "com.acme.order.placed", data: '{"amount":121}\n' };
+    await createWeirClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() }).publish(
+      cloudEvent,
+    );
+    await expect.poll(() => printed).toContain(cloudEvent.data);
+    expect(await runFromPage("subscriptions test", port)).toMatchObject({ code: 0 });
+    await weir("subscriptions rotate-secret orders --overlap 0");
+    expect((await runFromPage("subscriptions test", port)).stdout).toMatch(/rejected +401/);
+  });
 });
