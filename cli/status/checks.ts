@@ -34,11 +34,14 @@ export function checkConsumers(consumers: readonly Consumer[]): Check[] {
   if (consumers.length === 0)
     return [check("consumers", false, "No worker has started, so no event is stored.")];
   return consumers.map(({ name, observedState, members, lag }) => {
-    const workers = members.filter(({ gone }) => !gone).length;
+    const live = members.filter(({ gone }) => !gone);
+    const workers = live.length;
     const state =
       workers === 0 ? "no workers" : `${nameOf(ConsumerState, observedState)}, workers: ${workers}`;
     const detail = `${state}, lag: ${lag === undefined ? "unknown" : formatCount(Number(lag))}`;
-    return check(name, observedState === ConsumerState.RUNNING, detail);
+    const errors = new Set(live.map(({ error }) => error).filter((error) => error !== ""));
+    const isOk = observedState === ConsumerState.RUNNING && errors.size === 0;
+    return check(name, isOk, [detail, ...errors].join(". "));
   });
 }
 
