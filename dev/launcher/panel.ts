@@ -55,7 +55,7 @@ ${searchLine(facts)}
 
 function describeDemo({ command, isDemo }: PanelFacts): string {
   return isDemo
-    ? "The demo is sending sample events to three subscriptions. Start without --demo to turn it off."
+    ? "The demo is sending sample events to three subscriptions. They remain after a start without --demo, until you delete them."
     : `For sample events, subscriptions and dead letters, start with: ${command} start --demo`;
 }
 

@@ -126,6 +126,7 @@ export async function startPlatform(options: PlatformOptions): Promise<Platform>
     },
     () => "database migrated, topics ready",
   );
+  if (options.env["WEIR_OUTBOXES"]) progress.say("WEIR_OUTBOXES is set, so it replaces the local outbox");
   const { url } = options;
   let problems: readonly string[] = [];
   let servingSince: number | undefined;
