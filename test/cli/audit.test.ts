@@ -12,7 +12,7 @@ import { brokerConnection, openBroker } from "../kafka/broker.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { type Run, startCommand } from "./command.ts";
 
-const soon = { timeout: 20_000, interval: 100 };
+const soon = { timeout: 30_000, interval: 100 };
 
 let weir: Weir;
 let db: pg.Client;

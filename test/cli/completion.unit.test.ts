@@ -6,7 +6,7 @@ import { runInProcess } from "./command.ts";
 let script: string;
 beforeAll(async () => {
   script = (await runInProcess(["completion", "bash"])).stdout;
-}, 30_000);
+});
 
 test.each([
   ["sub", "subscriptions"],

@@ -9,9 +9,6 @@ import { readTopic } from "../support/topic.ts";
 import { startWeir } from "../support/weir.ts";
 import { startCommand } from "./command.ts";
 
-/** On a busy machine, the command may also say that it is still waiting. */
-const withoutDelayNotices = (stderr: string): string => stderr.replaceAll(/^.* Still retrying\.\n/gm, "");
-
 test("resumes after a signal and a kill, and survives a broken connection", async () => {
   await using weir = await startWeir();
   await using proxy = await startFaultProxy(weir.baseUrl);
@@ -34,11 +31,10 @@ test("resumes after a signal and a kill, and survives a broken connection", asyn
   const interrupted = start();
   await expect.poll(() => existsSync(stateFile) && settled(), polling).toBeGreaterThan(0);
   interrupted.kill("SIGINT");
-  const ended = await interrupted.ended;
-  expect(ended.code).toBe(3);
-  expect(withoutDelayNotices(ended.stderr)).toBe(
-    "Interrupted: Received SIGINT.\nRun the same command again to resume.\n",
-  );
+  expect(await interrupted.ended).toMatchObject({
+    code: 3,
+    stderr: "Interrupted: Received SIGINT.\nRun the same command again to resume.\n",
+  });
   const first = settled();
   expect(first).toBeGreaterThan(0);
   expect(first).toBeLessThan(count);
@@ -53,7 +49,7 @@ test("resumes after a signal and a kill, and survives a broken connection", asyn
   await expect.poll(() => settled(), polling).toBeGreaterThan(second);
   proxy.cut();
   const { code, stdout, stderr } = await last.ended;
-  expect(withoutDelayNotices(stderr)).toBe("");
+  expect(stderr).toBe("");
   expect(stdout).toMatch(/^30,000 events acknowledged, 0 refused/);
   expect(code).toBe(0);
   const records = await readTopic(weir.brokers, weir.topic);

@@ -63,7 +63,7 @@ it("reports subscriptions that no worker serves, and stays ready", async () => {
   expect(Number(/weir_deliveries_oldest_age\w*\{state="active"\} (\S+)/.exec(page)![1])).toBeGreaterThan(0);
   expect(await notes()).toEqual([expect.stringContaining("no worker has the deliver role")]);
   expect((await get("/readyz")).status).toBe(200);
-}, 40_000);
+});
 
 it("delivers without Kafka, and publishes the changes in order once it is back", async () => {
   await using receiver = await startReceiver(({ eventId }) => {
@@ -125,7 +125,7 @@ it("publishes a disabled subscription as an event that others can subscribe to",
     subscription: hook.name,
     reason: expect.stringContaining("410"),
   });
-}, 40_000);
+});
 
 /** A loopback port that closes every connection. */
 async function startUnresponsiveBroker(): Promise<AsyncDisposable & { readonly address: string }> {

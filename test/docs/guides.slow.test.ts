@@ -89,7 +89,10 @@ describe.skipIf(findProgram("--version", ["psql"]) === undefined)("the manual", 
     symlinkSync(join(ROOT, "cli/weir.mjs"), join(cwd, "bin/weir"));
 
     const [data, port] = [join(cwd, ".weir"), await freePort()];
-    const launcher = startLauncher(data, { WEIR_PORT: String(port) });
+    const launcher = startLauncher(data, {
+      WEIR_PORT: String(port),
+      WEIR_READ_DATABASE_STATEMENT_TIMEOUT: "20s",
+    });
     stack.defer(async () => {
       launcher.kill("SIGTERM");
       await launcher.ended;

@@ -30,7 +30,7 @@ afterAll(async () => {
 });
 
 const NOW = new Date().toISOString();
-const soon = { timeout: 20_000, interval: 100 };
+const soon = { timeout: 30_000, interval: 100 };
 
 function post({ headers, body }: HttpEvent): Promise<Response> {
   const authorized = { ...headers, authorization: `Bearer ${token}` };

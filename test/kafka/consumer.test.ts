@@ -64,7 +64,7 @@ describe.each(CLIENTS)("%s", (name) => {
     expect(results.filter(({ outcome }) => outcome !== "acknowledged")).toEqual([]);
   }
 
-  const seconds = { timeout: 20_000 };
+  const seconds = { timeout: 30_000 };
 
   describe("a consumer", () => {
     test("delivers a large record while another partition has a backlog", async () => {

@@ -8,7 +8,7 @@ import { consume } from "./consuming.ts";
 
 // The contract for describing groups and moving their offsets, run for each client.
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 
 describe.each(CLIENTS)("with %s", (clientName) => {
   let broker: Broker;

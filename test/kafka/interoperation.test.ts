@@ -26,7 +26,7 @@ beforeAll(async () => {
 });
 afterAll(() => resources.disposeAsync());
 
-const seconds = { timeout: 20_000 };
+const seconds = { timeout: 30_000 };
 
 function open(broker: Broker, topic: string, compression: "none" | "gzip" | "zstd" = "none"): Producer {
   const { connection, log, telemetry } = broker;

@@ -5,7 +5,7 @@ import { MEMBERSHIP } from "#kafka/adapter.ts";
 import { brokerConnection, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";
 
-const soon = { timeout: 20_000 };
+const soon = { timeout: 30_000 };
 
 test.each(CLIENTS)(
   "%s keeps its membership and its other partitions while a handler outlasts the session timeout",

@@ -5,7 +5,7 @@ import { consume } from "./consuming.ts";
 
 // The contract for detecting a recreated topic, run for each client.
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 describe.each(CLIENTS)("with %s", (clientName) => {

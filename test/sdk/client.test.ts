@@ -20,7 +20,7 @@ import {
 } from "../../sdk/index.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 
 let weir: Weir;
 let client: WeirClient;

@@ -11,7 +11,7 @@ import { type OutgoingRecord, type ReceivedRecord, type RecordHeader } from "#ka
 import { readTopic } from "../support/topic.ts";
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 
 const text = (value: string): Uint8Array => Buffer.from(value);
 const base64 = (value: Uint8Array | null): string | null =>

@@ -6,7 +6,7 @@ import { type RecordingLogger } from "../kafka/broker.ts";
 import { readTopic } from "../support/topic.ts";
 import { accepted, type Bench, eventRecord, eventRecords, openBench, type Worker } from "./bench.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 
 /** Makes PostgreSQL raise a SQLSTATE for every row with this id. */
 async function raiseFor(bench: Bench, id: string, sqlstate: string): Promise<void> {

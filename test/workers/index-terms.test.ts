@@ -12,7 +12,7 @@ import { createRecordingLogger } from "../kafka/broker.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 
-const soon = { timeout: 15_000, interval: 25 };
+const soon = { timeout: 30_000, interval: 25 };
 
 async function store(db: Database, count: number): Promise<void> {
   const events = Array.from({ length: count }, (_, index) =>

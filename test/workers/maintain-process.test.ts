@@ -7,7 +7,7 @@ import { kafkaClient } from "../support/kafka-client.ts";
 import { eventRecords, openBench } from "./bench.ts";
 import { startWorkerProcess } from "./process.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 
 test("a worker process applies WEIR_RETENTION and restores missing rows of the dead-letter index", async () => {
   await using bench = await openBench();

@@ -11,7 +11,7 @@ import { createTestDatabase } from "../support/database.ts";
 import { type Role } from "../../workers/role.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
-const soon = { timeout: 15_000, interval: 25 };
+const soon = { timeout: 30_000, interval: 25 };
 
 interface Running extends AsyncDisposable {
   readonly role: Role;

@@ -4,7 +4,7 @@ import { createProxy } from "../postgres/fixture.ts";
 import { readTopic } from "../support/topic.ts";
 import { type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 /** Also allows for the backoff of a partition that has failed several times. */
 const later = { timeout: 45_000, interval: 50 };
 

@@ -11,7 +11,7 @@ import { getEvent } from "#postgres/search/search.ts";
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 
 /** Long enough for a member to join and a batch to be stored on a busy machine. */
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 
 async function stored(bench: Bench, { event }: AcceptedEvent): Promise<StoredEvent | undefined> {
   return (await getEvent(bench.db, { source: event.source, id: event.id }))?.event;

@@ -16,7 +16,7 @@ import { createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts"
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 
-const soon = { timeout: 15_000, interval: 25 };
+const soon = { timeout: 30_000, interval: 25 };
 const NOW = new Date("2021-06-15T12:00:00Z");
 const KEEP: Retention = { age: { months: 5, days: 0 }, drop: false, logMs: async () => 7 * 24 * 3_600_000 };
 

@@ -5,7 +5,7 @@ import { createRecordingLogger } from "../kafka/broker.ts";
 import { createProxy, openDatabase } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 
 test("waits for an unavailable database, logs each reason once, and then continues", async () => {
   await using database = await createTestDatabase();

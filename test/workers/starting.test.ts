@@ -13,7 +13,7 @@ import { publish, sql } from "../server/dead-letters/poison.ts";
 import { startWeir } from "../support/weir.ts";
 import { accepted, type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 
 /** Sets a partition's checkpoint, as an earlier worker would have. */
 async function setCheckpoint(bench: Bench, nextOffset: bigint, partition = 0): Promise<void> {

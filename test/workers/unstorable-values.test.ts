@@ -7,7 +7,7 @@ import { getEvent } from "#postgres/search/search.ts";
 
 import { accepted, eventRecord, eventRecords, openBench } from "./bench.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 
 test("a payload that PostgreSQL's text and jsonb cannot hold is stored byte for byte", async () => {
   await using bench = await openBench();

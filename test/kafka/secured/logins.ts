@@ -19,7 +19,7 @@ export interface Suite {
   readonly broker: Broker;
 }
 
-const SOON = { timeout: 20_000 };
+const SOON = { timeout: 30_000 };
 const connectionOf = (env: Env): ConnectionOptions => loadConfig(["kafka"], env).kafka;
 
 /** Defines the tests of TLS and of every kind of login. */

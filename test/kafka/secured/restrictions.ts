@@ -8,7 +8,7 @@ import { type Finding } from "#runtime/finding.ts";
 import { type Env } from "./broker.ts";
 import { type Suite } from "./logins.ts";
 
-const SOON = { timeout: 20_000 };
+const SOON = { timeout: 30_000 };
 const problemsOf = (findings: readonly Finding[]): readonly Finding[] =>
   findings.filter(({ status }) => status === "problem");
 

@@ -66,7 +66,7 @@ const untilSomeoneWaits = (statement: string): Promise<void> =>
       [`%${statement}%`],
     );
     expect(rowCount).toBe(1);
-  }, 30_000);
+  });
 
 test("the first takeover finds no checkpoint, and the next finds what was stored", async () => {
   const partition = freshPartition();

@@ -95,4 +95,4 @@ test("statistics are refreshed while nobody searches", async () => {
   await once(db.pool, "acquire");
   await expect.poll(() => countConnections(db).used, { timeout: 15_000 }).toBe(0);
   expect((await storeStatistics(db)).months).toMatchObject([{ rows: 2_000 }]);
-}, 30_000);
+});

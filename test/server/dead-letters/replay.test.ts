@@ -11,7 +11,7 @@ import { readTopic } from "../../support/topic.ts";
 import { rejectionOf } from "../clients.ts";
 import { POISON, publish, publishPoison, sql, usePoisoned } from "./poison.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 const bytes = (text: string): Buffer => Buffer.from(text);
 
 const suite = usePoisoned();

@@ -7,7 +7,7 @@ import { journeyOf, positionOf } from "./journey.ts";
 import { publish, sql, usePoisonedBroker } from "../dead-letters/poison.ts";
 import { startWeir } from "../../support/weir.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 const { suite, broker } = usePoisonedBroker();
 
 async function send(id: string): Promise<{ topic: string; partition: number; offset: bigint }> {

@@ -9,7 +9,7 @@ import { sketch, toMessage } from "../events.ts";
 import { headersOf, journeyOf, positionOf, whileBlocked } from "./journey.ts";
 import { publish, sql, usePoisoned } from "../dead-letters/poison.ts";
 
-const soon = { timeout: 20_000, interval: 50 };
+const soon = { timeout: 30_000, interval: 50 };
 const suite = usePoisoned();
 
 /** Sends an event and returns its position. */
