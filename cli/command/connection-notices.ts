@@ -4,14 +4,17 @@ export function connectionNotices(url: string): {
   onOpen: () => void;
 } {
   let isLost = false;
+  let hasOpened = false;
   return {
     onLost({ message }) {
-      if (!isLost) process.stderr.write(`Lost the connection to ${url}, retrying: ${message}\n`);
+      const what = hasOpened ? "Lost the connection" : "Cannot connect";
+      if (!isLost) process.stderr.write(`${what} to ${url}, retrying: ${message}\n`);
       isLost = true;
     },
     onOpen() {
-      if (isLost) process.stderr.write(`Reconnected to ${url}.\n`);
+      if (isLost) process.stderr.write(`${hasOpened ? "Reconnected" : "Connected"} to ${url}.\n`);
       isLost = false;
+      hasOpened = true;
     },
   };
 }

@@ -26,7 +26,7 @@ export function define(command: WeirCommand): void {
   command
     .description(
       "Follow events as they are stored, until Ctrl-C. Each event appears once, in order per key. By default, it starts " +
-        "with events stored from now on.\n\n" +
+        "with events stored after it has connected.\n\n" +
         "On a terminal, prints a table. Otherwise prints one JSON CloudEvent per line. If the connection breaks or the " +
         "server stops, it says so on standard error and resumes automatically.",
     )
@@ -68,15 +68,20 @@ async function tail(options: Options, filter = ""): Promise<number> {
   const resumePoint = createResumePoint(output, cursor);
   /** While an event is being written, `events.cursor` is already past it. */
   let isWriting = false;
+  let hasFailed = false;
   const events = client.tail({
     filter,
     cursor,
     last,
     fromTime: from && toDate(from),
     withData,
-    onLost,
+    onLost(error) {
+      hasFailed = true;
+      onLost(error);
+    },
     onOpen() {
       onOpen();
+      if (hasFailed && events.cursor === undefined && from === undefined) printLateStart(options);
       // The tail sets its cursor just after this callback returns.
       queueMicrotask(() => resumePoint.advance(events.cursor));
     },
@@ -84,7 +89,7 @@ async function tail(options: Options, filter = ""): Promise<number> {
   });
   const printResumeHint = (): void => {
     if (!isWriting) resumePoint.advance(events.cursor);
-    printCursor(resumePoint.position, "To resume");
+    printCursor(options, resumePoint.position, "To resume");
     process.stderr.write(resumePoint.note);
   };
   try {
@@ -100,7 +105,7 @@ async function tail(options: Options, filter = ""): Promise<number> {
     const code =
       error instanceof TailError ? reportWeirError(error.answer, what) : reportFailure(error, what);
     const oldest = error instanceof TailError ? error.oldestCursor : undefined;
-    if (oldest !== undefined) printCursor(oldest, "To start at the oldest available event");
+    if (oldest !== undefined) printCursor(options, oldest, "To start at the oldest available event");
     else if (code === 3) printResumeHint();
     return code;
   }
@@ -108,7 +113,22 @@ async function tail(options: Options, filter = ""): Promise<number> {
   return output.end(0);
 }
 
-function printCursor(cursor: string | undefined, purpose: string): void {
-  if (cursor !== undefined)
-    process.stderr.write(`${purpose}, run the same command with --cursor ${cursor}\n`);
+/** Without a cursor or a time, the starting position is chosen when the first stream opens. */
+function printLateStart(options: Options): void {
+  const launchTime = new Date(performance.timeOrigin).toISOString();
+  const missed = options.last === undefined ? "are not shown" : "may not all be shown";
+  process.stderr.write(
+    `The tail starts only now, so events stored while it was connecting ${missed}. ` +
+      `To see them, ${rerunWith(options, `--from ${launchTime}`)}\n`,
+  );
+}
+
+function printCursor(options: Options, cursor: string | undefined, purpose: string): void {
+  if (cursor !== undefined) process.stderr.write(`${purpose}, ${rerunWith(options, `--cursor ${cursor}`)}\n`);
+}
+
+/** Says how to run the command from another starting point, which conflicts with --last and --from. */
+function rerunWith({ last, from }: Options, start: string): string {
+  if (last === undefined && from === undefined) return `run the same command with ${start}`;
+  return `run the same command without ${last === undefined ? "--from" : "--last"} and with ${start}`;
 }

@@ -27,7 +27,7 @@ export interface TailOptions {
   /**
    * Starts each partition at the first event accepted at or after this time, which may be at most 60 s in the future.
    * Everything later on the log follows, including replayed events that were accepted earlier. By default a tail starts
-   * with events stored from now on.
+   * with events stored after its first stream opens, which is later than the call if Weir is unavailable.
    */
   readonly fromTime?: Date | undefined;
   /** Starts with this many of the newest matching events (1 to 1,000), oldest first. */

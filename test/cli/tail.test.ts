@@ -1,9 +1,11 @@
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { once } from "node:events";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";
+import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from "vitest";
 
 import { type FaultProxy, startFaultProxy } from "../sdk/fault-proxy.ts";
 import { openTail, useTails } from "../server/tail/tailing.ts";
@@ -76,6 +78,33 @@ test("writes one line per event across a broken connection, and prints the curso
   expect((await again.ended).code).toBe(0);
 }, 180_000);
 
+test("says that it starts late if its first stream fails, and how to see the earlier events", async () => {
+  const down = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
+  await once(down, "listening");
+  onTestFinished(() => {
+    proxy.target(suite.weir.baseUrl);
+    down.close();
+  });
+  proxy.target(`http://127.0.0.1:${(down.address() as AddressInfo).port}`);
+  writeFileSync(join(folder, "notices"), "");
+  const notices = (): string => readFileSync(join(folder, "notices"), "utf8");
+  const env = { WEIR_URL: proxy.baseUrl, WEIR_TOKEN: suite.token };
+  const late = startCommand(["tail", "source = /late"], { cwd: folder, env, shell: 'exec "$@" 2> notices' });
+  await expect.poll(notices, STARTUP).toMatch(/^Cannot connect to /);
+  await suite.store({ source: "/late", id: "1" });
+  proxy.target(suite.weir.baseUrl);
+  await expect.poll(notices, STARTUP).toMatch(/^Connected to .*\n.* are not shown\. .* with --from \S+\n/m);
+  late.kill("SIGINT");
+  await late.ended;
+
+  const again = await start("source = /late", "--from", /--from (\S+)/.exec(notices())![1]!);
+  await expect.poll(() => idsOf(again.written), STARTUP).toEqual(["1"]);
+  again.kill("SIGINT");
+  expect((await again.ended).stderr).toMatch(
+    /^To resume, run the same command without --from and with --cursor /,
+  );
+}, 180_000);
+
 test("resumes without gaps if the reader exits with data left in the pipe", async () => {
   execFileSync("mkfifo", [join(folder, "pipe")]);
   const starting = startBy('exec "$@" > pipe', "source = /pipe", "--cursor", await now());
@@ -129,6 +158,7 @@ test("prints a cursor that resumes without gaps after a full disk", async () => 
   const { code, stderr } = await startCommand(["tail", "source = /full", "--last", "1"], full).ended;
   expect(code).toBe(3);
   expect(stderr).toContain("Cannot write to standard output: ENOSPC");
+  expect(stderr).toContain("run the same command without --last and with --cursor");
   const again = await start("source = /full", "--cursor", /--cursor (\S+)/.exec(stderr)![1]!);
   await expect.poll(() => idsOf(again.written)).toEqual(["1"]);
   again.kill("SIGTERM");
