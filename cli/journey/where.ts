@@ -69,6 +69,10 @@ async function where(options: Options, nameOrSource: string, id?: string): Promi
     const weirError = weirErrorOf(error);
     if (weirError === undefined || !hasCode(weirError, Code.NotFound)) throw error;
     process.stderr.write(`${weirError.message}\n`);
+    if (at === undefined)
+      process.stderr.write(
+        "To look in Kafka, add --at TOPIC/PARTITION/OFFSET with the position from the event's receipt.\n",
+      );
     return 1;
   }
 }

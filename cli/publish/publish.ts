@@ -13,6 +13,7 @@ import { repeated, timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { Code, hasCode, reportFailure } from "../command/failure.ts";
+import { formatPosition } from "../command/layout.ts";
 import { formatTimestamp, type Timestamp } from "../command/time.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { jsonLine } from "../command/json.ts";
@@ -95,7 +96,7 @@ async function publish(options: Options): Promise<number> {
 
 /** The receipt does not tell a conflict from a delay, but the journey does. */
 async function explainNotStored(client: WeirClient, name: string, position: LogPosition): Promise<string> {
-  const where = `weir where ${name}`;
+  const where = `weir where ${name} --at ${formatPosition(position)}`;
   // The lookup needs the scope events.read, which a producer's token may lack.
   const journey = await client.search
     .getEventJourney({ name, position }, { timeoutMs: JOURNEY_TIMEOUT_MS })

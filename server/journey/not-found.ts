@@ -71,11 +71,11 @@ export async function notFound(
       ? `The consumer lag is unknown: ${ranges === undefined ? "Kafka did not return the log end offsets" : "the consumer group has no checkpoint for some partitions"}.`
       : waiting === 0n
         ? "All records in the topic have been consumed."
-        : `${waiting} records have not been consumed yet, and the event may be one of them. Retry later, or pass the position from its receipt.`,
+        : `${waiting === 1n ? "1 record has" : `${waiting} records have`} not been consumed yet, and ${mayBeAmong(waiting)}. Retry later, or pass the position from its receipt.`,
     ...(unread === 0n
       ? []
       : [
-          `${unread} records were skipped without being read (the consumer group was restarted, or Kafka deleted them first), and the event may be one of them. Pass the position from its receipt to check.`,
+          `${unread === 1n ? "1 record was" : `${unread} records were`} skipped without being read (because of a restart of the consumer group, or Kafka's retention), and ${mayBeAmong(unread)}. Pass the position from its receipt to check.`,
         ]),
     ...(removed.hasRemovedEvents && month !== undefined
       ? [`Retention has removed old events. The earliest month that is kept is ${month}.`]
@@ -97,6 +97,10 @@ export async function notFound(
       ...(others > 0 && { other_times: String(others) }),
     },
   });
+}
+
+function mayBeAmong(records: bigint): string {
+  return records === 1n ? "it may be the event" : "the event may be one of them";
 }
 
 /**

@@ -19,4 +19,6 @@ test("--wait says that a conflict will never be stored, if the token may read th
   ]);
   expect(reader).toEqual({ code: 1, stdout, stderr: expect.stringContaining("never be stored") as string });
   expect(writer).toEqual({ code: 1, stdout, stderr: expect.stringContaining("or conflicts") as string });
+  for (const { stderr } of [reader, writer])
+    expect(stderr).toMatch(new RegExp(`run: weir where events/%2Fshop:1 --at ${weir.topic}/\\d+/\\d+\n$`));
 }, 120_000);

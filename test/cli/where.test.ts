@@ -66,6 +66,7 @@ test("exits with 1 for an unknown event, and with 2 for invalid arguments", asyn
   const unseen = await run("/shop", "none");
   expect([unseen.code, unseen.stdout]).toEqual([1, ""]);
   expect(unseen.stderr).toContain("was not found among stored events");
+  expect(unseen.stderr).toContain("add --at TOPIC/PARTITION/OFFSET");
   expect((await run("/shop", "order 1", "--time", "1970-01-01T00:00:00Z")).code).toBe(1);
   for (const args of [
     [],

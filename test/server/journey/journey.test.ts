@@ -327,10 +327,10 @@ describe("an event in flight", () => {
     const before = await send({ source: "/d", id: "before", partitionkey: "d" });
     await untilLines("events/%2Fd:before", 2);
     await whileBlocked(suite.weir.databaseUrl, async () => {
-      const [first, second] = [
-        await send({ source: "/d", id: "first", partitionkey: "d" }, "x"),
-        await send({ source: "/d", id: "second", partitionkey: "d" }, "y"),
-      ];
+      const first = await send({ source: "/d", id: "first", partitionkey: "d" }, "x");
+      const one = await rejectionOf(suite.clients.search.getEventJourney({ name: "events/%2Fd:first" }));
+      expect(one.message).toContain("1 record has not been consumed yet, and it may be the event.");
+      const second = await send({ source: "/d", id: "second", partitionkey: "d" }, "y");
       const journey = await journeyOf(suite.clients, { name: "events/%2Fd:second", position: second });
       expect(journey.lines).toEqual([`accepted ${positionOf(second)} from alice`]);
       expect(journey.inFlight).toMatchObject([
