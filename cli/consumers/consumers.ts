@@ -68,7 +68,7 @@ export function define(command: WeirCommand): void {
   command
     .description(
       "Show and control consumer groups across all workers. A paused or stopped group stays that way even if workers " +
-        "or servers restart. Without --json, each command also prints the equivalent buf curl command.",
+        "or servers restart. Without --json, each command that succeeds also prints the equivalent buf curl command.",
     )
     .defaultSubcommand("list")
     .helpCommand(false)
@@ -164,14 +164,14 @@ async function display(
   render: (call: { readonly signal?: AbortSignal }) => Promise<string>,
 ): Promise<number> {
   if (!options.watch) {
+    const text = await render({});
     printCurl(options, curl);
-    await openOutput().write(await render({}));
+    await openOutput().write(text);
     return 0;
   }
   using stop = stopOnSignals();
   const output = openOutput(stop.signal);
   const header = output.isTerminal && !options.json ? CLEAR_SCREEN + curl : "";
-  if (header === "") printCurl(options, curl);
   const signal = AbortSignal.any([stop.signal, output.closed]);
   const describeError = (error: unknown): string => {
     const weirError = weirErrorOf(error);
@@ -182,11 +182,9 @@ async function display(
     return "";
   };
   // The first response proves that the arguments are valid, so later failures are treated as transient.
-  for (
-    let text = await render({ signal });
-    !signal.aborted;
-    text = await render({ signal }).catch(describeError)
-  ) {
+  let text = await render({ signal });
+  if (header === "") printCurl(options, curl);
+  for (; !signal.aborted; text = await render({ signal }).catch(describeError)) {
     await output.write(options.json ? text : `${header}${text}\n`);
     await sleep(WATCH_INTERVAL_MS, undefined, { signal }).catch(() => undefined);
   }
@@ -195,21 +193,21 @@ async function display(
 
 async function act(context: Context, [, rpc, method]: (typeof ACTIONS)[number]): Promise<number> {
   const { client, name, waitSeconds } = context;
-  printCurl(context.options, curlOf(context, rpc, { name, wait: `${waitSeconds}s` }));
   const response = await client[method]({ name, wait: toDuration(waitSeconds) }, timeoutOf(context));
+  printCurl(context.options, curlOf(context, rpc, { name, wait: `${waitSeconds}s` }));
   const text = `${response.changed ? "" : "Nothing to change.\n"}${describeConsumer(consumerOf(response))}`;
   await context.print([response], text);
   return 0;
 }
 
 async function restart(context: Context): Promise<number> {
-  const { client, group, name, waitSeconds, options, print } = context;
+  const { client, group, name, waitSeconds, options } = context;
   const { target, json } = parseTarget(options.to);
   const response = await client.restartConsumer({ name, target, dryRun: true });
   const request = { name, ...json, wait: `${waitSeconds}s`, dry_run: options.dryRun === true };
-  printCurl(options, curlOf(context, "RestartConsumer", request));
+  const print = printAfterCurl(context, curlOf(context, "RestartConsumer", request));
   return runPlan(
-    context,
+    { ...context, print },
     { response, text: describePlan(response.seeks), isEmpty: false },
     group,
     async () => {
@@ -221,13 +219,22 @@ async function restart(context: Context): Promise<number> {
 }
 
 async function clearCheckpoints(context: Context): Promise<number> {
-  const { client, group, name, options, print } = context;
+  const { client, group, name, options } = context;
   const response = await client.clearCheckpoints({ name, dryRun: true });
-  printCurl(options, curlOf(context, "ClearCheckpoints", { name, dry_run: options.dryRun === true }));
+  const request = { name, dry_run: options.dryRun === true };
+  const print = printAfterCurl(context, curlOf(context, "ClearCheckpoints", request));
   const text = describeCleared(response.cleared);
-  return runPlan(context, { response, text, isEmpty: false }, group, async () => {
+  return runPlan({ ...context, print }, { response, text, isEmpty: false }, group, async () => {
     await print([await client.clearCheckpoints({ name, dryRun: false })], "Checkpoints cleared.\n");
   });
+}
+
+/** Returns a `print` that first prints the buf curl command, which therefore appears only with a result. */
+function printAfterCurl({ options, print }: Context, curl: string): Context["print"] {
+  return (messages, text) => {
+    printCurl(options, curl);
+    return print(messages, text);
+  };
 }
 
 function printCurl({ json }: Context["options"], curl: string): void {

@@ -136,7 +136,7 @@ function offsetsAhead(group: string, ahead: readonly Checkpoint[], committed: Co
     reason: "OFFSETS_AHEAD",
     message:
       `The Kafka offsets of ${formatConsumerName(group)} are ahead of its checkpoints, so clearing them would skip records. ` +
-      `Nothing was cleared. Call RestartConsumer with the target "stored" to reset the offsets. (${details.slice(0, 3).join("; ")}${more}.)`,
+      `Nothing was cleared. Call RestartConsumer with the target "stored" (weir consumers restart --to stored) to reset the offsets. (${details.slice(0, 3).join("; ")}${more}.)`,
   });
 }
 
@@ -144,6 +144,6 @@ function hasMembers(group: string, why: string): ConnectError {
   return toConnectError({
     code: Code.FailedPrecondition,
     reason: "GROUP_HAS_MEMBERS",
-    message: `${formatConsumerName(group)} ${why}. Stop it with StopConsumer first. Nothing was cleared.`,
+    message: `${formatConsumerName(group)} ${why}. Stop it with StopConsumer (weir consumers stop) first. Nothing was cleared.`,
   });
 }

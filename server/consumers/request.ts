@@ -42,15 +42,15 @@ export function notFound(group: string): ConnectError {
   return toConnectError({
     code: Code.NotFound,
     reason: "CONSUMER_NOT_FOUND",
-    message: `The consumer group ${quote(group)} was not found. Use ListConsumers to see the known groups.`,
+    message: `The consumer group ${quote(group)} was not found. Use ListConsumers (weir consumers list) to see the known groups.`,
   });
 }
 
 const REJECTIONS: Readonly<Record<GroupRejection, string>> = {
   CONSUMER_STOPPED:
-    "is stopped. Use StartConsumer to continue at its current offsets, or RestartConsumer to choose others",
+    "is stopped. Use StartConsumer (weir consumers start) to continue at its current offsets, or RestartConsumer (weir consumers restart) to choose others",
   RESTART_OPEN:
-    "is being restarted. Follow the progress with GetConsumer, or abandon the restart with StopConsumer",
+    "is being restarted. Follow the progress with GetConsumer (weir consumers show), or abandon the restart with StopConsumer (weir consumers stop)",
   RESTART_ENDED: "is no longer being restarted",
 };
 

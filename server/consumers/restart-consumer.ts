@@ -189,7 +189,7 @@ function restartFailed(
     reason,
     message:
       `The restart of ${group} failed at the step ${step}: ${error}. The group is stopped. ` +
-      "Fix the cause and call RestartConsumer again, or call StartConsumer to continue at the current offsets.",
+      "Fix the cause and restart it again, or call StartConsumer (weir consumers start) to continue at the current offsets.",
     metadata: { restart_step: step },
     ...(isUnavailable && { retryAfterMs: 1_000 }),
   });

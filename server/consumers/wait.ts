@@ -76,7 +76,7 @@ function notReached(group: string, { control, members, restart }: GroupRecord): 
     code: Code.DeadlineExceeded,
     reason: "DEADLINE_EXCEEDED",
     message:
-      `${formatConsumerName(group)} is ${status}. The command remains in effect; follow its progress with GetConsumer. ` +
+      `${formatConsumerName(group)} is ${status}. The command remains in effect; follow its progress with GetConsumer (weir consumers show). ` +
       (live.length === 0 ? "It has no live workers." : `${workers.slice(0, 5).join(", ")}.`) +
       (isHeld
         ? " The restart is waiting for the Kafka group to be empty. Dead workers drop out within seconds; foreign members must be stopped."

@@ -82,6 +82,19 @@ test("an action is idempotent, and prints the equivalent buf curl command", asyn
   expect((await run("pause", group, "--wait", "0")).stdout).toContain("Nothing to change.");
 });
 
+test("a rejected command names the command to use instead, and prints no buf curl command", async () => {
+  await run("stop", group, "--wait", "0");
+  const resumed = await run("resume", group, "--wait", "0");
+  expect(resumed).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining("weir consumers start") as string,
+  });
+  const unconfirmed = await run("restart", group, "--to", "latest");
+  for (const { stderr } of [resumed, unconfirmed, await run("show", "nobody")])
+    expect(stderr).not.toContain("buf curl");
+  expect((await run("restart", group, "--to", "latest", "--plan")).stderr).toContain("buf curl");
+});
+
 test("an action superseded while it waits exits with 1, and reports the new desired state", async () => {
   const { consumers: other } = createClients(weir.baseUrl, await weir.token({ sub: "bob" }));
   const name = `consumers/${group}`;
