@@ -63,8 +63,8 @@ export function define(command: WeirCommand): void {
     .option("--dry-run", "check the input without contacting Weir or writing any file")
     .option(
       "--refused <file>",
-      "a new file for refused records and their reasons, removed if it stays empty (default: FILE.refused.ndjson, or " +
-        "stdin.refused.ndjson for a pipe, numbered if the name is taken)",
+      "a new file for refused records and their reasons, removed if it stays empty (default: orders.refused.ndjson " +
+        "for orders.csv, or stdin.refused.ndjson for a pipe, numbered if the name is taken)",
     )
     .connectionOptions("the scope events.write")
     .exitCodes({
@@ -243,11 +243,11 @@ function summarize({ counts, before }: Ledger, ms: number): string {
   return `${plural(records - refused, "event")} acknowledged, ${formatCount(refused)} refused, ${speed}`;
 }
 
-/** For example, "in/orders.refused.ndjson" for "in/orders.csv". */
+/** For example, "in/orders.refused.ndjson" for "in/orders.csv", and also for "in/orders.refused-2.ndjson". */
 function refusedFileOf(name: string | undefined): string {
   if (name === undefined) return "stdin.refused.ndjson";
   const { dir, name: base } = parse(name);
-  return join(dir, `${base}.refused.ndjson`);
+  return join(dir, `${base.replace(/\.refused(-\d+)?$/, "")}.refused.ndjson`);
 }
 
 function isSystemError(error: unknown): error is NodeJS.ErrnoException {

@@ -148,8 +148,20 @@ test("reports a conflict across files, and accepts the corrected refused file", 
     /^a\.json: 1 event acknowledged, 0 refused.*\nb\.csv: 0 events acknowledged, 1 refused/,
   );
   write("b.refused.ndjson", read("b.refused.ndjson").replace('"record":"1;', '"record":"2;'));
-  expect(await weirRun(["send", "b.refused.ndjson"])).toMatchObject({ code: 0, stderr: "" });
+  expect(await weirRun(["send", "b.refused.ndjson"])).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/^[^\n]* until you delete them: b\.refused\.ndjson\n$/) as string,
+  });
   expect(Object.fromEntries(await logged(source))).toEqual({ 1: '{"number":1}', 2: "second" });
+});
+
+test("numbers the refused file of a refused file", async () => {
+  write("orders.refused.ndjson", "{}\n");
+  expect((await weirRun(["send", "orders.refused.ndjson"])).code).toBe(1);
+  expect((await weirRun(["send", "orders.refused-2.ndjson"])).code).toBe(1);
+  const names = ["orders.refused-2.ndjson", "orders.refused-3.ndjson", "orders.refused.ndjson"];
+  expect(readdirSync(folder).toSorted()).toEqual(names);
+  expect(read("orders.refused.ndjson")).toBe("{}\n");
 });
 
 test("keeps the refused files of earlier runs, and names them once nothing is refused", async () => {
