@@ -27,11 +27,21 @@ async function partition(months: readonly string[]): Promise<void> {
     logger: await createLogger({ name: "partition", level, format }),
   });
   if (months.length === 0) {
-    for (const { month, rows } of await listDefaultPartitionMonths(db))
-      process.stdout.write(`${month} ${rows}\n`);
+    const found = await listDefaultPartitionMonths(db);
+    for (const { month, rows } of found) process.stdout.write(`${month} ${rows}\n`);
+    process.stderr.write(
+      found.length === 0
+        ? "The default partition is empty, so there is nothing to move.\n"
+        : "Each line is a month and its number of rows in the default partition. To move them, run: weir partition MONTH\n",
+    );
   }
   for (const month of months) {
-    process.stdout.write(`${month} ${OUTCOMES[await ensureMonthlyPartition(db, month)]}\n`);
+    const outcome = await ensureMonthlyPartition(db, month);
+    process.stdout.write(`${month} ${OUTCOMES[outcome]}\n`);
+    if (outcome === "made")
+      process.stderr.write(
+        `Created the table partition for ${month}, and moved any rows of that month out of the default partition.\n`,
+      );
   }
 }
 

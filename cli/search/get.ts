@@ -9,6 +9,7 @@ import { withoutControls } from "../output/control-characters.ts";
 import { toJsonLine } from "../output/event-json.ts";
 import { openOutput } from "../output/output.ts";
 import { plural } from "../output/progress.ts";
+import { hidesText } from "./export-formats.ts";
 
 interface Options extends ConnectionOptions {
   readonly time?: Timestamp;
@@ -48,7 +49,13 @@ async function get(options: Options, nameOrSource: string, id?: string): Promise
       name,
       ...(options.time && { time: options.time }),
     });
-    await output.write(output.isTerminal && !options.json ? describeEvent(event!) : toJsonLine(event!));
+    const isJson = !output.isTerminal || options.json === true;
+    const text = isJson ? toJsonLine(event!) : describeEvent(event!);
+    await output.write(text);
+    if (isJson && hidesText(event!, text))
+      process.stderr.write(
+        "The event has its text in data_base64, which keeps every byte. To read it, add: | jq -r .data_base64 | base64 -d\n",
+      );
     for (const time of otherTimes)
       process.stderr.write(
         `Another event has the same name. To see it, add --time ${formatTimestamp(time)}\n`,

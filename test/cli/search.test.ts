@@ -260,3 +260,10 @@ describe("weir export", () => {
     });
   });
 });
+
+test("get says how to read text that it prints in base64", async () => {
+  const run = await start("get", "/cli", "e1").ended;
+  expect(run.code).toBe(0);
+  expect(linesOf(run)).toMatchObject([{ id: "e1", data_base64: expect.any(String) as string }]);
+  expect(run.stderr).toContain("jq -r .data_base64 | base64 -d");
+});

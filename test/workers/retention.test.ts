@@ -256,17 +256,28 @@ test("npm run partition lists the months in the default partition, and moves a m
   await using db = openDatabase(database.url);
   for (const time of ["2001-02-03T00:00:00Z", "2001-02-04T00:00:00Z", "2003-01-01T00:00:00Z"])
     await insert(db, time, new Date(time));
+  let notes = "";
   const run = async (...args: readonly string[]): Promise<string> => {
-    const { stdout } = await promisify(execFile)(process.execPath, ["workers/partition.ts", ...args], {
-      cwd: join(import.meta.dirname, "../.."),
-      env: { PATH: process.env["PATH"], WEIR_DATABASE_URL: database.url },
-    });
+    const { stdout, stderr } = await promisify(execFile)(
+      process.execPath,
+      ["workers/partition.ts", ...args],
+      {
+        cwd: join(import.meta.dirname, "../.."),
+        env: { PATH: process.env["PATH"], WEIR_DATABASE_URL: database.url },
+      },
+    );
+    notes = stderr;
     return stdout;
   };
   expect(await run()).toBe("2001-02 2\n2003-01 1\n");
   expect(await run("2001-02", "2001-03")).toBe("2001-02 made\n2001-03 made\n");
+  expect(notes).toContain("Created the table partition for 2001-03");
   expect(await run("2001-02")).toBe("2001-02 is there already\n");
   expect(await run()).toBe("2003-01 1\n");
+  expect(notes).toContain("run: weir partition MONTH");
+  await run("2003-01");
+  expect(await run()).toBe("");
+  expect(notes).toContain("nothing to move");
   expect((await db.pool.query("select from events.event_2001_02")).rowCount).toBe(2);
   await expect(run("2001-13")).rejects.toThrow("Invalid month: 2001-13");
 });
