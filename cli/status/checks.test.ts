@@ -1,11 +1,16 @@
-import { create } from "@bufbuild/protobuf";
 import { expect, test } from "vitest";
 
-import { ConsumerSchema, ConsumerState } from "../../sdk/gen/weir/admin/v1/consumer_pb.ts";
+import { type Consumer, ConsumerState } from "../../sdk/admin.ts";
 import { checkConsumers } from "./checks.ts";
 
-const runningWith = (...members: { error?: string; gone?: boolean }[]) =>
-  checkConsumers([create(ConsumerSchema, { observedState: ConsumerState.RUNNING, lag: 1n, members })]);
+function runningWith(...members: { error?: string; gone?: boolean }[]) {
+  const consumer = {
+    observedState: ConsumerState.RUNNING,
+    lag: 1n,
+    members: members.map((member) => ({ error: "", gone: false, ...member })),
+  };
+  return checkConsumers([consumer as Consumer]);
+}
 
 test("a running group has a problem if a live worker reports one", () => {
   expect(runningWith({}, { error: "PostgreSQL is slow" }, { error: "PostgreSQL is slow" })).toMatchObject([
