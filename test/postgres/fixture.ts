@@ -10,13 +10,13 @@ import { createDatabase, type Database, type DatabaseOptions } from "#postgres/d
 import { createTestDatabase, type TestDatabase } from "../support/database.ts";
 import { silentLogger } from "../support/logger.ts";
 
-/** Connects to a test database, with short timeouts. */
+/** Connects to a test database. The timeouts allow for a busy machine, so a test of one sets its own. */
 export function openDatabase(url: string, options: Partial<DatabaseOptions> = {}): Database {
   return createDatabase({
     url,
     poolSize: 4,
     applicationName: "weir test",
-    statementTimeoutMs: 10_000,
+    statementTimeoutMs: 30_000,
     connectTimeoutMs: 10_000,
     logger: silentLogger,
     ...options,

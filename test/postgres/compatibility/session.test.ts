@@ -55,7 +55,7 @@ test("transactions are read committed and durable, and have only Weir's timeouts
     transaction_isolation: "read committed",
     synchronous_commit: "on",
     gin_fuzzy_search_limit: "0",
-    statement_timeout: "10s",
+    statement_timeout: "30s",
     lock_timeout: "0",
     transaction_timeout: "0",
     idle_session_timeout: "0",
@@ -79,7 +79,7 @@ test.each(["the URL", "PGOPTIONS"])(
     await using db = openDatabase(database.url + query, { settings: { jit: "off" } });
     const expected = {
       jit: "off",
-      statement_timeout: "10s",
+      statement_timeout: "30s",
       application_name: "weir test",
       work_mem: "7MB",
       synchronous_commit: "remote_apply",

@@ -154,7 +154,7 @@ describe("a selection", () => {
     const filter = filterOf("partition < 2 time >= 2026-11-01T00:00:10Z offset < 30");
     const of = selection({ filter, order: "oldest", limit: 7 });
     const all = await everyPage(suite.db, of);
-    const expected = (await everyPage(suite.db, { ...of, filter: undefined, limit: MANY })).filter(
+    const expected = (await everyPage(suite.db, { ...of, filter: undefined, limit: 2_000 })).filter(
       ({ partition, time, offset }) => partition < 2 && time >= 1_793_491_210_000_000n && offset < 30n,
     );
     expect(all.map(positionOf)).toEqual(expected.map(positionOf));
