@@ -11,6 +11,7 @@ import { findProgram } from "../deploy/programs.ts";
 import { environment, startLauncher } from "../dev/launcher.ts";
 import { publish } from "../server/dead-letters/poison.ts";
 import { createServiceFolder } from "../support/local-services.ts";
+import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
 import { type Example, EXAMPLES } from "./examples.ts";
 import { type Block, blocksOf, ROOT } from "./markdown.ts";
 
@@ -89,10 +90,7 @@ describe.skipIf(findProgram("--version", ["psql"]) === undefined)("the manual", 
     symlinkSync(join(ROOT, "cli/weir.mjs"), join(cwd, "bin/weir"));
 
     const [data, port] = [join(cwd, ".weir"), await freePort()];
-    const launcher = startLauncher(data, {
-      WEIR_PORT: String(port),
-      WEIR_READ_DATABASE_STATEMENT_TIMEOUT: "20s",
-    });
+    const launcher = startLauncher(data, { ...RELAXED_LIMITS, WEIR_PORT: String(port) });
     stack.defer(async () => {
       launcher.kill("SIGTERM");
       await launcher.ended;

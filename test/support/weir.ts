@@ -8,6 +8,7 @@ import { inject } from "vitest";
 import { type Child, startChild, untilReady } from "../../dev/process/child.ts";
 import { createTestDatabase } from "./database.ts";
 import { longestToken } from "./issuer.ts";
+import { RELAXED_LIMITS } from "./relaxed-limits.ts";
 import { deleteTopics } from "./topic.ts";
 
 /** Options for a suite's Weir. By default it gets new topics and a new database. */
@@ -59,13 +60,6 @@ export const ALL_SCOPES =
 const ROOT = join(import.meta.dirname, "../..");
 const START_TIMEOUT_MS = 60_000;
 
-/** A busy machine can exceed the default limits, so a test of one sets its own. Benchmarks keep the defaults. */
-const RELAXED_LIMITS = {
-  WEIR_READ_DATABASE_STATEMENT_TIMEOUT: "20s",
-  WEIR_SEARCH_QUEUE_WAIT: "20s",
-  WEIR_ADMIN_QUEUE_WAIT: "20s",
-};
-
 /** Starts a Weir; disposing of it stops it and removes its topics, database and files. */
 export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
   await using stack = new AsyncDisposableStack();
@@ -95,6 +89,7 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
     WEIR_JWT_ALGORITHM: "HS256",
     WEIR_JWT_SECRET: secret,
     WEIR_STOP_DELAY: "0s",
+    // Benchmarks keep the defaults.
     ...(process.env["VITEST"] !== undefined && RELAXED_LIMITS),
     ...options.env,
   };
