@@ -2,7 +2,7 @@ import { AttemptOutcome } from "../../sdk/deliveries.ts";
 import { duration, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
-import { formatDuration, fromMillis } from "../command/duration.ts";
+import { fromMillis } from "../command/duration.ts";
 import { time } from "../command/layout.ts";
 import { EXIT_CODES } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
@@ -32,8 +32,6 @@ const ACTIONS = [
 
 /** For calls that wait for the endpoint, whose own timeout is at most a minute. */
 const ENDPOINT_CALL = { timeoutMs: 70_000 };
-
-const DEFAULT_OVERLAP_MS = 24 * 3_600_000;
 
 /** Defines `weir subscriptions` and its subcommands. */
 export function define(command: WeirCommand): void {
@@ -137,16 +135,14 @@ async function rotateSecret(
   { client, options, print }: Context<{ overlap?: number }>,
   id: string,
 ): Promise<void> {
-  const { overlap: overlapMs = DEFAULT_OVERLAP_MS } = options;
-  const overlap = fromMillis(overlapMs);
+  const overlap = options.overlap === undefined ? undefined : fromMillis(options.overlap);
   const response = await client.subscriptions.rotateSecret({ name: subscriptionName(id), overlap });
   await print([response], describeSubscription(response.subscription!, response.secret));
   if (options.json) return;
-  const expiry = time(fromMillis(Date.now() + overlapMs));
   process.stderr.write(
-    overlapMs === 0
+    options.overlap === 0
       ? "The old key has expired.\n"
-      : `The old key expires in ${formatDuration(overlap)}, at ${expiry}. Until then, both keys sign each request.\n`,
+      : `The old key expires at ${time(response.oldKeyExpireTime)}. Until then, both keys sign each request.\n`,
   );
 }
 

@@ -26,6 +26,7 @@ import { toAttemptMessage } from "../deliveries/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/durations.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
+import { fromMillis } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { found } from "./errors.ts";
 import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
@@ -180,12 +181,13 @@ export function createSubscriptionService(
       const overlapMs = readDuration(overlap, "overlap", { min: 0, max: 7 * DAY_MS }, violations) ?? DAY_MS;
       const id = idOf(name);
       valueOf(violations.result(() => overlapMs));
-      const { result: secret, subscription } = await change(id, context, async (locked) => {
-        const { secret: created, ...stored } = setup.rotate(locked.subscription, overlapMs);
+      const { result, subscription } = await change(id, context, async (locked) => {
+        const expiresAt = Date.now() + overlapMs;
+        const { secret, ...stored } = setup.rotate(locked.subscription, expiresAt);
         await updateSubscription(locked, stored);
-        return created;
+        return { secret, oldKeyExpireTime: fromMillis(expiresAt) };
       });
-      return { secret, subscription };
+      return { ...result, subscription };
     },
 
     async testSubscription({ name }, context) {

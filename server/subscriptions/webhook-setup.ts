@@ -36,8 +36,8 @@ export interface WebhookSetup {
   prepare(request: PrepareRequest, signal: AbortSignal): Promise<Prepared>;
   /** The stored header values, by lower-case name. */
   headersOf(subscription: SubscriptionRow): Readonly<Record<string, string>>;
-  /** Adds a new signing key. The older ones sign for at most `overlapMs` more. */
-  rotate(subscription: SubscriptionRow, overlapMs: number): Prepared;
+  /** Adds a new signing key. The older ones expire by `oldKeysExpireAt`, in milliseconds since 1970. */
+  rotate(subscription: SubscriptionRow, oldKeysExpireAt: number): Prepared;
   sendTest(subscription: SubscriptionRow, signal: AbortSignal): Promise<Attempt>;
 }
 
@@ -118,13 +118,13 @@ export function createWebhookSetup({ client, keyring, origin }: Webhooks): Webho
 
     headersOf: (subscription) => open(subscription).secrets.headers,
 
-    rotate(subscription, overlapMs) {
+    rotate(subscription, oldKeysExpireAt) {
       const { destination, secrets } = open(subscription);
       const now = Date.now();
       const keys = secrets.keys
         .map(({ secret, expiresAt = Infinity }) => ({
           secret,
-          expiresAt: Math.min(expiresAt, now + overlapMs),
+          expiresAt: Math.min(expiresAt, oldKeysExpireAt),
         }))
         .filter(({ expiresAt }) => expiresAt > now);
       if (keys.length >= MAX_SIGNING_KEYS)

@@ -56,9 +56,7 @@ describe("weir subscriptions", () => {
       retry: { delays: ["1s", "300s", "300s"] },
       webhook: { url: receiver.url, timeout: "2s" },
     });
-    expect((await weir("subscriptions rotate-secret shop")).stderr).toMatch(
-      /^The old key expires in 1d, at /,
-    );
+    expect((await weir("subscriptions rotate-secret shop")).stderr).toMatch(/^The old key expires at \d{4}-/);
     const { secret } = await json<{ secret: string }>("subscriptions rotate-secret shop --overlap 0");
     expect(await json("subscriptions test shop")).toMatchObject({ httpStatus: 200 });
     const { headers, body } = receiver.requests[0]!;

@@ -1,5 +1,6 @@
 import { createPublicKey, verify } from "node:crypto";
 import { readFileSync } from "node:fs";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { Webhook } from "standardwebhooks";
 import { Webhook as SvixWebhook } from "svix";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -50,7 +51,11 @@ describe("signatures", () => {
       return receiver.requests.at(-1)!;
     };
     const first = await deliver("a");
-    const { secret: second } = await api().rotateSecret({ name: hook.name });
+    const sentAt = Date.now();
+    const { secret: second, oldKeyExpireTime } = await api().rotateSecret({ name: hook.name });
+    const rotatedAt = timestampMs(oldKeyExpireTime!) - 24 * 3_600_000;
+    expect(rotatedAt).toBeGreaterThanOrEqual(sentAt);
+    expect(rotatedAt).toBeLessThanOrEqual(Date.now());
     const during = await deliver("b");
     const { secret: third } = await api().rotateSecret({ name: hook.name, overlap: millis(0) });
     const after = await deliver("c");
