@@ -108,7 +108,7 @@ function batchResponse(admitted: readonly Admitted[]): HttpResponse {
   if (primary === undefined) return jsonResponse(200, body);
   // The violations belong to one event and appear in its result.
   const { violations: _, ...failure } = primary;
-  const message = `None of the ${String(failures.length)} events was accepted. See results for each reason. One of them: ${failure.message}`;
+  const message = `No event was accepted. See results for each reason. One of them: ${failure.message}`;
   const error = toConnectError({ ...failure, message });
   const { status, headers } = toHttpResponse(error);
   if (failures.length === admitted.length) {
