@@ -23,6 +23,11 @@ export function openDatabase(url: string, options: Partial<DatabaseOptions> = {}
   });
 }
 
+/** The same database, with the main pool in place of the probe connection, whose timeouts are fixed at one second. */
+export function withoutProbeTimeout(db: Database): Database {
+  return { ...db, probes: db.pool };
+}
+
 /** Gives the suite its own migrated database and a pool. */
 export function useDatabase(): { readonly url: string; readonly db: Database } {
   let database: TestDatabase;

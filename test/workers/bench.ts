@@ -44,12 +44,15 @@ export interface Bench extends AsyncDisposable {
   rows(): Promise<number>;
 }
 
-/** Overrides for a worker. */
+/** Overrides for a worker. The default timeouts allow for a busy machine, so a test of one sets its own. */
 export interface WorkOptions {
   /** Another URL for the database, such as a proxy's. */
   readonly databaseUrl?: string;
   readonly statementTimeoutMs?: number;
+  readonly connectTimeoutMs?: number;
   readonly deadLetters?: string;
+  /** How long publishing a dead letter may take. */
+  readonly publishTimeoutMs?: number;
   /** Wraps the handler that the consumer calls. */
   readonly wrap?: (persist: Persist) => Persist;
 }
@@ -155,8 +158,8 @@ function startWorker(
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
   const db = openDatabase(databaseUrl, {
-    connectTimeoutMs: 3_000,
-    statementTimeoutMs: options.statementTimeoutMs ?? 10_000,
+    connectTimeoutMs: options.connectTimeoutMs ?? 10_000,
+    statementTimeoutMs: options.statementTimeoutMs ?? 30_000,
   });
   const letters = { name: deadLetters, partitions: 1 };
   const producer = kafkaClient.createProducer({
@@ -164,7 +167,7 @@ function startWorker(
     topics: [{ ...letters, maxMessageBytes: DEAD_LETTERS.maxMessageBytes }],
     log,
     telemetry,
-    publishTimeoutMs: 2_000,
+    publishTimeoutMs: options.publishTimeoutMs ?? 20_000,
   });
   const parts: PersistOptions = {
     db,

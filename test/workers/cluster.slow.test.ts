@@ -19,7 +19,7 @@ async function unaccounted(bench: Bench): Promise<bigint> {
     topic,
   })) {
     const range = { group, topic, partition, from: 0n, to, logSince };
-    sum += (await accountFor(bench.db, range, AbortSignal.timeout(10_000))).unaccounted;
+    sum += (await accountFor(bench.db, range, AbortSignal.timeout(60_000))).unaccounted;
   }
   return sum;
 }

@@ -93,7 +93,7 @@ async function expectAllStored(): Promise<void> {
     const { duplicates, unaccounted, contradicted, skipped } = await accountFor(
       bench.db,
       range,
-      AbortSignal.timeout(10_000),
+      AbortSignal.timeout(60_000),
     );
     expect([duplicates, unaccounted, contradicted, skipped]).toEqual([0n, 0n, 0n, 0n]);
   }
@@ -296,5 +296,7 @@ test("a worker that is suspended during a restart is fenced when it resumes, and
   process.kill(worker!.child.pid, "SIGCONT");
   await expect.poll(liveMembers, soon).toMatchObject([{ state: "RUNNING", generation }]);
   await expectAllStored();
-  expect((await worker!.metrics('weir_persist_records_total{outcome="redelivered"}'))[0]).toBeGreaterThan(0);
+  await expect
+    .poll(async () => (await worker!.metrics('weir_persist_records_total{outcome="redelivered"}'))[0], soon)
+    .toBeGreaterThan(0);
 }, 120_000);

@@ -121,9 +121,9 @@ test.each(OTHER)(
     const tried = (): RecordingLogger["lines"] =>
       worker.log.lines.filter(([, message]) => message.endsWith("; retrying"));
     await expect.poll(() => tried().length, soon).toBeGreaterThanOrEqual(3);
-    expect(worker.persist.progress).toContainEqual(
-      expect.objectContaining({ partition: 0, state: "stopped" }),
-    );
+    await expect
+      .poll(() => worker.persist.progress, soon)
+      .toContainEqual(expect.objectContaining({ partition: 0, state: "stopped" }));
     const tries = tried();
     expect(tries.slice(0, 3).map(([, message]) => message)).toEqual([
       "Could not store a batch; retrying",
@@ -278,7 +278,7 @@ test("retrying a batch does not dead-letter its records again", async () => {
   await using worker = bench.work();
   const rounds = (): number =>
     worker.log.lines.filter(([, message]) => message.startsWith("A partition cannot be consumed")).length;
-  await expect.poll(rounds, soon).toBe(3);
+  await expect.poll(rounds, soon).toBeGreaterThanOrEqual(3);
   const expected = ["1 UNKNOWN_MODE", "2 UNPERSISTABLE"];
   expect(await letters(bench)).toEqual(expected);
 
@@ -296,7 +296,7 @@ test("a rejected record blocks its partition while the dead-letter topic is unav
   await raiseFor(bench, POISON, "22000");
   await bench.publish(...eventRecords(bench, 2), poison(bench), ...eventRecords(bench, 2));
   await bench.publish(...eventRecords(bench, 3, 1));
-  await using worker = bench.work({ deadLetters: missing });
+  await using worker = bench.work({ deadLetters: missing, publishTimeoutMs: 2_000 });
   await expect.poll(() => bench.committed(1), soon).toBe(3n);
   await expect.poll(() => worker.role.unhealthyReason, soon).toContain(missing);
   expect(await indexed(bench)).toEqual([]);

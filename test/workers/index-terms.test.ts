@@ -95,8 +95,13 @@ test("the role merges repeatedly, and reports the pending bytes and its errors",
     return line === undefined ? undefined : Number(line.split(" ")[1]);
   };
   await expect.poll(pending, soon).toBe(0);
+  // A value lasts for only one round, so polling could miss it. Every round acquires a connection.
+  const reported: Promise<number | undefined>[] = [];
+  db.pool.on("acquire", () => void reported.push(pending()));
   await store(db, 500);
-  await expect.poll(pending, soon).toBeGreaterThan(0);
+  await expect
+    .poll(async () => (await Promise.all(reported)).some((bytes = 0) => bytes > 0), soon)
+    .toBe(true);
   await expect.poll(pending, soon).toBe(0);
   await db.pool.query("alter index events.event_terms_idx rename to other_idx");
   await expect.poll(() => role.unhealthyReason, soon).toMatch(/event_terms_idx/);

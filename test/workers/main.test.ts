@@ -23,7 +23,7 @@ test("stores events, reports that it is ready, and shuts down cleanly", async ()
       },
       dependencies: { kafka: { ready: true }, postgresql: { ready: true } },
     });
-  expect((await fetch(`${workers.url}/readyz`)).status).toBe(200);
+  await expect.poll(async () => (await fetch(`${workers.url}/readyz`)).status, soon).toBe(200);
   expect(await (await fetch(`${workers.url}/healthz`)).json()).toEqual({ status: "ok" });
   const metrics = await fetch(`${workers.url}/metrics`);
   expect(metrics.headers.get("content-type")).toBe("text/plain; version=0.0.4; charset=utf-8");

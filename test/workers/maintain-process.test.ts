@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
+import { ensureMonthlyPartition, ensurePartitions } from "#postgres/schema/partitions.ts";
 
 import { createDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
@@ -18,6 +18,8 @@ test("a worker process applies WEIR_RETENTION and restores missing rows of the d
   await bench.db.pool.query("delete from consumer.dead_letter");
   await ensureMonthlyPartition(bench.db, "2020-01");
   await ensureMonthlyPartition(bench.db, "2020-02");
+  // There is one only if the month has changed since the test run began.
+  const added = await ensurePartitions(bench.db, new Date());
   await using _worker = await startWorkerProcess(bench, {
     WEIR_WORKER_ROLES: "maintain",
     WEIR_RETENTION: "13mo",
@@ -30,7 +32,7 @@ test("a worker process applies WEIR_RETENTION and restores missing rows of the d
   await expect
     .poll(() => count("pg_class where relname like 'event_2020_%' and relkind = 'r'"), soon)
     .toBe(0);
-  expect(await count("pg_inherits where inhparent = 'events.event'::regclass")).toBe(9);
+  expect(await count("pg_inherits where inhparent = 'events.event'::regclass")).toBe(9 + added.length);
 });
 
 test("a worker process reports the unresolved dead letters", async () => {

@@ -105,7 +105,7 @@ test("updates the rollups, and reports their lag and failures", async () => {
   expect(await running.metric("weir_store_rollups_lag")).toBeUndefined();
   await db.pool.query("alter table events.other rename to rollup");
   await expect.poll(() => running.metric("weir_store_rollups_lag"), soon).toBe(0);
-  expect(running.role.unhealthyReason).toBeUndefined();
+  await expect.poll(() => running.role.unhealthyReason, soon).toBeUndefined();
   expect((await db.pool.query("select count::int from events.rollup where kind = 0")).rows).toEqual([
     { count: 2 },
   ]);
@@ -114,7 +114,7 @@ test("updates the rollups, and reports their lag and failures", async () => {
 test("reports a database outage, exports no stale metrics during it, and recovers", async () => {
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
-  await using db = openDatabase(proxy.url, { connectTimeoutMs: 500 });
+  await using db = openDatabase(proxy.url);
   await proxy.cut();
   await using running = maintain(db, () => new Date("2031-03-15T12:00:00Z"));
   await expect.poll(() => running.role.unhealthyReason, soon).toMatch(/ECONNREFUSED|connect/i);

@@ -49,7 +49,11 @@ test("a database outage stops the partition without dead-lettering anything, unt
 test("a database that accepts connections but never responds counts as unavailable", async () => {
   await using bench = await openBench();
   await using proxy = await createProxy(bench.databaseUrl);
-  await using worker = bench.work({ databaseUrl: proxy.url, statementTimeoutMs: 500 });
+  await using worker = bench.work({
+    databaseUrl: proxy.url,
+    statementTimeoutMs: 500,
+    connectTimeoutMs: 3_000,
+  });
   await expect.poll(() => worker.persist.progress, soon).toMatchObject([{ state: "assigned" }]);
   proxy.silence();
   await bench.publish(...eventRecords(bench, 5));
@@ -77,7 +81,6 @@ test("a worker started during a database outage begins once the database is back
 test("an unavailable dead-letter topic blocks only the partition that needs it", async () => {
   await using bench = await openBench(2);
   const missing = bench.broker.name("missing");
-  await using worker = bench.work({ deadLetters: missing });
   const poison = {
     topic: bench.events,
     partition: 0,
@@ -87,6 +90,7 @@ test("an unavailable dead-letter topic blocks only the partition that needs it",
     timestamp: Date.now(),
   };
   await bench.publish(...eventRecords(bench, 3, 0), poison, ...eventRecords(bench, 5, 1));
+  await using worker = bench.work({ deadLetters: missing, publishTimeoutMs: 2_000 });
   await expect.poll(() => bench.committed(1), soon).toBe(5n);
   await expect
     .poll(() => worker.persist.progress, soon)

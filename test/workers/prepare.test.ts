@@ -6,7 +6,7 @@ import { loadConfig } from "#runtime/config.ts";
 
 import { prepare } from "../../workers/prepare.ts";
 import { type Broker, brokerConnection, createRecordingLogger, openBroker } from "../kafka/broker.ts";
-import { createProxy, openDatabase } from "../postgres/fixture.ts";
+import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
 import { createEmptyDatabase } from "../support/database.ts";
 import { kafkaClient } from "../support/kafka-client.ts";
 
@@ -32,7 +32,7 @@ test("prepares a new database and new topics, and changes nothing the second tim
   await using database = await createEmptyDatabase();
   const topics = topicSettings();
   await using _topics = broker.owning(topics.events, topics.deadLetters);
-  const options = { databaseUrl: database.url, admin: broker.admin, topics, waitMs: 10_000 };
+  const options = { databaseUrl: database.url, admin: broker.admin, topics, waitMs: 50_000 };
   const log = createRecordingLogger();
   expect(await prepare({ ...options, log })).toEqual([]);
   const said = log.lines.map(([, message]) => message);
@@ -46,7 +46,7 @@ test("prepares a new database and new topics, and changes nothing the second tim
   );
   expect(said).toContain("A topic has only one replica: losing its disk loses the log");
   await using db = openDatabase(database.url);
-  expect(await pendingMigrations(db)).toEqual([]);
+  expect(await pendingMigrations(withoutProbeTimeout(db))).toEqual([]);
   expect((await broker.admin.describeTopics([topics.events, topics.deadLetters])).size).toBe(2);
 
   const again = createRecordingLogger();
@@ -62,7 +62,7 @@ test("waits for services that are still starting", async () => {
   await using _topics = broker.owning(topics.events, topics.deadLetters);
   await proxy.cut();
   const log = createRecordingLogger();
-  const preparing = prepare({ databaseUrl: proxy.url, admin: broker.admin, topics, waitMs: 20_000, log });
+  const preparing = prepare({ databaseUrl: proxy.url, admin: broker.admin, topics, waitMs: 50_000, log });
   await expect.poll(() => log.lines.map(([, message]) => message)).toContain("Waiting for PostgreSQL");
   await proxy.restore();
   expect(await preparing).toEqual([]);

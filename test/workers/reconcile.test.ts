@@ -199,13 +199,10 @@ test("reads the records behind an open transaction once it ends", async () => {
   await transaction.commit();
   // Brokers acknowledge a commit before every partition has its marker.
   await expect
-    .poll(
-      async () => {
-        await reconcile(NOW, NEVER);
-        return (await index(bench)).length;
-      },
-      { timeout: 10_000 },
-    )
+    .poll(async () => {
+      await reconcile(NOW, NEVER);
+      return (await index(bench)).length;
+    })
     .toBe(3);
   expect(await count("foreign")).toBe(1);
 });

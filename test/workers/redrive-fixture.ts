@@ -14,7 +14,7 @@ import { readTopic } from "../support/topic.ts";
 import { accepted, type Bench, eventRecord } from "./bench.ts";
 
 /** Polling options for a redrive's progress. */
-export const soon = { timeout: 25_000, interval: 25 };
+export const soon = { timeout: 40_000, interval: 25 };
 
 /** A producer for one topic. The caller disposes of it. */
 export function createProducer(
@@ -81,7 +81,7 @@ export function run(bench: Bench, change: Partial<RedriveRoleOptions> = {}): Run
     topics: [{ name: bench.events, maxMessageBytes }],
     log,
     telemetry,
-    publishTimeoutMs: 2_000,
+    publishTimeoutMs: 20_000,
   });
   const role = createRedriveRole({
     db: bench.db,

@@ -38,7 +38,7 @@ test("replays and marks every dead letter once and in order, except those create
   expect(done.endedAt).toBeGreaterThan(done.startedAt);
   expect(await replayedIds(bench)).toEqual(upTo(1_200));
   expect(await unreplayed(bench)).toBe(3);
-  expect(await running.metric('weir_redrive_letters_total{outcome="replayed"}')).toBe(1_200);
+  await expect.poll(() => running.metric('weir_redrive_letters_total{outcome="replayed"}'), soon).toBe(1_200);
 });
 
 test("uses PostgreSQL's clock, not the workers', to decide which dead letters existed at its start", async () => {
@@ -125,11 +125,10 @@ test("pausing, resuming and cancelling take effect within one chunk", async () =
   await using _running = run(bench);
   const replayed = async (): Promise<number> => (await currentRedrive(bench, redrive)).counts.REPLAYED ?? 0;
   await expect.poll(replayed, soon).toBeGreaterThan(0);
-  const before = await replayed();
-  await controlRedrive(bench.db, bench.group, redrive.id, "PAUSED");
+  const before = await controlRedrive(bench.db, bench.group, redrive.id, "PAUSED");
   await expect.poll(async () => (await currentRedrive(bench, redrive)).owner, soon).toBeUndefined();
   const paused = await replayed();
-  expect(paused - before).toBeLessThanOrEqual(10);
+  expect(paused - before!.counts.REPLAYED!).toBeLessThanOrEqual(10);
   expect((await replayedIds(bench)).length).toBe(paused);
   await controlRedrive(bench.db, bench.group, redrive.id, "RUNNING");
   await expect.poll(replayed, soon).toBeGreaterThan(paused);
@@ -193,22 +192,18 @@ test("waits while Kafka accepts nothing, reports the dead letter and the reason,
   await using bench = await openBench();
   await letters(bench, 40);
   const redrive = await start(bench, { maxPerSecond: 10 });
-  let isUnavailable = false;
+  let isUnavailable = true;
   await using producer = createProducer(bench, bench.events);
   await using _running = run(bench, {
     producer: {
-      // From the middle of a chunk, publish to a topic that does not exist.
+      // From the middle of the second chunk, publish to a topic that does not exist.
       publish: (record, signal) =>
         producer.publish(
-          isUnavailable && idOf(record).endsWith("5") ? { ...record, topic: "not-there" } : record,
+          isUnavailable && idOf(record) === "15" ? { ...record, topic: "not-there" } : record,
           signal,
         ),
     },
   });
-  await expect
-    .poll(async () => (await currentRedrive(bench, redrive)).counts.REPLAYED ?? 0, soon)
-    .toBeGreaterThan(0);
-  isUnavailable = true;
   await expect
     .poll(async () => (await currentRedrive(bench, redrive)).error, soon)
     .toMatch(
@@ -217,7 +212,7 @@ test("waits while Kafka accepts nothing, reports the dead letter and the reason,
   const { state, cursor, failures } = await currentRedrive(bench, redrive);
   expect(state).toBe("RUNNING");
   expect(failures).toBeGreaterThan(0);
-  expect(cursor!.offset % 10n).toBe(9n);
+  expect(cursor!.offset).toBe(9n);
   isUnavailable = false;
   await expect.poll(async () => (await currentRedrive(bench, redrive)).state, soon).toBe("COMPLETED");
   expect(await currentRedrive(bench, redrive)).toMatchObject({ error: undefined, counts: { REPLAYED: 40 } });
@@ -255,7 +250,7 @@ test("counts and skips records that Kafka rejects or that are too large to repla
     'select "offset" from consumer.dead_letter where replayed_at is null order by "offset"',
   );
   expect(rows.map(({ offset }) => Number(offset))).toEqual(left);
-  expect(await running.metric('weir_redrive_letters_total{outcome="too_large"}')).toBe(1);
+  await expect.poll(() => running.metric('weir_redrive_letters_total{outcome="too_large"}'), soon).toBe(1);
   expect(await running.metric('weir_redrive_letters_total{outcome="refused"}')).toBe(4);
   expect(running.lines().filter((line) => line.includes("the redrive skips it"))).toHaveLength(4);
 });

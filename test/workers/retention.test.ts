@@ -105,6 +105,8 @@ test("decides that a partition has expired without scanning its rows", async () 
   await using database = await createTestDatabase();
   await using db = openDatabase(database.url, { poolSize: 1 });
   await ensureMonthlyPartition(db, "2020-01");
+  // Autovacuum's reads would be counted too.
+  await db.pool.query("alter table events.event_2020_01 set (autovacuum_enabled = off)");
   await db.pool.query(
     `insert into events.event (occurred_at, receive_time, stored_at, "offset", partition, data_size, source, id, type, topic, principal, terms, extensions, tags)
      select '2020-01-10', '2020-01-10', '2020-01-10', n, 0, 0, '/old', n, 'old', 'events', 'alice', '{}', '{}', '{}' from generate_series(1, 50000) as n`,
@@ -223,7 +225,7 @@ test("an open reader delays retention, which is retried", async () => {
     reader.release();
   }
   await expect.poll(() => running.metric("weir_store_partitions_detached"), soon).toBe(3);
-  expect(running.unhealthyReason).toBeUndefined();
+  await expect.poll(() => running.unhealthyReason, soon).toBeUndefined();
 });
 
 test("deletes expired duplicate rows and keeps the others", async () => {

@@ -2,7 +2,7 @@ import { expect, test, vi } from "vitest";
 
 import { createSchemaGate } from "../../workers/schema-gate.ts";
 import { createRecordingLogger } from "../kafka/broker.ts";
-import { createProxy, openDatabase } from "../postgres/fixture.ts";
+import { createProxy, openDatabase, withoutProbeTimeout } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
@@ -11,7 +11,7 @@ test("waits for an unavailable database, logs each reason once, and then continu
   await using database = await createTestDatabase();
   await using proxy = await createProxy(database.url);
   await proxy.cut();
-  await using db = openDatabase(proxy.url);
+  await using db = withoutProbeTimeout(openDatabase(proxy.url));
   const query = vi.spyOn(db.probes, "query");
   const log = createRecordingLogger();
   const gate = createSchemaGate(db, log);
@@ -35,7 +35,7 @@ test("waits for an unavailable database, logs each reason once, and then continu
 
 test("accepts a newer schema with a warning, both at startup and while running", async () => {
   await using database = await createTestDatabase();
-  await using db = openDatabase(database.url);
+  await using db = withoutProbeTimeout(openDatabase(database.url));
   const apply = (name: string): Promise<unknown> =>
     db.pool.query("insert into migration.applied (name, sha256) values ($1, '')", [name]);
   await apply("9998_later.sql");

@@ -11,6 +11,7 @@ import { runInProcess } from "../cli/command.ts";
 import { openBroker } from "../kafka/broker.ts";
 import { publish, sql } from "../server/dead-letters/poison.ts";
 import { startWeir } from "../support/weir.ts";
+import { holdBack } from "../postgres/hold-back.ts";
 import { accepted, type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
@@ -222,10 +223,14 @@ test("a recreated topic fails its partition even if the new log is longer, and a
   expect(await bench.checkpoint(0)).toBe(6n);
   expect(await bench.rows()).toBe(4);
 
-  await bench.db.pool.query(
-    /update consumer\.checkpoint [^;]*;/.exec(worker.role.unhealthyReason ?? "")?.[0] ?? "",
-  );
-  expect(await audited(bench)).toMatchObject({ stored: 0n, unaccounted: [] });
+  {
+    // The worker may retry at any moment.
+    await using _storing = await holdBack(bench.db, "events.event", "insert");
+    await bench.db.pool.query(
+      /update consumer\.checkpoint [^;]*;/.exec(worker.role.unhealthyReason ?? "")?.[0] ?? "",
+    );
+    expect(await audited(bench)).toMatchObject({ stored: 0n, unaccounted: [] });
+  }
   await expect.poll(() => bench.checkpoint(0), { ...soon, timeout: 40_000 }).toBe(8n);
   expect(await audited(bench)).toEqual({ stored: 6n, duplicates: 1n, deadLetters: 1n, unaccounted: [] });
   expect(await bench.rows()).toBe(10);
@@ -280,7 +285,7 @@ async function audited(bench: Bench): Promise<unknown> {
   const accounts = await accountFor(
     bench.db,
     { ...range, logSince: known.logSince },
-    AbortSignal.timeout(9_000),
+    AbortSignal.timeout(60_000),
   );
   const { stored, duplicates, deadLetters, unaccountedRanges: unaccounted } = accounts;
   return { stored, duplicates, deadLetters, unaccounted };
