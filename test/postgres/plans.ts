@@ -1,5 +1,8 @@
 import { type Database } from "#postgres/db/pool.ts";
 import type pg from "pg";
+import { beforeAll, vi } from "vitest";
+
+import { useDatabase } from "./fixture.ts";
 
 /** A node of an executed plan, as auto_explain reports it. */
 export interface PlanNode {
@@ -11,6 +14,18 @@ export interface PlanNode {
   readonly "Actual Rows": number;
   readonly "Rows Removed by Filter"?: number;
   readonly Plans?: readonly PlanNode[];
+}
+
+/**
+ * Like {@link useDatabase}, for a suite that depends on the planner's statistics. The planner does without the newest
+ * events if reading them takes half a second, so `AbortSignal.timeout` never fires in such a suite.
+ */
+export function useDatabaseWithFullStatistics(): ReturnType<typeof useDatabase> {
+  beforeAll(() => {
+    const timeout = vi.spyOn(AbortSignal, "timeout").mockImplementation(() => new AbortController().signal);
+    return () => timeout.mockRestore();
+  });
+  return useDatabase();
 }
 
 const ENABLE_AUTO_EXPLAIN = `

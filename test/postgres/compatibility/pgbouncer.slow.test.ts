@@ -66,7 +66,7 @@ describe.skipIf(isSkipped)("PgBouncer in session mode", () => {
 
   it("cancels the right backend when a read is aborted", async () => {
     await using db = openDatabase(pooler.url, { statementTimeoutMs: 600_000 });
-    await db.probes.query("select 1");
+    await expect.poll(() => db.probes.query("select 1")).toBeDefined();
     const abort = new AbortController();
     const reading = read(db, { text: "select pg_sleep(600)" }, abort.signal).catch((error: unknown) => error);
     const sleeping = `select from pg_stat_activity where usename = current_user and wait_event = 'PgSleep'`;

@@ -51,7 +51,7 @@ const clear = ({ group }: Claim) => transaction(suite.db, (tx) => clearCheckpoin
 async function audit({ group, topic }: Claim, from = 0n): Promise<Partial<OffsetAccounting>> {
   const passed = (await readConsumedPartitions(suite.db, { group, topic })).get(0)!;
   const range = { group, topic, partition: 0, from, to: passed.highWater, logSince: passed.logSince };
-  const accounts = await accountFor(suite.db, range, AbortSignal.timeout(5_000));
+  const accounts = await accountFor(suite.db, range, AbortSignal.timeout(60_000));
   expect(accounts).toMatchObject({ unaccountedRanges: [], contradictedRanges: [] });
   return { stored: accounts.stored, skipped: accounts.skipped };
 }

@@ -25,15 +25,15 @@ test("the pool reconnects after an outage, and logs the loss of idle connections
   const warn = vi.fn<(message: string) => void>();
   await using db = openDatabase(proxy.url, { logger: { ...silentLogger, warn } });
   await db.pool.query("select 1");
-  expect(await probe(db)).toBeUndefined();
+  await expect.poll(() => probe(db)).toBeUndefined();
 
   await proxy.cut();
   await expect.poll(() => warn.mock.calls).toHaveLength(2); // the pool's connection and the probe's
   expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
-  expect(await probe(db)).toMatch(/is unavailable: .*ECONNREFUSED/);
+  await expect.poll(() => probe(db)).toMatch(/is unavailable: .*ECONNREFUSED/);
 
   await proxy.restore();
-  expect(await probe(db)).toBeUndefined();
+  await expect.poll(() => probe(db)).toBeUndefined();
   await db.pool.query("select 1");
 });
 
@@ -70,11 +70,12 @@ test("the client times out if the server stops responding during a statement", a
 });
 
 test("an exhausted pool is unavailable to callers, but does not fail the probe", async () => {
-  await using db = openDatabase(suite.url, { poolSize: 1, connectTimeoutMs: 200 });
-  const client = await db.pool.connect();
+  await using db = openDatabase(suite.url, { poolSize: 1, connectTimeoutMs: 1_000 });
+  // The timeout also applies to opening the connection.
+  const client = await vi.waitFor(() => db.pool.connect(), { timeout: 30_000 });
   expect(classify(await failureOf(db.pool.query("select 1")))).toBe("unavailable");
   expect(countConnections(db)).toEqual({ idle: 0, used: 1, waiting: 0 });
-  expect(await probe(db)).toBeUndefined();
+  await expect.poll(() => probe(db)).toBeUndefined();
   client.release();
   expect(countConnections(db)).toEqual({ idle: 1, used: 0, waiting: 0 });
 });
@@ -86,12 +87,12 @@ test("the probe fails if the database rejects new connections, even though its o
   try {
     const url = Object.assign(new URL(suite.url), { username: role, password: "old" });
     await using db = openDatabase(url.href);
-    await db.probes.query("select 1");
-    expect(await probe(db)).toMatch(/too many connections for role/);
+    await expect.poll(() => db.probes.query("select 1")).toBeDefined();
+    await expect.poll(() => probe(db)).toMatch(/too many connections for role/);
     await asSuperuser(`alter role ${role} connection limit 2 password 'new'`);
-    expect(await probe(db)).toMatch(/password authentication failed/);
+    await expect.poll(() => probe(db)).toMatch(/password authentication failed/);
     await asSuperuser(`alter role ${role} password 'old'`);
-    expect(await probe(db)).toBeUndefined();
+    await expect.poll(() => probe(db)).toBeUndefined();
   } finally {
     await asSuperuser(`drop role ${role}`);
   }

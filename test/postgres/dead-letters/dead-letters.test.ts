@@ -43,7 +43,7 @@ beforeAll(async () => {
       ('2026-11-01T00:00:10Z', 5, 0, 3, 'dlq', 'no JSON', 'k', 'abc'), ('2100-01-01', 6, 1, null, 'dlq', 'no value', null, null),
       ('2026-11-01T00:00:10Z', 7, 0, 3, 'other', 'of another', null, null)`);
   await suite.db.pool.query("analyze consumer.dead_letter; analyze consumer.foreign_letter");
-}, 60_000);
+});
 
 function selection(of: Partial<DeadLetterSelection> = {}): DeadLetterSelection {
   return {

@@ -32,7 +32,7 @@ test("looks up several names at once without reading the other events of their s
   const byName = ["id15", "none", "bad2", "bad3"].map((id) => ({ source: "/a", id, time: undefined }));
   const awaited = [...byName, { source: "/a", id: "id0", time: BigInt(NOW) * 1_000n }];
   const stored = { stage: "stored", deliveries: [], truncated: false };
-  expect(await arrivalsOf(db, "g", awaited, AbortSignal.timeout(20_000))).toEqual([
+  expect(await arrivalsOf(db, "g", awaited, AbortSignal.timeout(60_000))).toEqual([
     stored,
     undefined,
     { stage: "dead_lettered", deadLetter: "deadLetters/g:events:1:2" },

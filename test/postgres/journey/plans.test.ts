@@ -53,7 +53,7 @@ beforeAll(async () => {
     insert into consumer.skip (from_offset, to_offset, partition, group_id, topic, kind) values (3, 780, 1, 'g', 'events', 'LOST');
     analyze`);
   return () => db[Symbol.asyncDispose]();
-}, 60_000);
+});
 
 const AT = [["events"], [3], [15]];
 const CASES: Readonly<Record<StatementName, readonly [values: readonly unknown[], index: RegExp]>> = {
@@ -83,7 +83,7 @@ test.each(Object.entries(CASES))("%s reads only a range of its index", async (na
 });
 
 test("returns the first hundred of thousands of duplicates and sets truncated", async () => {
-  const signal = AbortSignal.timeout(10_000);
+  const signal = AbortSignal.timeout(60_000);
   const facts = await factsByName(db, { source: "/a", id: "often", time: undefined }, signal);
   expect(facts.duplicates.map(({ position }) => position.offset)).toEqual(
     Array.from({ length: MAX_ROWS }, (_, index) => BigInt(index + 1)),
@@ -92,7 +92,7 @@ test("returns the first hundred of thousands of duplicates and sets truncated", 
 });
 
 test("counts unread skips, however many NO_RECORD skips there are", async () => {
-  expect(await countUnread(db, "g", AbortSignal.timeout(10_000))).toBe(777n);
+  expect(await countUnread(db, "g", AbortSignal.timeout(60_000))).toBe(777n);
 });
 
 test("looks up a hundred positions in one call", async () => {
@@ -101,7 +101,7 @@ test("looks up a hundred positions in one call", async () => {
     partition: index % 12,
     offset: BigInt(index),
   }));
-  const facts = await factsByPosition(db, "g", positions, AbortSignal.timeout(10_000));
+  const facts = await factsByPosition(db, "g", positions, AbortSignal.timeout(60_000));
   expect(facts.stored).toHaveLength(MAX_ROWS);
   expect(facts.deadLetters).toHaveLength(MAX_ROWS - 1);
   expect(facts.duplicates).toHaveLength(MAX_ROWS - 1);

@@ -6,7 +6,7 @@ import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { createProgressHints, PROGRESS_CHANNEL } from "#postgres/log/progress-hints.ts";
 
 import { silentLogger } from "../../support/logger.ts";
-import { createProxy, openDatabase, useDatabase } from "../fixture.ts";
+import { createProxy, openDatabase, useDatabase, withoutProbeTimeout } from "../fixture.ts";
 
 const suite = useDatabase();
 const cleanUp: (() => PromiseLike<void>)[] = [];
@@ -61,7 +61,7 @@ describe("progress hints", () => {
     const updates: string[] = [];
     client.on("notification", ({ payload }) => updates.push(payload ?? ""));
     await client.query(`listen ${PROGRESS_CHANNEL}`);
-    const hints = createProgressHints(suite.db, silentLogger);
+    const hints = createProgressHints(withoutProbeTimeout(suite.db), silentLogger);
     hints.passed(3, 7n);
     await expect.poll(() => updates).toEqual(["3:7"]);
     for (let offset = 1; offset <= 1_000; offset += 1) {
@@ -75,7 +75,7 @@ describe("progress hints", () => {
 
   test("are dropped if they cannot be sent", async () => {
     const proxy = await createProxy(suite.url);
-    const db = openDatabase(proxy.url);
+    const db = withoutProbeTimeout(openDatabase(proxy.url, { poolSize: 1 }));
     cleanUp.push(
       () => proxy[Symbol.asyncDispose](),
       () => db[Symbol.asyncDispose](),
@@ -99,7 +99,7 @@ describe("progress", () => {
     await expect.poll(() => updates.at(-1)).toEqual(new Map([[0, 5n]]));
     await untilListening();
     await moveTo("hinted", 1, 9);
-    createProgressHints(suite.db, silentLogger).passed(1, 9n);
+    createProgressHints(withoutProbeTimeout(suite.db), silentLogger).passed(1, 9n);
     await expect.poll(() => updates.at(-1)?.get(1)).toBe(9n);
   });
 
@@ -120,7 +120,7 @@ describe("progress", () => {
     await moveTo("lost", 0, 3);
     await proxy.restore();
     await expect.poll(() => updates.at(-1)?.get(0)).toBe(3n);
-    expect(log.info).toHaveBeenCalledWith("Receiving PostgreSQL notifications again");
+    await expect.poll(() => log.info).toHaveBeenCalledWith("Receiving PostgreSQL notifications again");
   });
 
   test("runs no queries while there are no followers", async () => {

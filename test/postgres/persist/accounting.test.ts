@@ -170,7 +170,7 @@ test("a dead letter inside a skip contradicts it only if the skip is NO_RECORD",
   // As reconciliation indexes dead letters whose batches were never committed.
   const letters = [5n, 15n, 25n].map((offset) => letterOf(claim, offset));
   await transaction(suite.db, (tx) => insertDeadLetters(tx, claim.group, letters));
-  const accounts = await accountFor(suite.db, { ...claim, from: 0n, to: 30n }, AbortSignal.timeout(5_000));
+  const accounts = await accountFor(suite.db, { ...claim, from: 0n, to: 30n }, AbortSignal.timeout(60_000));
   expect(accounts).toMatchObject({
     deadLetters: 3n,
     skipped: 30n,

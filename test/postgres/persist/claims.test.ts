@@ -60,13 +60,16 @@ const failureOf = (work: Promise<unknown>): Promise<unknown> =>
     (error: unknown) => error,
   );
 const untilSomeoneWaits = (statement: string): Promise<void> =>
-  vi.waitFor(async () => {
-    const { rowCount } = await suite.db.pool.query(
-      "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock' and query like $1",
-      [`%${statement}%`],
-    );
-    expect(rowCount).toBe(1);
-  });
+  vi.waitFor(
+    async () => {
+      const { rowCount } = await suite.db.pool.query(
+        "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock' and query like $1",
+        [`%${statement}%`],
+      );
+      expect(rowCount).toBe(1);
+    },
+    { timeout: 30_000 },
+  );
 
 test("the first takeover finds no checkpoint, and the next finds what was stored", async () => {
   const partition = freshPartition();

@@ -124,7 +124,7 @@ test("a step that is killed midway changes nothing", async () => {
   );
   const waiting =
     "select pid from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock' and query like '%with offset_range%'";
-  await expect.poll(async () => (await db.pool.query(waiting)).rowCount, { timeout: 10_000 }).toBe(1);
+  await expect.poll(async () => (await db.pool.query(waiting)).rowCount).toBe(1);
   expect(await rollUp(db)).toBeUndefined();
   await db.pool.query(`select pg_terminate_backend(pid) from (${waiting}) as waiting`);
   expect(await broken).toBe("broken");

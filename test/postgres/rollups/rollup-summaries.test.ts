@@ -36,7 +36,7 @@ beforeAll(async () => {
   );
   await persistBatch(suite.db, claim, { events, deadLetters: [], skips: [], nextOffset: BigInt(EVENTS) });
   await suite.db.pool.query("analyze events.event");
-}, 60_000);
+});
 
 const facetsOf = (text: string): ReturnType<typeof facetEvents> =>
   facetEvents(suite.db, {

@@ -8,7 +8,7 @@ import { migrate, type MigrateOptions, MigrationError, pendingMigrations } from 
 
 import { createEmptyDatabase, createTestDatabase, type TestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
-import { openDatabase } from "../fixture.ts";
+import { openDatabase, withoutProbeTimeout } from "../fixture.ts";
 
 let database: TestDatabase;
 let client: pg.Client;
@@ -185,10 +185,12 @@ test("a database that is not UTF-8 is rejected", async () => {
 test("pending migrations are reported for an empty database, and none for a migrated one", async () => {
   await using db = openDatabase(database.url);
   const all = readdirSync(new URL("../../../migrations/", import.meta.url));
-  expect(await pendingMigrations(db)).toEqual(all.filter((name) => name.endsWith(".sql")).toSorted());
+  expect(await pendingMigrations(withoutProbeTimeout(db))).toEqual(
+    all.filter((name) => name.endsWith(".sql")).toSorted(),
+  );
   await using migrated = await createTestDatabase();
   await using other = openDatabase(migrated.url);
-  expect(await pendingMigrations(other)).toEqual([]);
+  expect(await pendingMigrations(withoutProbeTimeout(other))).toEqual([]);
 });
 
 test("Weir's migration files have unique numbers", () => {

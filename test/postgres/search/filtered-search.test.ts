@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test, vi } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
@@ -239,6 +239,8 @@ test.each([
 
 test("a page takes one statement, plus three for statistics on a process's first search", async () => {
   await using db = openDatabase(suite.url, { settings: SEARCH_SETTINGS, readOnly: true });
+  // Stops the clock by which the statistics expire.
+  using _clock = vi.spyOn(performance, "now").mockReturnValue(performance.now());
   const statements: string[] = [];
   const counted = countStatements(db, (text) => statements.push(text));
   const pageQuery = { filter: undefined, now: 0, order: "time desc", after: undefined, limit: 1 } as const;
@@ -298,7 +300,7 @@ function countStatements(db: Database, onStatement: (text: string) => void): Dat
 }
 
 test("an aborted read is cancelled in PostgreSQL, and its connection is reusable", async () => {
-  await using db = openDatabase(suite.url, { poolSize: 1, readOnly: true });
+  await using db = openDatabase(suite.url, { poolSize: 1, readOnly: true, applicationName: "aborted" });
   const holder = await suite.db.pool.connect();
   await holder.query("begin");
   await holder.query("lock table events.event in access exclusive mode");
@@ -307,7 +309,7 @@ test("an aborted read is cancelled in PostgreSQL, and its connection is reusable
   const search = searchEvents(db, pageQuery, controller.signal);
   const waiting = async (): Promise<number> => {
     const { rows } = await suite.db.pool.query<{ count: number }>(
-      "select count(*)::int as count from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'",
+      "select count(*)::int as count from pg_stat_activity where datname = current_database() and application_name = 'aborted' and wait_event_type = 'Lock'",
     );
     return rows[0]!.count;
   };
@@ -321,7 +323,8 @@ test("an aborted read is cancelled in PostgreSQL, and its connection is reusable
 });
 
 test("while one month is locked, other months are searchable, and a read that needs it reports the lock", async () => {
-  await using db = openDatabase(suite.url, { settings: SEARCH_SETTINGS, statementTimeoutMs: 1_000 });
+  // The lock is reported only if the statement reaches it within a tenth of the timeout.
+  await using db = openDatabase(suite.url, { settings: SEARCH_SETTINGS, statementTimeoutMs: 5_000 });
   const early = sketchEvent({ offset: 100_000n, time: "1999-01-01T00:00:00Z" });
   const recent = sketchEvent({ offset: 100_001n });
   await transaction(suite.db, (tx) => insertEvents(tx, [early, recent]));

@@ -42,7 +42,7 @@ beforeAll(async () => {
   await store(suite.db, await claim(suite.db), events, BigInt(EVENTS));
   await suite.db.pool.query("analyze events.event");
   while ((await groupRows(suite.db, { extensions: ["tenant"] }))!.lag > 0) continue;
-}, 60_000);
+});
 
 /** Runs a query over the matching rows directly in PostgreSQL. */
 async function select(what: string, filter: Filter | undefined): Promise<readonly object[]> {

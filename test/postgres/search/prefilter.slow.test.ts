@@ -16,13 +16,13 @@ import { mergeTerms } from "#postgres/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { recordStatements } from "../../support/recorded-statements.ts";
-import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
-import { plansOf, rowsRead } from "../plans.ts";
+import { openDatabase, sketchEvent } from "../fixture.ts";
+import { plansOf, rowsRead, useDatabaseWithFullStatistics } from "../plans.ts";
 
 // Conditions that the term index cannot serve, on enough events to trigger prefilters: 60,000 over six days that span a
 // month boundary.
 
-const suite = useDatabase();
+const suite = useDatabaseWithFullStatistics();
 
 const DAY = 86_400_000;
 const NOW = Date.parse(`${new Date().toISOString().slice(0, 7)}-04T00:00:00Z`);

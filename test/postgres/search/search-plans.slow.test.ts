@@ -18,13 +18,13 @@ import { mergeTerms } from "#postgres/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { recordStatements } from "../../support/recorded-statements.ts";
-import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
-import { type PlanNode, plansOf, rowsRead } from "../plans.ts";
+import { openDatabase, sketchEvent } from "../fixture.ts";
+import { type PlanNode, plansOf, rowsRead, useDatabaseWithFullStatistics } from "../plans.ts";
 
 // Checks which indexes serve typical searches, on a table large enough for it to matter: 60,000 events over 90 days.
 // The plans come from the exact statements that the search functions send.
 
-const suite = useDatabase();
+const suite = useDatabaseWithFullStatistics();
 
 /** Always well into the month: for a partition with only a few hours of events, any index would do. */
 const NOW = new Date().setUTCDate(20);

@@ -144,7 +144,7 @@ test("a missing event is undefined", async () => {
 test("listing events reads no payloads", async () => {
   await using db = openDatabase(suite.url, { poolSize: 1 }); // one connection, whose counters are flushed below
   const event = sketchEvent({ source: "/large", id: "x", offset: 0n, data: randomBytes(200_000) });
-  await insert([event]);
+  await transaction(db, (tx) => insertEvents(tx, [event]));
   const payloadBlocks = async (): Promise<number> => {
     await db.pool.query("select pg_stat_force_next_flush()");
     const { rows } = await db.pool.query<{ blocks: number }>(
@@ -171,5 +171,8 @@ test("searchEvents and getEvent fail with a timeout error at the pool's statemen
   await expect(getEvent(db, { source: "/a", id: "b" })).rejects.toBeInstanceOf(QueryTimeoutError);
   await holder.query("rollback");
   holder.release();
-  expect(await searchEvents(db, { ...ALL, order: "time", after: undefined, limit: 1 })).toHaveLength(1);
+  // On a busy machine, the short timeout can also end a search that is not blocked.
+  await expect
+    .poll(() => searchEvents(db, { ...ALL, order: "time", after: undefined, limit: 1 }))
+    .toHaveLength(1);
 });

@@ -13,10 +13,10 @@ import { countEvents } from "#postgres/search/summaries.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { recordStatements } from "../../support/recorded-statements.ts";
-import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
-import { plansOf, rowsRead } from "../plans.ts";
+import { openDatabase, sketchEvent } from "../fixture.ts";
+import { plansOf, rowsRead, useDatabaseWithFullStatistics } from "../plans.ts";
 
-const suite = useDatabase();
+const suite = useDatabaseWithFullStatistics();
 
 const MINUTE = 60_000;
 const DAY = 86_400_000;

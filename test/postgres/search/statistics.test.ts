@@ -10,10 +10,11 @@ import { countConnections, type Database } from "#postgres/db/pool.ts";
 import { storeStatistics } from "#postgres/search/planner/statistics.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { sketchEvent, useDatabase } from "../fixture.ts";
+import { sketchEvent } from "../fixture.ts";
+import { useDatabaseWithFullStatistics } from "../plans.ts";
 import { openRollupDatabase, sketches } from "../rollups/fixture.ts";
 
-const suite = useDatabase();
+const suite = useDatabaseWithFullStatistics();
 
 /** Stores events and flushes PostgreSQL's counters. */
 function insertCounted(db: Database, events: readonly StoredEvent[]): Promise<void> {
@@ -58,7 +59,7 @@ test("a new month is noticed and inherits the previous month's term frequencies"
   await db.pool.query("analyze events.event");
   expect(await frequencies()).toEqual([0.25]);
   await fill(0, 2_000);
-  await expect.poll(frequencies, { timeout: 15_000 }).toEqual([0.25, 0.25]);
+  await expect.poll(frequencies).toEqual([0.25, 0.25]);
 });
 
 test("estimates include many events with an identical time", async () => {
@@ -93,6 +94,6 @@ test("statistics are refreshed while nobody searches", async () => {
     sketches(0, 2_000, () => ({ time: new Date().toISOString() })),
   );
   await once(db.pool, "acquire");
-  await expect.poll(() => countConnections(db).used, { timeout: 15_000 }).toBe(0);
+  await expect.poll(() => countConnections(db).used).toBe(0);
   expect((await storeStatistics(db)).months).toMatchObject([{ rows: 2_000 }]);
 });
