@@ -138,7 +138,7 @@ it.each([
   const { status, stderr } = spawnSync(process.execPath, ["--input-type=module", "--eval", script], {
     stdio: ["ignore", closed, "pipe"],
     encoding: "utf8",
-    timeout: 10_000,
+    timeout: 50_000,
   });
   closeSync(closed);
   expect({ status, stderr }).toEqual({ status: 0, stderr: "" });

@@ -113,8 +113,18 @@ describe("a requested shutdown", () => {
   );
 
   it("treats a signal that the parent forwards as the same request", async () => {
-    const process = run(TWO_SERVICES);
-    await process.said("second runs");
+    const process = run(`
+      // By the program's clock the signals are 400 ms apart, and its service runs until both have arrived.
+      let signals = 0;
+      performance.now = () => signals * 400;
+      const both = new Promise((resolve) => process.on("SIGINT", () => ++signals === 2 && resolve()));
+      await root(async ({ resources, stopping }) => {
+        stopping.addEventListener("abort", () => say("not ready"));
+        resources.use(resource("pool"));
+        return [service("one", () => both)];
+      });
+    `);
+    await process.said("one runs");
     process.kill("SIGINT");
     await process.said("not ready");
     process.kill("SIGINT");
@@ -161,12 +171,18 @@ describe("a requested shutdown", () => {
 });
 
 describe("a forced exit", () => {
-  const HANGING = `await root(async () => [service("hanging", () => new Promise(() => {}))]);`;
+  const HANGING = `
+    await root(async ({ stopping }) => {
+      stopping.addEventListener("abort", () => say("not ready"));
+      return [service("hanging", () => new Promise(() => {}))];
+    });
+  `;
 
   it("follows a second signal", async () => {
     const process = run(HANGING);
     await process.said("hanging runs");
     process.kill("SIGTERM");
+    await process.said("not ready");
     // Signals less than half a second apart count as one.
     await sleep(600);
     process.kill("SIGTERM");
