@@ -35,11 +35,16 @@ describe("a pull subscription", () => {
   });
 
   it("counts a nack and an expired lease as failed attempts", async () => {
-    const queue = await fixture.pull({ lease: millis(1_000) }, { retry: { delays: [millis(10)] } });
+    const queue = await fixture.pull({}, { retry: { delays: [millis(10)] } });
     await queue.publish("a");
     await fixture.clients.deliveries.nackDeliveries({
       ...leases(queue, await pull(queue)),
       error: "no stock",
+    });
+    // Only the second lease is short, so that the first cannot expire before its nack.
+    await fixture.clients.subscriptions.updateSubscription({
+      subscription: { name: queue.name, destination: { case: "pull", value: { lease: millis(1_000) } } },
+      updateMask: { paths: ["pull.lease"] },
     });
     expect(await pull(queue, 10_000)).toMatchObject([{ attempt: 2 }]);
 

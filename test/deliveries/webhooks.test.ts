@@ -104,10 +104,10 @@ describe("a webhook", () => {
   it("moves to the slow lane while its slots are stuck, loses nothing there, and moves back", async () => {
     const unstuck = Promise.withResolvers<number>();
     await using receiver = await startReceiver(() => unstuck.promise);
-    const hook = await fixture.webhook({ url: receiver.url });
+    const hook = await fixture.webhook({ url: receiver.url, timeout: millis(60_000) });
     await hook.publish(...ids(200));
     await expect.poll(async () => (await read(hook)).health!.lane).toBe(Lane.SLOW);
-    expect(receiver.open.max).toBe(50);
+    await expect.poll(() => receiver.open.max).toBe(50);
 
     unstuck.resolve(200);
     await drained(hook);

@@ -5,6 +5,7 @@ import { AttemptOutcome } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 
 import { openDatabase } from "../postgres/fixture.ts";
+import { sql } from "../server/dead-letters/poison.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
 import { startReceiver } from "./receiver.ts";
 
@@ -17,7 +18,6 @@ beforeAll(async () => {
     env: {
       WEIR_SECRET_KEYS: `${OLD_KEY},${NEW_KEY}`,
       WEIR_WORKER_ROLES: "deliver",
-      WEIR_DELIVERY_LEASE: "4s",
       WEIR_CIRCUIT_PROBE_DELAY: "50ms",
       WEIR_CIRCUIT_DISABLE_AFTER: "2s",
     },
@@ -45,6 +45,10 @@ it("a worker killed during 300 requests loses none: another repeats them under t
   await expect.poll(() => receiver.requests.length, { timeout: 25_000 }).toBe(300);
 
   first.child.kill();
+  await first.child.exited;
+  // Saves waiting for the lease to expire. A short lease could also expire while its worker is alive.
+  await sql(fixture.weir, "update delivery.queue set lease_until = now() where owner is not null");
+  await sql(fixture.weir, "update delivery.worker set alive_until = now()");
   receiver.respond = () => 200;
   await using _second = await startWorker();
   await drained(hook);
