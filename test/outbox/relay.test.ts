@@ -273,16 +273,14 @@ describe("outages", () => {
     proxy.mode = "refuse";
     await importRows(20, "'k'");
     await using running = relay({ brokers: [proxy.address] });
-    await expect
-      .poll(() => running.metric("weir_outbox_pass_failures"), { timeout: 20_000 })
-      .toBeGreaterThan(5);
+    await expect.poll(() => running.metric("weir_outbox_pass_failures")).toBeGreaterThan(5);
     expect(running.note).toContain("outboxes/shop is not being relayed");
-    expect(await rows("select error from weir.relays")).toEqual([
-      { error: expect.stringContaining("Kafka") },
-    ]);
+    await expect
+      .poll(() => rows("select error from weir.relays"))
+      .toEqual([{ error: expect.stringContaining("Kafka") }]);
     expect(await running.metric("weir_outbox_claim_size_bucket", 'le="1"')).toBeGreaterThanOrEqual(5);
     proxy.mode = "pass";
-    await expect.poll(() => shop.count("published"), { timeout: 20_000 }).toBe(20);
+    await expectPublished(20);
     expect(await rows("select max(failures) from weir.published")).toEqual([{ max: 0 }]);
     expect([...new Set(await idsInLog())]).toEqual(Array.from({ length: 20 }, (_, n) => String(n + 1)));
   });

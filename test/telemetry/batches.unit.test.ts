@@ -37,7 +37,10 @@ async function spansOf(
   records: ConsumerHandler["records"] = async () => {},
 ): Promise<readonly ReceivedSpan[]> {
   const before = sink.spans.length;
-  const { traces } = resolveExportConfig({ otlpEndpoint: sink.url, sampling: 1 }, {});
+  const { traces } = resolveExportConfig(
+    { otlpEndpoint: sink.url, sampling: 1 },
+    { OTEL_EXPORTER_OTLP_TIMEOUT: "60000" },
+  );
   const tracer = await createTracer(traces, {
     serviceName: "test",
     telemetry: { count() {} },
@@ -95,8 +98,11 @@ it("links every record of the largest batch", async () => {
     { length: 10_000 },
     (_, index) => `00-${String(index + 1).padStart(32, "0")}-${A.span}-01`,
   );
-  const [span] = await spansOf(traceParents);
-  expect(span?.links).toHaveLength(10_000);
+  const before = sink.spans.length;
+  await spansOf(traceParents);
+  // Exporting this span can take longer than a tracer waits when it is disposed of.
+  const span = await sink.until((spans) => spans[before]);
+  expect(span.links).toHaveLength(10_000);
 });
 
 it("records the error type if the handler fails", async () => {
