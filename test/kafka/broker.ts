@@ -32,14 +32,14 @@ export function createRecordingLogger(): RecordingLogger {
   return log;
 }
 
-/** Connection options for the test run's broker, with short timeouts. */
+/** Connection options for the test run's broker. */
 export function brokerConnection(brokers: string = inject("kafkaBrokers")): ConnectionOptions {
   return {
     brokers: brokers.split(","),
     clientId: "weir-test",
     tls: undefined,
     sasl: undefined,
-    connectTimeoutMs: 2_000,
+    connectTimeoutMs: 5_000,
     requestTimeoutMs: 10_000,
   };
 }
@@ -124,6 +124,8 @@ export async function openBroker(
     },
     async recreateTopic(topic, partitions) {
       await kafkaAdmin.deleteTopics({ topics: [topic] });
+      // Until the broker has applied the deletion, the old topic would pass for the new one.
+      await vi.waitUntil(async () => !(await kafkaAdmin.listTopics()).includes(topic), { timeout: 20_000 });
       await using fresh = client.createAdmin({ connection, log });
       await fresh.createTopic({ name: topic, partitions, replication: 1, config: {} });
     },

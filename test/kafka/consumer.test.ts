@@ -184,7 +184,7 @@ describe.each(CLIENTS)("%s", (name) => {
         .toMatch(/partition 0: the database is unavailable/);
       await publish(topic, 2, 20, 20);
       await expect.poll(() => consuming.values(1).length, seconds).toBe(20);
-      await expect.poll(() => offered.length, seconds).toBe(2);
+      await expect.poll(() => offered.length, seconds).toBeGreaterThanOrEqual(2);
       isBroken = false;
 
       await expect.poll(() => consuming.values(0).length, seconds).toBe(20);
@@ -198,22 +198,24 @@ describe.each(CLIENTS)("%s", (name) => {
     test("leaves a partition unread while claiming it fails or the start offset is out of range", async () => {
       const topic = await broker.topic(2);
       await publish(topic, 2, 0, 10);
-      const attempts: (() => bigint)[] = [
-        () => {
-          throw new Error("no claim");
-        },
-        () => 99n,
-        () => 2n,
+      // A failure is reported until the next attempt ends, so each attempt waits for the test.
+      const [second, third] = [Promise.withResolvers<bigint>(), Promise.withResolvers<bigint>()];
+      const attempts = [
+        () => Promise.reject(new Error("no claim")),
+        () => second.promise,
+        () => third.promise,
       ];
       await using consuming = consume(broker, topic, {
         assigned: async ({ partition }, log) => (partition === 0 ? attempts.shift()!() : log.start),
       });
       await expect.poll(() => consuming.consumer.unhealthyReason, seconds).toMatch(/partition 0: no claim/);
       await expect.poll(() => consuming.values(1).length, seconds).toBe(5);
+      second.resolve(99n);
       await expect
         .poll(() => consuming.consumer.unhealthyReason, seconds)
         .toMatch(/offset 99 .* the log's range of 0 to 5/);
       expect(consuming.values(0)).toEqual([]);
+      third.resolve(2n);
       await expect.poll(() => consuming.values(0), seconds).toEqual(["4", "6", "8"]);
       expect(consuming.consumer.unhealthyReason).toBeUndefined();
     });

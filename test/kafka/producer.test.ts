@@ -18,6 +18,7 @@ describe.each(CLIENTS)("%s", (name) => {
       topics: [{ name: topic, maxMessageBytes: 1_048_576 }],
       log: broker.log,
       telemetry: broker.telemetry,
+      publishTimeoutMs: 30_000,
       ...options,
     });
   }
@@ -87,6 +88,7 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(producer.unhealthyReason).toMatch("127.0.0.1:1");
       const waited = await producer.publish(textRecord("anything", 0, "first"));
       expect(waited).toMatchObject({ outcome: "refused", cause: "BROKER_AWAY" });
+      await expect.poll(() => producer.unhealthyReason).toMatch(/ECONNREFUSED/);
       // A synchronous result shows that the record was never queued.
       const result = producer.offer(textRecord("anything", 0, "second"));
       expect(result).toMatchObject({ outcome: "refused", cause: "BROKER_AWAY" });
@@ -103,7 +105,7 @@ describe.each(CLIENTS)("%s", (name) => {
 
       await broker.topic(1, {}, topic);
       // It retries after a backoff of up to one second.
-      await expect.poll(() => producer.unhealthyReason, { timeout: 10_000 }).toBeUndefined();
+      await expect.poll(() => producer.unhealthyReason).toBeUndefined();
       expect(offsetOf(await producer.publish(textRecord(topic, 0, "late")))).toBe(0n);
       expect(await readAll(broker, topic)).toEqual(new Map([[0, ["late"]]]));
     });
