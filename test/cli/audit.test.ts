@@ -9,6 +9,7 @@ import { kafkajs } from "#kafka/kafkajs/library.ts";
 import { createWeirAdminClient } from "../../sdk/admin.ts";
 import { cloudEvent, createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { brokerConnection, openBroker } from "../kafka/broker.ts";
+import { untilConsuming } from "../sdk/running-consumer.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
 import { type Run, startCommand } from "./command.ts";
 
@@ -19,6 +20,7 @@ let db: pg.Client;
 beforeAll(async () => {
   // The maintain role would restore the rows that these tests delete.
   weir = await startWeir({ workers: true, env: { WEIR_WORKER_ROLES: "persist" } });
+  await untilConsuming(weir);
   db = new pg.Client({ connectionString: weir.databaseUrl });
   await db.connect();
 });
@@ -93,11 +95,12 @@ test("every offset is a stored event, duplicate, dead letter or skip; any other 
     cloudEvent({ id: String(index), source: `/audit/${index % 7}`, type: "t", time: new Date() }),
   );
   const repeats = events.slice(0, 10);
+  const yesterday = new Date(Date.now() - 86_400_000);
   const conflict = cloudEvent({
     id: "0",
     source: "/audit/0",
     type: "t",
-    time: "2026-11-30T00:00:00Z",
+    time: yesterday,
     data: "other",
   });
   await client.ingest.batchCreateEvents({ events: [...events, ...repeats, conflict] });
@@ -105,7 +108,7 @@ test("every offset is a stored event, duplicate, dead letter or skip; any other 
     id: "0",
     source: "/audit/0",
     type: "t",
-    time: "2026-11-30T00:00:00Z",
+    time: yesterday,
     data: "x",
   });
   await client.ingest.createEvent({ event: changed });

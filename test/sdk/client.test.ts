@@ -36,7 +36,8 @@ function eventInit(init: Partial<CloudEventInit> = {}): CloudEventInit {
 
 test("publishes, finds and reads back, byte for byte", async () => {
   const data = new Uint8Array([0x00, 0xff, 0xc3, 0x28]);
-  const time = "2026-11-29T10:30:00.123456+01:00";
+  const yesterday = new Date(Date.now() - 86_400_000).toISOString().slice(0, 10);
+  const time = `${yesterday}T10:30:00.123456+01:00`;
   const extensions = { severitytext: "WARN", tags: "eu,retail", sequence: 7, due: new Date(0), digest: data };
   const init = eventInit({ data, time, subject: "order-17", datacontenttype: "image/png", extensions });
   const { receipt } = await client.ingest.createEvent({ event: cloudEvent(init) });
@@ -51,7 +52,7 @@ test("publishes, finds and reads back, byte for byte", async () => {
   expect(event).toMatchObject({ name, severity: Severity.WARN, tags: ["eu", "retail"], dataSize: 4n });
   const names = ["time", "subject", "datacontenttype", "sequence", "due", "digest", "none"];
   expect(names.map((each) => attributeOf(found, each))).toEqual([
-    "2026-11-29T09:30:00.123456Z",
+    `${yesterday}T09:30:00.123456Z`,
     "order-17",
     "image/png",
     "7",
