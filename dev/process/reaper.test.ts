@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, it, vi } from "vitest";
+import { expect, it } from "vitest";
 
 import { identify, isAlive } from "./identity.ts";
 
@@ -30,7 +30,7 @@ it("kills only the registered children when the parent is killed", async () => {
   });
   parent.kill("SIGKILL");
   await once(parent, "exit");
-  await vi.waitFor(() => expect(children.map(isAlive)).toEqual([false, true, false]), { timeout: 5_000 });
+  await expect.poll(() => children.map(isAlive)).toEqual([false, true, false]);
   process.kill(children[1]?.pid ?? 0, "SIGKILL");
 });
 
@@ -56,7 +56,7 @@ it("stops them one at a time in reverse order, each with its own signal", async 
   const parent = spawn(process.execPath, ["--input-type=module", "-e", ORDERLY, reaperModule, file]);
   await once(parent.stdout, "data");
   parent.kill("SIGKILL");
-  await vi.waitFor(() => expect(readFileSync(file, "utf8")).toBe("last\nfirst\n"), { timeout: 10_000 });
+  await expect.poll(() => readFileSync(file, "utf8")).toBe("last\nfirst\n");
   rmSync(folder, { recursive: true });
 });
 

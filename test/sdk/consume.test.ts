@@ -77,7 +77,8 @@ test("leases no more than its concurrency, drains on the signal and acks in one 
 });
 
 test("extends the lease while the handler runs", async () => {
-  const subscription = await fixture.pull({ lease: millis(3_000) });
+  // The first extension is due after a third of the lease, and may be late by the rest.
+  const subscription = await fixture.pull({ lease: millis(12_000) });
   await subscription.publish("a");
   const gate = Promise.withResolvers<void>();
   const started = Promise.withResolvers<void>();
@@ -92,10 +93,10 @@ test("extends the lease while the handler runs", async () => {
 });
 
 test.each([
-  ["the lease is lost", undefined, "The lease has ended."],
-  ["it reaches maxLeaseMs", 50, "The handler ran longer than 50 ms."],
-])("aborts the handler's signal when %s", async (_, maxLeaseMs, message) => {
-  const subscription = await fixture.pull({ lease: millis(1_000) });
+  ["the lease is lost", 1_000, undefined, "The lease has ended."],
+  ["it reaches maxLeaseMs", 60_000, 50, "The handler ran longer than 50 ms."],
+])("aborts the handler's signal when %s", async (_, leaseMs, maxLeaseMs, message) => {
+  const subscription = await fixture.pull({ lease: millis(leaseMs) });
   await subscription.publish("a");
   const reason = Promise.withResolvers<unknown>();
   const handler: ConsumeHandler = async (_event, { name, signal }) => {

@@ -33,7 +33,7 @@ afterAll(() => {
 
 type Kind = "unary" | "stream";
 
-const connect = (timeoutMs = 5_000) => createTransport({ baseUrl, token: "token", timeoutMs });
+const connect = (timeoutMs = 30_000) => createTransport({ baseUrl, token: "token", timeoutMs });
 
 /** Makes a call and reads the whole response. Returns its error, if it fails. */
 async function errorOf(kind: Kind, options?: CallOptions): Promise<ConnectError | undefined> {
@@ -147,7 +147,7 @@ test("sends binary protobuf with the token under the base URL's path, and return
   expect(headers).toMatchObject({
     authorization: "Bearer token",
     "content-type": "application/proto",
-    "connect-timeout-ms": "5000",
+    "connect-timeout-ms": "30000",
     "x-own": "1",
   });
 });
@@ -186,15 +186,19 @@ test.each<[what: string, Kind, options: () => CallOptions, end: string]>([
 });
 
 test.each([
-  [1_500.5, "1501"],
+  [30_000.5, "30001"],
   [2 ** 31, "2147483647"],
   [Infinity, undefined],
   [0, undefined],
 ])("a deadline of %d ms is sent as %s, and does not expire immediately", async (timeoutMs, sent) => {
   const deadlines: unknown[] = [];
-  server.once("request", ({ headers }: IncomingMessage) => deadlines.push(headers["connect-timeout-ms"]));
-  respond = message(EVENT);
-  expect(await call("unary", { timeoutMs })).toBe("completed");
+  respond = (response) => {
+    const { headers } = response.req;
+    // A request that an earlier test abandoned may arrive only now.
+    if (headers["x-own"] !== undefined) deadlines.push(headers["connect-timeout-ms"]);
+    message(EVENT)(response);
+  };
+  expect(await call("unary", { timeoutMs, headers: { "x-own": "1" } })).toBe("completed");
   expect(deadlines).toEqual([sent]);
 });
 

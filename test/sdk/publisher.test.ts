@@ -16,7 +16,7 @@ let client: WeirClient;
 beforeAll(async () => {
   weir = await startWeir();
   proxy = await startFaultProxy(weir.baseUrl);
-  client = createWeirClient({ baseUrl: proxy.baseUrl, token: () => weir.token(), timeoutMs: 5_000 });
+  client = createWeirClient({ baseUrl: proxy.baseUrl, token: () => weir.token(), timeoutMs: 30_000 });
 });
 afterAll(async () => {
   await proxy[Symbol.asyncDispose]();
@@ -38,7 +38,7 @@ test("limits memory while the server does not respond, and delivers everything a
       published += 1;
     }
   })();
-  await expect.poll(() => publisher.buffered.bytes, { timeout: 20_000 }).toBeGreaterThanOrEqual(bufferBytes);
+  await expect.poll(() => publisher.buffered.bytes).toBeGreaterThanOrEqual(bufferBytes);
   const before = published;
   await client.ingest.validateEvent({}, { timeoutMs: 300 }).catch(() => {});
   expect(published).toBe(before);

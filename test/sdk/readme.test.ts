@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPackedSdk, readmeSnippets, type ScratchProject } from "./installed.ts";
+import { untilConsuming } from "./running-consumer.ts";
 
 // Runs the README's snippets unchanged, in a customer's project, against a real Weir.
 
@@ -12,7 +13,8 @@ let weir: Weir;
 beforeAll(async () => {
   project = await installPackedSdk();
   weir = await startWeir({ workers: true });
-}, 120_000);
+  await untilConsuming(weir);
+}, 180_000);
 afterAll(async () => {
   project[Symbol.dispose]();
   await weir[Symbol.asyncDispose]();

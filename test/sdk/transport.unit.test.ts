@@ -2,7 +2,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { getEventListeners, once } from "node:events";
 import { type AddressInfo } from "node:net";
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { createWeirClient, type WeirClientOptions } from "../../sdk/client.ts";
 import { cloudEvent } from "../../sdk/cloudevents/cloud-event.ts";
 import { weirErrorOf } from "../../sdk/rpc/error.ts";
@@ -17,6 +17,31 @@ async function closedPort(): Promise<number> {
   server.close();
   await once(server, "close");
   return port;
+}
+
+/** Stops the publisher's clock until the test ends. Sockets keep working. */
+function stopClock(): void {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+  onTestFinished(() => void vi.useRealTimers());
+}
+
+/**
+ * Publishes an event that fails until it times out. The clock moves only during a backoff, because the outcome of an
+ * event that times out during an attempt is always unknown.
+ */
+async function outcomeAfterRetries(options: WeirClientOptions): Promise<string> {
+  stopClock();
+  // Each backoff draws its jitter. This gives attempts at 0, 100 and 300 ms.
+  const jitter = vi.spyOn(Math, "random").mockImplementation(() => {
+    setImmediate(() => vi.advanceTimersToNextTimer());
+    return 0.5;
+  });
+  onTestFinished(() => jitter.mockRestore());
+  const publisher = createWeirClient(options).publisher({ timeoutMs: 400 });
+  const receipt = outcome(publisher.publish(event(1)));
+  await publisher.flush();
+  expect(jitter).toHaveBeenCalledTimes(3);
+  return receipt;
 }
 
 const unhandled: unknown[] = [];
@@ -80,16 +105,14 @@ describe(`the outcome is "refused" if the event cannot have been sent:`, () => {
   ];
   test.each(cases)("%s", async (_, token) => {
     const baseUrl = `http://127.0.0.1:${String(await closedPort())}`;
-    const publisher = createWeirClient({ baseUrl, token }).publisher({ timeoutMs: 400 });
-    expect(await outcome(publisher.publish(event(1)))).toBe("refused UNREACHABLE");
+    expect(await outcomeAfterRetries({ baseUrl, token })).toBe("refused UNREACHABLE");
   });
 
   test(`but "unknown" once a connection was made`, async () => {
     const server = createServer((request) => request.socket.destroy()).listen(0, "127.0.0.1");
     await once(server, "listening");
     const baseUrl = `http://127.0.0.1:${String((server.address() as AddressInfo).port)}`;
-    const publisher = createWeirClient({ baseUrl, token: "t" }).publisher({ timeoutMs: 1_500 });
-    expect(await outcome(publisher.publish(event(1)))).toBe("unknown UNREACHABLE");
+    expect(await outcomeAfterRetries({ baseUrl, token: "t" })).toBe("unknown UNREACHABLE");
     server.close();
   });
 });
@@ -109,11 +132,14 @@ test("a closed publisher leaves no request open, even if the client has no timeo
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const baseUrl = `http://127.0.0.1:${String((server.address() as AddressInfo).port)}`;
+  stopClock();
   const publisher = createWeirClient({ baseUrl, token: "t", timeoutMs: 0 }).publisher({ timeoutMs: 500 });
   const receipt = outcome(publisher.publish(event(1)));
+  const closed = publisher.close();
   const [, response] = (await once(server, "request")) as [IncomingMessage, ServerResponse];
   const left = once(response, "close");
-  await publisher.close();
+  vi.advanceTimersByTime(500);
+  await closed;
   await left;
   expect(await receipt).toBe("unknown DEADLINE_EXCEEDED");
   server.close();
