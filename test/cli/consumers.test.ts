@@ -44,12 +44,12 @@ function onTerminal(...args: readonly string[]): Running {
 }
 
 test("lists and shows groups, and marks unknown values", async () => {
-  const listed = await run();
-  expect(listed).toMatchObject({ code: 0 });
-  expect(listed.stdout).toMatch(new RegExp(`^group .*\\n${group} +RUNNING +no workers +0 +2 `));
-  const shown = await run("show", group);
-  expect(shown.stdout).toContain(`${group}: desired state RUNNING`);
-  expect(shown.stdout).toMatch(/^ +0 +0 +2 +\? +\? +2$/m);
+  // The offsets are unknown whenever Kafka is slow to respond.
+  const listed = new RegExp(`^group .*\\n${group} +RUNNING +no workers +0 +2 `);
+  await expect.poll(() => run()).toMatchObject({ code: 0, stdout: expect.stringMatching(listed) as string });
+  const shown = async (): Promise<string> => (await run("show", group)).stdout;
+  expect(await shown()).toContain(`${group}: desired state RUNNING`);
+  await expect.poll(shown).toMatch(/^ +0 +0 +2 +\? +\? +2$/m);
   expect(await run("show", "nobody")).toMatchObject({ code: 1 });
 });
 
@@ -57,10 +57,10 @@ test("prints JSON lines with --json", async () => {
   const json = async (...args: string[]): Promise<unknown> =>
     JSON.parse((await run(...args, "--json")).stdout);
   const consumer = { name: `consumers/${group}`, lag: "2" };
-  expect(await json()).toMatchObject(consumer);
+  await expect.poll(() => json()).toMatchObject(consumer);
   expect((await run("list", "--json")).stderr).toBe("");
-  expect(await json("show", group)).toMatchObject(consumer);
-  expect(await json("resume", group, "--wait", "0")).toMatchObject({ changed: false, consumer });
+  await expect.poll(() => json("show", group)).toMatchObject(consumer);
+  await expect.poll(() => json("resume", group, "--wait", "0")).toMatchObject({ changed: false, consumer });
   expect(await json("restart", group, "--to", "latest", "--dry-run")).toMatchObject({
     seeks: [{ skipped: "2" }, {}, {}],
   });
@@ -191,7 +191,7 @@ test("a destructive action runs after typing the group's name, but not after ano
     expect(code).toBe(1);
     expect(stdout).toMatch(/to confirm: \S*\s+Nothing was changed\.\s+$/);
   }
-  expect(await snapshot()).toBe(before);
+  await expect.poll(snapshot).toBe(before);
   const done = await typeAtPrompt(clear, `${group}\r`);
   expect(done).toMatchObject({ code: 0, stdout: expect.stringContaining("Checkpoints cleared.") as string });
 }, 120_000);

@@ -1,11 +1,13 @@
 import { tmpdir } from "node:os";
 import { expect, test } from "vitest";
 
+import { untilConsuming } from "../sdk/running-consumer.ts";
 import { startWeir } from "../support/weir.ts";
 import { startCommand } from "./command.ts";
 
 test("--wait says that a conflict will never be stored, if the token may read the journey", async () => {
   await using weir = await startWeir({ workers: true });
+  await untilConsuming(weir);
   const event = ["--source", "/shop", "--type", "t", "--id", "1", "--time", new Date().toISOString()];
   const publish = async (data: string, scope: string) => {
     const env = { WEIR_URL: weir.baseUrl, WEIR_TOKEN: await weir.token({ scope }) };

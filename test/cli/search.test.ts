@@ -23,7 +23,9 @@ import { startWeir, type Weir } from "../support/weir.ts";
 import { type Run, type Running, startCommand } from "./command.ts";
 
 const COUNT = 2_000;
-/** 20 KB payloads make an export slow enough to interrupt. The type alternates. */
+/** An eighth of an export, which is several messages. */
+const PART_BYTES = 5_000_000;
+/** 20 KB payloads make an export large enough to interrupt. The type alternates. */
 const EVENTS: readonly StoredEvent[] = Array.from({ length: COUNT }, (_, index) =>
   sketchEvent({
     id: `e${index}`,
@@ -71,9 +73,6 @@ async function openStreams(): Promise<number> {
   const page = await (await fetch(`${weir.baseUrl}/metrics`)).text();
   return Number(/^weir_streams_active (\d+)/m.exec(page)?.[1] ?? 0);
 }
-/** The timeout allows for process start-up on a busy machine. */
-const untilStreaming = (): Promise<void> =>
-  expect.poll(openStreams, { interval: 5, timeout: 60_000 }).toBe(1);
 
 describe("weir search", () => {
   test("prints matches as CloudEvents without data, newest first, across pages", async () => {
@@ -144,10 +143,9 @@ describe("weir export", () => {
   test("writes every event once, with its data byte for byte, across broken connections", async () => {
     const running = start("export");
     for (let cuts = 0; cuts < 3; cuts++) {
-      await untilStreaming();
-      proxy.stall();
+      await proxy.stallAfter(PART_BYTES);
       proxy.cut();
-      await expect.poll(openStreams, { timeout: 10_000 }).toBe(0);
+      await expect.poll(openStreams).toBe(0);
       proxy.resume();
     }
     const run = await running.ended;
@@ -162,15 +160,16 @@ describe("weir export", () => {
   test("explains how to resume when interrupted, and resumes into a file without gaps or duplicates", async () => {
     const folder = makeFolder();
     const running = folder.start('exec "$@" > events.jsonl', "type = com.acme.*");
-    await untilStreaming();
+    await proxy.stallAfter(PART_BYTES);
+    await expect.poll(() => folder.ids().length).toBeGreaterThan(0);
     running.kill("SIGINT");
     const first = await running.ended;
+    proxy.resume();
     expect(first.code).toBe(3);
-    const written = folder.ids();
-    const resume = /--resume (\S+) >> FILE\n$/.exec(first.stderr)?.[1];
-    expect([written.length > 0, written.length < COUNT]).toEqual([resume !== undefined, true]);
-    const args = resume === undefined ? [] : ["--resume", resume];
-    const rest = await folder.start('exec "$@" >> events.jsonl', ...args, '(type:"com.acme.*")').ended;
+    expect(folder.ids().length).toBeLessThan(COUNT);
+    const resume = /--resume (\S+) >> FILE\n$/.exec(first.stderr)![1]!;
+    const rest = await folder.start('exec "$@" >> events.jsonl', "--resume", resume, '(type:"com.acme.*")')
+      .ended;
     expect(rest).toMatchObject({ code: 0, stderr: base64Note });
     expect(folder.ids()).toEqual(newestFirst.toReversed());
   }, 60_000);

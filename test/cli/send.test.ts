@@ -188,6 +188,8 @@ test("stops immediately if the token lacks the scope, without writing a refused 
 });
 
 test("generate stops after a signal, and cancels events that get no response", async () => {
+  // A connection left by an earlier test would not show that this command has started.
+  await expect.poll(() => proxy.connections).toBe(0);
   proxy.stall();
   const endless = start(["generate", "--rate", "100"]);
   await expect.poll(() => proxy.connections).toBeGreaterThan(0);
@@ -226,7 +228,7 @@ test("generate respects --rate and --duration, and otherwise runs until it is st
   expect(Number(made)).toBeLessThanOrEqual(201);
   const type = `com.example.${randomUUID()}`;
   const endless = start(["generate", "--rate", "100", "--types", type]);
-  await expect.poll(() => numberOf(type), { timeout: 20_000 }).toBeGreaterThan(0);
+  await expect.poll(() => numberOf(type)).toBeGreaterThan(0);
   endless.kill("SIGINT");
   expect(await endless.ended).toMatchObject({ code: 0, stderr: "" });
 });

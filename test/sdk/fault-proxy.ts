@@ -13,6 +13,8 @@ export interface FaultProxy extends AsyncDisposable {
   loseNextAnswer(): void;
   /** Stops forwarding in both directions until `resume`. */
   stall(): void;
+  /** Stalls once this many more bytes of responses have been forwarded, and then resolves. */
+  stallAfter(bytes: number): Promise<void>;
   resume(): void;
   /** The number of open connections. */
   readonly connections: number;
@@ -24,6 +26,7 @@ export async function startFaultProxy(baseUrl: string): Promise<FaultProxy> {
   let { port, hostname } = new URL(baseUrl);
   let isLosing = false;
   let isStalled = false;
+  let onForwarded: ((bytes: number) => void) | undefined;
 
   const server = createServer((client) => {
     const upstream = connect(Number(port), hostname);
@@ -42,7 +45,10 @@ export async function startFaultProxy(baseUrl: string): Promise<FaultProxy> {
       if (isLosing) {
         isLosing = false;
         end();
-      } else client.write(chunk);
+      } else {
+        client.write(chunk);
+        onForwarded?.(chunk.length);
+      }
     });
   });
   server.listen(0, "127.0.0.1");
@@ -57,15 +63,27 @@ export async function startFaultProxy(baseUrl: string): Promise<FaultProxy> {
   const each = (act: (socket: Socket) => void): void => {
     for (const socket of [...pairs].flat()) act(socket);
   };
+  const stall = (): void => {
+    isStalled = true;
+    each((socket) => socket.pause());
+  };
   return {
     baseUrl: `http://127.0.0.1:${String((server.address() as AddressInfo).port)}`,
     target: (url) => void ({ port, hostname } = new URL(url)),
     cut,
     loseNextAnswer: () => void (isLosing = true),
-    stall() {
-      isStalled = true;
-      each((socket) => socket.pause());
-    },
+    stall,
+    stallAfter: (bytes) =>
+      new Promise((resolve) => {
+        let left = bytes;
+        onForwarded = (forwarded) => {
+          left -= forwarded;
+          if (left > 0) return;
+          onForwarded = undefined;
+          stall();
+          resolve();
+        };
+      }),
     resume() {
       isStalled = false;
       each((socket) => socket.resume());
