@@ -118,15 +118,14 @@ export async function publishRejected(weir: Weir, count: number): Promise<() => 
   return async () => void (await sql(weir, "drop trigger broken on events.event"));
 }
 
-/** Like {@link usePoisoned}, on a dedicated broker with short timeouts. */
+/** Like {@link usePoisoned}, on a dedicated broker. */
 export function usePoisonedBroker(): { readonly suite: Poisoned; readonly broker: () => OwnBroker } {
   let broker: OwnBroker;
   beforeAll(async () => {
     broker = await startOwnBroker();
   }, 120_000);
   afterAll(() => broker[Symbol.asyncDispose]());
-  const env = { WEIR_PUBLISH_TIMEOUT: "3s", WEIR_KAFKA_REQUEST_TIMEOUT: "3s" };
-  const suite = usePoisoned(() => ({ brokers: broker.address, env }));
+  const suite = usePoisoned(() => ({ brokers: broker.address }));
   return { suite, broker: () => broker };
 }
 
@@ -161,7 +160,7 @@ export function usePoisoned(options: () => WeirOptions = () => ({})): Poisoned {
   beforeAll(async () => {
     weir = await startWeir({ workers: true, ...options() });
     clients = createClients(weir.baseUrl, await weir.token());
-  }, 60_000);
+  });
   afterAll(() => weir[Symbol.asyncDispose]());
   const own = (): string => weir.topic.replace("test.events.", "test.persist.");
   return {

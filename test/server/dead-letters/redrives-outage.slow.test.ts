@@ -2,6 +2,8 @@ import { expect, test, vi } from "vitest";
 
 import { type Redrive, RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
+import { openDatabase } from "../../postgres/fixture.ts";
+import { holdBack } from "../../postgres/hold-back.ts";
 import { readTopic } from "../../support/topic.ts";
 import { publishRejected, sql, usePoisonedBroker } from "./poison.ts";
 
@@ -29,12 +31,19 @@ test("a redrive resumes by itself after a broker crash, and every event is store
   });
   await mend();
 
+  await using db = openDatabase(suite.weir.databaseUrl);
+  await using holding = new AsyncDisposableStack();
+  // The redrive must not finish before the crash, however late that comes.
+  holding.use(
+    await holdBack(db, "consumer.dead_letter", "update of replays", `new."offset" = ${LETTERS / 2}`),
+  );
   const { redrive } = await deadLetters.startRedrive({ maxPerSecond: 400, dryRun: false });
   const { name } = redrive!;
   await expect
-    .poll(async () => (await seen(name)).counts?.replayed ?? 0n, { timeout: 20_000, interval: 20 })
+    .poll(async () => (await seen(name)).counts?.replayed ?? 0n, { interval: 20 })
     .toBeGreaterThan(0n);
   await broker().kill();
+  await holding.disposeAsync();
   await expect.poll(async () => (await seen(name)).error, { timeout: 30_000, interval: 100 }).toMatch(/\w/);
   const stopped = await seen(name);
   expect(stopped.state).toBe(RedriveState.RUNNING);

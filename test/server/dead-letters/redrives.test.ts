@@ -84,7 +84,7 @@ describe("a redrive", () => {
 
   test("blocks a second redrive while it is open, and can be paused, resumed and cancelled", async () => {
     const { deadLetters } = suite.clients;
-    const { redrive } = await deadLetters.startRedrive({ maxPerSecond: 5, dryRun: false });
+    const { redrive } = await deadLetters.startRedrive({ maxPerSecond: 1, dryRun: false });
     const { name } = redrive!;
     expect(await rejectionOf(deadLetters.startRedrive({ dryRun: false }))).toMatchObject({
       code: Code.FailedPrecondition,

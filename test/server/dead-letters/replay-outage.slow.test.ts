@@ -2,6 +2,8 @@ import { expect, test, vi } from "vitest";
 
 import { ReplayOutcome } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 
+import { openDatabase } from "../../postgres/fixture.ts";
+import { holdBack } from "../../postgres/hold-back.ts";
 import { readTopic } from "../../support/topic.ts";
 import { publish, publishRejected, sql, usePoisonedBroker } from "./poison.ts";
 
@@ -23,12 +25,17 @@ test("a replay interrupted by a broker crash reports where it stopped, and a sec
   await suite.untilListed(LETTERS);
   await mend();
 
-  const running = suite.clients.deadLetters.replayDeadLetters({ dryRun: false });
-  await vi.waitFor(async () => expect(await replayed()).toBeGreaterThan(10), {
-    timeout: 20_000,
-    interval: 5,
-  });
+  const replay = () => suite.clients.deadLetters.replayDeadLetters({ dryRun: false }, { timeoutMs: 120_000 });
+  await using db = openDatabase(suite.weir.databaseUrl);
+  await using holding = new AsyncDisposableStack();
+  // The replay must not finish before the crash, however late that comes.
+  holding.use(
+    await holdBack(db, "consumer.dead_letter", "update of replays", `new."offset" = ${LETTERS - 10}`),
+  );
+  const running = replay();
+  await expect.poll(replayed, { interval: 5 }).toBeGreaterThan(10);
   await broker().kill();
+  await holding.disposeAsync();
   const first = await running;
   expect(first.published).toBeGreaterThan(10);
   expect(first.published).toBeLessThan(LETTERS);
@@ -45,10 +52,11 @@ test("a replay interrupted by a broker crash reports where it stopped, and a sec
   expect(await replayed()).toBe(first.published);
 
   await broker().start();
-  const second = await vi.waitFor(() => suite.clients.deadLetters.replayDeadLetters({ dryRun: false }), {
-    timeout: 40_000,
-    interval: 500,
-  });
+  // A producer that has not reconnected yet would stop the replay at its first record.
+  await expect
+    .poll(async () => (await fetch(`${suite.weir.baseUrl}/readyz`)).json(), { timeout: 60_000 })
+    .toMatchObject({ status: "ready" });
+  const second = await vi.waitFor(replay, { timeout: 40_000, interval: 500 });
   expect(second).toMatchObject({ published: LETTERS - first.published, stoppedAt: "" });
   expect(second.plan[0]!.name).toBe(first.stoppedAt);
   await vi.waitFor(
@@ -76,7 +84,7 @@ test("a replay interrupted by a broker crash reports where it stopped, and a sec
   expect(auditEntries.at(-1)!.detail).toMatchObject({
     outcome: { published: first.published, stoppedAt: first.stoppedAt },
   });
-}, 180_000);
+}, 300_000);
 
 test("a call interrupted by a server crash stays STARTED in the audit trail", async () => {
   await publish(suite.weir, [{ value: Buffer.from("no event") }]);
@@ -90,10 +98,7 @@ test("a call interrupted by a server crash stays STARTED in the audit trail", as
   );
   const entries = (): Promise<readonly { result: string }[]> =>
     sql(suite.weir, "select result from admin.audit_entry order by id desc limit 1");
-  await vi.waitFor(async () => expect(await entries()).toEqual([{ result: "STARTED" }]), {
-    timeout: 10_000,
-    interval: 10,
-  });
+  await expect.poll(entries, { interval: 10 }).toEqual([{ result: "STARTED" }]);
   process.kill(suite.weir.server.pid, "SIGKILL");
   expect(await cut).toBe("cut off");
   await suite.weir.server.exited;
