@@ -194,7 +194,7 @@ describe("parser errors use the standard error body:", () => {
       "INVALID_REQUEST",
     ],
   ])("%s", async (_, text, status, code, reason) => {
-    const server = await start({ listener: { headerTimeoutMs: 300 } });
+    const server = await start(status === 408 ? { listener: { headerTimeoutMs: 300 } } : {});
     const { socket, received } = sendRaw(server, text);
     void received;
     const [reply = ""] = ((await once(socket, "data")) as [Buffer]).map(String);

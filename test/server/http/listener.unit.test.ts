@@ -44,7 +44,7 @@ describe("one port", () => {
   });
 
   it("closes a connection that is half-closed before sending anything", async () => {
-    const { port } = await serve(echo, { headerTimeoutMs: 60_000, requestTimeoutMs: 60_000 });
+    const { port } = await serve();
     const socket = connect(port);
     await once(socket, "connect");
     const closed = untilClosed(socket);
@@ -158,8 +158,7 @@ describe("close", () => {
 
   it("lets a client finish reading an HTTP/1.1 response and then closes its connection", async () => {
     const body = Buffer.alloc(32 * 1024 * 1024);
-    const patient = { headerTimeoutMs: 10_000, requestTimeoutMs: 10_000 };
-    const listener = await serve((_, response) => response.end(body), patient);
+    const listener = await serve((_, response) => response.end(body));
     const request = http.get({ host: "127.0.0.1", port: listener.port });
     const [response] = (await once(request, "response")) as [http.IncomingMessage];
     const closed = listener.close(10_000);
@@ -185,8 +184,7 @@ describe("close", () => {
 
   it("closes idle connections of both protocols at once", async () => {
     const warn = vi.fn<Logger["warn"]>();
-    const timeouts = { headerTimeoutMs: 60_000, requestTimeoutMs: 60_000 };
-    const listener = await serve(echo, { ...timeouts, log: { ...silentLogger, warn } });
+    const listener = await serve(echo, { log: { ...silentLogger, warn } });
     const agent = new http.Agent({ keepAlive: true });
     stack.defer(() => agent.destroy());
     const request = http.get({ host: "127.0.0.1", port: listener.port, agent });
@@ -231,7 +229,7 @@ describe("close", () => {
 
 describe("an HTTP/2 client that disconnects without GOAWAY", () => {
   it("releases its connection at once", async () => {
-    const listener = await serve(echo, { headerTimeoutMs: 30_000, requestTimeoutMs: 30_000 });
+    const listener = await serve();
     const socket = connect(listener.port);
     // GET / with the authority "a", encoded with HPACK's static table.
     const get = Buffer.from([0x82, 0x84, 0x86, 0x41, 0x01, 0x61]);

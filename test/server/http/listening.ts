@@ -8,8 +8,8 @@ import { silentLogger } from "../../support/logger.ts";
 
 // A listener per test, and clients that control every byte they send.
 
-export const HEADER_TIMEOUT_MS = 400;
-const REQUEST_TIMEOUT_MS = 900;
+/** A timeout that no test reaches. */
+export const NEVER_MS = 600_000;
 
 export let stack: AsyncDisposableStack = new AsyncDisposableStack();
 afterEach(async () => {
@@ -33,8 +33,8 @@ export async function serve(
       tls: undefined,
       maxConnections: 100,
       maxHeaderBytes: 64 * 1024,
-      headerTimeoutMs: HEADER_TIMEOUT_MS,
-      requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      headerTimeoutMs: NEVER_MS,
+      requestTimeoutMs: NEVER_MS,
       log: silentLogger,
       ...options,
     },

@@ -3,12 +3,12 @@ import * as http from "node:http";
 import * as https from "node:https";
 import { type Socket } from "node:net";
 import { setImmediate as immediate, setTimeout as sleep } from "node:timers/promises";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { type RequestHandler } from "../../../server/http/exchange.ts";
 import { type Listener, type ListenerOptions } from "../../../server/http/listener.ts";
 import { createCertificate } from "../../support/certificate.ts";
 import {
-  HEADER_TIMEOUT_MS,
+  NEVER_MS,
   stack,
   echo,
   serve,
@@ -27,8 +27,8 @@ const large: RequestHandler = (_, response) => {
   response.writeHead(200);
   response.end(Buffer.alloc(LARGE));
 };
-/** A timeout that no test reaches. A control with this timeout shows that a connection closed for no other reason. */
-const NEVER_MS = 600_000;
+const HEADER_TIMEOUT_MS = 400;
+const SHORT_TIMEOUTS = { headerTimeoutMs: HEADER_TIMEOUT_MS, requestTimeoutMs: 900 };
 const IDLE_MS = 500;
 /** How long a response may stall. */
 const STALL_MS = 4 * IDLE_MS;
@@ -58,15 +58,16 @@ describe("a client that never reads its response", () => {
           handler(...call);
           responded.resolve();
         },
-        { idleTimeoutMs },
+        { ...SHORT_TIMEOUTS, idleTimeoutMs },
       );
       // It does not even read the server's half-close.
       connect(listener.port).write(request);
       await responded.promise;
       return listener;
     };
+    // The control shows that the connection closes for no other reason.
     const [control, listener] = [await stall(NEVER_MS), await stall(IDLE_MS)];
-    await expect.poll(() => listener.connections, { timeout: 15_000 }).toEqual({ "http/1.1": 0, h2: 0 });
+    await expect.poll(() => listener.connections).toEqual({ "http/1.1": 0, h2: 0 });
     expect(control.connections["http/1.1"] + control.connections.h2).toBe(1);
   });
 
@@ -78,7 +79,7 @@ describe("a client that never reads its response", () => {
         response.write(Buffer.alloc(LARGE));
         void finish.promise.then(() => response.end("the end"));
       },
-      { idleTimeoutMs: IDLE_MS },
+      { ...SHORT_TIMEOUTS, idleTimeoutMs: IDLE_MS },
     );
     const stream = connectH2(`http://127.0.0.1:${port}`).request({ ":path": "/" });
     await once(stream, "response");
@@ -98,9 +99,13 @@ describe("a client that reads its response slowly", () => {
     ["HTTP/2 in TLS", true],
   ])("gets all of it over %s", async (protocol, secure) => {
     const { certificate: ca, key } = createCertificate();
+    // The server's clock advances only as the client reads, so a pause of this process does not count as a stall.
+    vi.useFakeTimers({ toFake: ["performance"] });
+    stack.defer(() => void vi.useRealTimers());
     const { port } = await serve(large, {
       idleTimeoutMs: IDLE_MS,
-      tls: secure ? () => ({ certificate: ca, key }) : undefined,
+      // A TLS handshake can take longer than the short header timeout.
+      ...(secure ? { tls: () => ({ certificate: ca, key }) } : SHORT_TIMEOUTS),
     });
     const url = `${secure ? "https" : "http"}://127.0.0.1:${port}`;
     const body = protocol.startsWith("HTTP/2")
@@ -109,10 +114,12 @@ describe("a client that reads its response slowly", () => {
           secure ? https.get(url, { ca }, resolve) : http.get(url, resolve),
         );
     let size = 0;
-    const startedAt = performance.now();
+    const startedAt = Date.now();
     for await (const chunk of body as AsyncIterable<Buffer>) {
       size += chunk.length;
-      const early = startedAt + (size / LARGE) * STALL_MS * 2 - performance.now();
+      const elapsed = Math.floor((size / LARGE) * STALL_MS * 2);
+      vi.advanceTimersByTime(elapsed - performance.now());
+      const early = startedAt + elapsed - Date.now();
       if (early > 0) await sleep(early);
     }
     expect(size).toBe(LARGE);
@@ -126,7 +133,7 @@ async function expectHeaderTimeout(
   options: Partial<ListenerOptions> = {},
 ): Promise<string> {
   const open = async (headerTimeoutMs: number): Promise<Socket> => {
-    const { port } = await serve(handler, { ...options, headerTimeoutMs, requestTimeoutMs: NEVER_MS });
+    const { port } = await serve(handler, { ...options, headerTimeoutMs });
     const socket = connect(port);
     await client(socket);
     return socket;
@@ -179,14 +186,14 @@ describe("slow clients", () => {
     ["HTTP/2", "", FIRST],
     ["HTTP/2, after its preface,", PREFACE, FIRST.subarray(PREFACE.length)],
   ])("serves a request over %s that arrived while the event loop was blocked", async (_, first, rest) => {
-    const { port } = await serve();
+    const { port } = await serve(echo, SHORT_TIMEOUTS);
     const socket = connect(port);
     let text = "";
     socket.on("data", (chunk: Buffer) => (text += chunk.toString("latin1")));
     await once(socket, "connect");
     if (first !== "") socket.write(first);
     // Lets the server accept the connection and start its timeout.
-    await sleep(HEADER_TIMEOUT_MS / 4);
+    for (let turn = 0; turn < 5; turn += 1) await immediate();
     // After an immediate, the event loop runs timers before it reads I/O.
     await immediate();
     socket.write(rest);
@@ -202,7 +209,7 @@ describe("slow clients", () => {
   });
 
   it("keeps an HTTP/2 connection after complete but invalid headers", async () => {
-    const { port } = await serve(never);
+    const { port } = await serve(never, SHORT_TIMEOUTS);
     const socket = connect(port);
     let isClosed = false;
     socket.once("close", () => (isClosed = true));
@@ -242,7 +249,7 @@ describe("slow clients", () => {
     const { port } = await serve((request, response) => {
       request.resume();
       request.once("end", () => response.end("done"));
-    });
+    }, SHORT_TIMEOUTS);
     const socket = connect(port);
     socket.write("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n");
     trickle(socket, "x");
@@ -251,7 +258,7 @@ describe("slow clients", () => {
 
   it("closes an idle HTTP/2 connection even if it sends PINGs", async () => {
     const idle = async (idleTimeoutMs: number) => {
-      const { port } = await serve(echo, { idleTimeoutMs });
+      const { port } = await serve(echo, { ...SHORT_TIMEOUTS, idleTimeoutMs });
       const session = connectH2(`http://127.0.0.1:${port}`);
       await getH2(session, "/");
       const ping = setInterval(
@@ -274,7 +281,7 @@ describe("slow clients", () => {
         response.write("a");
         void finish.promise.then(() => response.end("b"));
       },
-      { idleTimeoutMs: 100 },
+      { ...SHORT_TIMEOUTS, idleTimeoutMs: 100 },
     );
     const session = connectH2(`http://127.0.0.1:${port}`);
     const stream = session.request({ ":path": "/" });

@@ -130,7 +130,7 @@ describe("the fast path responds exactly like connect-node to", () => {
     ["an unimplemented method", { path: "/weir.v1.IngestService/BatchCreateEvents" }, 501],
     [
       "a deadline that the handler reacts to",
-      { body: request("slow"), headers: { "connect-timeout-ms": "80" } },
+      { body: request("slow"), headers: { "connect-timeout-ms": "500" } },
       503,
     ],
     [

@@ -5,7 +5,7 @@ import {
   createGrpcTransport,
   createGrpcWebTransport,
 } from "@connectrpc/connect-node";
-import { afterEach, describe, expect, it } from "vitest";
+import { afterEach, describe, expect, it, vi } from "vitest";
 import { ErrorInfoSchema, RetryInfoSchema } from "#gen/google/rpc/error_details_pb.ts";
 import { Health } from "#gen/health/v1/health_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
@@ -155,10 +155,14 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
   });
 
   it("returns the handler's own error if it reacts to the signal", async () => {
+    // The deadline must not pass before the handler is called.
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+    stack.defer(() => void vi.useRealTimers());
     const { url } = await start({
       routes: (router) =>
         router.service(IngestService, {
           async createEvent(_, { signal }) {
+            setImmediate(() => vi.advanceTimersByTime(100));
             await once(signal, "abort");
             throw toConnectError({
               code: Code.Unavailable,
@@ -304,7 +308,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     await ended.promise;
     // The call is measured only after the handler's grace period.
     const body = async (): Promise<string> => (await telemetry.page()).body;
-    await expect.poll(body, { timeout: 5_000 }).toContain('code="canceled"} 1');
+    await expect.poll(body).toContain('code="canceled"} 1');
     // A cancellation does not count as a rejection.
     expect(await body()).not.toContain('reason="CANCELLED"');
   });
