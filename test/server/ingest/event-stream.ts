@@ -13,6 +13,8 @@ type Request = MessageInitShape<typeof StreamEventsRequestSchema>;
 export interface EventStream {
   /** The remaining credit, according to the responses read so far. */
   readonly credit: number;
+  /** How many events the transport has yet to take. */
+  readonly unsent: number;
   /** Sends an event, even without credit. */
   send(request: Request): void;
   /** Closes the client's side. */
@@ -48,6 +50,9 @@ export function openStream({ streamEvents }: Client<typeof IngestService>): Even
   const stream: EventStream = {
     get credit() {
       return credit;
+    },
+    get unsent() {
+      return requests.length;
     },
     send(request) {
       credit -= 1;

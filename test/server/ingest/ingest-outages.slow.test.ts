@@ -94,9 +94,12 @@ test("an unmigrated database is reported with the command to run, while events a
   await untilReady(weir.server, async () => (await readyServices(weir))["weir.v1.IngestService"] === true, {
     timeoutMs: 20_000,
   });
-  const report = await fetch(`${weir.baseUrl}/readyz?service=weir.v1.SearchService`);
-  expect(report.status).toBe(503);
-  expect(await report.json()).toMatchObject({
+  const report = async (): Promise<object> => {
+    const response = await fetch(`${weir.baseUrl}/readyz?service=weir.v1.SearchService`);
+    return { ...((await response.json()) as object), status: response.status };
+  };
+  await expect.poll(report).toMatchObject({
+    status: 503,
     reasons: [
       expect.stringMatching(
         /^postgresql: the schema is behind: the database lacks 0001\S+, .*: run `npm run migrate`$/,

@@ -159,9 +159,17 @@ describe("a stream", () => {
 
   test("ends on an event without credit, after responding to earlier events", async () => {
     const stream = await open(weir);
-    for (let index = 1; index <= 2_000; index += 1) {
-      const event = toMessage(sketch({ id: `${index}`, source: "/beyond" }));
-      stream.send({ sequence: BigInt(index), event });
+    await stream.next();
+    // A server that kept up with the client would return the credit in time.
+    process.kill(weir.server.pid, "SIGSTOP");
+    try {
+      for (let index = 1; index <= WINDOW + 50; index += 1) {
+        const event = toMessage(sketch({ id: `${index}`, source: "/beyond" }));
+        stream.send({ sequence: BigInt(index), event });
+      }
+      await expect.poll(() => stream.unsent).toBe(0);
+    } finally {
+      process.kill(weir.server.pid, "SIGCONT");
     }
     const results: StreamEventsResponse[] = [];
     const reading = async (): Promise<never> => {
@@ -308,7 +316,7 @@ test("a client that sends but never reads costs no more than its window", async 
   while (quiet < 10) {
     await sleep(100);
     const now = await measure(weir);
-    quiet = now.accepted > 0 && now.accepted === seen.accepted ? quiet + 1 : 0;
+    quiet = now.accepted >= WINDOW && now.accepted === seen.accepted ? quiet + 1 : 0;
     seen = now;
   }
   // Beyond the window, only as many responses (about 150 bytes each) as fit in the connection's buffers.

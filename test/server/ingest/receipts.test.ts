@@ -4,7 +4,7 @@ import { type Receipt, Stage } from "#gen/weir/v1/event_pb.ts";
 
 import { createWeirAdminClient } from "../../../sdk/admin.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
-import { type Clients, createClients, PROTOCOLS } from "../clients.ts";
+import { type Clients, createClients, type Protocol, PROTOCOLS } from "../clients.ts";
 import { sketch, toMessage } from "../events.ts";
 import { sql } from "../dead-letters/poison.ts";
 
@@ -28,7 +28,7 @@ beforeAll(async () => {
   );
   // The first event waits for the worker to join its group.
   await create(sketch(), 60_000);
-}, 90_000);
+});
 afterAll(() => weir[Symbol.asyncDispose]());
 
 async function create(
@@ -123,26 +123,22 @@ describe("a receipt that waits until the event is stored", () => {
   }, 60_000);
 });
 
-describe("without a worker", () => {
-  let idle: Weir;
-  // All events have one source, so they share a partition.
-  let accepted = 0n;
-  beforeAll(async () => {
-    idle = await startWeir();
-    // A process's first event may take longer than the tests' deadline.
-    const { ingest } = createClients(idle.baseUrl, await idle.token());
-    await ingest.createEvent({ event: toMessage(sketch()) });
-    accepted += 1n;
-  }, 60_000);
-  afterAll(() => idle[Symbol.asyncDispose]());
+/** Waits 5 s for an event to be stored. Only the server has the deadline, so the client cannot give up first. */
+async function createBriefly(server: Weir, protocol?: Protocol): Promise<Receipt | undefined> {
+  const deadline = protocol?.startsWith("gRPC") ? { "grpc-timeout": "5S" } : { "connect-timeout-ms": "5000" };
+  const { ingest } = createClients(server.baseUrl, await server.token(), protocol, deadline);
+  return (await ingest.createEvent({ event: toMessage(sketch()), waitFor: Stage.STORED })).receipt;
+}
 
-  test.each(PROTOCOLS)("a receipt over %s reports ACCEPTED at its deadline", async (protocol) => {
-    const own = createClients(idle.baseUrl, await idle.token(), protocol);
-    const receipt = await create(sketch(), 1_000, own);
-    expect(receipt?.stage).toBe(Stage.ACCEPTED);
-    expect(receipt?.position?.offset).toBe(accepted);
-    accepted += 1n;
-  });
+test("without a worker, a receipt reports ACCEPTED at its deadline over every protocol", async () => {
+  // A call that fell back to the default deadline would outlast the test.
+  await using idle = await startWeir({ env: { WEIR_REQUEST_TIMEOUT: "2m" } });
+  // A process's first event may take longer than the deadline.
+  await createClients(idle.baseUrl, await idle.token()).ingest.createEvent({ event: toMessage(sketch()) });
+  const receipts = await Promise.all(PROTOCOLS.map((protocol) => createBriefly(idle, protocol)));
+  expect(receipts.map((receipt) => receipt?.stage)).toEqual(PROTOCOLS.map(() => Stage.ACCEPTED));
+  // All events have one source, so they share a partition.
+  expect(new Set(receipts.map((receipt) => receipt?.position?.offset))).toEqual(new Set([1n, 2n, 3n, 4n]));
 });
 
 test("a receipt ignores a checkpoint from an earlier incarnation of the topic", async () => {
@@ -153,6 +149,5 @@ test("a receipt ignores a checkpoint from an earlier incarnation of the topic", 
     `insert into consumer.checkpoint (group_id, topic, partition, next_offset, high_water, owner, epoch)
      select '${idle.topic.replace("events", "persist")}', '${idle.topic}', partition, 1000, 1000, 'a', 1 from generate_series(0, 2) as partition`,
   );
-  const own = createClients(idle.baseUrl, await idle.token());
-  expect((await create(sketch(), 5_000, own))?.stage).toBe(Stage.ACCEPTED);
+  expect((await createBriefly(idle))?.stage).toBe(Stage.ACCEPTED);
 }, 60_000);
