@@ -59,7 +59,7 @@ async function after(
   const setup = createTopicSetup({ admin: adminOf(states, changed), topics, log });
   const stop = new AbortController();
   const running = setup.run(stop.signal);
-  await vi.waitFor(() => expect(clock.waits).toBeGreaterThanOrEqual(states.length));
+  await expect.poll(() => clock.waits).toBeGreaterThanOrEqual(states.length);
   stop.abort();
   await running;
   return { note: setup.note, changed };

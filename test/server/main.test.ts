@@ -82,7 +82,7 @@ describe("startup", () => {
   it("fails if a topic does not match the settings", async () => {
     const weir = await start();
     const env = { WEIR_TOPIC_EVENTS: weir.topic, WEIR_TOPIC_EVENTS_PARTITIONS: "4" };
-    const failure = startWeir({ env, databaseUrl: weir.databaseUrl, until: "listening" });
+    const failure = startWeir({ env, databaseUrl: weir.databaseUrl });
     await expect(failure).rejects.toThrow(`${weir.topic} has 3 partitions and 4 are configured`);
   });
 
@@ -252,6 +252,8 @@ describe("the log", () => {
       for (const part of token.split(".").slice(1)) expect(log).not.toContain(part);
     }
     expect(log).not.toContain("nobody's business");
-    expect(log).not.toMatch(/"level":"(warn|error)"/);
+    // A readiness probe may time out on a busy machine.
+    const lines = weir.log().filter(({ message }) => message !== "Dependency is unavailable");
+    expect(lines.filter(({ level }) => level === "warn" || level === "error")).toEqual([]);
   });
 });

@@ -16,7 +16,7 @@ test("unavailable brokers at startup cause one warning that names them and the c
     env: { WEIR_LOG_LEVEL: "debug" },
   });
   const levels = (): unknown => topicLines(weir).map(({ level }) => level);
-  await expect.poll(levels, { timeout: 10_000 }).toEqual(["warn", "debug"]);
+  await expect.poll(levels).toEqual(["warn", "debug"]);
   const [line, more] = topicLines(weir);
   expect(line).toMatchObject({ message: "Cannot check the topics yet" });
   expect(line?.["reason"]).toMatch(

@@ -118,7 +118,8 @@ const METHODS: Readonly<Record<string, MethodCase>> = {
     { changed: true, consumer: { desiredState: "DESIRED_STATE_RUNNING" } },
   ],
   "weir.admin.v1.ConsumerAdminService/StopConsumer": [
-    () => ({ name: consumer() }),
+    // ClearCheckpoints needs the worker to have left the group.
+    () => ({ name: consumer(), wait: "25s" }),
     { changed: true, consumer: { desiredState: "DESIRED_STATE_STOPPED" } },
   ],
   "weir.admin.v1.ConsumerAdminService/ClearCheckpoints": [

@@ -88,7 +88,7 @@ async function metric(line: string): Promise<number> {
 }
 /** Waits until no export holds a stream, a permit or a connection. */
 async function untilFree(): Promise<void> {
-  await expect.poll(() => metric("weir_streams_active"), { timeout: 10_000 }).toBe(0);
+  await expect.poll(() => metric("weir_streams_active")).toBe(0);
   await expect.poll(() => metric('weir_database_connections{pool="export",state="used"}')).toBe(0);
   expect(
     idsOf((await allOf(clients.search.exportEvents({ filter: "id = e0" }))).flatMap(({ events }) => events)),
@@ -241,8 +241,8 @@ describe("ExportEvents", () => {
     };
     // Without backpressure, statements would follow each other within milliseconds.
     await expect.poll(idlePolls, { interval: 50, timeout: 20_000 }).toBeGreaterThan(20);
+    await expect.poll(() => metric('weir_database_connections{pool="export",state="used"}')).toBe(0);
     expect(await metric("weir_streams_active")).toBe(1);
-    expect(await metric('weir_database_connections{pool="export",state="used"}')).toBe(0);
     stalled.destroy();
     await untilFree();
   });

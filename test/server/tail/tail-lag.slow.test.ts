@@ -8,7 +8,7 @@ import { OnLag } from "#gen/weir/v1/tail_pb.ts";
 import { subtractAge, retirePartitions } from "#postgres/schema/retention.ts";
 
 import { rejectionOf } from "../clients.ts";
-import { openTail, positionOf, storedPosition, useTails } from "./tailing.ts";
+import { openTail, positionOf, storedPosition, untilOffset, useTails } from "./tailing.ts";
 
 /** Uses the smallest allowed ring, which holds 256 events without data. */
 const suite = useTails({
@@ -126,6 +126,13 @@ describe("a slow tail", () => {
     });
     const { cursor } = tail;
     const missed = await storeMany("/skip", 16_000, 1_000);
+    // The tail's lag counts only what the server has seen.
+    await using witness = await openTail(suite.clients, {
+      filter: "source = /none",
+      heartbeatInterval: { seconds: 1n },
+    });
+    for (const [partition, offset] of missed.slice(-3).map((position) => position.split(":")))
+      await untilOffset(witness, suite.weir.topic, [Number(partition), BigInt(offset!) + 1n]);
     let gap = await tail.next();
     const before: string[] = [];
     for (; gap.case === "batch"; gap = await tail.next()) before.push(...gap.value.events.map(positionOf));

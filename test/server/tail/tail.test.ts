@@ -17,6 +17,7 @@ import {
   storedPosition,
   storeSeen,
   type TailRequest,
+  untilOffset,
   useTails,
 } from "./tailing.ts";
 
@@ -136,7 +137,8 @@ describe("TailEvents", () => {
   });
 
   test("with last starts at the newest matches, oldest first, and continues with new events", async () => {
-    const stored = await suite.store(
+    const stored = await storeSeen(
+      suite,
       ...Array.from({ length: 40 }, (_, index) => ({
         source: index % 2 === 0 ? "/last" : "/noise",
         partition: index % 3,
@@ -188,15 +190,16 @@ describe("TailEvents", () => {
   test("sends heartbeats whose cursor is past non-matching events", async () => {
     await using tail = await openTail(suite.clients, { filter: "type = silent", ...seconds(1) });
     const { cursor } = tail;
-    const [noise] = await suite.store({ type: "noise" });
     const storedAt = Math.floor(Date.now() / 1_000);
-    const beats = [await tail.heartbeat(), await tail.heartbeat()];
-    expect(Number(beats[1]!.time!.seconds)).toBeGreaterThanOrEqual(storedAt);
-    expect(Number(beats[1]!.time!.seconds)).toBeLessThanOrEqual(Date.now() / 1_000);
-    expect(beats[1]!.cursor).not.toBe(cursor);
+    const [noise] = await suite.store({ type: "noise" });
+    await untilOffset(tail, suite.weir.topic, [0, noise!.position.offset + 1n]);
+    const beat = await tail.heartbeat();
+    expect(Number(beat.time!.seconds)).toBeGreaterThanOrEqual(storedAt);
+    expect(Number(beat.time!.seconds)).toBeLessThanOrEqual(Date.now() / 1_000);
+    expect(beat.cursor).not.toBe(cursor);
     await using before = await openTail(suite.clients, { start: { case: "cursor", value: cursor } });
     expect((await before.events(1)).map(positionOf)).toEqual([storedPosition(noise!)]);
-    await using after = await openTail(suite.clients, { start: { case: "cursor", value: beats[1]!.cursor } });
+    await using after = await openTail(suite.clients, { start: { case: "cursor", value: beat.cursor } });
     const [next] = await suite.store({ type: "next" });
     expect((await after.events(1)).map(positionOf)).toEqual([storedPosition(next!)]);
   });

@@ -49,7 +49,7 @@ export function useTails(options: WeirOptions = {}): TailSuite {
     weir = await startWeir(options);
     db = openDatabase(weir.databaseUrl, { statementTimeoutMs: 60_000 });
     token = await weir.token();
-  }, 60_000);
+  });
   afterAll(async () => {
     await db[Symbol.asyncDispose]();
     await weir[Symbol.asyncDispose]();
@@ -187,14 +187,15 @@ export async function untilOffset(
 }
 
 /**
- * Stores events from one source and waits until the server has seen them, because `last` and `from_time` only search up
+ * Stores events and waits until the server has seen them, because `last` and `from_time` only search up
  * to that point.
  */
 export async function storeSeen(
   suite: Pick<TailSuite, "clients" | "store">,
   ...sketches: readonly (Partial<EventSketch> & Pick<EventSketch, "source">)[]
 ): Promise<readonly StoredEvent[]> {
-  await using witness = await openTail(suite.clients, { filter: `source = "${sketches[0]?.source}"` });
+  const conditions = new Set(sketches.map(({ source }) => `source = "${source}"`));
+  await using witness = await openTail(suite.clients, { filter: [...conditions].join(" OR ") });
   const events = await suite.store(...sketches);
   await witness.events(events.length);
   return events;
