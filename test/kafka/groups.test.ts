@@ -1,7 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Consumer as ForeignConsumer } from "@platformatic/kafka";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+
+import { MEMBERSHIP } from "#kafka/adapter.ts";
 
 import { type Broker, CLIENTS, openBroker, textRecord } from "./broker.ts";
 import { consume } from "./consuming.ts";
@@ -58,14 +60,22 @@ describe.each(CLIENTS)("with %s", (clientName) => {
   });
 
   test("a consumer that stops at any point while joining leaves no member behind", async () => {
+    // A leftover member must outlast the poll, and a slow join must not make a member give up leaving.
+    const limits: Record<"sessionMs" | "rebalanceMs" | "leaveMs", number> = MEMBERSHIP;
+    using _session = vi.spyOn(limits, "sessionMs", "get").mockReturnValue(120_000);
+    using _rebalance = vi.spyOn(limits, "rebalanceMs", "get").mockReturnValue(120_000);
+    using _leave = vi.spyOn(limits, "leaveMs", "get").mockReturnValue(20_000);
     const topic = await broker.topic(1);
     const group = broker.name("group");
-    for (let ms = 0; ms <= 80; ms += 10) {
+    const delays = Array.from({ length: 9 }, (_, index) => () => sleep(index * 10));
+    // On a slow machine, every delay ends before the first member reaches the broker.
+    const untilListed = () =>
+      vi.waitUntil(async () => (await broker.admin.groupMembers(group)).length > 0, { ...soon, interval: 5 });
+    for (const wait of [...delays, untilListed]) {
       const members = [1, 2, 3].map(() => consume(broker, topic, {}, { group }));
-      await sleep(ms);
+      await wait();
       await Promise.all(members.map((member) => member.stop()));
-      // A leftover member would stay until its 10 s session expires.
-      await expect.poll(() => broker.admin.groupMembers(group), { timeout: 3_000 }).toEqual([]);
+      await expect.poll(() => broker.admin.groupMembers(group), soon).toEqual([]);
     }
   });
 
