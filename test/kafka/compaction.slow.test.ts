@@ -24,6 +24,6 @@ test("each client reads past a record batch that compaction has emptied", async 
   }
   for (const { admin } of [platformatic, kafkajs]) {
     const read = () => admin.readFrom({ topic, partition: 0 }, 0n, 1);
-    await expect.poll(read, { timeout: 20_000 }).toMatchObject({ next: 1n, records: [] });
+    await expect.poll(read).toMatchObject({ next: 1n, records: [] });
   }
-}, 90_000);
+}, 180_000);

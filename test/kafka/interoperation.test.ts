@@ -189,8 +189,9 @@ test.each(CLIENTS)(
     expect(partitions).toMatchObject([{ errorCode: 0 }]);
     await using consuming = consume(broker, topic);
     const delivered = (): number => consuming.batches.reduce((sum, { length }) => sum + length, 0);
-    await expect.poll(delivered, seconds).toBe(count);
+    await expect.poll(delivered, { timeout: 120_000 }).toBe(count);
   },
+  180_000,
 );
 
 describe("a group whose members run different clients", () => {

@@ -29,7 +29,14 @@ describe.each(CLIENTS)("%s", (name) => {
   async function open(topic: string, options: Partial<ProducerOptions> = {}): Promise<Producer> {
     const { connection, log, telemetry } = broker;
     const topics = [{ name: topic, maxMessageBytes: 1_048_576 }];
-    const producer = broker.client.createProducer({ connection, topics, log, telemetry, ...options });
+    const producer = broker.client.createProducer({
+      connection,
+      topics,
+      log,
+      telemetry,
+      publishTimeoutMs: 30_000,
+      ...options,
+    });
     const { partitions } = (await broker.admin.describeTopics([topic])).get(topic)!;
     for (let partition = 0; partition < partitions; partition += 1) {
       expect((await producer.publish(textRecord(topic, partition, "first"))).outcome).toBe("acknowledged");

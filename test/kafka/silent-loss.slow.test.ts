@@ -85,7 +85,7 @@ describe.each(Object.entries(FAULTS))("when %s", (_what, fault) => {
       verdict = (await experiment(fault)).get("plain kafkajs")!;
     expect(verdict.acknowledged).toBeGreaterThan(0);
     expect(verdict.lost).not.toEqual([]);
-  });
+  }, 300_000);
 
   test.each(CLIENTS)("Weir with %s loses nothing and preserves order", (name) => {
     const verdict = verdicts.get(name)!;

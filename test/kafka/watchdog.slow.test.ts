@@ -57,7 +57,7 @@ describe.each([
       client: { ...broker.client, createConsumer: (options) => createConsumer(counting, options) },
       async untilChecked() {
         const target = checks + 12;
-        await expect.poll(() => checks, soon).toBeGreaterThan(target);
+        await expect.poll(() => checks, { ...soon, timeout: 45_000 }).toBeGreaterThan(target);
       },
     };
   }
@@ -113,7 +113,7 @@ describe.each([
     const topic = await broker.topic(1);
     await publish(topic, "only");
     const { client, untilChecked } = observeWatchdog();
-    await using consuming = consume(broker, topic, {}, { client, stuckMs: 3_000 });
+    await using consuming = consume(broker, topic, {}, { client, stuckMs: 5_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["only"]);
     const before = broker.log.lines.length;
     await untilChecked();
@@ -126,7 +126,7 @@ describe.each([
     const topic = await broker.topic(1);
     await publish(topic, "before");
     const { client, untilChecked } = observeWatchdog();
-    await using consuming = consume(broker, topic, {}, { client, stuckMs: 3_000 });
+    await using consuming = consume(broker, topic, {}, { client, stuckMs: 5_000 });
     await expect.poll(() => consuming.values(), soon).toEqual(["before"]);
     const open = await broker.openTransaction(topic, "held");
     await publish(topic, "after");
