@@ -128,7 +128,7 @@ beforeAll(async () => {
     tailCursor = tail.cursor;
     break;
   }
-  await client.admin.consumers.pauseConsumer(consumer);
+  await client.admin.consumers.pauseConsumer({ ...consumer, wait: { seconds: 25n } });
   await client.ingest.createEvent({ event: event("while-paused") });
   before = await readEverything();
 
