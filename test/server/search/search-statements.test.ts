@@ -23,6 +23,8 @@ import { rejectionOf } from "../clients.ts";
 
 const COUNT = 20_000;
 const APPLICATION = "weir statements";
+/** How the statement of a page begins. */
+const PAGE_START = "select source";
 
 let store: TestDatabase;
 let observer: pg.Client;
@@ -48,6 +50,8 @@ interface Searching extends AsyncDisposable {
   /** Every statement in order, and the most that ran concurrently. */
   readonly statements: string[];
   atOnce: number;
+  /** Selects the statements that get a statement timeout of 10 ms. */
+  isHurried: (text: string) => boolean;
   readonly errors: readonly unknown[];
 }
 
@@ -62,6 +66,8 @@ async function serve(
     readonly database?: Partial<DatabaseOptions>;
     readonly limits?: Partial<SemaphoreOptions>;
     readonly facetExtensions?: readonly string[];
+    /** Skips the warm-up, which could not be relied on to meet a short timeout. */
+    readonly isCold?: boolean;
   } = {},
 ): Promise<Searching> {
   await using stack = new AsyncDisposableStack();
@@ -110,8 +116,13 @@ async function serve(
   });
   const owned = stack.move();
   const search = createClient(SearchService, transport);
+  // Open every connection now, because setting one up takes statements too.
+  const connect = (): Promise<pg.PoolClient> => database.pool.connect();
+  if (options.isCold !== true)
+    for (const client of await Promise.all(Array.from({ length: settings.poolSize }, connect)))
+      client.release();
   // Warm up, so that the planner's statistics are already loaded.
-  await search.searchEvents({ pageSize: 1 });
+  if (options.isCold !== true) await search.searchEvents({ pageSize: 1 });
   watched.statements.length = 0;
   watched.atOnce = 0;
   return Object.assign(watched, { search, errors, [Symbol.asyncDispose]: () => owned.disposeAsync() });
@@ -119,18 +130,29 @@ async function serve(
 
 const silentTelemetry = { record() {} } as never;
 
-function watch(database: Database): { statements: string[]; atOnce: number } {
-  const watched = { statements: [] as string[], atOnce: 0 };
+type Watched = Pick<Searching, "statements" | "atOnce" | "isHurried">;
+
+function watch(database: Database): Watched {
+  const watched: Watched = { statements: [], atOnce: 0, isHurried: () => false };
   let running = 0;
   database.pool.on("connect", (client) => {
     const query = client.query.bind(client) as (...args: unknown[]) => unknown;
+    const hurried = async (args: unknown[]): Promise<unknown> => {
+      await query("begin; set local statement_timeout = 10");
+      try {
+        return await query(...args);
+      } finally {
+        await query("rollback");
+      }
+    };
     client.query = ((...args: unknown[]) => {
       const [statement] = args;
       if (isStatisticsQuery(statement as pg.QueryConfig)) return query(...args);
-      watched.statements.push(typeof statement === "string" ? statement : (statement as pg.QueryConfig).text);
+      const text = typeof statement === "string" ? statement : (statement as pg.QueryConfig).text;
+      watched.statements.push(text);
       running += 1;
       watched.atOnce = Math.max(watched.atOnce, running);
-      const result = query(...args);
+      const result = watched.isHurried(text) ? hurried(args) : query(...args);
       if (result instanceof Promise) void result.catch(() => {}).finally(() => (running -= 1));
       else running -= 1;
       return result;
@@ -148,7 +170,7 @@ async function activeStatements(): Promise<number> {
   return rows[0]!.count;
 }
 const untilActive = (count: number): Promise<void> =>
-  expect.poll(activeStatements, { interval: 10, timeout: 10_000 }).toBe(count);
+  expect.poll(activeStatements, { interval: 10 }).toBe(count);
 
 /** Blocks every statement on the events table until disposed. */
 async function lockEvents(): Promise<AsyncDisposable> {
@@ -180,7 +202,8 @@ describe("SearchEvents", () => {
   });
 
   test("returns the page if summaries time out, and says how to narrow the filter", async () => {
-    await using searching = await serve({ database: { statementTimeoutMs: 150 } });
+    await using searching = await serve();
+    searching.isHurried = (text) => !text.startsWith(PAGE_START);
     const slow = Array.from("abcdefghij", (letter) => `data.note = "*${letter}*j*"`).join(" ");
     const page = await searching.search.searchEvents({ filter: slow, pageSize: 10 });
     expect(page.events).toHaveLength(10);
@@ -220,7 +243,7 @@ describe("SearchEvents", () => {
   });
 
   test("says how to narrow the filter if the page times out", async () => {
-    await using searching = await serve({ database: { statementTimeoutMs: 500 } });
+    await using searching = await serve({ database: { statementTimeoutMs: 500 }, isCold: true });
     await using _ = await lockEvents();
     const rejection = await rejectionOf(searching.search.searchEvents({ filter: "id = x" }));
     expect(rejection).toMatchObject({ code: Code.DeadlineExceeded, reason: "QUERY_TIMEOUT" });
@@ -232,11 +255,14 @@ describe("SearchEvents", () => {
     await using _ = await lockEvents();
     const call = rejectionOf(searching.search.searchEvents({}));
     await untilActive(4);
-    const { rowCount } = await observer.query(
-      `select pg_terminate_backend(pid) from pg_stat_activity where application_name = $1 and state = 'active' and query like 'select source%'`,
-      [APPLICATION],
-    );
-    expect(rowCount).toBe(1);
+    const terminatePage = () =>
+      observer.query(
+        `select pg_terminate_backend(pid) from pg_stat_activity
+       where application_name = $1 and state = 'active' and starts_with(query, $2)`,
+        [APPLICATION, PAGE_START],
+      );
+    // The page's connection is briefly idle before its retry after the lock timeout.
+    await expect.poll(async () => (await terminatePage()).rowCount).toBe(1);
     expect(await call).toMatchObject({ code: Code.Unavailable, reason: "DATABASE_UNAVAILABLE" });
     await untilActive(0);
   });
