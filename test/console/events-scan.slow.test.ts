@@ -56,7 +56,7 @@ test("a scan shows rows as it finds them, and can be stopped and continued", asy
   await expect.poll(() => held.length).toBe(1);
   await held[0]!.continue();
   await expect.poll(() => held.length).toBe(2);
-  expect(Date.parse((await reached())!)).toBe(Date.parse(first!) - 1_000_000);
+  await expect.poll(async () => Date.parse((await reached())!)).toBe(Date.parse(first!) - 1_000_000);
 
   await Promise.all([page.waitForEvent("requestfailed"), button(page, "Stop").click()]);
   await button(page, "Continue").waitFor();

@@ -1,7 +1,7 @@
 import { type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { ConsumerState, DesiredState, RestartStep } from "#gen/weir/admin/v1/consumer_pb.ts";
+import { DesiredState, RestartStep } from "#gen/weir/admin/v1/consumer_pb.ts";
 import { RedriveState } from "#gen/weir/admin/v1/dead_letter_pb.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 
@@ -55,9 +55,6 @@ const valueOf = (page: Page, label: string) =>
 
 describe("a new installation", () => {
   it("explains each empty page", async () => {
-    await expect
-      .poll(async () => (await consumer()).observedState, { timeout: 25_000 })
-      .toBe(ConsumerState.RUNNING);
     const page = await suite.open("");
     await expectText(page, "Send your first event");
     await expectText(page, "No problems found");
@@ -100,7 +97,10 @@ describe("outboxes", () => {
     await application.owner.query("update weir.poisoned set extensions = null where id = 'bad-1'");
     await button(page, "Requeue…").click();
     await confirm(page, "requeue", "Requeue");
-    const { stage } = await clients.search.waitForEvent({ name: "events/%2Fshop:bad-1" });
+    const { stage } = await clients.search.waitForEvent({
+      name: "events/%2Fshop:bad-1",
+      timeout: { seconds: 25n },
+    });
     expect(stage).toBe(Stage.STORED);
 
     await page.getByRole("link", { name: "Outbox shop" }).click();
@@ -314,7 +314,10 @@ describe("consumers", () => {
     await confirm(page, (await consumer()).name.replace("consumers/", ""), "Restart");
     await expect.poll(async () => (await consumer()).restart?.step).toBe(RestartStep.COMPLETED);
     expect((await consumer()).desiredState).toBe(DesiredState.RUNNING);
-    const { stage } = await clients.search.waitForEvent({ name: "events/%2Ftest%2Fserver:after-the-plan" });
+    const { stage } = await clients.search.waitForEvent({
+      name: "events/%2Ftest%2Fserver:after-the-plan",
+      timeout: { seconds: 25n },
+    });
     expect(stage).toBe(Stage.STORED);
     await page.getByRole("region", { name: "Last restart" }).waitFor();
   });

@@ -6,6 +6,7 @@ import { type Browser, type Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, vi } from "vitest";
 
 import { buildConsole } from "../../dev/launcher/console.ts";
+import { untilConsuming } from "../sdk/running-consumer.ts";
 import { HAS_CHROMIUM, launchChromium } from "../support/chromium.ts";
 import { startWeir, type Weir, type WeirOptions } from "../support/weir.ts";
 
@@ -40,8 +41,10 @@ export function useConsole(options: WeirOptions | (() => Promise<WeirOptions>) =
     if (!HAS_CHROMIUM) return;
     await buildConsole();
     browser = await launchChromium();
-    weir = await startWeir({ workers: true, ...(typeof options === "function" ? await options() : options) });
-  }, 120_000);
+    const own = { workers: true, ...(typeof options === "function" ? await options() : options) };
+    weir = await startWeir(own);
+    if (own.workers) await untilConsuming(weir);
+  }, 180_000);
   beforeEach(({ skip }) =>
     skip(!HAS_CHROMIUM, "No Chromium for this platform: set WEIR_TEST_CHROMIUM to the path of one."),
   );

@@ -35,8 +35,14 @@ function lock(version: string, more: object = {}, packages: Readonly<Record<stri
   writeFileSync(join(clone, "package-lock.json"), JSON.stringify(lockfile));
 }
 
-/** Starts an entry point that installs what is missing and then runs this script on the chosen Node.js. */
-function startEntry(script: string): {
+/**
+ * Starts an entry point that installs what is missing and then runs this script on the chosen Node.js. The entry point
+ * itself runs `setup` in between.
+ */
+function startEntry(
+  script: string,
+  setup = "",
+): {
   readonly kill: (signal: NodeJS.Signals) => void;
   readonly says: (text: string) => Promise<void>;
   readonly complains: (text: string) => Promise<void>;
@@ -46,7 +52,9 @@ function startEntry(script: string): {
   writeFileSync(
     entry,
     `import { prepare, run } from "./install.mjs";
-     process.exitCode = await run(await prepare(), ["-e", ${JSON.stringify(script)}]);`,
+     const node = await prepare();
+    ${setup}
+    process.exitCode = await run(node, ["-e", ${JSON.stringify(script)}]);`,
   );
   const child = spawn(process.execPath, [entry], { env: environment(), stdio: ["ignore", "pipe", "pipe"] });
   const output = { stdout: "", stderr: "" };
@@ -215,7 +223,8 @@ describe("the command after installation", { timeout: TIMEOUT_MS }, () => {
       });
       setInterval(() => {}, 1000);
       console.log("ready");`;
-    const entry = startEntry(script);
+    // The signals seem 100 ms apart, however long the test takes to send the second.
+    const entry = startEntry(script, "let now = Date.now(); Date.now = () => (now += 100);");
     await entry.says("ready");
     entry.kill("SIGINT");
     await entry.says("interrupted");

@@ -13,6 +13,7 @@ import { stopLeftovers } from "../../dev/process/journal.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { openBroker } from "../kafka/broker.ts";
 import { createEmptyDatabase } from "../support/database.ts";
+import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
 import { environment, type Launcher, startedProcesses, startLauncher } from "./launcher.ts";
 
 const root = join(import.meta.dirname, "../..");
@@ -68,9 +69,8 @@ describe("a local Weir", () => {
   let launcher: Launcher;
   let output: string;
   const data = (): string => join(folder, "data");
-  // Without the broker, shutdown takes the whole drain timeout.
-  const start = (shell: Readonly<Record<string, string>> = {}): Launcher =>
-    startLauncher(data(), { ...shell, WEIR_PORT: String(port), WEIR_DRAIN_TIMEOUT: "2s" });
+  const start = (settings: Readonly<Record<string, string>> = {}): Launcher =>
+    startLauncher(data(), { ...RELAXED_LIMITS, ...settings, WEIR_PORT: String(port) });
   let eventId: string;
   /** The environment of a shell that sourced the env file of an earlier start. */
   let shell: Readonly<Record<string, string>>;
@@ -146,7 +146,8 @@ describe("a local Weir", () => {
         expect(log(name).trimEnd().split("\n").at(-1)).toContain("Stopped");
       expect(log("postgres")).toContain("database system is shut down");
 
-      launcher = start();
+      // A later test kills this launcher's broker, without which shutdown takes the whole drain timeout.
+      launcher = start({ WEIR_DRAIN_TIMEOUT: "2s" });
       output = await launcher.running;
       expect(output).not.toContain("from an earlier start");
       await expectEventually(lineOf(output, "WEIR_URL="), eventId);

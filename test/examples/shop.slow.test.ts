@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { freePort } from "../../dev/process/ports.ts";
 import { environment, type Launcher, startLauncher } from "../dev/launcher.ts";
 import { createServiceFolder } from "../support/local-services.ts";
+import { RELAXED_LIMITS } from "../support/relaxed-limits.ts";
 
 // Runs the command of `npm run shop` against `npm start`.
 
@@ -19,7 +20,7 @@ const env = { ...environment(), WEIR_DEV_DATA_DIR: join(folder, "data"), PORT: "
 
 let launcher: Launcher;
 beforeAll(async () => {
-  launcher = startLauncher(env.WEIR_DEV_DATA_DIR, { WEIR_PORT: String(await freePort()) });
+  launcher = startLauncher(env.WEIR_DEV_DATA_DIR, { ...RELAXED_LIMITS, WEIR_PORT: String(await freePort()) });
   await launcher.running;
 }, 120_000);
 afterAll(async () => {

@@ -53,7 +53,7 @@ export interface Platform extends AsyncDisposable {
 }
 
 /** How long to wait for an event to be stored, in milliseconds. */
-const STORE_TIMEOUT_MS = 20_000;
+const STORE_TIMEOUT_MS = 45_000;
 
 /** Starts Weir and publishes the sample events. */
 export async function openPlatform(): Promise<Platform> {

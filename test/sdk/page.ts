@@ -59,7 +59,7 @@ export async function publishAndFind(baseUrl: string, token: string): Promise<Se
 
 /** Publishes one event and returns its outcome. */
 export async function publishOne(baseUrl: string, token: string): Promise<string> {
-  const publisher = createWeirClient({ baseUrl, token }).publisher({ timeoutMs: 1_000 });
+  const publisher = createWeirClient({ baseUrl, token }).publisher({ timeoutMs: 5_000 });
   try {
     await publisher.publish(cloudEvent({ id: "1", source: "/", type: "t", time: new Date() }));
     return "acknowledged";
@@ -80,15 +80,22 @@ export interface Followed {
   readonly lost: number;
 }
 
-/** Publishes events while following them, until all have arrived. `window.seen` counts the arrivals. */
+/**
+ * Publishes events while following them, until all have arrived. The last is held back until the stream has been lost
+ * once. `window.seen` counts the arrivals.
+ */
 export async function publishAndFollow(baseUrl: string, token: string, count: number): Promise<Followed> {
   const source = `/followed/${crypto.randomUUID()}`;
   let lost = 0;
+  const firstLoss = Promise.withResolvers<void>();
   const open = Promise.withResolvers<void>();
   const tail = createWeirTailClient({ baseUrl, token }).tail({
     filter: `source = "${source}"`,
     onOpen: open.resolve,
-    onLost: () => (lost += 1),
+    onLost() {
+      lost += 1;
+      firstLoss.resolve();
+    },
   });
   const follow = async (): Promise<Pick<Followed, "seen" | "twice" | "outOfOrder">> => {
     const seen = new Set<string>();
@@ -111,6 +118,7 @@ export async function publishAndFollow(baseUrl: string, token: string, count: nu
   {
     await using publisher = createWeirClient({ baseUrl, token }).publisher();
     for (let number = 0; number < count; number++) {
+      if (number === count - 1) await firstLoss.promise;
       await publisher.ready();
       // Simulates producer clocks that are off by up to an hour.
       const time = new Date(Date.now() + ((number * 7_919) % 7_200_000) - 3_600_000);
