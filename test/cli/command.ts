@@ -10,7 +10,7 @@ import { COMMANDS } from "../../cli/main.ts";
 const ROOT = join(import.meta.dirname, "../..");
 
 /** Printed whenever the server is slow, so it depends on the load of the machine. */
-const OUTAGE_NOTICE = /^\S+ has acknowledged nothing for .*\n/gm;
+export const OUTAGE_NOTICE: RegExp = /^\S+ has acknowledged nothing for .*\n/gm;
 
 /** A finished run of the `weir` command. */
 export interface Run {

@@ -6,9 +6,10 @@ import { join } from "node:path";
 
 import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
 
+import { startFaultProxy } from "../sdk/fault-proxy.ts";
 import { readTopic } from "../support/topic.ts";
 import { startWeir, type Weir } from "../support/weir.ts";
-import { type Run, type Running, startCommand } from "./command.ts";
+import { OUTAGE_NOTICE, type Run, type Running, startCommand } from "./command.ts";
 
 // How `weir send` treats existing files, and inputs that are not regular files.
 
@@ -123,13 +124,15 @@ test("sends from a named pipe, as used by process substitution", async () => {
 
 test("stops on a signal or an unauthorized token while the input is still open", async () => {
   const source = `/files/${randomUUID()}`;
-  const running = startOpen(lines(3, source));
-  await expect.poll(() => numberOf(source)).toBe(3);
+  const running = startOpen(`${lines(3, source)}nonsense\n`);
+  // A refused record is written only after those before it have been acknowledged.
+  await expect.poll(() => read("stdin.refused.ndjson")).toContain("nonsense");
+  expect(await numberOf(source)).toBe(3);
   running.kill("SIGINT");
   const { code, stdout, stderr } = await running.ended;
   expect(code).toBe(3);
   expect(stdout).toMatch(/^3 events acknowledged/);
-  expect(stderr).toMatch(/^Interrupted: Received SIGINT\.\nSend the whole input again/);
+  expect(stderr).toMatch(/^.*:4: refused: .*\nInterrupted: Received SIGINT\.\nSend the whole input again/);
 
   const token = await weir.token({ scope: "events.read" });
   expect(await startOpen(lines(3, source), { WEIR_TOKEN: token }).ended).toMatchObject({
@@ -174,14 +177,25 @@ test("sends the records around an oversized or malformed one", async () => {
 
 test("only one of several concurrent runs sends the file at a time, and all of it arrives", async () => {
   const source = `/files/${randomUUID()}`;
-  write("many.ndjson", `${lines(5_000, source)}nonsense\n`);
-  const runs = await Promise.all([1, 2, 3].map(async () => await send("many.ndjson")));
-  const [ended, lockedOut] = [runs.filter(({ code }) => code === 1), runs.filter(({ code }) => code === 2)];
-  expect(ended.length).toBeGreaterThan(0);
-  expect(ended.length + lockedOut.length).toBe(3);
-  for (const { stderr } of ended) expect(stderr).toMatch(/^many\.ndjson:5001: refused: .*\n$/);
-  for (const { stderr } of lockedOut) expect(stderr).toMatch(/^error: Another run is sending this file/);
-  expect(await numberOf(source)).toBe(5_000);
+  write("many.ndjson", `${lines(50, source)}nonsense\n`);
+  // The stalled proxy keeps the first run sending, and idle enough to save its heartbeat, until the others have ended.
+  await using proxy = await startFaultProxy(weir.baseUrl);
+  proxy.stall();
+  const options = { cwd: folder, env: { ...env, WEIR_URL: proxy.baseUrl } };
+  const ended: Run[] = [];
+  const runs = [1, 2, 3].map(async () =>
+    ended.push(await startCommand(["send", "many.ndjson"], options).ended),
+  );
+  await expect.poll(() => ended.length).toBeGreaterThanOrEqual(2);
+  proxy.resume();
+  await Promise.all(runs);
+  const lockedOut = {
+    code: 2,
+    stderr: expect.stringMatching(/^error: Another run is sending this file/) as string,
+  };
+  const sent = { code: 1, stderr: expect.stringMatching(/^many\.ndjson:51: refused: .*\n$/) as string };
+  expect(ended).toMatchObject([lockedOut, lockedOut, sent]);
+  expect(await numberOf(source)).toBe(50);
 });
 
 test("keeps its exit code if nothing reads its output", async () => {
@@ -192,7 +206,7 @@ test("keeps its exit code if nothing reads its output", async () => {
       cwd: folder,
       env: { ...process.env, ...env },
       encoding: "utf8",
-    }).stderr;
+    }).stderr.replaceAll(OUTAGE_NOTICE, "");
   expect(stderrOf("send orders.ndjson")).toMatch(/^orders\.ndjson:1: refused: .*\ncode 1\n$/);
   expect(stderrOf("--help")).toBe("code 0\n");
   expect(stderrOf("nothing 2>&1")).toBe("code 2\n");
