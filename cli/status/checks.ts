@@ -54,9 +54,9 @@ export function checkSubscriptions(subscriptions: readonly Subscription[]): Chec
   const failing = subscriptions.flatMap((each) => {
     if (each.state === SubscriptionState.PAUSED) return [];
     const problems = each.state === SubscriptionState.DISABLED ? ["disabled"] : problemsOf(each);
-    return problems.length === 0
-      ? []
-      : check(each.name, false, `${problems.join(", ")}, backlog: ${backlogOf(each)}`);
+    if (problems.length === 0) return [];
+    const state = `${problems.join(", ")}, backlog: ${backlogOf(each)}`;
+    return check(each.name, false, `${state}. To see its deliveries, run: weir deliveries list ${each.name}`);
   });
   if (failing.length === 0) return [check("subscriptions", true, counts.join(", ") || "none")];
   const others = subscriptions.length - failing.length;
@@ -66,7 +66,13 @@ export function checkSubscriptions(subscriptions: readonly Subscription[]): Chec
 }
 
 /** Checks that no dead letter is waiting for an operator. */
-export function checkDeadLetters({ unresolved }: { readonly unresolved: bigint }): Check[] {
+export function checkDeadLetters(depth: {
+  readonly total: bigint;
+  readonly replayed: bigint;
+  readonly unresolved?: bigint | undefined;
+}): Check[] {
+  // A 0.1.0 server does not count them, and only a replay resolves one there.
+  const unresolved = depth.unresolved ?? depth.total - depth.replayed;
   const detail =
     unresolved === 0n
       ? "none unresolved"

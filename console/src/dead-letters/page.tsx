@@ -72,7 +72,7 @@ function Depth() {
   const query = useQuery(DeadLetterAdminService.method.getDeadLetterDepth, {}, { refetchInterval: 10_000 });
   return (
     <Loaded query={query}>
-      {({ total, unresolved, foreign, partitions }) => {
+      {({ total, unresolved = 0n, foreign, partitions }) => {
         const affected = partitions.filter((each) => each.unresolved > 0n).length;
         return (
           <div className="stats">

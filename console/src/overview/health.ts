@@ -106,7 +106,7 @@ function readConsumers({ consumers }: ListConsumersResponse): Reading {
   };
 }
 
-function readDepth({ unresolved }: GetDeadLetterDepthResponse): Reading {
+function readDepth({ unresolved = 0n }: GetDeadLetterDepthResponse): Reading {
   const problem = {
     tone: "warning",
     title: plural(unresolved, "unresolved dead letter"),

@@ -121,7 +121,7 @@ describe("resolving", () => {
     expect(await api().getDeadLetterDepth({})).toMatchObject({
       total: before.total + 1n,
       replayed: before.replayed,
-      unresolved: before.unresolved - 1n,
+      unresolved: before.unresolved! - 1n,
     });
     const [entry] = (await suite.clients.audit.listAuditEntries({ pageSize: 1 })).auditEntries;
     expect(entry).toMatchObject({ dryRun: false, result: "OK", detail: { outcome: { resolved: 2 } } });
