@@ -18,9 +18,14 @@ export function describeDeliveries(deliveries: readonly Delivery[]): string {
     stateOf(each),
     String(each.attemptCount),
     time(each.createTime),
+    each.leased ? "" : time(each.nextAttemptTime),
     each.event,
   ]);
-  return table(["DELIVERY ", "STATE ", "ATTEMPTS", "CREATED ", "EVENT "], rows, "No deliveries.");
+  return table(
+    ["DELIVERY ", "STATE ", "ATTEMPTS", "CREATED ", "NEXT ATTEMPT ", "EVENT "],
+    rows,
+    "No deliveries.",
+  );
 }
 
 /** Formats a delivery with its attempts. */
