@@ -141,6 +141,12 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
     expect(workers).toMatchObject({ WEIR_CONSOLE: "true", WEIR_PRODUCER_QUEUE: "1000000" });
   });
 
+  test("delays stopping a server, unless the settings say otherwise", async () => {
+    expect(await settingsOf("server")).toMatchObject({ WEIR_STOP_DELAY: "5s" });
+    const values = { settings: { WEIR_STOP_DELAY: "8s" } };
+    expect(await settingsOf("server", values)).toMatchObject({ WEIR_STOP_DELAY: "8s" });
+  });
+
   test("refuses exactly the secret settings as values", async () => {
     const fixed = await settingsOf("workers", { settings: {} });
     const all = Object.values<AnyGroup>(SETTINGS)
@@ -155,6 +161,7 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
     [{ existingSecret: "" }, "Set existingSecret"],
     [{ image: { repository: "" } }, "Set image.repository"],
     [{ settings: { WEIR_PORT: 80 } }, "The chart sets WEIR_PORT"],
+    [{ server: { replica: 3 } }, /server.*replica\b.*not allowed/],
   ])("explains what is wrong with %j", async (values, message) => {
     await expect(render(values)).rejects.toThrow(message);
   });

@@ -10,7 +10,9 @@ image:
 existingSecret: ""
 
 # The other settings of all pods (docs/settings.md), and OTEL_ variables.
-settings: {}
+settings:
+  # Time for load balancers to stop sending requests to a terminating server.
+  WEIR_STOP_DELAY: 5s
 #  WEIR_KAFKA_BROKERS: kafka-1:9092,kafka-2:9092,kafka-3:9092
 #  WEIR_JWT_ALGORITHM: RS256
 #  WEIR_JWKS_URL: https://issuer.example/.well-known/jwks.json
@@ -20,9 +22,7 @@ server:
   # The disruption budget.
   maxUnavailable: 1
   # Overrides `settings`.
-  settings:
-    # Time for load balancers to stop sending requests to a terminating pod.
-    WEIR_STOP_DELAY: 5s
+  settings: {}
   resources:
     requests: { cpu: 500m, memory: 512Mi }
     limits: { memory: 1Gi }
