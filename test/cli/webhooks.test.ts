@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { inspect } from "node:util";
 import { Webhook } from "standardwebhooks";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 
@@ -50,11 +51,11 @@ describe("weir subscriptions", () => {
     expect(await weir("subscriptions create shop --pull")).toMatchObject({ code: 1 });
 
     expect(
-      await json("subscriptions update shop --header X-New:2 --remove-header x-old --timeout 2s"),
+      await json("subscriptions update shop --header X-New:2 --remove-header x-old --timeout 20s"),
     ).toMatchObject({
       filter: "-tags:noise source = /none",
       retry: { delays: ["1s", "300s", "300s"] },
-      webhook: { url: receiver.url, timeout: "2s" },
+      webhook: { url: receiver.url, timeout: "20s" },
     });
     expect((await weir("subscriptions rotate-secret shop")).stderr).toMatch(/^The old key expires at \d{4}-/);
     const { secret } = await json<{ secret: string }>("subscriptions rotate-secret shop --overlap 0");
@@ -298,7 +299,7 @@ describe("docs/webhooks.md", () => {
     await createWeirClient({ baseUrl: fixture.weir.baseUrl, token: await fixture.weir.token() }).publish(
       cloudEvent,
     );
-    await expect.poll(() => printed).toContain(cloudEvent.data);
+    await expect.poll(() => printed).toContain(inspect(Buffer.from(cloudEvent.data)));
     expect(await runFromPage("subscriptions test", port)).toMatchObject({ code: 0 });
     await weir("subscriptions rotate-secret orders --overlap 0");
     expect((await runFromPage("subscriptions test", port)).stdout).toMatch(/rejected +401/);

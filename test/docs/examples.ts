@@ -50,7 +50,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "weir search", prints: /(order-1[^]*){2}EUR[^]*stored/i },
     {
       has: "subscriptions create",
-      after: "eventually 'weir deliveries list shop | grep -i delivered'",
+      after: "eventually 'weir deliveries list orders | grep -i delivered'",
       prints: /whsec_[^]*delivered/i,
     },
     { has: "record_event", after: stored("id = shipment-1"), prints: /COMMIT[^]*com\.acme\.order\.shipped/ },
@@ -100,7 +100,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/webhooks.md": [
     ...runBy("test/cli/webhooks.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
-    { has: "subscriptions create", prints: /whsec_/ },
+    { has: "subscriptions create", before: "weir subscriptions delete orders --yes", prints: /whsec_/ },
     { has: "subscriptions test", prints: /\b20\d\b/ },
     {
       has: "weir listen",
