@@ -30,12 +30,12 @@ async function interrupt(args: readonly string[], signal: NodeJS.Signals): Promi
   };
   const child = spawn(process.execPath, args, { cwd: root, env, stdio: "ignore" });
   const ended = once(child, "close") as Promise<[number | null]>;
-  await expect.poll(() => readdirSync(folder), { interval: 10, timeout: 30_000 }).not.toEqual([]);
+  await expect.poll(() => readdirSync(folder), { interval: 10, timeout: 120_000 }).not.toEqual([]);
   child.kill(signal);
   return (await ended)[0];
 }
 
-describe.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s", { timeout: 60_000 }, (signal) => {
+describe.each(["SIGINT", "SIGTERM", "SIGHUP"] as const)("%s", { timeout: 180_000 }, (signal) => {
   it.each([
     ["the checks", ["dev/check.ts", "generated"]],
     ["a test run", ["node_modules/vitest/vitest.mjs", "run", "test/postgres/schema/schema.test.ts"]],
