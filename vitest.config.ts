@@ -7,6 +7,7 @@ const SLOW = "**/*.slow.test.ts";
 const common = {
   // kafkajs sets timers with negative delays, and Node.js warns about each.
   execArgv: ["--disable-warning=TimeoutNegativeWarning"],
+  setupFiles: ["./test/support/seed-properties.ts"],
   // These only end a test that hangs. They allow for a machine that is several times slower for a while.
   expect: { poll: { timeout: 30_000 } },
   testTimeout: 60_000,

@@ -1,6 +1,7 @@
 // `npm run fuzz [-- requests|filter]`: runs a fuzz test with a million cases. WEIR_FUZZ_CASES sets the number. Each run
-// prints its seed, and WEIR_FUZZ_SEED repeats it.
+// picks a new seed and prints it, and WEIR_FUZZ_SEED repeats it.
 import { spawnSync } from "node:child_process";
+import { randomInt } from "node:crypto";
 import { fileURLToPath } from "node:url";
 
 const SUITES: Readonly<Record<string, string>> = {
@@ -17,7 +18,7 @@ if (suite === undefined) {
   const { status } = spawnSync(process.execPath, ["node_modules/vitest/vitest.mjs", "run", suite], {
     cwd: root,
     stdio: "inherit",
-    env: { WEIR_FUZZ_CASES: "1000000", ...process.env },
+    env: { WEIR_FUZZ_CASES: "1000000", WEIR_FUZZ_SEED: String(randomInt(2 ** 31)), ...process.env },
   });
   process.exitCode = status ?? 1;
 }

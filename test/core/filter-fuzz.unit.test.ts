@@ -12,11 +12,11 @@ import { compileFilter } from "#postgres/filter/compile.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
 
 import { createRandom } from "../server/fuzz/random.ts";
+import { SEED } from "../support/seed.ts";
 import { createFilterText, MARK } from "./filter-texts.ts";
 
-// For a million cases: npm run fuzz -- filter. Set WEIR_FUZZ_SEED to reproduce a failure.
+// For a million cases: npm run fuzz -- filter.
 const CASES = Number(process.env["WEIR_FUZZ_CASES"] ?? 20_000);
-const SEED = Number(process.env["WEIR_FUZZ_SEED"] ?? Math.floor(Math.random() * 2 ** 31));
 const NOW = Date.UTC(2026, 10, 30);
 
 const EVENTS = [undefined, `{"${MARK}":[{"x":5},"card${MARK}"],"a ${MARK}":null}`, `["${MARK}", 1e300]`].map(

@@ -2,14 +2,14 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 
+import { SEED } from "../../support/seed.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Case, createCase } from "./cases.ts";
 import { INSPECTED, readMemory } from "./memory.ts";
 import { type Reply, createSender } from "./sender.ts";
 
-// `npm run fuzz` sends a million. Set WEIR_FUZZ_SEED to repeat a failed run.
+// `npm run fuzz` sends a million.
 const CASES = Number(process.env["WEIR_FUZZ_CASES"] ?? 20_000);
-const SEED = Number(process.env["WEIR_FUZZ_SEED"] ?? Math.floor(Math.random() * 2 ** 31));
 const IN_FLIGHT = 32;
 
 const MIB = 1024 * 1024;
