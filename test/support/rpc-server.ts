@@ -45,6 +45,8 @@ export interface RpcServer extends AsyncDisposable {
 }
 
 const SECRET = "a secret of the tests, sixty-four bytes long, and of no other use";
+/** Longer than any test, so that a test cannot pass because a timeout has cleaned up. A test of a timeout sets its own. */
+const TIMEOUT_MS = 300_000;
 
 /** A token with these scopes. It is valid for an hour unless `claims` has an `exp`. */
 export async function createToken(scope: string, claims: Record<string, unknown> = {}): Promise<string> {
@@ -83,14 +85,14 @@ export async function startRpcServer(options: RpcServerOptions): Promise<RpcServ
     routes: options.routes ?? (() => undefined),
     fastPaths: [{ service: IngestService }],
     readLimitBytes,
-    deadlines: { defaultMs: 10_000, maxMs: 20_000, maxStreamMs: 20_000, ...options.deadlines },
+    deadlines: { defaultMs: TIMEOUT_MS, maxMs: TIMEOUT_MS, maxStreamMs: TIMEOUT_MS, ...options.deadlines },
     maxStreams: options.maxStreams ?? 100,
     streamsEnd: streamsEnd.signal,
   });
   const httpRoutes = createHttpRoutes({
     ...shared,
     routes: options.httpRoutes ?? [],
-    timeoutMs: options.httpTimeoutMs ?? 10_000,
+    timeoutMs: options.httpTimeoutMs ?? TIMEOUT_MS,
   });
   const listener = await listen(
     {
@@ -99,8 +101,8 @@ export async function startRpcServer(options: RpcServerOptions): Promise<RpcServ
       tls: undefined,
       maxConnections: 1_000,
       maxHeaderBytes: 64 * 1024,
-      headerTimeoutMs: 5_000,
-      requestTimeoutMs: 20_000,
+      headerTimeoutMs: TIMEOUT_MS,
+      requestTimeoutMs: TIMEOUT_MS,
       log,
       ...options.listener,
     },
