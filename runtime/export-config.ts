@@ -1,3 +1,4 @@
+import { urlProblem } from "./settings/schemas.ts";
 import { type TracingConfig } from "./settings/tracing.ts";
 
 /** The OTLP transports, named as in OTEL_EXPORTER_OTLP_PROTOCOL. */
@@ -105,9 +106,10 @@ function targetOf(signal: Signal, { otlpEndpoint }: TracingConfig, read: Reader)
   const name = otlpVariable(signal, "ENDPOINT", read);
   const endpoint = read.text(name) ?? `http://localhost:${protocol === "grpc" ? 4317 : 4318}`;
   // gRPC also accepts host:port.
-  const url = URL.parse(protocol === "grpc" && !endpoint.includes("://") ? `https://${endpoint}` : endpoint);
-  if (url?.protocol !== "http:" && url?.protocol !== "https:") {
-    read.warn(`${name} must be a URL that begins with http:// or https://. Nothing is exported to it.`);
+  const url = protocol === "grpc" && !endpoint.includes("://") ? `https://${endpoint}` : endpoint;
+  const problem = urlProblem(url, ["http:", "https:"]);
+  if (problem !== undefined) {
+    read.warn(`${name} ${problem}. Nothing is exported to it.`);
     return undefined;
   }
   const isBase = protocol !== "grpc" && name === "OTEL_EXPORTER_OTLP_ENDPOINT";

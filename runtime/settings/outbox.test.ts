@@ -15,6 +15,7 @@ it("reads id=URL pairs in order of id", () => {
 it.each([
   ["postgres://u:hunter2@a/shop", "id=URL pairs"],
   ["Shop=postgres://u:hunter2@a/shop", "id=URL pairs"],
+  ["shop=postgres://u:hunter2#x@a/shop", "# as %23"],
   ["shop=mysql://u:hunter2@a/shop", "id=URL pairs"],
   ["shop=postgres://u:hunter2@a/shop,shop=postgres://b/shop", "repeat an id"],
 ])("rejects %s without showing the password", (value, problem) => {

@@ -29,7 +29,7 @@ const location: Schema<OutboxLocation> = text
   })
   .refine(
     ({ id, url }) => isOutboxId(id) && /^postgres(ql)?:\/\//.test(url) && URL.canParse(url),
-    "must be id=URL pairs separated by commas, such as shop=postgres://relay@db/shop. An id starts with a letter and has up to 63 of a-z 0-9 _ -. Write a comma in a URL as %2C",
+    "must be id=URL pairs separated by commas, such as shop=postgres://relay@db/shop. An id starts with a letter and has up to 63 of a-z 0-9 _ -. Percent-encode a comma in a URL as %2C, and special characters in a password, such as # as %23",
   );
 
 const locations: Schema<readonly OutboxLocation[]> = listOf(location)

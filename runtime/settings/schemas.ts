@@ -110,10 +110,19 @@ export function url(...protocols: readonly string[]): Schema<string> {
   return z
     .string()
     .trim()
-    .refine(
-      (value) => protocols.includes(URL.parse(value)?.protocol ?? ""),
-      `must be a URL that begins with ${protocols.map((protocol) => `${protocol}//`).join(" or ")}`,
-    );
+    .superRefine((value, context) => {
+      const message = urlProblem(value, protocols);
+      if (message !== undefined) context.addIssue({ code: "custom", message });
+    });
+}
+
+/** Why a text is not a URL with one of the protocols, or undefined if it is one. It never quotes the text. */
+export function urlProblem(value: string, protocols: readonly string[]): string | undefined {
+  if (protocols.includes(URL.parse(value)?.protocol ?? "")) return undefined;
+  const beginnings = protocols.map((protocol) => `${protocol}//`);
+  return beginnings.some((beginning) => value.toLowerCase().startsWith(beginning))
+    ? "is not a valid URL. Check its host and port, and percent-encode special characters in a user name or password, such as # as %23, / as %2F and ? as %3F"
+    : `must be a URL that begins with ${beginnings.join(" or ")}`;
 }
 
 /** An origin as a browser sends it, such as https://console.example, or `*` for any. */
