@@ -98,7 +98,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     }),
   );
 
-  const schema = createSchemaWatch(readDatabase);
+  const schema = createSchemaWatch(readDatabase, config.search.databaseUrl !== undefined);
   const persist = { group: config.workers.persistGroup, topic: eventsTopic.name };
   const streamsEnd = new AbortController();
   stopping.addEventListener("abort", () => streamsEnd.abort(shuttingDown()), { once: true });

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { compareSchema, type SchemaDifference } from "#postgres/schema/migrate.ts";
+import { compareSchema, listMigrations, type SchemaDifference } from "#postgres/schema/migrate.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { weirCommand } from "#runtime/installation.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -38,7 +38,7 @@ export function createSchemaGate(
     const found =
       unknown.length === 0
         ? undefined
-        : `the schema is newer than this version of Weir (unknown migrations: ${unknown.join(", ")}): upgrade this worker soon`;
+        : `the schema is newer than this version of Weir (unknown migrations: ${listMigrations(unknown)}): upgrade this worker soon`;
     if (found !== undefined && found !== ahead)
       log.warn("The schema is newer than this version of Weir: upgrade this worker soon", { unknown });
     ahead = found;
@@ -66,7 +66,7 @@ export function createSchemaGate(
         }
         if (difference !== undefined) {
           throw new SchemaBehindError(
-            `The database is missing the migrations ${difference.pending.join(", ")}: run \`${weirCommand("migrate")}\`, then start again`,
+            `The database is missing the migrations ${listMigrations(difference.pending)}: run \`${weirCommand("migrate")}\`, then start again`,
           );
         }
         await sleep(RETRY_MS, undefined, { signal }).catch(() => undefined);

@@ -117,13 +117,12 @@ function spansOf(tracer: Tracer, url: string): () => Span<"transaction"> | undef
 }
 
 /** Returns a one-line reason if the database is unavailable, otherwise undefined. Takes at most one second. */
-export async function probe(db: Database): Promise<string | undefined> {
+export async function probe(db: Database, name = "PostgreSQL"): Promise<string | undefined> {
   const result = Promise.all([db.probes.query("select 1"), connectIfNoneIdle(db.pool)]).then(
     () => undefined,
-    (error: unknown) =>
-      `PostgreSQL is unavailable: ${error instanceof Error ? error.message : String(error)}`,
+    (error: unknown) => `${name} is unavailable: ${error instanceof Error ? error.message : String(error)}`,
   );
-  const timeoutMessage = `PostgreSQL is unavailable: no response within ${PROBE_TIMEOUT_MS} ms`;
+  const timeoutMessage = `${name} is unavailable: no response within ${PROBE_TIMEOUT_MS} ms`;
   return Promise.race([result, delay(PROBE_TIMEOUT_MS, timeoutMessage, { ref: false })]);
 }
 

@@ -196,11 +196,11 @@ async function findPending(
   const { pending, unknown, changed } = await compareHistory(client, migrations);
   if (unknown.length > 0)
     throw new MigrationError(
-      `The database is ahead of this code: it has ${unknown.join(", ")}. Run the newer version of Weir.`,
+      `The database is ahead of this code: it has ${listMigrations(unknown)}. Run the newer version of Weir.`,
     );
   if (changed.length > 0)
     throw new MigrationError(
-      `Migrations were edited after being applied: ${changed.join(", ")}. Restore them and write a new migration instead.`,
+      `Migrations were edited after being applied: ${listMigrations(changed)}. Restore them and write a new migration instead.`,
     );
   return migrations.filter(({ name }) => pending.includes(name));
 }
@@ -239,4 +239,11 @@ async function dropInvalidIndex(client: pg.Client, text: string): Promise<void> 
     [name, table],
   );
   for (const { index } of rows) await client.query(`drop index concurrently ${index}`);
+}
+
+/** Names migrations in a message. A long list is shortened to its first two and a count. */
+export function listMigrations(names: readonly string[]): string {
+  return names.length <= 3
+    ? names.join(", ")
+    : `${names.slice(0, 2).join(", ")} and ${names.length - 2} more`;
 }

@@ -7,14 +7,14 @@ import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-aud
 import { type Database } from "#postgres/db/pool.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { type SchemaWatch } from "../health/schema-watch.ts";
+import { type ReadSource } from "../health/schema-watch.ts";
 import { checkEmpty } from "./empty-ranges.ts";
 
 /** Options for {@link createAccountingService}. */
 export interface AccountingServiceOptions {
   /** A read-only pool with a statement timeout. */
   readonly database: Database;
-  readonly schema: Pick<SchemaWatch, "behind">;
+  readonly schema: ReadSource;
   readonly admin: Pick<Admin, "logRanges" | "readFrom">;
   /** The consumer group that stores events, and the topic that it consumes. */
   readonly group: string;
@@ -36,7 +36,7 @@ export function createAccountingService(
       try {
         yield* auditLog(options, signal);
       } catch (error) {
-        throw toAuditError(error, options.schema.behind);
+        throw toAuditError(error, options.schema);
       } finally {
         running -= 1;
       }
@@ -85,8 +85,8 @@ function capacityReached(): ConnectError {
   });
 }
 
-function toAuditError(error: unknown, behind: string | undefined): unknown {
-  if (!(error instanceof KafkaError)) return toReadError(error, behind) ?? error;
+function toAuditError(error: unknown, source: ReadSource): unknown {
+  if (!(error instanceof KafkaError)) return toReadError(error, source) ?? error;
   return toConnectError(
     {
       code: Code.Unavailable,

@@ -1,6 +1,6 @@
 import { weirCommand } from "#runtime/installation.ts";
 import { isPermissionDenied } from "#postgres/db/errors.ts";
-import { pendingMigrations } from "#postgres/schema/migrate.ts";
+import { listMigrations, pendingMigrations } from "#postgres/schema/migrate.ts";
 import { type Database, probe } from "#postgres/db/pool.ts";
 
 /** Tracks whether the database has all the migrations that this code needs. */
@@ -9,28 +9,39 @@ export interface SchemaWatch {
   probe(): Promise<string | undefined>;
   /** Describes the migrations that were pending at the last successful probe. undefined if there were none. */
   readonly behind: string | undefined;
+  /** What messages call the database. Default "PostgreSQL". */
+  readonly name?: string;
 }
 
+/** What an error message needs to know about the database that was read. */
+export type ReadSource = Pick<SchemaWatch, "behind" | "name">;
+
 /** Creates the watch. Only the readiness probe checks the schema, so queries pay nothing for it. */
-export function createSchemaWatch(database: Database): SchemaWatch {
+export function createSchemaWatch(database: Database, isReplica: boolean): SchemaWatch {
+  const name = isReplica ? "The read replica (WEIR_READ_DATABASE_URL)" : "PostgreSQL";
   let behind: string | undefined;
   return {
+    name,
     async probe() {
-      const unavailable = await probe(database);
+      const unavailable = await probe(database, name);
       if (unavailable !== undefined) return unavailable;
       const pending = await pendingMigrations(database).catch((error: unknown) => {
         // A restricted role may read events but not the migration history. Assume that its schema is current.
         if (isPermissionDenied(error)) return [];
         throw error;
       });
-      behind =
-        pending.length === 0
-          ? undefined
-          : `the schema is behind: the database lacks ${pending.join(", ")}: run \`${weirCommand("migrate")}\``;
+      behind = pending.length === 0 ? undefined : describePending(pending, isReplica);
       return behind;
     },
     get behind() {
       return behind;
     },
   };
+}
+
+function describePending(pending: readonly string[], isReplica: boolean): string {
+  const [names, migrate] = [listMigrations(pending), `run \`${weirCommand("migrate")}\``];
+  return isReplica
+    ? `the schema is behind: the read replica lacks ${names}: check that WEIR_READ_DATABASE_URL leads to an up-to-date replica of the primary, and ${migrate} if the primary lacks them too`
+    : `the schema is behind: the database lacks ${names}: ${migrate}`;
 }

@@ -28,7 +28,8 @@ export function createAdminLimiter(
       return await work();
     } catch (error) {
       if (signal.aborted) throw abortErrorOf(signal);
-      throw toKafkaError(error) ?? toReadError(error, schema.behind) ?? error;
+      // Without the name, which may be the read replica's: admin calls use the primary.
+      throw toKafkaError(error) ?? toReadError(error, { behind: schema.behind }) ?? error;
     }
   };
 }

@@ -1,5 +1,6 @@
 import { Code, ConnectError } from "@connectrpc/connect";
 import { isUndefinedObject, isTransientReadError, QueryTimeoutError } from "#postgres/db/errors.ts";
+import { type ReadSource } from "../health/schema-watch.ts";
 import { toConnectError } from "./errors.ts";
 
 const RETRY_AFTER_MS = 1_000;
@@ -7,12 +8,12 @@ const RETRY_AFTER_MS = 1_000;
 /**
  * The client error for a failed database read. Returns undefined if the failure is a bug.
  *
- * @param behind the pending migrations (`SchemaWatch.behind`). While there are any, a missing table is not a bug.
+ * @param source the database that was read. While it has pending migrations, a missing table is not a bug.
  * @param advice a sentence on what to do after a timeout.
  */
 export function toReadError(
   error: unknown,
-  behind?: string,
+  source?: ReadSource,
   advice = "Request a smaller page, or retry.",
 ): ConnectError | undefined {
   if (error instanceof ConnectError) return error;
@@ -29,12 +30,12 @@ export function toReadError(
       error,
     );
   }
-  if (behind !== undefined && isUndefinedObject(error)) {
+  if (source?.behind !== undefined && isUndefinedObject(error)) {
     return toConnectError(
       {
         code: Code.Unavailable,
         reason: "DATABASE_UNAVAILABLE",
-        message: `Cannot read from the database, because ${behind}. Events are still being accepted. Retry after the migration.`,
+        message: `Cannot read from the database, because ${source.behind}. Events are still being accepted. Retry when the schema is up to date.`,
         retryAfterMs: RETRY_AFTER_MS,
       },
       error,
@@ -45,7 +46,7 @@ export function toReadError(
     {
       code: Code.Unavailable,
       reason: "DATABASE_UNAVAILABLE",
-      message: "PostgreSQL is unavailable. Events are still being accepted. Retry later.",
+      message: `${source?.name ?? "PostgreSQL"} is unavailable. Events are still being accepted. Retry later.`,
       retryAfterMs: RETRY_AFTER_MS,
     },
     error,

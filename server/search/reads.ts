@@ -4,12 +4,12 @@ import { type Telemetry } from "#runtime/telemetry.ts";
 import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { type SchemaWatch } from "../health/schema-watch.ts";
+import { type ReadSource } from "../health/schema-watch.ts";
 import { type Semaphore, type Priority } from "../semaphore.ts";
 
 /** Dependencies of the read runner. */
 export interface ReadsOptions {
-  readonly schema: Pick<SchemaWatch, "behind">;
+  readonly schema: ReadSource;
   /** Limits concurrent reads: one permit per connection in the read pool. */
   readonly semaphore: Semaphore;
   readonly telemetry: Telemetry;
@@ -49,9 +49,7 @@ export function createReadRunner({ semaphore, schema, telemetry }: ReadsOptions)
       measure("ok");
       return value;
     } catch (cause) {
-      const error = signal.aborted
-        ? abortErrorOf(signal)
-        : (toReadError(cause, schema.behind, advice) ?? cause);
+      const error = signal.aborted ? abortErrorOf(signal) : (toReadError(cause, schema, advice) ?? cause);
       measure(error instanceof ConnectError ? (reasonOf(error) ?? "DEADLINE_EXCEEDED") : "INTERNAL");
       throw error;
     }

@@ -14,7 +14,7 @@ import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { type SchemaWatch } from "../health/schema-watch.ts";
+import { type ReadSource } from "../health/schema-watch.ts";
 import { adviceFor } from "./advice.ts";
 import { createGetEventJourney, type JourneyOptions } from "../journey/journey.ts";
 import { createWaitForEvent, type WaitForEventOptions } from "../journey/wait-for-event.ts";
@@ -31,7 +31,7 @@ export interface SearchServiceOptions {
   readonly database: Database;
   /** Like `database`, but a separate pool for exports. */
   readonly exportDatabase: Database;
-  readonly schema: Pick<SchemaWatch, "behind">;
+  readonly schema: ReadSource;
   /** Limits concurrent reads: one permit per connection of `database`. */
   readonly semaphore: Semaphore;
   /** Limits concurrent exports: one permit per connection of `exportDatabase`. */
@@ -111,7 +111,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
         yield* exportMessages(exportEvents(exportDatabase, query, budget, signal), query, wantsJson(context));
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);
-        throw toReadError(cause, schema.behind, timeoutAdvice(query, request)) ?? cause;
+        throw toReadError(cause, schema, timeoutAdvice(query, request)) ?? cause;
       }
     },
   };

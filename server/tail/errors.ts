@@ -35,12 +35,11 @@ export function tailCapacityReached(
 }
 
 /** The error when the consumer group's progress cannot be read. */
-export function progressUnknown(): ConnectError {
+export function progressUnknown(database = "PostgreSQL"): ConnectError {
   return toConnectError({
     code: Code.Unavailable,
     reason: "DATABASE_UNAVAILABLE",
-    message:
-      "PostgreSQL is unavailable, so the tail cannot start. Events are still being accepted. Retry later.",
+    message: `${database} is unavailable, so the tail cannot start. Events are still being accepted. Retry later.`,
     retryAfterMs: RETRY_AFTER_MS,
   });
 }

@@ -7,7 +7,7 @@ import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { onAbort } from "../rpc/call.ts";
 import { toReadError } from "../rpc/read-errors.ts";
-import { type SchemaWatch } from "../health/schema-watch.ts";
+import { type ReadSource } from "../health/schema-watch.ts";
 import { wantsJson } from "../search/service.ts";
 import { createCursorOf } from "./cursors.ts";
 import { tailMessages } from "./messages.ts";
@@ -22,7 +22,7 @@ import { createSemaphore } from "../semaphore.ts";
 export interface TailServiceOptions {
   /** Read-only, with `reads` connections plus one for the reader. */
   readonly database: Database;
-  readonly schema: Pick<SchemaWatch, "behind">;
+  readonly schema: ReadSource;
   readonly reader: TailReader;
   /** The consumer group that stores events. */
   readonly group: string;
@@ -65,7 +65,7 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
         yield* tailMessages(parts, { ...parsed.value, from, form }, signal);
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);
-        throw toReadError(cause, schema.behind, ADVICE) ?? cause;
+        throw toReadError(cause, schema, ADVICE) ?? cause;
       }
     },
   };

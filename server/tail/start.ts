@@ -3,6 +3,7 @@ import { offsetsOfNewest, offsetsSince } from "#postgres/log/seek.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { type CursorOf } from "./cursors.ts";
+import { type ReadSource } from "../health/schema-watch.ts";
 import { furthest, hasReached, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
 import { cursorAhead, cursorExpired, progressUnknown, tailCapacityReached } from "./errors.ts";
@@ -12,6 +13,7 @@ import { type TailStore } from "./store.ts";
 /** Dependencies of {@link findStart}. */
 export interface TailStartOptions {
   readonly database: Database;
+  readonly schema: ReadSource;
   readonly topic: string;
   readonly reader: TailReader;
   readonly store: TailStore;
@@ -45,7 +47,7 @@ export async function findStart(
   const deadline = performance.now() + PROGRESS_WAIT_MS;
   while (ring.end === undefined) {
     const left = deadline - performance.now();
-    if (left <= 0) throw progressUnknown();
+    if (left <= 0) throw progressUnknown(options.schema.name);
     await ring.wait(left, signal);
     signal.throwIfAborted();
   }
