@@ -4,9 +4,9 @@ import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
-import { isPermissionDenied } from "./db/errors.ts";
+import { certificateRemedy, isPermissionDenied } from "./db/errors.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
-import { compareHistory } from "./schema/migrate.ts";
+import { compareHistory, listMigrations } from "./schema/migrate.ts";
 
 /** The groups of settings that {@link diagnosePostgres} reads. */
 export type PostgresSettings = Pick<Config, "database" | "search" | "tail" | "admin" | "delivery">;
@@ -20,6 +20,21 @@ type Result =
 type Checks = Readonly<
   Record<string, (client: pg.Client, facts: ConnectionFacts) => Result | Promise<Result>>
 >;
+
+/** What tells one database from another. A streaming replica has the same identity as its primary. */
+interface Identity {
+  /** The cluster's system identifier, or undefined if the role may not read it. */
+  readonly cluster: string | undefined;
+  /** The database's OID. */
+  readonly database: string;
+  readonly hasTables: boolean;
+}
+
+interface Diagnosis {
+  readonly findings: readonly Finding[];
+  /** Undefined if the connection failed. */
+  readonly identity: Identity | undefined;
+}
 
 const STEP_TIMEOUT_MS = 5_000;
 const TOTAL_TIMEOUT_MS = 15_000;
@@ -36,7 +51,7 @@ const problem = (message: string, remedy: string): Result => ({ status: "problem
  */
 export async function diagnosePostgres(settings: PostgresSettings): Promise<Finding[]> {
   const { database, search } = settings;
-  const findings = await Promise.all([
+  const [primary, replica] = await Promise.all([
     diagnose("PostgreSQL", "WEIR_DATABASE_URL", database.url, {
       ...REQUIREMENTS,
       rights: checkRights,
@@ -46,17 +61,42 @@ export async function diagnosePostgres(settings: PostgresSettings): Promise<Find
       durability: checkDurability,
     }),
     search.databaseUrl === undefined
-      ? []
+      ? undefined
       : diagnose("Read replica", "WEIR_READ_DATABASE_URL", search.databaseUrl, {
           ...REQUIREMENTS,
           rights: checkReadRights,
         }),
   ]);
-  return findings.flat();
+  return [
+    ...primary.findings,
+    ...(replica?.findings ?? []),
+    ...checkReplica(primary.identity, replica?.identity),
+  ];
+}
+
+/** Finds nothing unless both databases were reached and the primary is migrated. */
+function checkReplica(primary: Identity | undefined, replica: Identity | undefined): Finding[] {
+  if (primary?.hasTables !== true || replica === undefined) return [];
+  const check = "Read replica contents";
+  const remedy =
+    "Set WEIR_READ_DATABASE_URL to a streaming replica of the database in WEIR_DATABASE_URL, or unset it.";
+  const isSameCluster =
+    primary.cluster === undefined || replica.cluster === undefined || primary.cluster === replica.cluster;
+  if (!isSameCluster || primary.database !== replica.database) {
+    const effect = replica.hasTables ? "reads would return other events" : "it lacks Weir's tables";
+    return [{ check, ...problem(`It is a different database from the primary, so ${effect}.`, remedy) }];
+  }
+  if (replica.hasTables) return [{ check, ...ok("It is the same database as the primary.") }];
+  return [
+    {
+      check,
+      ...problem("It lacks Weir's tables, which the primary has.", "Check that replication is running."),
+    },
+  ];
 }
 
 /** Connects and runs the checks. Stops at the first one that loses the connection or times out. */
-async function diagnose(subject: string, variable: string, url: string, checks: Checks): Promise<Finding[]> {
+async function diagnose(subject: string, variable: string, url: string, checks: Checks): Promise<Diagnosis> {
   const findings: Finding[] = [];
   const report = (name: string, result: Result): unknown =>
     findings.push({ check: `${subject} ${name}`, ...result });
@@ -65,6 +105,7 @@ async function diagnose(subject: string, variable: string, url: string, checks: 
   const close = (): unknown => client?.connection.stream.destroy();
   const timer = setTimeout(close, TOTAL_TIMEOUT_MS);
   let current = "connection";
+  let identity: Identity | undefined;
   try {
     client = new pg.Client({
       connectionString: url,
@@ -75,6 +116,7 @@ async function diagnose(subject: string, variable: string, url: string, checks: 
     client.on("error", () => {}); // the running statement reports the error
     await client.connect();
     const facts = await inspectConnection(client, url, STEP_TIMEOUT_MS);
+    identity = await identify(client);
     report(current, ok(`Connected to database ${client.database} as ${client.user}.`));
     for (const [name, check] of Object.entries(checks)) {
       current = name;
@@ -87,7 +129,24 @@ async function diagnose(subject: string, variable: string, url: string, checks: 
     clearTimeout(timer);
     close();
   }
-  return findings;
+  return { findings, identity };
+}
+
+async function identify(client: pg.Client): Promise<Identity> {
+  const { database, hasTables } = await inspect<Omit<Identity, "cluster">>(
+    client,
+    `select oid::text as database, ${hasTable("migration", "applied")} as "hasTables"
+    from pg_database where datname = current_database()`,
+  );
+  const { cluster } = await inspect<{ cluster: string }>(
+    client,
+    "select system_identifier::text as cluster from pg_control_system()",
+  ).catch((error: unknown) => {
+    // A provider may withhold this function.
+    if (error instanceof pg.DatabaseError) return { cluster: undefined };
+    throw error;
+  });
+  return { cluster, database, hasTables };
 }
 
 /** Turns an error that leaves the connection usable into a result, and rethrows any other. */
@@ -114,7 +173,10 @@ function connectionRemedy(error: unknown, variable: string): string {
   if (code === "53300") return "Close other connections, or raise the connection limit.";
   if (messageOf(error).includes("unsupported startup parameter"))
     return `The pooler rejects this parameter. Remove it from ${variable}, and unset PGOPTIONS.`;
-  return `Check ${variable}, including its TLS parameters, and that this machine can reach the server.`;
+  return (
+    certificateRemedy(error, variable) ??
+    `Check ${variable}, including its TLS parameters, and that this machine can reach the server.`
+  );
 }
 
 const REQUIREMENTS: Checks = {
@@ -181,14 +243,17 @@ async function checkRights(client: pg.Client): Promise<Result> {
 }
 
 async function checkReadRights(client: pg.Client): Promise<Result> {
-  const { denied } = await inspect<{ denied: string | null }>(
+  const { denied, hasTables } = await inspect<{ denied: string | null; hasTables: boolean }>(
     client,
-    `select min(nspname || '.' || relname) as denied from pg_class join pg_namespace n on n.oid = relnamespace
+    `select min(nspname || '.' || relname) as denied, ${hasTable("migration", "applied")} as "hasTables"
+    from pg_class join pg_namespace n on n.oid = relnamespace
     where nspname in ('consumer', 'delivery', 'events') and relkind in ('r', 'p')
       and not (has_schema_privilege(n.oid, 'usage') and has_table_privilege(pg_class.oid, 'select'))`,
   );
   return denied === null
-    ? ok("The role can read Weir's tables.")
+    ? ok(
+        hasTables ? "The role can read Weir's tables." : "There are no tables whose rights could be checked.",
+      )
     : problem(`The role cannot read ${denied}.`, "Connect as the tables' owner, or grant pg_read_all_data.");
 }
 
@@ -204,12 +269,16 @@ async function checkSchema(client: pg.Client): Promise<Result> {
   const { pending, unknown, changed } = await compareHistory(client);
   if (changed.length > 0)
     return problem(
-      `Migrations were edited after being applied: ${changed.join(", ")}.`,
+      `Migrations were edited after being applied: ${listMigrations(changed)}.`,
       "Restore the files, or install Weir again.",
     );
   if (unknown.length > 0)
-    return note(`A newer version of Weir has applied ${unknown.join(", ")}.`, "Upgrade this installation.");
-  if (pending.length > 0) return note(`Pending migrations: ${pending.join(", ")}.`, "Run `weir migrate`.");
+    return note(
+      `A newer version of Weir has applied ${listMigrations(unknown)}.`,
+      "Upgrade this installation.",
+    );
+  if (pending.length > 0)
+    return note(`Pending migrations: ${listMigrations(pending)}.`, "Run `weir migrate`.");
   return ok("The schema is up to date.");
 }
 

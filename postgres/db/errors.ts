@@ -1,3 +1,5 @@
+import { isUntrustedCertificate } from "#runtime/certificates.ts";
+
 /**
  * What a database error means for the records being written (invariant 7 in docs/architecture.md):
  * - "data": the record itself cannot be stored, and retrying will not help.
@@ -141,4 +143,10 @@ export function isReadOnly(error: unknown): boolean {
 /** Whether a row with the same key already exists (23505, unique_violation). */
 export function isUniqueViolation(error: unknown): boolean {
   return codeOf(error) === "23505";
+}
+
+/** What to do if the server's certificate authority is not trusted. Undefined for any other error. */
+export function certificateRemedy(error: unknown, variable: string): string | undefined {
+  if (!(error instanceof Error) || !isUntrustedCertificate(error.message)) return undefined;
+  return `Add &sslrootcert=FILE to the URL in ${variable}, or set NODE_EXTRA_CA_CERTS=FILE, where FILE has the server's certificate authority in PEM.`;
 }

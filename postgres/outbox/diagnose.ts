@@ -5,6 +5,7 @@ import { type Finding } from "#runtime/finding.ts";
 import { type OutboxLocation } from "#runtime/settings/outbox.ts";
 
 import { inspectConnection } from "../db/connection.ts";
+import { certificateRemedy } from "../db/errors.ts";
 import { OutboxError } from "./database.ts";
 
 const TIMEOUT_MS = 5_000;
@@ -76,7 +77,8 @@ async function diagnoseOutbox({ id, url }: OutboxLocation, listen: boolean): Pro
     return { check, status: "note", message, remedy };
   } catch (error) {
     const message = `Cannot query its database: ${new OutboxError(error).message}.`;
-    return { check, status: "problem", message, remedy: "Check its URL in WEIR_OUTBOXES." };
+    const remedy = certificateRemedy(error, "WEIR_OUTBOXES") ?? "Check its URL in WEIR_OUTBOXES.";
+    return { check, status: "problem", message, remedy };
   } finally {
     // Not awaited: a server that has stopped responding would never confirm it.
     client?.end().catch(() => undefined);

@@ -1,3 +1,4 @@
+import { isUntrustedCertificate } from "#runtime/certificates.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { isLoopbackHost } from "#runtime/http.ts";
@@ -41,7 +42,9 @@ async function checkKeys({ key, algorithm }: Config["jwt"], keys: TokenKeys): Pr
       key.kind === "discovery"
         ? " It must match the issuer's name exactly, including any trailing slash."
         : "";
-    const remedy = `Check ${setting}.${exactly} Also check WEIR_JWT_ALGORITHM, and that the issuer is reachable from here.`;
+    const remedy = isUntrustedCertificate(reason)
+      ? "Set NODE_EXTRA_CA_CERTS=FILE, where FILE has the issuer's certificate authority in PEM."
+      : `Check ${setting}.${exactly} Also check WEIR_JWT_ALGORITHM, and that the issuer is reachable from here.`;
     return {
       check,
       status: "problem",

@@ -2,6 +2,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from "vitest
 
 import { migrate } from "#postgres/schema/migrate.ts";
 
+import { createEmptyDatabase, createTestDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";
 import { createProxy } from "../fixture.ts";
 import { diagnose } from "./diagnose.ts";
@@ -32,6 +33,12 @@ describe("before the first migration", () => {
       finding("note", "not been migrated", "weir migrate"),
     ]);
     expect(await listSchemas(database.url)).toEqual([]);
+  });
+
+  it("accepts an empty read replica", async () => {
+    await using empty = await createEmptyDatabase();
+    const findings = Object.values(await diagnose(database.url, { WEIR_READ_DATABASE_URL: empty.url }));
+    expect(findings.filter(({ status }) => status === "problem")).toEqual([]);
   });
 
   it("gives the statement that grants missing rights", async () => {
@@ -91,6 +98,23 @@ describe("a migrated database", () => {
       "PostgreSQL durability": finding("ok", "durable"),
       "Read replica rights": finding("problem", "cannot read", "pg_read_all_data"),
     });
+  });
+
+  it("reports a read replica that is an empty or a different database", async () => {
+    await using empty = await createEmptyDatabase();
+    await using other = await createTestDatabase();
+    const withReplica = (url: string) => diagnose(database.url, { WEIR_READ_DATABASE_URL: url });
+    expect(await withReplica(empty.url)).toMatchObject({
+      "Read replica rights": finding("ok", "no tables"),
+      "Read replica contents": finding("problem", "lacks Weir's tables", "WEIR_READ_DATABASE_URL"),
+    });
+    expect(await withReplica(other.url)).toMatchObject({
+      "Read replica contents": finding("problem", "different database", "WEIR_READ_DATABASE_URL"),
+    });
+    const same = { "Read replica contents": finding("ok", "same database") };
+    expect(await withReplica(database.url)).toMatchObject(same);
+    await asSuperuser("revoke execute on function pg_control_system from public");
+    expect(await withReplica(database.superuserUrl)).toMatchObject(same);
   });
 
   it("notes a clock difference", async () => {
