@@ -9,8 +9,9 @@ import {
   logTopicChanges,
   TopicMismatchError,
   type TopicSettings,
+  TopicsMissingError,
 } from "#kafka/admin/topics.ts";
-import { classify } from "#postgres/db/errors.ts";
+import { certificateRemedy, classify } from "#postgres/db/errors.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
 import { type Logger } from "#runtime/log.ts";
 
@@ -42,7 +43,12 @@ export async function prepare({
   const errors = await Promise.all([
     withRetries(
       "PostgreSQL",
-      { waitMs, log, isTransient: (error) => classify(error) === "unavailable" },
+      {
+        waitMs,
+        log,
+        isTransient: (error) => classify(error) === "unavailable",
+        remedy: (error) => certificateRemedy(error, "WEIR_DATABASE_URL"),
+      },
       async () => {
         const applied = await migrate({ url: databaseUrl, logger: log });
         log.info("Database is up to date", { applied: applied.length });
@@ -73,25 +79,36 @@ interface RetryOptions {
   readonly log: Logger;
   /** Whether retrying can help. */
   readonly isTransient: (error: unknown) => boolean;
+  /** What to do about a permanent error whose message does not say. */
+  readonly remedy?: (error: unknown) => string | undefined;
 }
 
 /** Retries the work while its service is unavailable. Returns an error message if it did not succeed. */
 async function withRetries(
   service: string,
-  { waitMs, log, isTransient }: RetryOptions,
+  { waitMs, log, isTransient, remedy }: RetryOptions,
   work: () => Promise<void>,
 ): Promise<string | undefined> {
   const deadline = performance.now() + waitMs;
-  for (let waiting = false; ; waiting = true) {
+  let awaited: string | undefined;
+  for (;;) {
     try {
       await work();
       return undefined;
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
-      if (!isTransient(error)) return message;
+      if (!isTransient(error)) {
+        const advice = remedy?.(error);
+        return advice === undefined ? message : `Cannot connect to ${service}: ${message}. ${advice}`;
+      }
+      const lacksTopics = error instanceof TopicsMissingError;
       if (performance.now() >= deadline)
-        return `${service} did not become available within ${waitMs / 1000} s: ${message}`;
-      if (!waiting) log.info(`Waiting for ${service}`, { reason: message });
+        return lacksTopics
+          ? message
+          : `${service} did not become available within ${waitMs / 1000} s: ${message}`;
+      const subject = lacksTopics ? "the topics to be created" : service;
+      if (subject !== awaited) log.info(`Waiting for ${subject}`, { reason: message });
+      awaited = subject;
       await sleep(RETRY_MS);
     }
   }

@@ -66,6 +66,9 @@ export interface EnsuredTopic extends FoundTopic {
 /** A topic differs from the configuration in a way that cannot be repaired, so the process must not start. */
 export class TopicMismatchError extends KafkaError {}
 
+/** The brokers respond, but lack topics that Weir may not create. Someone else may still create them. */
+export class TopicsMissingError extends KafkaError {}
+
 /** Returns the definitions of the events and dead-letter topics. */
 export function topicTable(settings: TopicSettings): readonly [events: Topic, deadLetters: Topic] {
   return [
@@ -216,7 +219,7 @@ async function createTopics(
   settings: TopicSettings,
 ): Promise<void> {
   if (settings.management === "verify") {
-    throw new KafkaError(
+    throw new TopicsMissingError(
       `Topics are missing, or this login may not describe them: ${topics.map(({ name }) => name).join(", ")}. ` +
         "Create them and grant access (see docs/kafka.md), or set WEIR_TOPIC_MANAGEMENT=manage",
     );

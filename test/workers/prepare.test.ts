@@ -85,6 +85,24 @@ test("gives up after the time limit, with one error per unavailable service", as
   ]);
 });
 
+test("says that topics are missing, and not that Kafka is unavailable, if it may not create them", async () => {
+  await using database = await createEmptyDatabase();
+  const topics = { ...topicSettings(), management: "verify" as const };
+  const options = { databaseUrl: database.url, admin: broker.admin, topics };
+  const log = createRecordingLogger();
+  expect(await prepare({ ...options, waitMs: 0, log })).toEqual([
+    expect.stringMatching(`^Topics are missing.*: ${topics.events}, ${topics.deadLetters}. Create them`),
+  ]);
+
+  const preparing = prepare({ ...options, waitMs: 600_000, log });
+  await expect
+    .poll(() => log.lines.map(([, message]) => message))
+    .toContain("Waiting for the topics to be created");
+  await broker.topic(2, {}, topics.events);
+  await broker.topic(1, {}, topics.deadLetters);
+  expect(await preparing).toEqual([]);
+});
+
 test("does not retry permanent errors, and reports both services", async () => {
   await using database = await createEmptyDatabase();
   const topics = topicSettings();
