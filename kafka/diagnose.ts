@@ -1,3 +1,4 @@
+import { isUntrustedCertificate } from "#runtime/certificates.ts";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 import { silentLogger } from "#runtime/log.ts";
@@ -44,6 +45,11 @@ const RELEASES = [
   ["3.1", "Fetch", 13],
   ["2.8", "Produce", 9],
 ] as const;
+
+/** Loads the libraries that {@link diagnoseKafka} needs. That blocks the event loop, for seconds on a busy machine. */
+export async function loadKafkaLibraries({ kafka }: Pick<Config, "kafka">): Promise<void> {
+  await Promise.all([loadKafkaClient(kafka.client), import("./platformatic/inspector.ts")]);
+}
 
 /**
  * Checks the connection and login, the brokers' version, rights, and the topics' settings and replication. Changes
@@ -107,13 +113,28 @@ async function checkConnection(
 }
 
 function connectionRemedy(message: string): string {
-  if (message.includes("Cannot get a token")) return "Check the WEIR_KAFKA_OAUTH_* settings.";
+  if (message.includes("Cannot get a token"))
+    return isUntrustedCertificate(message)
+      ? "Set NODE_EXTRA_CA_CERTS=FILE, where FILE has the token provider's certificate authority in PEM."
+      : "Check the WEIR_KAFKA_OAUTH_* settings.";
   if (/AWS credentials|load credentials/.test(message))
     return "Give this process AWS credentials, for example through its IAM role.";
   if (/authentication|SASL/i.test(message)) return "Check WEIR_KAFKA_SASL_MECHANISM and its credentials.";
   if (/certificate|altnames/i.test(message))
     return "Set WEIR_KAFKA_CA_FILE to the brokers' certificate authority. If they require a client certificate, check WEIR_KAFKA_CERT_FILE.";
-  return "Check WEIR_KAFKA_BROKERS, and that WEIR_KAFKA_TLS and the login match that listener.";
+  if (/ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH/.test(message))
+    return "Check WEIR_KAFKA_BROKERS, and that this machine can reach the brokers.";
+  return (
+    "A broker closes the connection without a reason if its listener expects TLS or a login. Check WEIR_KAFKA_TLS, " +
+    "the login (WEIR_KAFKA_SASL_MECHANISM and its credentials), the client certificate (WEIR_KAFKA_CERT_FILE and " +
+    "WEIR_KAFKA_KEY_FILE), and the port in WEIR_KAFKA_BROKERS."
+  );
+}
+
+/** The start of a command line for one of Kafka's scripts. A secured listener needs a file of client properties. */
+function script(name: string, { brokers, tls, sasl }: Config["kafka"]): string {
+  const properties = tls === undefined && sasl === undefined ? "" : " --command-config FILE";
+  return `${name} --bootstrap-server ${brokers[0]}${properties}`;
 }
 
 async function checkVersion({ inspector, kafka }: Context): Promise<readonly Finding[]> {
@@ -149,7 +170,7 @@ async function checkAccess(context: Context, { layout, needs }: UsedTopic): Prom
   const check = `Kafka topic ${layout.name}`;
   const rights = await context.inspector.topicRights(layout.name);
   if (rights === "missing") return [await checkCreation(context, check, layout)];
-  return [judgeRights(check, `--topic ${layout.name}`, needs, rights)];
+  return [judgeRights(context.kafka, check, `--topic ${layout.name}`, needs, rights)];
 }
 
 async function checkCreation(
@@ -178,12 +199,19 @@ async function checkCreation(
   }
 }
 
-async function checkGroup({ inspector, workers: { persistGroup } }: Context): Promise<readonly Finding[]> {
+async function checkGroup({
+  inspector,
+  kafka,
+  workers: { persistGroup },
+}: Context): Promise<readonly Finding[]> {
   const rights = await inspector.groupRights(persistGroup);
-  return [judgeRights(`Kafka consumer group ${persistGroup}`, `--group ${persistGroup}`, ["Read"], rights)];
+  return [
+    judgeRights(kafka, `Kafka consumer group ${persistGroup}`, `--group ${persistGroup}`, ["Read"], rights),
+  ];
 }
 
 function judgeRights(
+  kafka: Config["kafka"],
   check: string,
   resource: string,
   needs: readonly Right[],
@@ -200,7 +228,7 @@ function judgeRights(
     check,
     status: "problem",
     message: `This login lacks ${lacking.join(" and ")}.`,
-    remedy: `Run kafka-acls.sh --add --allow-principal User:NAME ${operations} ${resource}. If the server has a login of its own, it needs less: see docs/kafka.md.`,
+    remedy: `Run ${script("kafka-acls.sh", kafka)} --add --allow-principal User:NAME ${operations} ${resource}. If the server has a login of its own, it needs less: see docs/kafka.md.`,
   };
 }
 
@@ -212,7 +240,10 @@ async function checkTopics(context: Context): Promise<readonly Finding[]> {
   return findings;
 }
 
-async function checkSettings({ inspector, topics }: Context, topic: FoundTopic): Promise<readonly Finding[]> {
+async function checkSettings(
+  { inspector, kafka, topics }: Context,
+  topic: FoundTopic,
+): Promise<readonly Finding[]> {
   const { name, partitions, deviations, configRefusal } = topic;
   const check = `Kafka settings of ${name}`;
   const findings: Finding[] = [];
@@ -229,11 +260,12 @@ async function checkSettings({ inspector, topics }: Context, topic: FoundTopic):
   const rights = await inspector.topicRights(name);
   const mayCorrect =
     topics.management === "manage" && Array.isArray(rights) && rights.includes("AlterConfigs");
-  findings.push(...deviations.map((deviation) => judgeDeviation(check, topic, deviation, mayCorrect)));
+  findings.push(...deviations.map((deviation) => judgeDeviation(kafka, check, topic, deviation, mayCorrect)));
   return findings.length > 0 ? findings : [{ check, status: "ok", message: "They match the configuration." }];
 }
 
 function judgeDeviation(
+  kafka: Config["kafka"],
   check: string,
   topic: FoundTopic,
   deviation: Deviation,
@@ -247,7 +279,7 @@ function judgeDeviation(
     return { check, status: "note", message: `${message} Weir will change it when it starts${consequence}.` };
   }
   const value = wanted.includes(",") ? `[${wanted}]` : wanted;
-  const command = `kafka-configs.sh --alter --topic ${topic.name} --add-config '${config}=${value}'`;
+  const command = `${script("kafka-configs.sh", kafka)} --alter --topic ${topic.name} --add-config '${config}=${value}'`;
   const prefix = settingPrefix(topic);
   const alternatives: Readonly<Record<string, string>> = {
     "retention.ms": actual === "-1" ? `unset ${prefix}_RETENTION` : `set ${prefix}_RETENTION=${actual}ms`,

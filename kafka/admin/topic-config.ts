@@ -107,7 +107,7 @@ function judge(topic: Topic, config: string, actual: string): Verdict | undefine
         ? correct("note", "records are kept longer than configured")
         : undefined;
     case "retention.bytes":
-      return report("note", "a partition that reaches this size loses its oldest records early");
+      return report("risk", "a partition that reaches this size loses its oldest records early");
     case "max.message.bytes":
       return judgeSize(topic, Number(actual));
     case "message.timestamp.type":

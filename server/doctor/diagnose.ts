@@ -1,4 +1,4 @@
-import { diagnoseKafka } from "#kafka/diagnose.ts";
+import { diagnoseKafka, loadKafkaLibraries } from "#kafka/diagnose.ts";
 import { diagnosePostgres } from "#postgres/diagnose.ts";
 import { diagnoseOutboxes } from "#postgres/outbox/diagnose.ts";
 import { type Config, ConfigError, loadConfig } from "#runtime/config.ts";
@@ -10,6 +10,8 @@ import { checkTokens } from "./tokens.ts";
 
 /** Runs every check whose settings are valid, concurrently, and returns the findings in a fixed order. Changes nothing. */
 export async function diagnose(sampleToken: string | undefined): Promise<readonly Finding[]> {
+  // Before any connection is opened, so that loading does not use up its timeout. The Kafka check reports a failure.
+  await run("Kafka", ["kafka"], (config) => loadKafkaLibraries(config).then(() => []));
   const findings = await Promise.all([
     run("Settings", [], checkSettings),
     run("TLS certificate", ["http"], checkCertificate),

@@ -148,10 +148,13 @@ describe.each(CLIENTS)("%s", (name) => {
         );
       expect(await problems({})).toEqual([]);
       expect(await broker.admin.hasTopic(topics.events)).toBe(false);
-      await broker.topic(3, { "cleanup.policy": "compact" }, topics.events);
+      await broker.topic(3, { "cleanup.policy": "compact", "retention.bytes": "1000000" }, topics.events);
       expect(await problems({})).toMatchObject([
         { remedy: "Set WEIR_TOPIC_EVENTS_PARTITIONS=3." },
         { remedy: expect.stringContaining("cleanup.policy=delete") },
+        {
+          remedy: `Run kafka-configs.sh --bootstrap-server ${broker.connection.brokers[0]} --alter --topic ${topics.events} --add-config 'retention.bytes=-1'.`,
+        },
       ]);
       expect(await problems({ replication: 3 })).toContainEqual(
         expect.objectContaining({ check: `Kafka replication of ${topics.events}` }),

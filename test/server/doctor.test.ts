@@ -61,7 +61,8 @@ test("passes a new installation, and changes nothing in Kafka, the database or a
       .rows,
     relays: (await shop.owner.query("table weir.relays")).rows,
   });
-  const before = await snapshot();
+  // A new broker has no group coordinator at first.
+  const before = await vi.waitFor(snapshot, { timeout: 30_000 });
 
   const { code, stdout, stderr } = await runDoctor(env, "--json");
   const { ok, findings } = JSON.parse(stdout) as { ok: boolean; findings: Finding[] };
@@ -149,3 +150,26 @@ test("points out a local Weir's settings file, and a token that starts with Bear
   expect(stdout).toContain("set -a; . .weir/env; set +a");
   expect(stdout).toContain('Remove "Bearer" from WEIR_TOKEN');
 });
+
+test.each(["platformatic", "kafkajs"])(
+  "loads %s before it opens a connection, whose timeout that could use up",
+  async (client) => {
+    await using database = await createEmptyDatabase();
+    // Only the entry point of kafkajs counts, because it loads a few small files with each kind of request.
+    const observer = `
+    import { subscribe } from "node:diagnostics_channel";
+    import { registerHooks } from "node:module";
+    subscribe("net.client.socket", () => console.error("connect"));
+    registerHooks({ load(url, context, next) {
+      if (url.includes("/@platformatic/kafka/") || url.endsWith("/kafkajs/index.js")) console.error("load");
+      return next(url, context);
+    } });`;
+    const { stderr } = await runDoctor({
+      ...settings(database.url),
+      WEIR_KAFKA_CLIENT: client,
+      NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(observer)}`,
+    });
+    const steps = stderr.split("\n").filter((line) => line === "load" || line === "connect");
+    expect(steps.filter((step, index) => step !== steps[index - 1]).slice(-3)).toEqual(["load", "connect"]);
+  },
+);

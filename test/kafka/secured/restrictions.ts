@@ -95,7 +95,11 @@ export function describeRestrictions(suite: Suite): void {
       await vi.waitFor(async () => {
         const findings = await diagnoseKafka(settings);
         expect(problemsOf(findings)).toMatchObject([
-          { remedy: expect.stringContaining(`--operation Write --topic ${events}.`) },
+          {
+            remedy: expect.stringContaining(
+              `kafka-acls.sh --bootstrap-server ${settings.kafka.brokers[0]} --command-config FILE --add --allow-principal User:NAME --operation Write --topic ${events}.`,
+            ),
+          },
           { remedy: expect.stringContaining(`--operation Read --group ${events}.group`) },
           { remedy: expect.stringContaining("unclean.leader.election.enable=false") },
         ]);
@@ -110,6 +114,18 @@ export function describeRestrictions(suite: Suite): void {
         { corrected: [], configRefusal: expect.stringMatching(/authoriz/i) },
       ]);
     });
+
+    test.for([
+      ["saslListener", "WEIR_KAFKA_SASL_MECHANISM"],
+      ["certificateListener", "WEIR_KAFKA_CERT_FILE"],
+    ] as const)(
+      "gets a diagnosis that names the setting if it has no login for the %s",
+      async ([listener, setting]) => {
+        expect(await diagnoseKafka(settingsOf("any", suite.secured[listener]))).toMatchObject([
+          { status: "problem", remedy: expect.stringContaining(setting) },
+        ]);
+      },
+    );
 
     test("gets one finding if its password is wrong", async () => {
       const env = { ...suite.secured.login("workers"), WEIR_KAFKA_PASSWORD: "guess" };
