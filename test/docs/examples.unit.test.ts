@@ -84,8 +84,8 @@ test("every npm script in the manual exists", () => {
 
 test("every setting in the manual exists", () => {
   const names = MANUAL.flatMap((page) => read(page).match(/\bWEIR_[A-Z_]*[A-Z]\b/g) ?? []);
-  // The runbook defines this variable for its own commands.
-  const settings = names.filter((name) => name !== "WEIR_WORKERS_URL");
+  // These belong to the runbook's own commands and to the tests.
+  const settings = names.filter((name) => !["WEIR_WORKERS_URL", "WEIR_FUZZ_SEED"].includes(name));
   expect(unknownVariables(Object.fromEntries(settings.map((name) => [name, "set"])))).toEqual([]);
 });
 
