@@ -64,7 +64,7 @@ test("a filter's SQL selects exactly the events that the in-process evaluator ma
     { numRuns: RUNS },
   );
   // The test would prove little if nearly all filters matched nothing, or everything.
-  expect(some).toBeGreaterThan(RUNS * 0.45);
+  expect(some).toBeGreaterThan(RUNS / 2);
   expect(all).toBeLessThan(RUNS / 4);
 }, 120_000);
 
