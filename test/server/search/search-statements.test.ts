@@ -116,13 +116,13 @@ async function serve(
   });
   const owned = stack.move();
   const search = createClient(SearchService, transport);
-  // Open every connection now, because setting one up takes statements too.
-  const connect = (): Promise<pg.PoolClient> => database.pool.connect();
-  if (options.isCold !== true)
-    for (const client of await Promise.all(Array.from({ length: settings.poolSize }, connect)))
-      client.release();
-  // Warm up, so that the planner's statistics are already loaded.
-  if (options.isCold !== true) await search.searchEvents({ pageSize: 1 });
+  if (options.isCold !== true) {
+    // Open every connection now, because setting one up takes statements too.
+    const connecting = Array.from({ length: settings.poolSize }, () => database.pool.connect());
+    for (const client of await Promise.all(connecting)) client.release();
+    // Warm up, so that the planner's statistics are already loaded.
+    await search.searchEvents({ pageSize: 1 });
+  }
   watched.statements.length = 0;
   watched.atOnce = 0;
   return Object.assign(watched, { search, errors, [Symbol.asyncDispose]: () => owned.disposeAsync() });
