@@ -3,7 +3,7 @@ import { type Admin, type Producer } from "#kafka/ports.ts";
 import { type Topic, topicTable } from "#kafka/admin/topics.ts";
 import { countConnections, createDatabase, type Database } from "#postgres/db/pool.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
-import { SEARCH_SETTINGS } from "#postgres/search/index.ts";
+import { SEARCH_SETTINGS } from "#postgres/store/search/index.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
 import { shuttingDown } from "./http/serving.ts";

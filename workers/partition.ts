@@ -1,5 +1,5 @@
 import { createDatabase } from "#postgres/db/pool.ts";
-import { listDefaultPartitionMonths, ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
+import { listDefaultPartitionMonths, ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
 

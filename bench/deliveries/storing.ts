@@ -6,7 +6,7 @@ import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
 import { persistBatch } from "#postgres/persist/commit.ts";
-import { encodeEvents, insertNewEvents } from "#postgres/persist/events.ts";
+import { encodeEvents, insertNewEvents } from "#postgres/store/write/events.ts";
 import { subscriptionList, subscriptions } from "#postgres/schema/tables/deliveries.ts";
 import { WORKERS } from "#runtime/settings/workers.ts";
 

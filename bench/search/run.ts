@@ -1,7 +1,7 @@
 import { parseArgs } from "node:util";
 
 import { type Database } from "#postgres/db/pool.ts";
-import { type Cursor, SEARCH_SETTINGS } from "#postgres/search/search.ts";
+import { type Cursor, SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
 
 import { recordStatements } from "../../test/support/recorded-statements.ts";
 import { cpuSeconds } from "../support/process-usage.ts";

@@ -6,12 +6,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 
 import { takeOver } from "#postgres/persist/claims.ts";
-import { encodeRows } from "#postgres/persist/event-columns.ts";
+import { encodeRows } from "#postgres/store/write/event-columns.ts";
 import { migrate, MigrationError } from "#postgres/schema/migrate.ts";
-import { groupRows } from "#postgres/search/row-groups/build.ts";
+import { groupRows } from "#postgres/store/search/row-groups/build.ts";
 import { createDatabase, type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
-import { rollUp } from "#postgres/rollups/roll-up.ts";
-import { mergeTerms } from "#postgres/search/term-index.ts";
+import { rollUp } from "#postgres/store/rollups/roll-up.ts";
+import { mergeTerms } from "#postgres/store/search/term-index.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { cacheFolder } from "../../dev/broker/jars.ts";

@@ -162,7 +162,7 @@ export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly 
 /** Waits for running batch commits and rollups, and blocks new ones until the transaction ends. */
 async function lockCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
   const rows = await selectCheckpoints(orm(tx), group).for("update");
-  // Lock in the same order as postgres/log/segments.ts. The trigger's own order could deadlock with it.
+  // Lock in the same order as postgres/store/log/segments.ts. The trigger's own order could deadlock with it.
   await tx.query({ text: "select from events.rollup_era where end_offset is null order by era for update" });
   return rows.map(toCheckpoint);
 }

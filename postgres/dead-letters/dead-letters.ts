@@ -6,7 +6,7 @@ import { type LogPosition } from "#core/event.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
 import { type ElementType, type ElementValue, encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
-import { compileFilter } from "../filter/compile.ts";
+import { compileFilter } from "../store/filter/compile.ts";
 import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";

@@ -1,9 +1,9 @@
+import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
-import { occurredAt } from "../persist/event-values.ts";
 import { coalesceKey, eventHash, orderKey } from "./keys.ts";
 
 /** What creating a delivery needs to know of its subscription. */

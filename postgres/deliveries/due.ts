@@ -3,7 +3,7 @@ import { type StoredEvent } from "#core/event.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
-import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
+import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../store/event-row.ts";
 import { IS_BLOCKED, parkBlocked } from "./ordering.ts";
 import { type LockedQueue } from "./queue.ts";
 import { finish, type QueuedDelivery } from "./transitions.ts";

@@ -1,3 +1,4 @@
+import { occurredAt } from "#core/event-time.ts";
 import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type EventIdentity } from "#core/event-name.ts";
 import { type ChildName } from "#core/subscriptions/name.ts";
@@ -5,9 +6,8 @@ import { type ChildName } from "#core/subscriptions/name.ts";
 import { and, desc, eq, inArray, isNull, type SQL, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
-import { occurredAt } from "../persist/event-values.ts";
 import { attempts, deliveries, subscriptions } from "../schema/tables/deliveries.ts";
-import { getEvent } from "../search/index.ts";
+import { getEvent } from "../store/search/index.ts";
 import { eventHash } from "./keys.ts";
 
 /** A delivery, with the names of its subscription. */

@@ -7,7 +7,7 @@ import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { eventHash } from "../deliveries/keys.ts";
-import { INCOMPLETE } from "../filter/text.ts";
+import { INCOMPLETE } from "../store/filter/text.ts";
 
 /** An event by name. Without a time, any event with the name will do. */
 export interface AwaitedEvent extends EventIdentity {

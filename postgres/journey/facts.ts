@@ -4,9 +4,9 @@ import { type LogPosition } from "#core/event.ts";
 import { idTerm } from "#core/search/terms.ts";
 
 import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
-import { type EventSummary, SUMMARY_COLUMNS, type SummaryRow, toSummary } from "../event-row.ts";
-import { INCOMPLETE } from "../filter/text.ts";
-import { MONTHLY_PARTITIONS } from "../schema/partitions.ts";
+import { type EventSummary, SUMMARY_COLUMNS, type SummaryRow, toSummary } from "../store/event-row.ts";
+import { INCOMPLETE } from "../store/filter/text.ts";
+import { MONTHLY_PARTITIONS } from "../store/partitions/partitions.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { truncateText, DEAD_LETTER_TEXT_BYTES, replaceNul } from "../persist/record-values.ts";

@@ -4,7 +4,7 @@ import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 import { createChannelListener } from "../db/listener.ts";
-import { type LogProgress, logProgress } from "./positions.ts";
+import { type LogProgress, logProgress } from "../store/log/positions.ts";
 import { type Database } from "../db/pool.ts";
 import { PROGRESS_CHANNEL } from "./progress-hints.ts";
 

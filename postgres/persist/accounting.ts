@@ -1,3 +1,4 @@
+import { occurredAt } from "#core/event-time.ts";
 import { type RecordAttributes } from "#core/dead-letters/attributes.ts";
 import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
@@ -6,9 +7,8 @@ import { toMicrosWithin } from "#core/encoding/timestamp.ts";
 
 import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
 import { linkFailedReplays } from "../dead-letters/resolution.ts";
-import { occurredAt } from "./event-values.ts";
 import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from "./record-values.ts";
-import { type Duplicate } from "./duplicates.ts";
+import { type Duplicate } from "../store/write/duplicates.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** A dead-lettered record, as written to the dead-letter index. */

@@ -8,9 +8,9 @@ import { fanOut } from "../deliveries/fan-out.ts";
 import { wakeQueues } from "../deliveries/wakeups.ts";
 import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./accounting.ts";
 import { type Claim } from "./claims.ts";
-import { classifyDuplicates } from "./duplicates.ts";
-import { encodeEvents, insertNewEvents, notInserted } from "./events.ts";
-import { findTimelessRetries } from "./timeless.ts";
+import { classifyDuplicates } from "../store/write/duplicates.ts";
+import { encodeEvents, insertNewEvents, notInserted } from "../store/write/events.ts";
+import { findTimelessRetries } from "../store/write/timeless.ts";
 
 /** A processed offset range of one partition. Every offset in it is an event, a dead letter or a skip. */
 export interface Batch {

@@ -3,7 +3,7 @@ import { type StoredEvent } from "#core/event.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 import { eventHash } from "../deliveries/keys.ts";
-import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
+import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../store/event-row.ts";
 
 /** The primary key of an event, with the size of its payload. */
 export interface EventRef {

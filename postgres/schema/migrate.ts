@@ -6,7 +6,7 @@ import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 
-import { ensurePartitions } from "./partitions.ts";
+import { ensurePartitions } from "../store/partitions/partitions.ts";
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";

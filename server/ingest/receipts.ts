@@ -1,5 +1,5 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { outcomesOf } from "#postgres/log/outcomes.ts";
+import { outcomesOf } from "#postgres/store/log/outcomes.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";

@@ -1,5 +1,5 @@
 import { type Arrival, type AwaitedEvent } from "#postgres/journey/arrivals.ts";
-import { type LogProgress } from "#postgres/log/positions.ts";
+import { type LogProgress } from "#postgres/store/log/positions.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 
 /** Waits for events that are known only by name. All waiters share one lookup each time the checkpoints move. */

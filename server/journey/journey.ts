@@ -1,5 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type HandlerContext } from "@connectrpc/connect";
+import { occurredAt } from "#core/event-time.ts";
 import { formatEventName, parseEventName } from "#core/event-name.ts";
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
@@ -9,7 +10,6 @@ import {
   type GetEventJourneyResponseSchema,
   type InFlightSchema,
 } from "#gen/weir/v1/search_pb.ts";
-import { occurredAt } from "#postgres/persist/event-values.ts";
 import { deliveriesOf, type DeliveryFacts } from "#postgres/journey/deliveries.ts";
 import { matchesStoredName, MAX_ROWS, skipAt } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";

@@ -1,6 +1,6 @@
 import { type Filter } from "#core/filter/tree.ts";
 import { timeBounds } from "#core/filter/time-bounds.ts";
-import { requiredTerms } from "#postgres/search/index.ts";
+import { requiredTerms } from "#postgres/store/search/index.ts";
 
 /** Suggests how to narrow a filter whose query timed out. Only mentions what the filter lacks. */
 export function adviceFor({

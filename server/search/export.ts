@@ -3,7 +3,7 @@ import { Code, type ConnectError } from "@connectrpc/connect";
 import { type StoredEvent } from "#core/event.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { type ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
-import { cursorOf, type Page } from "#postgres/search/index.ts";
+import { cursorOf, type Page } from "#postgres/store/search/index.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { type SearchQuery } from "./query.ts";

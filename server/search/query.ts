@@ -3,7 +3,7 @@ import { type Filter } from "#core/filter/tree.ts";
 import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, pageTokenViolations } from "#core/search/page-token.ts";
 import { type Violation, type Result } from "#core/reason.ts";
-import { type Continuation, type Cursor, type EventOrder } from "#postgres/search/index.ts";
+import { type Continuation, type Cursor, type EventOrder } from "#postgres/store/search/index.ts";
 import { readFilter } from "../rpc/filter.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 

@@ -8,7 +8,13 @@ import {
   type SearchService,
 } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Budget, type EventKey, exportEvents, getEvent, searchPage } from "#postgres/search/index.ts";
+import {
+  type Budget,
+  type EventKey,
+  exportEvents,
+  getEvent,
+  searchPage,
+} from "#postgres/store/search/index.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";

@@ -15,7 +15,7 @@ import {
   type FacetField,
   histogramEvents,
   summarizeWithin,
-} from "#postgres/search/index.ts";
+} from "#postgres/store/search/index.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { reasonOf } from "../rpc/errors.ts";

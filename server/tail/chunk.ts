@@ -3,7 +3,7 @@ import { type Evaluator } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
-import { type LogEvent, type LogChunk } from "#postgres/log/reader.ts";
+import { type LogEvent, type LogChunk } from "#postgres/store/log/reader.ts";
 import { toEventMessage, viewOf } from "../rpc/mappers.ts";
 
 /** How an event is sent: without its payload, with it, or with it in a JSON response. */

@@ -1,6 +1,6 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { type LogProgress } from "#postgres/log/positions.ts";
-import { readLog } from "#postgres/log/reader.ts";
+import { type LogProgress } from "#postgres/store/log/positions.ts";
+import { readLog } from "#postgres/store/log/reader.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Logger } from "#runtime/log.ts";

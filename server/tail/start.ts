@@ -1,5 +1,5 @@
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
-import { offsetsOfNewest, offsetsSince } from "#postgres/log/seek.ts";
+import { offsetsOfNewest, offsetsSince } from "#postgres/store/log/seek.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { type CursorOf } from "./cursors.ts";

@@ -1,7 +1,7 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { type LogFloor, logFloor } from "#postgres/log/floor.ts";
-import { logProgress } from "#postgres/log/positions.ts";
-import { readLog } from "#postgres/log/reader.ts";
+import { type LogFloor, logFloor } from "#postgres/store/log/floor.ts";
+import { logProgress } from "#postgres/store/log/positions.ts";
+import { readLog } from "#postgres/store/log/reader.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Semaphore } from "../semaphore.ts";

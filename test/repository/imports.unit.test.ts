@@ -237,7 +237,7 @@ describe("globals and other restrictions", () => {
     "sdk/buffers.ts": "export const x: unknown = Buffer;\n",
     "kafka/reads-environment.ts": "export const x: unknown = process.env;\n",
     "runtime/config.ts": "export const x: unknown = process.env;\n",
-    "server/imports-planner.ts": 'export * from "#postgres/search/planner/plan.ts";\n',
+    "server/imports-planner.ts": 'export * from "#postgres/store/search/planner/plan.ts";\n',
     "server/prints.ts": 'console.log("x");\nexport {};\n',
   };
   let errors: readonly string[];

@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { insertEvents } from "#postgres/persist/events.ts";
-import { ensureMonthlyPartition, MONTHLY_PARTITIONS } from "#postgres/schema/partitions.ts";
+import { insertEvents } from "#postgres/store/write/events.ts";
+import { ensureMonthlyPartition, MONTHLY_PARTITIONS } from "#postgres/store/partitions/partitions.ts";
 
 import { createHistoryPartitions, type HistoryOptions } from "../../workers/maintain/history.ts";
 import { createRecordingLogger } from "../kafka/broker.ts";

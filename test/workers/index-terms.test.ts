@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 
-import { insertEvents } from "#postgres/persist/events.ts";
+import { insertEvents } from "#postgres/store/write/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { mergeTerms } from "#postgres/search/term-index.ts";
+import { mergeTerms } from "#postgres/store/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { wordTerms } from "#core/search/terms.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";

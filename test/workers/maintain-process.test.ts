@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 
-import { ensureMonthlyPartition, ensurePartitions } from "#postgres/schema/partitions.ts";
+import { ensureMonthlyPartition, ensurePartitions } from "#postgres/store/partitions/partitions.ts";
 
 import { createDeadLetters } from "../support/dead-letters.ts";
 import { kafkaClient } from "../support/kafka-client.ts";

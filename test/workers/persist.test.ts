@@ -6,7 +6,7 @@ import { describe, expect, test } from "vitest";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
-import { getEvent } from "#postgres/search/search.ts";
+import { getEvent } from "#postgres/store/search/search.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 

@@ -4,10 +4,10 @@ import { promisify } from "node:util";
 
 import { describe, expect, test } from "vitest";
 
-import { insertEvents } from "#postgres/persist/events.ts";
-import { ensureMonthlyPartition, ensurePartitions } from "#postgres/schema/partitions.ts";
+import { insertEvents } from "#postgres/store/write/events.ts";
+import { ensureMonthlyPartition, ensurePartitions } from "#postgres/store/partitions/partitions.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { subtractAge, safeRetentionTime, retirePartitions } from "#postgres/schema/retention.ts";
+import { subtractAge, safeRetentionTime, retirePartitions } from "#postgres/store/partitions/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 

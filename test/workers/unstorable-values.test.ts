@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { expect, test } from "vitest";
 
 import { type OutgoingRecord } from "#kafka/ports.ts";
-import { getEvent } from "#postgres/search/search.ts";
+import { getEvent } from "#postgres/store/search/search.ts";
 
 import { accepted, eventRecord, eventRecords, openBench } from "./bench.ts";
 

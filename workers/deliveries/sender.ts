@@ -1,3 +1,4 @@
+import { occurredAt } from "#core/event-time.ts";
 import { afterAttempt } from "#core/deliveries/delivery.ts";
 import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
@@ -5,7 +6,6 @@ import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import { type DispatchReport, type DispatchState } from "#postgres/deliveries/dispatch.ts";
 import { type DueDelivery } from "#postgres/deliveries/due.ts";
 import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
-import { occurredAt } from "#postgres/persist/event-values.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { createEndpoint, type Sending } from "#webhooks/endpoint.ts";
 import { type Webhooks } from "#webhooks/index.ts";

@@ -5,7 +5,7 @@ import {
   createPartitionWithin,
   monthsWithoutTable,
   sampleDefaultPartition,
-} from "#postgres/schema/partitions.ts";
+} from "#postgres/store/partitions/partitions.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { type WorkerContext } from "../context.ts";

@@ -1,6 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { countDefaultRows, countMonthsAhead, ensurePartitions } from "#postgres/schema/partitions.ts";
+import {
+  countDefaultRows,
+  countMonthsAhead,
+  ensurePartitions,
+} from "#postgres/store/partitions/partitions.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import {
   type Age,
@@ -10,7 +14,7 @@ import {
   deleteDuplicates,
   deleteTimelessKeys,
   retirePartitions,
-} from "#postgres/schema/retention.ts";
+} from "#postgres/store/partitions/retention.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 

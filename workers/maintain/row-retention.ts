@@ -2,7 +2,7 @@ import { type Admin } from "#kafka/ports.ts";
 import { deleteAccountingRows } from "#postgres/accounting/retention.ts";
 import { deleteEntries } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Age, safeRetentionTime, subtractAge } from "#postgres/schema/retention.ts";
+import { type Age, safeRetentionTime, subtractAge } from "#postgres/store/partitions/retention.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
 import { type Task } from "./role.ts";

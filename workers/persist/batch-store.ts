@@ -13,7 +13,7 @@ import { type Claim } from "#postgres/persist/claims.ts";
 import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { findRejected } from "#postgres/persist/rejected-rows.ts";
+import { findRejected } from "#postgres/store/write/rejected-rows.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { type ProgressHints } from "#postgres/log/progress-hints.ts";
 import { type OffsetRange } from "#postgres/accounting/log-audit.ts";

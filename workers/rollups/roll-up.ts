@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Database } from "#postgres/db/pool.ts";
-import { rollUp } from "#postgres/rollups/roll-up.ts";
-import { groupRows } from "#postgres/search/row-groups/build.ts";
+import { rollUp } from "#postgres/store/rollups/roll-up.ts";
+import { groupRows } from "#postgres/store/search/row-groups/build.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 

@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Database } from "#postgres/db/pool.ts";
-import { analyzeNewPartitions } from "#postgres/schema/partitions.ts";
-import { mergeTerms } from "#postgres/search/term-index.ts";
+import { analyzeNewPartitions } from "#postgres/store/partitions/partitions.ts";
+import { mergeTerms } from "#postgres/store/search/term-index.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 

@@ -10,8 +10,8 @@ import { CLOSED_CIRCUIT } from "#core/deliveries/circuit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { persistBatch, skipRange } from "#postgres/persist/commit.ts";
-import { ensurePartitions } from "#postgres/schema/partitions.ts";
-import { retirePartitions } from "#postgres/schema/retention.ts";
+import { ensurePartitions } from "#postgres/store/partitions/partitions.ts";
+import { retirePartitions } from "#postgres/store/partitions/retention.ts";
 import {
   changeSubscription,
   createSubscription,

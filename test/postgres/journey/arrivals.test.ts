@@ -2,9 +2,9 @@ import { expect, test } from "vitest";
 
 import { transaction } from "#postgres/db/tx.ts";
 import { arrivalsOf, arrivalsStatement } from "#postgres/journey/arrivals.ts";
-import { insertEvents } from "#postgres/persist/events.ts";
-import { SEARCH_SETTINGS } from "#postgres/search/search.ts";
-import { mergeTerms } from "#postgres/search/term-index.ts";
+import { insertEvents } from "#postgres/store/write/events.ts";
+import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
+import { mergeTerms } from "#postgres/store/search/term-index.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { plansOf } from "../plans.ts";

@@ -2,7 +2,7 @@ import { beforeAll, expect, test } from "vitest";
 
 import { type LogPosition } from "#core/event.ts";
 import { idTerm } from "#core/search/terms.ts";
-import { insertEvents } from "#postgres/persist/events.ts";
+import { insertEvents } from "#postgres/store/write/events.ts";
 import {
   countUnread,
   factsByName,
@@ -12,8 +12,8 @@ import {
   STATEMENTS,
 } from "#postgres/journey/facts.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { SEARCH_SETTINGS } from "#postgres/search/search.ts";
-import { mergeTerms } from "#postgres/search/term-index.ts";
+import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
+import { mergeTerms } from "#postgres/store/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";

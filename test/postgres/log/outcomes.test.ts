@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { takeOver } from "#postgres/persist/claims.ts";
 import { persistBatch } from "#postgres/persist/commit.ts";
-import { outcomesOf } from "#postgres/log/outcomes.ts";
+import { outcomesOf } from "#postgres/store/log/outcomes.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
 

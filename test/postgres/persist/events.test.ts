@@ -2,12 +2,13 @@ import { randomBytes } from "node:crypto";
 import fc from "fast-check";
 import { expect, test } from "vitest";
 
+import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { dataTerms, INCOMPLETE_TERM, termsOf, wordTerms } from "#core/search/terms.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
-import { type Inserted, insertEvents, occurredAt } from "#postgres/persist/events.ts";
+import { type Inserted, insertEvents } from "#postgres/store/write/events.ts";
 import { classify } from "#postgres/db/errors.ts";
-import { getEvent, searchEvents } from "#postgres/search/search.ts";
+import { getEvent, searchEvents } from "#postgres/store/search/search.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
 
 import { type EventSketch, sketchEvent, useDatabase } from "../fixture.ts";

@@ -5,11 +5,11 @@ import { type StoredEvent } from "#core/event.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { persistBatch, type PersistResult } from "#postgres/persist/commit.ts";
-import { insertEvents } from "#postgres/persist/events.ts";
-import { findTimelessRetries } from "#postgres/persist/timeless.ts";
-import { ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
-import { deleteTimelessKeys, retirePartitions } from "#postgres/schema/retention.ts";
-import { getEvent } from "#postgres/search/search.ts";
+import { insertEvents } from "#postgres/store/write/events.ts";
+import { findTimelessRetries } from "#postgres/store/write/timeless.ts";
+import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
+import { deleteTimelessKeys, retirePartitions } from "#postgres/store/partitions/retention.ts";
+import { getEvent } from "#postgres/store/search/search.ts";
 
 import { type EventSketch, sketchEvent, useDatabase } from "../fixture.ts";
 import { holdBack } from "../hold-back.ts";

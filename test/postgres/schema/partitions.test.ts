@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
-import { insertEvents } from "#postgres/persist/events.ts";
+import { insertEvents } from "#postgres/store/write/events.ts";
 import {
   analyzeNewPartitions,
   countDefaultRows,
@@ -10,8 +10,8 @@ import {
   listDefaultPartitionMonths,
   ensureMonthlyPartition,
   ensurePartitions,
-} from "#postgres/schema/partitions.ts";
-import { getEvent } from "#postgres/search/search.ts";
+} from "#postgres/store/partitions/partitions.ts";
+import { getEvent } from "#postgres/store/search/search.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";

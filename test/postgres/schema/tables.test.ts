@@ -1,4 +1,4 @@
-import { readdir } from "node:fs/promises";
+import { globSync } from "node:fs";
 
 import { is } from "drizzle-orm";
 import { getTableConfig, PgTable } from "drizzle-orm/pg-core";
@@ -8,7 +8,7 @@ import { useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
 
-const FOLDER = new URL("../../../postgres/schema/tables/", import.meta.url);
+const FOLDER = new URL("../../../postgres/", import.meta.url);
 
 interface Column {
   readonly type: string;
@@ -38,7 +38,7 @@ from pg_class c join pg_namespace n on n.oid = relnamespace
 where relkind in ('r', 'p') and not relispartition and nspname <> 'information_schema' and nspname !~ '^pg_'`;
 
 async function definedTables(): Promise<Table[]> {
-  const files = await readdir(FOLDER);
+  const files = globSync("*/tables/*.ts", { cwd: FOLDER });
   const modules = await Promise.all(
     files.map((file) => import(new URL(file, FOLDER).href) as Promise<object>),
   );
@@ -72,6 +72,6 @@ test("the Drizzle definitions and the migrated database have the same tables, co
   expect(migrated.map(({ name }) => name)).toContain("events.event");
   expect(
     byName(await definedTables()),
-    "The migrations are authoritative: update postgres/schema/tables/ to match them.",
+    "The migrations are authoritative: update postgres/*/tables/ to match them.",
   ).toEqual(byName(migrated));
 });

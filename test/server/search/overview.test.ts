@@ -7,8 +7,8 @@ import { type GetOverviewResponse } from "#gen/weir/v1/overview_pb.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
 import { persistBatch } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { MAX_VALUES, rollUp } from "#postgres/rollups/roll-up.ts";
-import { MAX_TAIL } from "#postgres/rollups/counts.ts";
+import { MAX_VALUES, rollUp } from "#postgres/store/rollups/roll-up.ts";
+import { MAX_TAIL } from "#postgres/store/rollups/counts.ts";
 
 import { type EventSketch, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";

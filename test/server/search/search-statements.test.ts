@@ -4,9 +4,9 @@ import pg from "pg";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 
 import { SearchService, Summary } from "#gen/weir/v1/search_pb.ts";
-import { insertEvents } from "#postgres/persist/events.ts";
+import { insertEvents } from "#postgres/store/write/events.ts";
 import { type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
-import { SEARCH_SETTINGS } from "#postgres/search/search.ts";
+import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { createErrorMapper } from "../../../server/rpc/error-mapper.ts";

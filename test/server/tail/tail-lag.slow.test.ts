@@ -5,7 +5,7 @@ import { Code } from "@connectrpc/connect";
 import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { OnLag } from "#gen/weir/v1/tail_pb.ts";
-import { subtractAge, retirePartitions } from "#postgres/schema/retention.ts";
+import { subtractAge, retirePartitions } from "#postgres/store/partitions/retention.ts";
 
 import { rejectionOf } from "../clients.ts";
 import { openTail, positionOf, storedPosition, untilOffset, useTails } from "./tailing.ts";
@@ -255,7 +255,7 @@ describe("a cursor that retention has passed", () => {
     const now = new Date();
     // The old events stay in the default partition until their monthly partition is created, as the worker would do.
     const month = old.time.slice(0, 7);
-    const { ensureMonthlyPartition: ensureMonth } = await import("#postgres/schema/partitions.ts");
+    const { ensureMonthlyPartition: ensureMonth } = await import("#postgres/store/partitions/partitions.ts");
     await ensureMonth(suite.db, month);
     const plan = {
       cutoff: subtractAge(now, { months: 5, days: 0 }),

@@ -2,8 +2,8 @@ import { timestampFromMs } from "@bufbuild/protobuf/wkt";
 import { expect, test } from "vitest";
 
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
-import { ensureMonthlyPartition } from "#postgres/schema/partitions.ts";
-import { subtractAge, retirePartitions } from "#postgres/schema/retention.ts";
+import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
+import { subtractAge, retirePartitions } from "#postgres/store/partitions/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import {

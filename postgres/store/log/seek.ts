@@ -1,0 +1,178 @@
+import { type Filter } from "#core/filter/tree.ts";
+import { type LogOffsets } from "#core/tail/cursor.ts";
+
+import { encodeArray, encodeTimestamptz } from "../../db/binary-format.ts";
+import { compileFilter } from "../filter/compile.ts";
+import { IS_IN_CURRENT_LOG, logStartTimes } from "../../log/resets.ts";
+import { createParameters } from "../../db/parameters.ts";
+import { type Database } from "../../db/pool.ts";
+import { read } from "../../db/read.ts";
+
+// A binary search over the offsets of all partitions at once: about 40 steps at most, each one probe of event_log_idx.
+// It uses stored_at because all earlier records were accepted before a record was stored, whereas a replayed record
+// keeps its old accept time.
+const STORED_SINCE = `
+with recursive search (partition, low, high, log_since) as (
+  select part, 0::int8, high, log_since
+  from unnest($2::int4[], $3::int8[]) as span (part, high) left join ${logStartTimes("$1")} as log on log_partition = part
+  union all
+  select log.partition, case when stored_at < $4::timestamptz then found + 1 else low end,
+    case when stored_at < $4::timestamptz then high else middle end, log_since
+  from search as log
+  cross join lateral (select (low + high) / 2 as middle) as half
+  left join lateral (
+    select "offset" as found, stored_at from events.event
+    where topic = $1 and partition = log.partition and "offset" >= middle and "offset" < high and ${IS_IN_CURRENT_LOG}
+    order by "offset" limit 1
+  ) as probe on true
+  where low < high
+)
+select partition, max(low) as "offset" from search group by partition`;
+
+/** Rows per partition that each statement of the linear scan reads: initially, and at most. */
+const SCAN_ROWS = { first: 250, max: 4_000 };
+
+// The limit is a subquery to hide it from the planner, which would assume a short range, read all of it and sort.
+const ACCEPTED_SINCE = `
+select part as partition, first is not null or seen < $6 as found,
+  coalesce(first, case when seen < $6 then high else last + 1 end) as "offset"
+from unnest($2::int4[], $3::int8[], $4::int8[]) as span (part, low, high)
+left join ${logStartTimes("$1")} as log on log_partition = part
+cross join lateral (
+  select min("offset") filter (where receive_time >= $5::timestamptz) as first, max("offset") as last, count(*) as seen
+  from (
+    select "offset", receive_time from events.event
+    where topic = $1 and partition = part and "offset" >= low and "offset" < high and ${IS_IN_CURRENT_LOG}
+    order by "offset" limit (select $6::int8)
+  ) as event
+) as batch`;
+
+/** The time limit of the linear scan. */
+const SCAN_TIMEOUT_MS = 2_000;
+
+/** Options of {@link offsetsSince}. */
+export interface SinceOptions {
+  /** In milliseconds since 1970. */
+  readonly time: number;
+  /** The maximum clock skew between the servers and PostgreSQL, in milliseconds. */
+  readonly skew: number;
+  /** The exclusive end of the search. */
+  readonly to: LogOffsets;
+}
+
+/**
+ * Finds, in each partition, the offset of the first event accepted at or after a time, or the end if there is none. The
+ * result is never too late. It can be too early if many events accepted before that time were stored after it, such as
+ * when the database was rebuilt from Kafka.
+ *
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
+ */
+export async function offsetsSince(
+  db: Database,
+  topic: string,
+  { time, skew, to }: SinceOptions,
+  signal?: AbortSignal,
+): Promise<LogOffsets> {
+  const timestamp = (millis: number): Buffer => encodeTimestamptz(BigInt(Math.floor(millis)) * 1_000n);
+  const stored = await read<{ partition: number; offset: string }>(
+    db,
+    {
+      name: "log-seek.stored-since",
+      text: STORED_SINCE,
+      values: [
+        topic,
+        encodeArray("int4", [...to.keys()]),
+        encodeArray("int8", [...to.values()]),
+        timestamp(time - skew),
+      ],
+    },
+    signal,
+  );
+  const offsets = new Map(stored.map(({ partition, offset }) => [partition, BigInt(offset)]));
+  const deadline = performance.now() + SCAN_TIMEOUT_MS;
+  let scanRows = SCAN_ROWS.first;
+  let unresolved = [...offsets.keys()];
+  while (unresolved.length > 0 && performance.now() < deadline) {
+    const rows = await read<{ partition: number; offset: string; found: boolean }>(
+      db,
+      {
+        name: "log-seek.accepted-since",
+        text: ACCEPTED_SINCE,
+        values: [
+          topic,
+          encodeArray("int4", unresolved),
+          encodeArray(
+            "int8",
+            unresolved.map((partition) => offsets.get(partition)),
+          ),
+          encodeArray(
+            "int8",
+            unresolved.map((partition) => to.get(partition)),
+          ),
+          timestamp(time),
+          scanRows,
+        ],
+      },
+      signal,
+    );
+    for (const { partition, offset } of rows) offsets.set(partition, BigInt(offset));
+    scanRows = Math.min(4 * scanRows, SCAN_ROWS.max);
+    unresolved = rows.filter(({ found }) => !found).map(({ partition }) => partition);
+  }
+  return offsets;
+}
+
+/** Options of {@link offsetsOfNewest}. */
+export interface NewestOptions {
+  /** Undefined matches all events. */
+  readonly filter: Filter | undefined;
+  /** The value of `now` in the filter, in milliseconds since 1970. */
+  readonly now: number;
+  /** How many events to find. */
+  readonly count: number;
+  /** The exclusive end of the search. */
+  readonly to: LogOffsets;
+  /** The limit on records searched in each partition. */
+  readonly lookBack: bigint;
+}
+
+/**
+ * Finds the offsets at which the newest `count` matching events start (fewer, if there are not enough). Events are
+ * ranked by accept time, but never as older than an earlier event in the same partition.
+ *
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
+ */
+export async function offsetsOfNewest(
+  db: Database,
+  topic: string,
+  { filter, now, count, to, lookBack }: NewestOptions,
+  signal?: AbortSignal,
+): Promise<LogOffsets> {
+  const parameters = createParameters();
+  const { bind } = parameters;
+  const spans = `unnest(${bind(encodeArray("int4", [...to.keys()]), "int4[]")}, ${bind(encodeArray("int8", [...to.values()]), "int8[]")}) as span (part, high)`;
+  const matches = filter === undefined ? "true" : `(${compileFilter(filter, { parameters, now })}) is true`;
+  // `offset 0` forces a backward index scan that stops once there are enough matches, whatever the filter. Ranking by
+  // `latest` selects a suffix of each partition's matches, so no extra match follows the returned offset.
+  const name = bind(topic, "text");
+  const text = `
+    select partition, min("offset") as "offset" from (
+      select partition, "offset", max(receive_time) over (partition by partition order by "offset") as latest from ${spans} left join ${logStartTimes(name)} as log on log_partition = part
+      cross join lateral (
+        select partition, "offset", receive_time from (
+          select * from events.event
+          where topic = ${name} and partition = part and ${IS_IN_CURRENT_LOG} and "offset" < high and "offset" >= high - ${bind(lookBack, "int8")}
+          order by "offset" desc offset 0
+        ) as event where ${matches} limit ${bind(count, "int8")}
+      ) as found
+      order by latest desc, partition, "offset" desc limit ${bind(count, "int8")}
+    ) as newest group by partition`;
+  const rows = await read<{ partition: number; offset: string }>(
+    db,
+    { text, values: [...parameters.values] },
+    signal,
+  );
+  const offsets = new Map(to);
+  for (const { partition, offset } of rows) offsets.set(partition, BigInt(offset));
+  return offsets;
+}

@@ -1,0 +1,134 @@
+import { encodeTimestamptz } from "../../db/binary-format.ts";
+import { SEVERITY_RANGE } from "../event-row.ts";
+import { type Database } from "../../db/pool.ts";
+import { read } from "../../db/read.ts";
+import { countedRows, KINDS, MAX_TAIL, dailyRollups, hourlyRollups } from "./counts.ts";
+import { type Bucket, type Histogram } from "../search/summaries.ts";
+
+/** The input of {@link readOverview}. */
+export interface OverviewQuery {
+  /** The start of the first hour and the end of the last, in hours since 1970. */
+  readonly firstHour: number;
+  readonly endHour: number;
+  /** The interval length in hours. Intervals start at multiples of it since 1970. */
+  readonly intervalHours: number;
+  /** The maximum number of types, and of sources, to return. */
+  readonly values: number;
+}
+
+/** The most frequent values. */
+export interface TopValues {
+  /** Most frequent first. */
+  readonly values: readonly { readonly value: string; readonly count: number }[];
+  /** Events counted under no value, listed or not, because their hour had too many distinct values. */
+  readonly untracked: number;
+}
+
+/** The event counts of a range. */
+export interface Overview {
+  /** Covers the whole range. The first and last buckets may extend beyond it. */
+  readonly histogram: Histogram;
+  readonly types: TopValues;
+  readonly sources: TopValues;
+  /**
+   * Events stored more than this many milliseconds ago are counted. 0 means all are; undefined means the rollups never
+   * caught up.
+   */
+  readonly stalenessMs: number | undefined;
+}
+
+const RANGE = {
+  kinds: ["all", "type", "source"],
+  firstHour: "$1::timestamptz",
+  endHour: "$2::timestamptz",
+} as const;
+/** Types and sources are not broken down by time, so they can use daily rollups. */
+const DAILY_ROLLUPS = `${hourlyRollups({ ...RANGE, kinds: ["all"] })} union all
+${dailyRollups({ ...RANGE, kinds: ["type", "source"] }, { first: "$5::timestamptz", end: "$6::timestamptz" })}`;
+
+// Untracked values get one row in addition to the most frequent values.
+const compileOverview = (rollups?: string): string => `${countedRows(RANGE, rollups)},
+line as (
+  select kind, value, sum(n) as n,
+    case kind when ${KINDS.all} then floor(extract(epoch from hour)::int8 / 3600 / $3::float8)::int8 end as bucket,
+    case kind when ${KINDS.all} then ${SEVERITY_RANGE} end as severity
+  from counted group by 1, 2, 4, 5
+), ranked as (
+  select *, row_number() over (partition by kind, value = '' order by n desc, value) as rank from line
+)
+select kind, bucket::float8, severity, value, n::float8, case when offsets > ${MAX_TAIL} then staleness::float8 else 0 end as staleness
+from lag left join ranked on kind = ${KINDS.all} or rank <= $4 order by kind, n desc, value`;
+
+interface Row {
+  /** Null if the range is empty. */
+  readonly kind: number | null;
+  readonly bucket: number | null;
+  readonly severity: number | null;
+  readonly value: string;
+  readonly n: number;
+  readonly staleness: number | null;
+}
+
+/**
+ * Returns the counts of whole hours by time and severity, and the most frequent types and sources. Stored events are
+ * included immediately unless there is a backlog, which `stalenessMs` reports.
+ *
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
+ */
+export async function readOverview(
+  db: Database,
+  query: OverviewQuery,
+  signal?: AbortSignal,
+): Promise<Overview> {
+  const { firstHour, endHour, intervalHours, values } = query;
+  const common = [atHour(firstHour), atHour(endHour), intervalHours, values];
+  const [firstDay, endDay] = [Math.ceil(firstHour / 24) * 24, Math.floor(endHour / 24) * 24];
+  const rows = await read<Row>(
+    db,
+    firstDay < endDay
+      ? {
+          name: "overview.days",
+          text: compileOverview(DAILY_ROLLUPS),
+          values: [...common, atHour(firstDay), atHour(endDay)],
+        }
+      : { name: "overview.hours", text: compileOverview(), values: common },
+    signal,
+  );
+  return {
+    histogram: { interval: intervalHours * 3_600, buckets: bucketsOf(rows, query) },
+    types: topOf(rows, KINDS.type),
+    sources: topOf(rows, KINDS.source),
+    stalenessMs: rows[0]!.staleness ?? undefined,
+  };
+}
+
+function bucketsOf(rows: readonly Row[], { firstHour, endHour, intervalHours }: OverviewQuery): Bucket[] {
+  const first = Math.floor(firstHour / intervalHours);
+  const counts = Array.from(
+    { length: Math.ceil(endHour / intervalHours) - first },
+    () => new Map<number | undefined, number>(),
+  );
+  for (const { kind, bucket, severity, n } of rows)
+    if (kind === KINDS.all) counts[bucket! - first]!.set(severity ?? undefined, n);
+  return counts.map((bySeverity, index) => ({
+    start: microsOf((first + index) * intervalHours),
+    count: [...bySeverity.values()].reduce((sum, each) => sum + each, 0),
+    bySeverity,
+  }));
+}
+
+function topOf(rows: readonly Row[], kind: number): TopValues {
+  const lines = rows.flatMap((row) => (row.kind === kind ? [{ value: row.value, count: row.n }] : []));
+  return {
+    values: lines.filter(({ value }) => value !== ""),
+    untracked: lines.find(({ value }) => value === "")?.count ?? 0,
+  };
+}
+
+function atHour(hour: number): Buffer {
+  return encodeTimestamptz(microsOf(hour));
+}
+
+function microsOf(hour: number): bigint {
+  return BigInt(hour) * 3_600_000_000n;
+}

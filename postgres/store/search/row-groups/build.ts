@@ -1,0 +1,151 @@
+import type pg from "pg";
+
+import { floorMicros } from "#core/encoding/timestamp.ts";
+
+import { encodeArray, encodeTimestamptz } from "../../../db/binary-format.ts";
+import {
+  countPendingOffsets,
+  ROWS_OF_RANGE,
+  RANGES,
+  lockPendingRanges,
+  rangeValues,
+} from "../../log/segments.ts";
+import { type Database } from "../../../db/pool.ts";
+import { transaction, type Tx } from "../../../db/tx.ts";
+import { boundedText, bytesOf, createColumn, encodeColumn, MAX_EVENTS, TAGS_TEXT } from "./columns.ts";
+import { collectTerms, TERMS_TEXT } from "./terms.ts";
+
+/** The result of one step. */
+export interface GroupRowsResult {
+  /** The number of rows grouped. */
+  readonly rows: number;
+  /** The number of offsets left for the next step. */
+  readonly lag: number;
+}
+
+/** The options of {@link groupRows}. */
+export interface GroupRowsOptions {
+  /** The extension attributes that get columns. */
+  readonly extensions: readonly string[];
+  /**
+   * Does nothing while fewer offsets are pending. Default: 2,048. Searches read ungrouped rows directly, at 3 µs each.
+   */
+  readonly minOffsets?: number;
+}
+
+const DEFAULT_MIN_OFFSETS = 2_048;
+const MICROS_PER_DAY = 86_400_000_000n;
+
+/** The columns of a row, in PostgreSQL's text format. The extension attributes come last. */
+const [TIME, SEVERITY, TYPE, SOURCE, SUBJECT, TAGS, TERMS, EXTENSIONS] = [0, 1, 2, 3, 4, 5, 6, 7] as const;
+
+type Row = readonly (string | null)[];
+
+const ROWS = `
+with ${RANGES}
+select stored.* from offset_range cross join lateral (
+  select (extract(epoch from occurred_at) * 1000000)::numeric(24, 0), severity, ${["type", "source", "subject", TAGS_TEXT].map(boundedText).join(", ")},
+    ${TERMS_TEXT}`;
+
+/**
+ * Groups the next batch of stored rows and advances the positions past them in one transaction, so no row is ever
+ * grouped twice or skipped. Returns undefined if another process holds the lock.
+ */
+export async function groupRows(
+  db: Database,
+  options: GroupRowsOptions,
+): Promise<GroupRowsResult | undefined> {
+  const { extensions, minOffsets = DEFAULT_MIN_OFFSETS } = options;
+  if ((await countPendingOffsets(db, "grouped_offset")) < Math.max(minOffsets, 1)) return { rows: 0, lag: 0 };
+  return transaction(db, async (tx) => {
+    const lock = await tx.query<{ locked: boolean }>({
+      text: "select pg_try_advisory_xact_lock(hashtext('weir.row-groups')) as locked",
+    });
+    if (!lock.rows[0]!.locked) return undefined;
+    const ranges = await lockPendingRanges(tx, "grouped_offset", MAX_EVENTS);
+    // `offset 0` makes PostgreSQL look up each range's rows instead of joining against all events.
+    const statement: pg.QueryArrayConfig = {
+      text: `${ROWS}${extensions.map((_, index) => `, ${boundedText(`extensions ->> $${9 + index}`)}`).join("")}
+    ${ROWS_OF_RANGE}
+    offset 0
+) as stored`,
+      values: [...rangeValues(ranges), ...extensions],
+      rowMode: "array",
+      types: { getTypeParser: () => String },
+    };
+    const { rows } = await tx.query<Row & Record<string, never>>(statement);
+    for (const [day, dayRows] of byDay(rows)) await insertGroup(tx, day, dayRows, extensions);
+    const reached = await tx.query<{ lag: string }>({
+      name: "row-groups.reached",
+      // Skip to the next stored row: the offsets may have long gaps, for example after retention.
+      text: `update events.rollup_era as existing set grouped_offset = least(bound, coalesce((
+          select "offset" from events.event where event.partition = existing.partition and "offset" >= to_offset order by "offset" limit 1
+        ), bound))
+        from unnest($1::int8[], $2::int8[], $3::int8[]) as reached (era, to_offset, bound) where existing.era = reached.era
+        returning bound - grouped_offset as lag`,
+      values: [
+        ranges.map(({ segment }) => segment),
+        ranges.map(({ to }) => to),
+        ranges.map(({ end }) => end),
+      ],
+    });
+    const lag = reached.rows.reduce((sum, each) => sum + Number(each.lag), 0);
+    return { rows: rows.length, lag: lag < minOffsets ? 0 : lag };
+  });
+}
+
+/** Groups rows by the start of their UTC day, in microseconds since 1970. */
+function byDay(rows: readonly Row[]): ReadonlyMap<bigint, readonly Row[]> {
+  const days = new Map<bigint, Row[]>();
+  for (const row of rows) {
+    const day = floorMicros(BigInt(row[TIME]!), MICROS_PER_DAY);
+    const dayRows = days.get(day);
+    if (dayRows === undefined) days.set(day, [row]);
+    else dayRows.push(row);
+  }
+  return days;
+}
+
+const INSERT = `
+insert into events.row_group (day, first_time, last_time, events, times, severities, types, sources, subjects, tags, extensions, extension_values,
+  least_events, terms, term_ends, term_events)
+values ($1::timestamptz, $2::timestamptz, $3::timestamptz, $4, $5, $6, $7, $8, $9, $10, $11, $12::bytea[], $13, $14::int4[], $15::int4[], $16)`;
+
+async function insertGroup(
+  tx: Tx,
+  day: bigint,
+  rows: readonly Row[],
+  extensions: readonly string[],
+): Promise<void> {
+  // A double holds the microseconds within a day exactly.
+  const times = Float64Array.from(rows, (row) => Number(BigInt(row[TIME]!) - day));
+  const bound = (of: (a: number, b: number) => number): Buffer =>
+    encodeTimestamptz(day + BigInt(times.reduce((a, b) => of(a, b))));
+  const column = (at: number): Buffer | undefined => {
+    const created = createColumn(rows.map((row) => row[at]!));
+    return created && encodeColumn(created);
+  };
+  const terms = collectTerms(rows.map((row) => row[TERMS]!));
+  await tx.query({
+    name: "row-groups.insert",
+    text: INSERT,
+    values: [
+      encodeTimestamptz(day),
+      bound(Math.min),
+      bound(Math.max),
+      rows.length,
+      bytesOf(times),
+      Buffer.from(Uint8Array.from(rows, (row) => Number(row[SEVERITY] ?? 0))),
+      ...[TYPE, SOURCE, SUBJECT, TAGS].map(column),
+      extensions,
+      encodeArray(
+        "bytea",
+        extensions.map((_, index) => column(EXTENSIONS + index)),
+      ),
+      terms?.minEvents ?? null,
+      terms && encodeArray("int4", terms.terms),
+      terms && encodeArray("int4", terms.ends),
+      terms && bytesOf(terms.rowIndexes),
+    ],
+  });
+}

@@ -1,0 +1,215 @@
+import { occurredAt } from "#core/event-time.ts";
+import { type StoredEvent } from "#core/event.ts";
+import { idTerm } from "#core/search/terms.ts";
+
+import { encodeTimestamptz } from "../../db/binary-format.ts";
+import {
+  EVENT_COLUMNS,
+  type EventRow,
+  type EventSummary,
+  SUMMARY_COLUMNS,
+  type SummaryRow,
+  toStoredEvent,
+  toSummary,
+} from "../event-row.ts";
+import { INCOMPLETE } from "../filter/text.ts";
+import { createParameters } from "../../db/parameters.ts";
+import { type Database } from "../../db/pool.ts";
+import { read } from "../../db/read.ts";
+import { type Cursor, type PageQuery, planSearch } from "./planner/plan.ts";
+import { type Budget, readSlices, type ScanQuery, type Slice, type SliceResult } from "./slices.ts";
+import { orderBy, selectEvents, selectStatement } from "./sql.ts";
+import { storeStatistics } from "./planner/statistics.ts";
+
+export { type Cursor, type EventOrder, type SearchQuery } from "./planner/plan.ts";
+
+/** The input of {@link getEvent}. */
+export interface EventKey {
+  readonly source: string;
+  readonly id: string;
+  /** Microseconds since 1970. Distinguishes events with the same source and id. */
+  readonly time?: bigint | undefined;
+}
+
+/** The result of {@link getEvent}. */
+export interface FoundEvent {
+  readonly event: StoredEvent;
+  /** The payload size in bytes; 0 if it is empty or absent. */
+  readonly dataSize: number;
+  /** The times of up to 100 other events with the same source and id, in microseconds since 1970, oldest first. */
+  readonly otherTimes: readonly bigint[];
+}
+
+/**
+ * The `settings` to pass to `createDatabase` for searching. Weir's planner chooses the scans, and these make PostgreSQL
+ * follow: use indexes and their order, plan each statement once, use no JIT or parallel workers, and keep a facet's
+ * rows in memory. After a short wait for a locked table, `read` checks whether the query can run without it.
+ */
+export const SEARCH_SETTINGS: Readonly<Record<string, string>> = {
+  enable_seqscan: "off",
+  enable_sort: "off",
+  plan_cache_mode: "force_generic_plan",
+  jit: "off",
+  max_parallel_workers_per_gather: "0",
+  work_mem: "16MB",
+  lock_timeout: "250ms",
+};
+
+/**
+ * Returns one page of matching events without payloads, in one statement. Reading starts at the cursor, so later pages
+ * cost no more than the first.
+ *
+ * @param signal Cancels the statement in PostgreSQL when aborted.
+ * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
+ */
+export async function searchEvents(
+  db: Database,
+  query: PageQuery,
+  signal?: AbortSignal,
+): Promise<readonly EventSummary[]> {
+  const plan = planSearch(query, await storeStatistics(db));
+  const rows = await read<SummaryRow>(db, selectStatement(SUMMARY_COLUMNS, query, plan), signal);
+  return rows.map(toSummary);
+}
+
+/** Where a search or export continues. */
+export interface Continuation {
+  readonly after: Cursor;
+  readonly sliceRows: number | undefined;
+  /** Whether `after` is how far a scan has come, rather than the last event of a full page or batch. */
+  readonly isPartial: boolean;
+}
+
+/** Consecutive matches. */
+export interface Page<Event> {
+  readonly events: readonly Event[];
+  /** Undefined if there are no more matches. */
+  readonly next: Continuation | undefined;
+}
+
+/**
+ * Returns up to `size` matches and where to continue. If the budget runs out, the page has fewer events, perhaps none,
+ * but always continues past the query's cursor.
+ *
+ * @throws QueryTimeoutError as {@link searchEvents} does without a budget, or as {@link readSlices} does with one.
+ */
+export async function searchPage(
+  db: Database,
+  query: ScanQuery & { readonly size: number },
+  budget: Budget | undefined,
+  signal?: AbortSignal,
+): Promise<Page<EventSummary>> {
+  const events: EventSummary[] = [];
+  const readSlice = async (slice: Slice, limited: AbortSignal | undefined) => {
+    // The extra row shows whether there is a next page.
+    const limit = query.size - events.length + 1;
+    const matches = await searchEvents(db, { ...slice, limit }, limited);
+    return { matches, isFull: matches.length === limit };
+  };
+  let next: Continuation | undefined;
+  for await (const result of readSlices(db, query, budget, readSlice, signal)) {
+    events.push(...result.found.matches.slice(0, query.size - events.length));
+    next = continuationOf(result, events);
+  }
+  return { events, next };
+}
+
+function continuationOf(
+  { found, through, sliceRows }: SliceResult<{ readonly isFull: boolean }>,
+  events: readonly (EventSummary | StoredEvent)[],
+): Continuation | undefined {
+  const after = found.isFull ? cursorOf(events.at(-1)!) : through;
+  return after && { after, sliceRows, isPartial: !found.isFull };
+}
+
+/** An event's position in the sort order. */
+export function cursorOf(event: EventSummary | StoredEvent): Cursor {
+  const { partition, offset } = event.position;
+  return { occurredAt: occurredAt(event), partition, offset };
+}
+
+/** The limits of one export batch: events, and approximate payload bytes. */
+const EXPORT_ROWS = 256;
+const EXPORT_BYTES = 4 * 1024 * 1024;
+
+/**
+ * Yields all matching events in order, with payloads, in batches of limited size, which may be empty. Each batch is
+ * read after the previous one has been consumed. With a budget, a slow scan yields a batch for every slice.
+ *
+ * @param signal Ends the export by throwing the abort reason.
+ * @throws QueryTimeoutError as {@link searchPage} does.
+ */
+export async function* exportEvents(
+  db: Database,
+  query: ScanQuery,
+  budget?: Budget,
+  signal?: AbortSignal,
+): AsyncGenerator<Page<StoredEvent>, void, undefined> {
+  const readSlice = (slice: Slice, limited: AbortSignal | undefined) => readBatch(db, slice, limited);
+  let next: Continuation | undefined;
+  do {
+    const rest = next ? { ...query, after: next.after, sliceRows: next.sliceRows } : query;
+    for await (const result of readSlices(db, rest, budget, readSlice, signal)) {
+      const { events } = result.found;
+      next = continuationOf(result, events);
+      yield { events, next };
+    }
+  } while (next !== undefined);
+}
+
+async function readBatch(db: Database, slice: Slice, signal: AbortSignal | undefined) {
+  const query = { ...slice, limit: EXPORT_ROWS };
+  const parameters = createParameters();
+  const plan = planSearch(query, await storeStatistics(db));
+  const selected = selectEvents("*", query, plan, parameters);
+  const order = orderBy(query.order);
+  const withTotals = `select *, sum(data_size::int8) over (order by ${order}) as total from (${selected}) as selected`;
+  const text = `select ${EVENT_COLUMNS}, total from (${withTotals}) as running where total - data_size < ${parameters.bind(EXPORT_BYTES, "int8")} order by ${order}`;
+  const rows = await read<EventRow & { readonly total: string }>(db, parameters.statement(text), signal);
+  const isFull = rows.length === EXPORT_ROWS || Number(rows.at(-1)?.total ?? 0) >= EXPORT_BYTES;
+  return { events: rows.map(toStoredEvent), isFull };
+}
+
+const BY_KEY = `from events.event where source = $1 and id = $2 and occurred_at = $3::timestamptz`;
+// The id's term finds its rows, except those with incomplete terms.
+const BY_NAME = `from events.event where source = $1 and id = $2 and (terms @> $3::int4[] or ${INCOMPLETE})`;
+
+/**
+ * Returns one event with its payload, or undefined if there is none. If several events share the source and id, returns
+ * the one with the given time, or without a time the first accepted (by accept time, then position).
+ *
+ * @throws QueryTimeoutError as {@link searchEvents} does.
+ */
+export async function getEvent(
+  db: Database,
+  { source, id, time }: EventKey,
+  signal?: AbortSignal,
+): Promise<FoundEvent | undefined> {
+  const [row] = await read<EventRow>(
+    db,
+    time === undefined
+      ? {
+          name: "search.get",
+          text: `select ${EVENT_COLUMNS} ${BY_NAME} order by receive_time, partition, "offset" limit 1`,
+          values: [source, id, [idTerm(id)]],
+        }
+      : {
+          name: "search.get-at",
+          text: `select ${EVENT_COLUMNS} ${BY_KEY}`,
+          values: [source, id, encodeTimestamptz(time)],
+        },
+    signal,
+  );
+  if (row === undefined) return undefined;
+  const event = toStoredEvent(row);
+  const others = await read<{ readonly micros: string }>(
+    db,
+    {
+      name: "search.other-times",
+      text: `select (extract(epoch from occurred_at) * 1000000)::bigint as micros from (select * ${BY_NAME} and occurred_at <> $4::timestamptz offset 0) as event order by occurred_at limit 100`,
+      values: [source, id, [idTerm(id)], encodeTimestamptz(occurredAt(event))],
+    },
+    signal,
+  );
+  return { event, dataSize: row.data_size, otherTimes: others.map(({ micros }) => BigInt(micros)) };
+}
