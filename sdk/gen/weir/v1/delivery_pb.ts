@@ -1183,7 +1183,7 @@ export const AttemptOutcome = {
   RETRYABLE: 2,
 
   /**
-   * A 4xx status that is not retried.
+   * A 4xx status that is not retried, or a template whose output is too large to be sent.
    *
    * @generated from enum value: ATTEMPT_OUTCOME_REJECTED = 3;
    */

@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/subscription.proto.
  */
 export const file_weir_v1_subscription: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSLdAwoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASDwoHb3JkZXJlZBgGIAEoCBIjCgVyZXRyeRgHIAEoCzIULndlaXIudjEuUmV0cnlQb2xpY3kSKQoFc3RhdGUYCCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlEhcKD2Rpc2FibGVkX3JlYXNvbhgJIAEoCRIwCgxkaXNhYmxlX3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEisKBmhlYWx0aBgLIAEoCzIbLndlaXIudjEuU3Vic2NyaXB0aW9uSGVhbHRoEi8KC2NyZWF0ZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgt1cGRhdGVfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEZXRhZxgOIAEoCUINCgtkZXN0aW5hdGlvbiLRAgoHV2ViaG9vaxIQCgN1cmwYASABKAlCA4ABARIzCgdoZWFkZXJzGAIgAygLMh0ud2Vpci52MS5XZWJob29rLkhlYWRlcnNFbnRyeUIDgAEBEiYKBmZvcm1hdBgDIAEoDjIWLndlaXIudjEuV2ViaG9va0Zvcm1hdBIlCglzaWduYXR1cmUYBCABKA4yEi53ZWlyLnYxLlNpZ25hdHVyZRISCgpwdWJsaWNfa2V5GAUgASgJEioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNbWF4X2luX2ZsaWdodBgHIAEoBRIWCg5tYXhfcGVyX3NlY29uZBgIIAEoBRIRCgloYW5kc2hha2UYCSABKAgaLgoMSGVhZGVyc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEiQgoEUHVsbBIoCgVsZWFzZRgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIQCghjb2FsZXNjZRgCIAEoCCJsCgtSZXRyeVBvbGljeRIpCgZkZWxheXMYASADKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcmV0cnlfc3RhdHVzZXMYAiADKAUSGgoScmV0cnlfYWxsX3N0YXR1c2VzGAMgASgIIosEChJTdWJzY3JpcHRpb25IZWFsdGgSJgoHY2lyY3VpdBgBIAEoDjIVLndlaXIudjEuQ2lyY3VpdFN0YXRlEhsKBGxhbmUYAiABKA4yDS53ZWlyLnYxLkxhbmUSDwoHYmFja2xvZxgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIxCg1mYWlsaW5nX3NpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI1ChFsYXN0X3N1Y2Nlc3NfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOYmFja2xvZ19jYXBwZWQYByABKAgSLQoJaG9sZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZ3b3JrZXIYCSABKAkSDgoGZmFpbGVkGAogASgDEhUKDWZhaWxlZF9jYXBwZWQYCyABKAgSNQoRbGFzdF9mYWlsdXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmxhc3RfZXJyb3IYDSABKAkSMwoPbGFzdF9lcnJvcl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJ4ChlDcmVhdGVTdWJzY3JpcHRpb25SZXF1ZXN0EhcKD3N1YnNjcmlwdGlvbl9pZBgBIAEoCRIrCgxzdWJzY3JpcHRpb24YAiABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIVCg12YWxpZGF0ZV9vbmx5GAMgASgIIlkKGkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEg4KBnNlY3JldBgCIAEoCSImChZHZXRTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiRgoXR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24ijAEKGExpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBIRCglwYWdlX3NpemUYASABKAUSEgoKcGFnZV90b2tlbhgCIAEoCRINCgVxdWVyeRgDIAEoCRIpCgVzdGF0ZRgEIAEoDjIaLndlaXIudjEuU3Vic2NyaXB0aW9uU3RhdGUSDwoHZmFpbGluZxgFIAEoCCJ2ChlMaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlEiwKDXN1YnNjcmlwdGlvbnMYASADKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIXCg9uZXh0X3BhZ2VfdG9rZW4YAiABKAkSEgoKdG90YWxfc2l6ZRgDIAEoBSJ5ChlVcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0EisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEi8KC3VwZGF0ZV9tYXNrGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLkZpZWxkTWFzayJJChpVcGRhdGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiJAChlEZWxldGVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkSFQoNdmFsaWRhdGVfb25seRgCIAEoCCJJChpEZWxldGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiIoChhQYXVzZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJIChlQYXVzZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIikKGVJlc3VtZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJJChpSZXN1bWVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiJPChNSb3RhdGVTZWNyZXRSZXF1ZXN0EgwKBG5hbWUYASABKAkSKgoHb3ZlcmxhcBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiKMAQoUUm90YXRlU2VjcmV0UmVzcG9uc2USDgoGc2VjcmV0GAEgASgJEisKDHN1YnNjcmlwdGlvbhgCIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEjcKE29sZF9rZXlfZXhwaXJlX3RpbWUYAyABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wIicKF1Rlc3RTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiPQoYVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlEiEKB2F0dGVtcHQYASABKAsyEC53ZWlyLnYxLkF0dGVtcHQqlgEKEVN1YnNjcmlwdGlvblN0YXRlEiIKHlNVQlNDUklQVElPTl9TVEFURV9VTlNQRUNJRklFRBAAEh0KGVNVQlNDUklQVElPTl9TVEFURV9BQ1RJVkUQARIdChlTVUJTQ1JJUFRJT05fU1RBVEVfUEFVU0VEEAISHwobU1VCU0NSSVBUSU9OX1NUQVRFX0RJU0FCTEVEEAMqfAoMQ2lyY3VpdFN0YXRlEh0KGUNJUkNVSVRfU1RBVEVfVU5TUEVDSUZJRUQQABIYChRDSVJDVUlUX1NUQVRFX0NMT1NFRBABEhYKEkNJUkNVSVRfU1RBVEVfT1BFThACEhsKF0NJUkNVSVRfU1RBVEVfSEFMRl9PUEVOEAMqOgoETGFuZRIUChBMQU5FX1VOU1BFQ0lGSUVEEAASDQoJTEFORV9GQVNUEAESDQoJTEFORV9TTE9XEAIqggEKDVdlYmhvb2tGb3JtYXQSHgoaV0VCSE9PS19GT1JNQVRfVU5TUEVDSUZJRUQQABIdChlXRUJIT09LX0ZPUk1BVF9TVFJVQ1RVUkVEEAESGQoVV0VCSE9PS19GT1JNQVRfQklOQVJZEAISFwoTV0VCSE9PS19GT1JNQVRfVEhJThADKlEKCVNpZ25hdHVyZRIZChVTSUdOQVRVUkVfVU5TUEVDSUZJRUQQABISCg5TSUdOQVRVUkVfSE1BQxABEhUKEVNJR05BVFVSRV9FRDI1NTE5EAIyqggKE1N1YnNjcmlwdGlvblNlcnZpY2USdgoSQ3JlYXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5DcmVhdGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5DcmVhdGVTdWJzY3JpcHRpb25SZXNwb25zZSIXiucYE3N1YnNjcmlwdGlvbnMud3JpdGUSbwoPR2V0U3Vic2NyaXB0aW9uEh8ud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXF1ZXN0GiAud2Vpci52MS5HZXRTdWJzY3JpcHRpb25SZXNwb25zZSIZkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZBJ1ChFMaXN0U3Vic2NyaXB0aW9ucxIhLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0GiIud2Vpci52MS5MaXN0U3Vic2NyaXB0aW9uc1Jlc3BvbnNlIhmQAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkEnYKElVwZGF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEnYKEkRlbGV0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEnMKEVBhdXNlU3Vic2NyaXB0aW9uEiEud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlcXVlc3QaIi53ZWlyLnYxLlBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEnYKElJlc3VtZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuUmVzdW1lU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuUmVzdW1lU3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEmQKDFJvdGF0ZVNlY3JldBIcLndlaXIudjEuUm90YXRlU2VjcmV0UmVxdWVzdBodLndlaXIudjEuUm90YXRlU2VjcmV0UmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEnAKEFRlc3RTdWJzY3JpcHRpb24SIC53ZWlyLnYxLlRlc3RTdWJzY3JpcHRpb25SZXF1ZXN0GiEud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSLdAwoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASDwoHb3JkZXJlZBgGIAEoCBIjCgVyZXRyeRgHIAEoCzIULndlaXIudjEuUmV0cnlQb2xpY3kSKQoFc3RhdGUYCCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlEhcKD2Rpc2FibGVkX3JlYXNvbhgJIAEoCRIwCgxkaXNhYmxlX3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEisKBmhlYWx0aBgLIAEoCzIbLndlaXIudjEuU3Vic2NyaXB0aW9uSGVhbHRoEi8KC2NyZWF0ZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgt1cGRhdGVfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEZXRhZxgOIAEoCUINCgtkZXN0aW5hdGlvbiLcAwoHV2ViaG9vaxIQCgN1cmwYASABKAlCA4ABARIzCgdoZWFkZXJzGAIgAygLMh0ud2Vpci52MS5XZWJob29rLkhlYWRlcnNFbnRyeUIDgAEBEiYKBmZvcm1hdBgDIAEoDjIWLndlaXIudjEuV2ViaG9va0Zvcm1hdBIlCglzaWduYXR1cmUYBCABKA4yEi53ZWlyLnYxLlNpZ25hdHVyZRISCgpwdWJsaWNfa2V5GAUgASgJEioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNbWF4X2luX2ZsaWdodBgHIAEoBRIWCg5tYXhfcGVyX3NlY29uZBgIIAEoBRIRCgloYW5kc2hha2UYCSABKAgSEAoIdGVtcGxhdGUYCiABKAkSEgoKc2VjcmV0X3VybBgLIAEoCBIkCgVvYXV0aBgMIAEoCzIVLndlaXIudjEuV2ViaG9va09BdXRoEiAKA3RscxgNIAEoCzITLndlaXIudjEuV2ViaG9va1RscxIbChNtaXNzaW5nX2NyZWRlbnRpYWxzGA4gAygJGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBIl8KDFdlYmhvb2tPQXV0aBIRCgl0b2tlbl91cmwYASABKAkSEQoJY2xpZW50X2lkGAIgASgJEhoKDWNsaWVudF9zZWNyZXQYAyABKAlCA4ABARINCgVzY29wZRgEIAEoCSJXCgpXZWJob29rVGxzEg8KAmNhGAEgASgJQgOAAQESHwoSY2xpZW50X2NlcnRpZmljYXRlGAIgASgJQgOAAQESFwoKY2xpZW50X2tleRgDIAEoCUIDgAEBIkIKBFB1bGwSKAoFbGVhc2UYASABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEAoIY29hbGVzY2UYAiABKAgibAoLUmV0cnlQb2xpY3kSKQoGZGVsYXlzGAEgAygLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhYKDnJldHJ5X3N0YXR1c2VzGAIgAygFEhoKEnJldHJ5X2FsbF9zdGF0dXNlcxgDIAEoCCKLBAoSU3Vic2NyaXB0aW9uSGVhbHRoEiYKB2NpcmN1aXQYASABKA4yFS53ZWlyLnYxLkNpcmN1aXRTdGF0ZRIbCgRsYW5lGAIgASgOMg0ud2Vpci52MS5MYW5lEg8KB2JhY2tsb2cYAyABKAMSNwoTb2xkZXN0X3BlbmRpbmdfdGltZRgEIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASMQoNZmFpbGluZ19zaW5jZRgFIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASNQoRbGFzdF9zdWNjZXNzX3RpbWUYBiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhYKDmJhY2tsb2dfY2FwcGVkGAcgASgIEi0KCWhvbGRfdGltZRgIIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDgoGd29ya2VyGAkgASgJEg4KBmZhaWxlZBgKIAEoAxIVCg1mYWlsZWRfY2FwcGVkGAsgASgIEjUKEWxhc3RfZmFpbHVyZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBISCgpsYXN0X2Vycm9yGA0gASgJEjMKD2xhc3RfZXJyb3JfdGltZRgOIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAijQEKGUNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSFwoPc3Vic2NyaXB0aW9uX2lkGAEgASgJEisKDHN1YnNjcmlwdGlvbhgCIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhUKDXZhbGlkYXRlX29ubHkYAyABKAgSEwoGc2VjcmV0GAQgASgJQgOAAQEiWQoaQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SDgoGc2VjcmV0GAIgASgJIiYKFkdldFN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCSJGChdHZXRTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiKMAQoYTGlzdFN1YnNjcmlwdGlvbnNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoBRISCgpwYWdlX3Rva2VuGAIgASgJEg0KBXF1ZXJ5GAMgASgJEikKBXN0YXRlGAQgASgOMhoud2Vpci52MS5TdWJzY3JpcHRpb25TdGF0ZRIPCgdmYWlsaW5nGAUgASgIInYKGUxpc3RTdWJzY3JpcHRpb25zUmVzcG9uc2USLAoNc3Vic2NyaXB0aW9ucxgBIAMoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCRISCgp0b3RhbF9zaXplGAMgASgFInkKGVVwZGF0ZVN1YnNjcmlwdGlvblJlcXVlc3QSKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SLwoLdXBkYXRlX21hc2sYAiABKAsyGi5nb29nbGUucHJvdG9idWYuRmllbGRNYXNrIkkKGlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIkAKGURlbGV0ZVN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCRIVCg12YWxpZGF0ZV9vbmx5GAIgASgIIkkKGkRlbGV0ZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIigKGFBhdXNlU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkgKGVBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKQoZUmVzdW1lU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkkKGlJlc3VtZVN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uImQKE1JvdGF0ZVNlY3JldFJlcXVlc3QSDAoEbmFtZRgBIAEoCRIqCgdvdmVybGFwGAIgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEhMKBnNlY3JldBgDIAEoCUIDgAEBIowBChRSb3RhdGVTZWNyZXRSZXNwb25zZRIOCgZzZWNyZXQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SNwoTb2xkX2tleV9leHBpcmVfdGltZRgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAiSgoXVGVzdFN1YnNjcmlwdGlvblJlcXVlc3QSDAoEbmFtZRgBIAEoCRINCgVldmVudBgCIAEoCRISCgpldmVudF90eXBlGAMgASgJIj0KGFRlc3RTdWJzY3JpcHRpb25SZXNwb25zZRIhCgdhdHRlbXB0GAEgASgLMhAud2Vpci52MS5BdHRlbXB0Il0KFVByZXZpZXdXZWJob29rUmVxdWVzdBIhCgd3ZWJob29rGAEgASgLMhAud2Vpci52MS5XZWJob29rEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkilQEKFlByZXZpZXdXZWJob29rUmVzcG9uc2USPQoHaGVhZGVycxgBIAMoCzIsLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXNwb25zZS5IZWFkZXJzRW50cnkSDAoEYm9keRgCIAEoCRouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASqWAQoRU3Vic2NyaXB0aW9uU3RhdGUSIgoeU1VCU0NSSVBUSU9OX1NUQVRFX1VOU1BFQ0lGSUVEEAASHQoZU1VCU0NSSVBUSU9OX1NUQVRFX0FDVElWRRABEh0KGVNVQlNDUklQVElPTl9TVEFURV9QQVVTRUQQAhIfChtTVUJTQ1JJUFRJT05fU1RBVEVfRElTQUJMRUQQAyp8CgxDaXJjdWl0U3RhdGUSHQoZQ0lSQ1VJVF9TVEFURV9VTlNQRUNJRklFRBAAEhgKFENJUkNVSVRfU1RBVEVfQ0xPU0VEEAESFgoSQ0lSQ1VJVF9TVEFURV9PUEVOEAISGwoXQ0lSQ1VJVF9TVEFURV9IQUxGX09QRU4QAyo6CgRMYW5lEhQKEExBTkVfVU5TUEVDSUZJRUQQABINCglMQU5FX0ZBU1QQARINCglMQU5FX1NMT1cQAiq4AQoNV2ViaG9va0Zvcm1hdBIeChpXRUJIT09LX0ZPUk1BVF9VTlNQRUNJRklFRBAAEh0KGVdFQkhPT0tfRk9STUFUX1NUUlVDVFVSRUQQARIZChVXRUJIT09LX0ZPUk1BVF9CSU5BUlkQAhIXChNXRUJIT09LX0ZPUk1BVF9USElOEAMSFwoTV0VCSE9PS19GT1JNQVRfSlNPThAEEhsKF1dFQkhPT0tfRk9STUFUX1RFTVBMQVRFEAUqUQoJU2lnbmF0dXJlEhkKFVNJR05BVFVSRV9VTlNQRUNJRklFRBAAEhIKDlNJR05BVFVSRV9ITUFDEAESFQoRU0lHTkFUVVJFX0VEMjU1MTkQAjKqCAoTU3Vic2NyaXB0aW9uU2VydmljZRJ2ChJDcmVhdGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLkNyZWF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIheK5xgTc3Vic2NyaXB0aW9ucy53cml0ZRJvCg9HZXRTdWJzY3JpcHRpb24SHy53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblJlcXVlc3QaIC53ZWlyLnYxLkdldFN1YnNjcmlwdGlvblJlc3BvbnNlIhmQAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkEnUKEUxpc3RTdWJzY3JpcHRpb25zEiEud2Vpci52MS5MaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QaIi53ZWlyLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVzcG9uc2UiGZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWQSdgoSVXBkYXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5VcGRhdGVTdWJzY3JpcHRpb25SZXNwb25zZSIXiucYE3N1YnNjcmlwdGlvbnMud3JpdGUSdgoSRGVsZXRlU3Vic2NyaXB0aW9uEiIud2Vpci52MS5EZWxldGVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5EZWxldGVTdWJzY3JpcHRpb25SZXNwb25zZSIXiucYE3N1YnNjcmlwdGlvbnMud3JpdGUScwoRUGF1c2VTdWJzY3JpcHRpb24SIS53ZWlyLnYxLlBhdXNlU3Vic2NyaXB0aW9uUmVxdWVzdBoiLndlaXIudjEuUGF1c2VTdWJzY3JpcHRpb25SZXNwb25zZSIXiucYE3N1YnNjcmlwdGlvbnMud3JpdGUSdgoSUmVzdW1lU3Vic2NyaXB0aW9uEiIud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0GiMud2Vpci52MS5SZXN1bWVTdWJzY3JpcHRpb25SZXNwb25zZSIXiucYE3N1YnNjcmlwdGlvbnMud3JpdGUSZAoMUm90YXRlU2VjcmV0Ehwud2Vpci52MS5Sb3RhdGVTZWNyZXRSZXF1ZXN0Gh0ud2Vpci52MS5Sb3RhdGVTZWNyZXRSZXNwb25zZSIXiucYE3N1YnNjcmlwdGlvbnMud3JpdGUScAoQVGVzdFN1YnNjcmlwdGlvbhIgLndlaXIudjEuVGVzdFN1YnNjcmlwdGlvblJlcXVlc3QaIS53ZWlyLnYxLlRlc3RTdWJzY3JpcHRpb25SZXNwb25zZSIXiucYE3N1YnNjcmlwdGlvbnMud3JpdGViBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options]);
 
 /**
  * A standing request for the events that match a filter.
@@ -209,6 +209,46 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
    * @generated from field: bool handshake = 9;
    */
   handshake: boolean;
+
+  /**
+   * The body of WEBHOOK_FORMAT_TEMPLATE: JSON of at most 64 KiB, whose strings may hold placeholders with the fields of
+   * the filter language, such as {"text": "Order ${subject}", "amount": "${data.amount}"}. A string that is one
+   * placeholder becomes the value, with its JSON type, or null. Inside text, a missing value is empty. "$${" is a
+   * literal "${". A delivery whose body would be over 1 MiB fails. The template is not secret.
+   *
+   * @generated from field: string template = 10;
+   */
+  template: string;
+
+  /**
+   * The URL is a credential. It is stored encrypted, and responses have only its origin in `url`. In an update, that
+   * origin stands for the stored URL. To turn this off, give the URL again.
+   *
+   * @generated from field: bool secret_url = 11;
+   */
+  secretUrl: boolean;
+
+  /**
+   * Send an OAuth 2.0 access token in the Authorization header.
+   *
+   * @generated from field: weir.v1.WebhookOAuth oauth = 12;
+   */
+  oauth?: WebhookOAuth | undefined;
+
+  /**
+   * Certificates for an https URL.
+   *
+   * @generated from field: weir.v1.WebhookTls tls = 13;
+   */
+  tls?: WebhookTls | undefined;
+
+  /**
+   * Output only. The credentials that were erased because an origin changed, such as "headers.Authorization",
+   * "oauth.client_secret" and "tls.client_key". Deliveries wait until each is entered again or removed.
+   *
+   * @generated from field: repeated string missing_credentials = 14;
+   */
+  missingCredentials: string[];
 };
 
 /**
@@ -217,6 +257,85 @@ export type Webhook = Message<"weir.v1.Webhook"> & {
  */
 export const WebhookSchema: GenMessage<Webhook> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 1);
+
+/**
+ * The OAuth 2.0 client credentials grant. A token is used until shortly before it expires. If the endpoint answers 401,
+ * Weir gets a new token and sends the request once more.
+ *
+ * @generated from message weir.v1.WebhookOAuth
+ */
+export type WebhookOAuth = Message<"weir.v1.WebhookOAuth"> & {
+  /**
+   * The token endpoint. The rules for a webhook's URL apply to it.
+   *
+   * @generated from field: string token_url = 1;
+   */
+  tokenUrl: string;
+
+  /**
+   * Required.
+   *
+   * @generated from field: string client_id = 2;
+   */
+  clientId: string;
+
+  /**
+   * Required, and write-only. In an update, an empty value keeps the stored one.
+   *
+   * @generated from field: string client_secret = 3;
+   */
+  clientSecret: string;
+
+  /**
+   * Scopes to ask for, separated by spaces.
+   *
+   * @generated from field: string scope = 4;
+   */
+  scope: string;
+};
+
+/**
+ * Describes the message weir.v1.WebhookOAuth.
+ * Use `create(WebhookOAuthSchema)` to create a new message.
+ */
+export const WebhookOAuthSchema: GenMessage<WebhookOAuth> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 2);
+
+/**
+ * The certificates of one endpoint. Each field is PEM of at most 64 KiB.
+ *
+ * @generated from message weir.v1.WebhookTls
+ */
+export type WebhookTls = Message<"weir.v1.WebhookTls"> & {
+  /**
+   * The certificate authorities to trust for this endpoint, instead of the usual ones. For a token endpoint at another
+   * origin, both are trusted.
+   *
+   * @generated from field: string ca = 1;
+   */
+  ca: string;
+
+  /**
+   * The certificate that Weir presents to the endpoint, followed by any intermediate ones.
+   *
+   * @generated from field: string client_certificate = 2;
+   */
+  clientCertificate: string;
+
+  /**
+   * Its private key, without a passphrase. Write-only. In an update, an empty value keeps the stored one.
+   *
+   * @generated from field: string client_key = 3;
+   */
+  clientKey: string;
+};
+
+/**
+ * Describes the message weir.v1.WebhookTls.
+ * Use `create(WebhookTlsSchema)` to create a new message.
+ */
+export const WebhookTlsSchema: GenMessage<WebhookTls> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 3);
 
 /**
  * A queue that clients read with PullDeliveries.
@@ -245,7 +364,7 @@ export type Pull = Message<"weir.v1.Pull"> & {
  * Use `create(PullSchema)` to create a new message.
  */
 export const PullSchema: GenMessage<Pull> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 2);
+  messageDesc(file_weir_v1_subscription, 4);
 
 /**
  * The retry schedule of a subscription.
@@ -281,7 +400,7 @@ export type RetryPolicy = Message<"weir.v1.RetryPolicy"> & {
  * Use `create(RetryPolicySchema)` to create a new message.
  */
 export const RetryPolicySchema: GenMessage<RetryPolicy> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 3);
+  messageDesc(file_weir_v1_subscription, 5);
 
 /**
  * How well a subscription keeps up.
@@ -394,7 +513,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
  * Use `create(SubscriptionHealthSchema)` to create a new message.
  */
 export const SubscriptionHealthSchema: GenMessage<SubscriptionHealth> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 4);
+  messageDesc(file_weir_v1_subscription, 6);
 
 /**
  * The request of CreateSubscription.
@@ -422,6 +541,13 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
    * @generated from field: bool validate_only = 3;
    */
   validateOnly: boolean;
+
+  /**
+   * An HMAC secret that the receiver already has: "whsec_" and 16 to 128 bytes in base64. Default: a new one.
+   *
+   * @generated from field: string secret = 4;
+   */
+  secret: string;
 };
 
 /**
@@ -429,7 +555,7 @@ export type CreateSubscriptionRequest = Message<"weir.v1.CreateSubscriptionReque
  * Use `create(CreateSubscriptionRequestSchema)` to create a new message.
  */
 export const CreateSubscriptionRequestSchema: GenMessage<CreateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 5);
+  messageDesc(file_weir_v1_subscription, 7);
 
 /**
  * The response of CreateSubscription.
@@ -457,7 +583,7 @@ export type CreateSubscriptionResponse = Message<"weir.v1.CreateSubscriptionResp
  * Use `create(CreateSubscriptionResponseSchema)` to create a new message.
  */
 export const CreateSubscriptionResponseSchema: GenMessage<CreateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 6);
+  messageDesc(file_weir_v1_subscription, 8);
 
 /**
  * The request of GetSubscription.
@@ -478,7 +604,7 @@ export type GetSubscriptionRequest = Message<"weir.v1.GetSubscriptionRequest"> &
  * Use `create(GetSubscriptionRequestSchema)` to create a new message.
  */
 export const GetSubscriptionRequestSchema: GenMessage<GetSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 7);
+  messageDesc(file_weir_v1_subscription, 9);
 
 /**
  * The response of GetSubscription.
@@ -499,7 +625,7 @@ export type GetSubscriptionResponse = Message<"weir.v1.GetSubscriptionResponse">
  * Use `create(GetSubscriptionResponseSchema)` to create a new message.
  */
 export const GetSubscriptionResponseSchema: GenMessage<GetSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 8);
+  messageDesc(file_weir_v1_subscription, 10);
 
 /**
  * The request of ListSubscriptions.
@@ -549,7 +675,7 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
  * Use `create(ListSubscriptionsRequestSchema)` to create a new message.
  */
 export const ListSubscriptionsRequestSchema: GenMessage<ListSubscriptionsRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 9);
+  messageDesc(file_weir_v1_subscription, 11);
 
 /**
  * The response of ListSubscriptions.
@@ -584,7 +710,7 @@ export type ListSubscriptionsResponse = Message<"weir.v1.ListSubscriptionsRespon
  * Use `create(ListSubscriptionsResponseSchema)` to create a new message.
  */
 export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 10);
+  messageDesc(file_weir_v1_subscription, 12);
 
 /**
  * The request of UpdateSubscription.
@@ -612,7 +738,7 @@ export type UpdateSubscriptionRequest = Message<"weir.v1.UpdateSubscriptionReque
  * Use `create(UpdateSubscriptionRequestSchema)` to create a new message.
  */
 export const UpdateSubscriptionRequestSchema: GenMessage<UpdateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 11);
+  messageDesc(file_weir_v1_subscription, 13);
 
 /**
  * The response of UpdateSubscription.
@@ -633,7 +759,7 @@ export type UpdateSubscriptionResponse = Message<"weir.v1.UpdateSubscriptionResp
  * Use `create(UpdateSubscriptionResponseSchema)` to create a new message.
  */
 export const UpdateSubscriptionResponseSchema: GenMessage<UpdateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 12);
+  messageDesc(file_weir_v1_subscription, 14);
 
 /**
  * The request of DeleteSubscription.
@@ -661,7 +787,7 @@ export type DeleteSubscriptionRequest = Message<"weir.v1.DeleteSubscriptionReque
  * Use `create(DeleteSubscriptionRequestSchema)` to create a new message.
  */
 export const DeleteSubscriptionRequestSchema: GenMessage<DeleteSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 13);
+  messageDesc(file_weir_v1_subscription, 15);
 
 /**
  * The response of DeleteSubscription.
@@ -682,7 +808,7 @@ export type DeleteSubscriptionResponse = Message<"weir.v1.DeleteSubscriptionResp
  * Use `create(DeleteSubscriptionResponseSchema)` to create a new message.
  */
 export const DeleteSubscriptionResponseSchema: GenMessage<DeleteSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 14);
+  messageDesc(file_weir_v1_subscription, 16);
 
 /**
  * The request of PauseSubscription.
@@ -703,7 +829,7 @@ export type PauseSubscriptionRequest = Message<"weir.v1.PauseSubscriptionRequest
  * Use `create(PauseSubscriptionRequestSchema)` to create a new message.
  */
 export const PauseSubscriptionRequestSchema: GenMessage<PauseSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 15);
+  messageDesc(file_weir_v1_subscription, 17);
 
 /**
  * The response of PauseSubscription.
@@ -724,7 +850,7 @@ export type PauseSubscriptionResponse = Message<"weir.v1.PauseSubscriptionRespon
  * Use `create(PauseSubscriptionResponseSchema)` to create a new message.
  */
 export const PauseSubscriptionResponseSchema: GenMessage<PauseSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 16);
+  messageDesc(file_weir_v1_subscription, 18);
 
 /**
  * The request of ResumeSubscription.
@@ -745,7 +871,7 @@ export type ResumeSubscriptionRequest = Message<"weir.v1.ResumeSubscriptionReque
  * Use `create(ResumeSubscriptionRequestSchema)` to create a new message.
  */
 export const ResumeSubscriptionRequestSchema: GenMessage<ResumeSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 17);
+  messageDesc(file_weir_v1_subscription, 19);
 
 /**
  * The response of ResumeSubscription.
@@ -766,7 +892,7 @@ export type ResumeSubscriptionResponse = Message<"weir.v1.ResumeSubscriptionResp
  * Use `create(ResumeSubscriptionResponseSchema)` to create a new message.
  */
 export const ResumeSubscriptionResponseSchema: GenMessage<ResumeSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 18);
+  messageDesc(file_weir_v1_subscription, 20);
 
 /**
  * The request of RotateSecret.
@@ -787,6 +913,13 @@ export type RotateSecretRequest = Message<"weir.v1.RotateSecretRequest"> & {
    * @generated from field: google.protobuf.Duration overlap = 2;
    */
   overlap?: Duration | undefined;
+
+  /**
+   * The new HMAC secret, as in CreateSubscriptionRequest. Default: a random one.
+   *
+   * @generated from field: string secret = 3;
+   */
+  secret: string;
 };
 
 /**
@@ -794,7 +927,7 @@ export type RotateSecretRequest = Message<"weir.v1.RotateSecretRequest"> & {
  * Use `create(RotateSecretRequestSchema)` to create a new message.
  */
 export const RotateSecretRequestSchema: GenMessage<RotateSecretRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 19);
+  messageDesc(file_weir_v1_subscription, 21);
 
 /**
  * The response of RotateSecret.
@@ -829,7 +962,7 @@ export type RotateSecretResponse = Message<"weir.v1.RotateSecretResponse"> & {
  * Use `create(RotateSecretResponseSchema)` to create a new message.
  */
 export const RotateSecretResponseSchema: GenMessage<RotateSecretResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 20);
+  messageDesc(file_weir_v1_subscription, 22);
 
 /**
  * The request of TestSubscription.
@@ -843,6 +976,20 @@ export type TestSubscriptionRequest = Message<"weir.v1.TestSubscriptionRequest">
    * @generated from field: string name = 1;
    */
   name: string;
+
+  /**
+   * Send the stored event with this name.
+   *
+   * @generated from field: string event = 2;
+   */
+  event: string;
+
+  /**
+   * Or send the example of this event type, given as the type or as "eventTypes/{type}".
+   *
+   * @generated from field: string event_type = 3;
+   */
+  eventType: string;
 };
 
 /**
@@ -850,7 +997,7 @@ export type TestSubscriptionRequest = Message<"weir.v1.TestSubscriptionRequest">
  * Use `create(TestSubscriptionRequestSchema)` to create a new message.
  */
 export const TestSubscriptionRequestSchema: GenMessage<TestSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 21);
+  messageDesc(file_weir_v1_subscription, 23);
 
 /**
  * The response of TestSubscription.
@@ -871,7 +1018,71 @@ export type TestSubscriptionResponse = Message<"weir.v1.TestSubscriptionResponse
  * Use `create(TestSubscriptionResponseSchema)` to create a new message.
  */
 export const TestSubscriptionResponseSchema: GenMessage<TestSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 22);
+  messageDesc(file_weir_v1_subscription, 24);
+
+/**
+ * The request of PreviewWebhook.
+ *
+ * @generated from message weir.v1.PreviewWebhookRequest
+ */
+export type PreviewWebhookRequest = Message<"weir.v1.PreviewWebhookRequest"> & {
+  /**
+   * The webhook, which need not exist. Only its format, template and the names of its headers matter.
+   *
+   * @generated from field: weir.v1.Webhook webhook = 1;
+   */
+  webhook?: Webhook | undefined;
+
+  /**
+   * Show the request for the stored event with this name. Default: the event that TestSubscription sends.
+   *
+   * @generated from field: string event = 2;
+   */
+  event: string;
+
+  /**
+   * Or for the example of this event type, given as the type or as "eventTypes/{type}".
+   *
+   * @generated from field: string event_type = 3;
+   */
+  eventType: string;
+};
+
+/**
+ * Describes the message weir.v1.PreviewWebhookRequest.
+ * Use `create(PreviewWebhookRequestSchema)` to create a new message.
+ */
+export const PreviewWebhookRequestSchema: GenMessage<PreviewWebhookRequest> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 25);
+
+/**
+ * The response of PreviewWebhook.
+ *
+ * @generated from message weir.v1.PreviewWebhookResponse
+ */
+export type PreviewWebhookResponse = Message<"weir.v1.PreviewWebhookResponse"> & {
+  /**
+   * The request's headers, by lower-case name. Credentials and the three webhook-* headers of the signature, which
+   * exist only when a request is sent, have empty values.
+   *
+   * @generated from field: map<string, string> headers = 1;
+   */
+  headers: { [key: string]: string };
+
+  /**
+   * The request's body. Bytes that are not UTF-8 are shown as U+FFFD.
+   *
+   * @generated from field: string body = 2;
+   */
+  body: string;
+};
+
+/**
+ * Describes the message weir.v1.PreviewWebhookResponse.
+ * Use `create(PreviewWebhookResponseSchema)` to create a new message.
+ */
+export const PreviewWebhookResponseSchema: GenMessage<PreviewWebhookResponse> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 26);
 
 /**
  * Whether a subscription sends its deliveries. It collects them in every state.
@@ -1043,6 +1254,20 @@ export const WebhookFormat = {
    * @generated from enum value: WEBHOOK_FORMAT_THIN = 3;
    */
   THIN: 3,
+
+  /**
+   * The structured body as application/json, which web frameworks parse without being configured.
+   *
+   * @generated from enum value: WEBHOOK_FORMAT_JSON = 4;
+   */
+  JSON: 4,
+
+  /**
+   * The body is the webhook's template, filled in from the event, as application/json.
+   *
+   * @generated from enum value: WEBHOOK_FORMAT_TEMPLATE = 5;
+   */
+  TEMPLATE: 5,
 } as const;
 
 /**
@@ -1148,6 +1373,9 @@ export const SubscriptionService: GenService<{
    * `ordered`, `pull.coalesce`, `webhook.signature` and the kind of destination cannot be changed. Also needs the scope
    * events.read.
    *
+   * Stored credentials go only to the origin (scheme, host and port) that they were entered for. An update that changes
+   * the origin erases those that it does not enter again, and lists them in `webhook.missing_credentials`.
+   *
    * Errors: ABORTED (ETAG_MISMATCH) if subscription.etag is set and out of date; otherwise as CreateSubscription.
    *
    * @generated from rpc weir.v1.SubscriptionService.UpdateSubscription
@@ -1202,10 +1430,12 @@ export const SubscriptionService: GenService<{
     output: typeof RotateSecretResponseSchema;
   },
   /**
-   * Sends one signed event of type weir.subscription.test to this webhook now, whatever its state. The event is not
-   * stored or retried. A failed request is a result, not an error.
+   * Sends one signed event to this webhook now, whatever its state and filter: by default one of type
+   * weir.subscription.test. The request has a webhook-id of its own, and is not recorded or retried. A failed request
+   * is a result, not an error. With `event` or `event_type`, also needs the scope events.read.
    *
-   * Errors: FAILED_PRECONDITION for a pull subscription (WRONG_DESTINATION).
+   * Errors: NOT_FOUND (EVENT_NOT_FOUND); FAILED_PRECONDITION for a pull subscription (WRONG_DESTINATION), or while the
+   * webhook has missing_credentials (CREDENTIALS_MISSING).
    *
    * @generated from rpc weir.v1.SubscriptionService.TestSubscription
    */
