@@ -7,6 +7,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   deliver: () => import("./deliveries/run.ts"),
   ingest: () => import("./ingest/run.ts"),
   kafka: () => import("./kafka-clients/run.ts"),
+  ordinary: () => import("./pipeline/ordinary.ts"),
   outbox: () => import("./outbox/run.ts"),
   persist: () => import("./persist/run.ts"),
   pipeline: () => import("./pipeline/run.ts"),

@@ -5,8 +5,8 @@ import { Pool } from "undici";
 import type { LoadOptions, LoadReport } from "../ingest/load-task.ts";
 import { requestBytes } from "../ingest/requests.ts";
 import { runClient } from "../support/child-task.ts";
-import { peakMebibytes, treeCpuSeconds } from "../support/process-usage.ts";
-import { type Installation } from "./installation.ts";
+import { peakMebibytes } from "../support/process-usage.ts";
+import { cpuSince, type Installation } from "../support/installation.ts";
 
 /** The events in one request. */
 export const BATCH_EVENTS = 256;
@@ -44,22 +44,12 @@ export interface Stored {
 }
 
 /** Sends the load as fast as it is accepted, and waits until all of it is stored. */
-export async function measureStoring(
-  weir: Installation,
-  kafkaPid: number | undefined,
-  load: Load,
-): Promise<Stored> {
+export async function measureStoring(weir: Installation, load: Load): Promise<Stored> {
   const before = load.warmUp.length * BATCH_EVENTS;
   const events = load.batches.length * BATCH_EVENTS;
-  const pids = {
-    server: weir.server.pid,
-    workers: weir.workers.pid,
-    postgres: weir.postgresPid,
-    ...(kafkaPid !== undefined && { kafka: kafkaPid }),
-  };
   await send(weir, load.warmUp);
   await until(async () => (await weir.count(STORED)) === before);
-  const cpuBefore = Object.values(pids).map(treeCpuSeconds);
+  const cpuBefore = weir.cpuSeconds();
   const began = performance.now();
   const rate = (): number => (events * 1000) / (performance.now() - began);
   await send(weir, load.batches);
@@ -67,9 +57,9 @@ export async function measureStoring(
   const searchable = rate();
   await until(async () => (await weir.count(UNSUMMARISED)) < SUMMARISED_WITHIN);
   const summarised = rate();
-  const cpu = Object.entries(pids).map(([name, pid], at): [string, number] => [
+  const cpu = Object.entries(cpuSince(weir, cpuBefore)).map(([name, seconds]): [string, number] => [
     name,
-    ((treeCpuSeconds(pid) - cpuBefore[at]!) * 1e6) / events,
+    (seconds * 1e6) / events,
   ]);
   const rows = await weir.count("select count(*) from events.event");
   if (rows !== before + events)
@@ -78,7 +68,7 @@ export async function measureStoring(
     searchable,
     summarised,
     cpu: Object.fromEntries(cpu),
-    memory: { server: peakMebibytes(pids.server), workers: peakMebibytes(pids.workers) },
+    memory: { server: peakMebibytes(weir.server.pid), workers: peakMebibytes(weir.workers.pid) },
     bytesPerEvent: (await weir.count("select pg_database_size(current_database())")) / rows,
   };
 }

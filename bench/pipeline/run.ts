@@ -1,19 +1,13 @@
-import { join } from "node:path";
 import { parseArgs } from "node:util";
 
 import { encodeBatchJson } from "#core/cloudevents/batch-json.ts";
 import { encodeStructuredJson } from "#core/cloudevents/structured-json.ts";
 
-import { LAUNCHER_SETTINGS } from "../../dev/database/settings.ts";
-import { nodeFlags } from "../../dev/launcher/node-flags.ts";
-import { checkOutReleased } from "../../test/upgrade/released.ts";
 import { createEvents, EVENTS_PER_SECOND } from "../persist/events.ts";
-import { choose, positive } from "../support/options.ts";
-import { describeRatio, describeSpread, printRow } from "../support/report.ts";
-import { ratiosOf } from "../support/rounds.ts";
-import { spreadOf } from "../support/statistics.ts";
+import { install } from "../support/installation.ts";
+import { positive } from "../support/options.ts";
+import { compareVersions, VERSION_OPTIONS } from "../support/versions.ts";
 import { openBroker } from "../support/weir.ts";
-import { install, type Version } from "./installation.ts";
 import {
   type Accepted,
   BATCH_EVENTS,
@@ -24,12 +18,11 @@ import {
 } from "./measure.ts";
 
 // `npm run bench -- pipeline`: measures events from an HTTP request to a searchable row, with every role running, for
-// this checkout and the released commit in turns. It reads CPU time and memory from /proc, so it needs Linux.
+// this checkout and a released commit in turns. It reads CPU time and memory from /proc, so it needs Linux.
 
 const WARM_UP_BATCHES = 80;
 
 type Result = Stored & Accepted;
-type Results = Readonly<Record<"current" | "released", Result[]>>;
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -37,30 +30,32 @@ export async function run(args: readonly string[]): Promise<void> {
     args: [...args],
     options: {
       events: { type: "string", default: "300000" },
-      rounds: { type: "string", default: "3" },
+      ...VERSION_OPTIONS,
       seconds: { type: "string", default: "4" },
-      only: { type: "string" },
     },
   });
-  const names = choose(values.only, ["current", "released"]);
   const load = createLoad(Math.ceil(positive(values, "events") / BATCH_EVENTS));
-  using released = await checkOutReleased();
-  const versions: Record<keyof Results, Version> = {
-    current: { root: join(import.meta.dirname, "../.."), nodeFlags, postgresSettings: LAUNCHER_SETTINGS },
-    released: { root: released.root, nodeFlags: () => [], postgresSettings: {} },
-  };
   await using broker = await openBroker();
-  const results: Results = { current: [], released: [] };
-  for (let round = 0; round < positive(values, "rounds"); round++) {
-    for (const name of round % 2 === 0 ? names : names.toReversed()) {
-      await using weir = await install(versions[name], broker);
-      const stored = await measureStoring(weir, broker.pid, load);
-      const result = { ...stored, ...(await measureIngest(weir, load, positive(values, "seconds"))) };
-      results[name].push(result);
-      process.stdout.write(`${name.padEnd(8)}  ${describeResult(result)}\n`);
-    }
-  }
-  if (names.length === 2) report(results);
+  const results = await compareVersions(values, describeResult, async (version) => {
+    await using weir = await install(version, broker);
+    const stored = await measureStoring(weir, load);
+    return { ...stored, ...(await measureIngest(weir, load, positive(values, "seconds"))) };
+  });
+  results.print("sent to searchable", "events/s", { atLeast: 0.95 }, ({ searchable }) => searchable);
+  results.print(
+    "sent to searchable and summarised",
+    "events/s",
+    { atLeast: 0.95 },
+    ({ summarised }) => summarised,
+  );
+  results.print("batch ingest", "events/s", { atLeast: 0.95 }, ({ batch }) => batch.rate);
+  results.print("single ingest", "events/s", { atLeast: 0.95 }, ({ single }) => single.rate);
+  results.print(
+    "peak memory of server and workers",
+    "MiB",
+    { atMost: 1.05 },
+    ({ memory }) => memory.server + memory.workers,
+  );
 }
 
 function createLoad(batches: number): Load {
@@ -85,7 +80,7 @@ function describeResult({
   bytesPerEvent,
   batch,
   single,
-}: Result): string {
+}: Result): string[] {
   const whole = (value: number): string => Math.round(value).toLocaleString("en");
   const list = (parts: Readonly<Record<string, number>>): string =>
     Object.entries(parts)
@@ -95,26 +90,5 @@ function describeResult({
     `events/s: ${list({ searchable, summarised, batch: batch.rate, single: single.rate })}`,
     `CPU µs per event: ${list(cpu)}; ingest alone: ${list({ batch: batch.cpu, single: single.cpu })}`,
     `peak MiB: ${list(memory)}; bytes per event in PostgreSQL: ${whole(bytesPerEvent)}`,
-  ].join(`\n${" ".repeat(10)}`);
-}
-
-function report({ current, released }: Results): void {
-  process.stdout.write("\n");
-  const row = (what: string, unit: string, target: number, valueOf: (result: Result) => number): void => {
-    const [ours, theirs] = [current.map(valueOf), released.map(valueOf)];
-    const ratio = ratiosOf(ours, theirs);
-    printRow({
-      what,
-      measured: `${describeSpread(spreadOf(ours))} ${unit}`,
-      baseline: `${describeSpread(spreadOf(theirs))} ${unit} at the released commit`,
-      ratio: describeRatio(ratio),
-      target: `${target < 1 ? "≤" : "≥"} ${Math.round(target * 100)} %`,
-      isMet: target < 1 ? ratio.median <= target : ratio.median >= target,
-    });
-  };
-  row("sent to searchable", "events/s", 1.6, ({ searchable }) => searchable);
-  row("sent to searchable and summarised", "events/s", 1.6, ({ summarised }) => summarised);
-  row("batch ingest", "events/s", 1.6, ({ batch }) => batch.rate);
-  row("single ingest", "events/s", 1.2, ({ single }) => single.rate);
-  row("peak memory of server and workers", "MiB", 0.6, ({ memory }) => memory.server + memory.workers);
+  ];
 }

@@ -1,11 +1,12 @@
-/** The parts that a comma-separated `--only` names, or all of them. */
+/** The parts that a comma-separated flag names, or all of them. */
 export function choose<Part extends string>(
   only: string | undefined,
   parts: readonly Part[],
+  flag: string = "only",
 ): readonly Part[] {
   const names = only?.split(",") ?? parts;
   if (names.some((name) => !parts.includes(name as Part)))
-    throw new Error(`--only takes a comma-separated list of: ${parts.join(", ")}.`);
+    throw new Error(`--${flag} takes a comma-separated list of: ${parts.join(", ")}.`);
   return parts.filter((part) => names.includes(part));
 }
 

@@ -90,9 +90,11 @@ export async function startServer(
   return { port, pid: server.pid, token, topic, [Symbol.asyncDispose]: () => owned.disposeAsync() };
 }
 
-/** Signs a token that can write and read events for two hours. */
+/** Signs a token that can use events and subscriptions for two hours. */
 export async function benchToken(secret: string): Promise<string> {
-  return await new SignJWT({ scope: "events.write events.read admin.read" })
+  return await new SignJWT({
+    scope: "events.write events.read admin.read admin.write subscriptions.read subscriptions.write",
+  })
     .setProtectedHeader({ alg: "HS256" })
     .setSubject("bench")
     .setIssuedAt()

@@ -4,26 +4,26 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-/** Weir 0.1.0. */
-const RELEASED_COMMIT = "967abb7";
+/** The commit of each released version. */
+export const RELEASES = { "0.1.0": "967abb7", "0.2.0": "bf1724c" } as const;
 const ROOT = join(import.meta.dirname, "../..");
 
-/** The released commit's files, in a temporary folder. */
+/** A commit's files, in a temporary folder. */
 export interface Released extends Disposable {
   readonly root: string;
   /** Runs one of its programs to the end, and returns what it printed. */
   run(entry: string, args: readonly string[], env: Readonly<Record<string, string>>): Promise<string>;
 }
 
-/** Extracts the released commit from git history. It runs on this checkout's dependencies. */
-export async function checkOutReleased(): Promise<Released> {
+/** Extracts a commit from git history. It runs on this checkout's dependencies. */
+export async function checkOutReleased(commit: string = RELEASES["0.1.0"]): Promise<Released> {
   const exec = promisify(execFile);
   const root = realpathSync(mkdtempSync(join(tmpdir(), "weir-released-")));
   const archive = join(root, "released.tar");
-  await exec("git", ["-c", "safe.directory=*", "archive", "--output", archive, RELEASED_COMMIT], {
+  await exec("git", ["-c", "safe.directory=*", "archive", "--output", archive, commit], {
     cwd: ROOT,
   }).catch((cause: unknown) => {
-    throw new Error(`The upgrade test needs commit ${RELEASED_COMMIT}. Run: git fetch --unshallow`, {
+    throw new Error(`Commit ${commit} is not in this clone. Run: git fetch --unshallow`, {
       cause,
     });
   });

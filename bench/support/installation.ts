@@ -8,18 +8,12 @@ import pg from "pg";
 
 import { type Child, startChild } from "../../dev/process/child.ts";
 import { freePort } from "../../dev/process/ports.ts";
+import { type Clients, createClients } from "../../test/server/clients.ts";
 import { createServiceFolder, startLocalPostgres } from "../../test/support/local-services.ts";
 import { deleteTopics } from "../../test/support/topic.ts";
-import { type BenchBroker, benchToken, profiling, untilReady } from "../support/weir.ts";
-
-/** A version of Weir, as its own `npm start` would run it. */
-export interface Version {
-  /** The folder with its source. */
-  readonly root: string;
-  /** The Node.js flags of a process. */
-  readonly nodeFlags: (name: "server" | "workers") => readonly string[];
-  readonly postgresSettings: Readonly<Record<string, string>>;
-}
+import { treeCpuSeconds } from "./process-usage.ts";
+import { type Version } from "./versions.ts";
+import { type BenchBroker, benchToken, profiling, untilReady } from "./weir.ts";
 
 /** A server and a worker process with every role, on new topics and a PostgreSQL of their own. */
 export interface Installation extends AsyncDisposable {
@@ -27,20 +21,43 @@ export interface Installation extends AsyncDisposable {
   readonly token: string;
   readonly server: Child;
   readonly workers: Child;
-  readonly postgresPid: number;
+  readonly clients: Clients;
+  readonly databaseUrl: string;
+  /** The CPU seconds that the server, the workers, PostgreSQL and Kafka have used. Kafka is left out if it is not ours. */
+  cpuSeconds(): Readonly<Record<string, number>>;
   /** Runs a query that returns one number. */
   count(sql: string): Promise<number>;
 }
 
-/** Starts a version and waits until all of it is ready. Disposing of it removes its data. */
-export async function install(version: Version, broker: BenchBroker): Promise<Installation> {
+/** The CPU seconds that each process has used since `before` was read. */
+export function cpuSince(
+  weir: Installation,
+  before: Readonly<Record<string, number>>,
+): Record<string, number> {
+  return Object.fromEntries(
+    Object.entries(weir.cpuSeconds()).map(([name, now]) => [name, now - before[name]!]),
+  );
+}
+
+/** Starts a version and waits until all of it is ready. It may post to loopback. Disposing of it removes its data. */
+export async function install(
+  version: Version,
+  broker: BenchBroker,
+  settings: Readonly<Record<string, string>> = {},
+): Promise<Installation> {
   await using stack = new AsyncDisposableStack();
   const { folder, remove } = createServiceFolder("weir-bench-");
   stack.defer(remove);
   const postgres = await startLocalPostgres(folder, version.postgresSettings);
   stack.defer(postgres.stop);
   const id = randomUUID().slice(0, 8);
-  const topics = { WEIR_TOPIC_EVENTS: `bench.events.${id}`, WEIR_TOPIC_DEAD_LETTERS: `bench.dlq.${id}` };
+  const topics = {
+    WEIR_TOPIC_EVENTS: `bench.events.${id}`,
+    WEIR_TOPIC_DEAD_LETTERS: `bench.dlq.${id}`,
+    WEIR_TOPIC_DELIVERY_RESULTS: `bench.results.${id}`,
+    WEIR_TOPIC_DELIVERY_DEAD_LETTERS: `bench.failed.${id}`,
+    WEIR_TOPIC_DELIVERY_STATE: `bench.state.${id}`,
+  };
   stack.defer(() => deleteTopics(broker.address, Object.values(topics)));
   const [port, workersPort] = [await freePort(), await freePort()];
   const secret = randomBytes(32).toString("hex");
@@ -55,7 +72,10 @@ export async function install(version: Version, broker: BenchBroker): Promise<In
     WEIR_PERSIST_GROUP: `bench.persist.${id}`,
     WEIR_JWT_ALGORITHM: "HS256",
     WEIR_JWT_SECRET: secret,
+    WEIR_SECRET_KEYS: randomBytes(32).toString("base64"),
+    WEIR_WEBHOOK_ALLOWED_NETWORKS: "127.0.0.0/8",
     WEIR_STOP_DELAY: "0s",
+    ...settings,
   };
   const start = async (name: "server" | "workers"): Promise<Child> => {
     const child = await startChild({
@@ -71,18 +91,27 @@ export async function install(version: Version, broker: BenchBroker): Promise<In
   };
   await promisify(execFile)(process.execPath, ["workers/setup.ts"], { cwd: version.root, env });
   const [server, workers] = [await start("server"), await start("workers")];
-  await Promise.all([untilReady(port), untilReady(workersPort, "")]);
+  await Promise.all([untilReady(port, ""), untilReady(workersPort, "")]);
   const client = new pg.Client(env.WEIR_DATABASE_URL);
   await client.connect();
   stack.defer(() => client.end());
   const token = await benchToken(secret);
+  const pids = {
+    server: server.pid,
+    workers: workers.pid,
+    postgres: Number.parseInt(readFileSync(join(folder, "postgres", "postmaster.pid"), "utf8")),
+    ...(broker.pid !== undefined && { kafka: broker.pid }),
+  };
   const owned = stack.move();
   return {
     port,
     token,
     server,
     workers,
-    postgresPid: Number.parseInt(readFileSync(join(folder, "postgres", "postmaster.pid"), "utf8")),
+    clients: createClients(`http://127.0.0.1:${port}`, token),
+    databaseUrl: env.WEIR_DATABASE_URL,
+    cpuSeconds: () =>
+      Object.fromEntries(Object.entries(pids).map(([name, pid]) => [name, treeCpuSeconds(pid)])),
     count: async (text) => Number((await client.query<[string]>({ text, rowMode: "array" })).rows[0]![0]),
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   };
