@@ -1,7 +1,9 @@
 import { randomBytes } from "node:crypto";
+import { cpSync, mkdtempDisposableSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
-import { parseAllDocuments } from "yaml";
+import { parseAllDocuments, stringify } from "yaml";
 
 import { loadConfig } from "#runtime/config.ts";
 import { SETTINGS } from "#runtime/settings.ts";
@@ -147,6 +149,33 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
     expect(await settingsOf("server", values)).toMatchObject({ WEIR_STOP_DELAY: "8s" });
   });
 
+  test.each([
+    [20261226, "20261226"],
+    ["1.10", "1.10"],
+  ])("uses the image tag %j as written", async (tag, expected) => {
+    const { spec } = (await render({ image: { ...required.image, tag } }))["Deployment/weir-server"];
+    expect(spec.template.spec.containers[0].image).toBe(`registry.example/weir:${expected}`);
+  });
+
+  test("sets the service's appProtocol only on request", async () => {
+    const portsOf = async (service: object) => (await render({ service }))["Service/weir-server"].spec.ports;
+    const port = { name: "api", port: 8080, targetPort: "api" };
+    expect(await portsOf({})).toEqual([port]);
+    const appProtocol = "kubernetes.io/h2c";
+    expect(await portsOf({ appProtocol })).toEqual([{ ...port, appProtocol }]);
+  });
+
+  test.each([true, false])("works as a subchart with enabled: %s", async (enabled) => {
+    using parent = mkdtempDisposableSync(join(tmpdir(), "weir-chart-"));
+    const dependencies = [{ name: "weir", version: "*", condition: "weir.enabled" }];
+    const manifest = { apiVersion: "v2", name: "shop", version: "1.0.0", dependencies };
+    writeFileSync(join(parent.path, "Chart.yaml"), stringify(manifest));
+    writeFileSync(join(parent.path, "values.yaml"), stringify({ weir: { ...required, enabled } }));
+    cpSync(chart, join(parent.path, "charts/weir"), { recursive: true });
+    const text = await run(helm!, ["template", "shop", parent.path]);
+    expect(text.includes("name: shop-weir-server")).toBe(enabled);
+  });
+
   test("refuses exactly the secret settings as values", async () => {
     const fixed = await settingsOf("workers", { settings: {} });
     const all = Object.values<AnyGroup>(SETTINGS)
@@ -160,6 +189,7 @@ describe.skipIf(helm === undefined)("the Helm chart", () => {
   test.each([
     [{ existingSecret: "" }, "Set existingSecret"],
     [{ image: { repository: "" } }, "Set image.repository"],
+    [{ image: { ...required.image, tag: 1.1 } }, "Put image.tag in quotes"],
     [{ settings: { WEIR_PORT: 80 } }, "The chart sets WEIR_PORT"],
     [{ server: { replica: 3 } }, /server.*replica\b.*not allowed/],
   ])("explains what is wrong with %j", async (values, message) => {

@@ -1,7 +1,7 @@
 image:
   # Required. Build deploy/Dockerfile and push it to your registry.
   repository: ""
-  # Default: the chart's appVersion.
+  # Default: the chart's appVersion. Keep the quotes: YAML reads 1.0 and 01 as the number 1.
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
@@ -46,6 +46,8 @@ migrate:
 service:
   type: ClusterIP
   port: 8080
+  # kubernetes.io/h2c makes a Gateway or service mesh use HTTP/2 to the pods, which gRPC needs.
+  appProtocol: ""
   annotations: {}
 
 # Requires the Prometheus Operator.

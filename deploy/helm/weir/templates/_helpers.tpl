@@ -43,6 +43,19 @@ labels:
 {{- end }}
 {{- end }}
 
+{{/* The image. An unquoted tag arrives as a number, and only a whole one still has all its digits. */}}
+{{- define "weir.image" -}}
+{{- $repository := required "Set image.repository to your build of deploy/Dockerfile." .Values.image.repository -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+{{- if not (kindIs "string" $tag) -}}
+  {{- $tag = toJson $tag -}}
+  {{- if not (regexMatch "^[0-9]{1,15}$" $tag) -}}
+    {{- fail (printf "Put image.tag in quotes. Without them it is read as the number %s, which may have lost digits." $tag) -}}
+  {{- end -}}
+{{- end -}}
+{{ $repository }}:{{ $tag }}
+{{- end }}
+
 {{/* A pod template. It ends inside its only container, so that a caller can add ports and probes. */}}
 {{- define "weir.pod" -}}
 {{- $values := .root.Values -}}
@@ -74,8 +87,7 @@ spec:
           {{- include "weir.selector" . | nindent 10 }}
   containers:
     - name: {{ .component }}
-      {{- $repository := required "Set image.repository to your build of deploy/Dockerfile." $values.image.repository }}
-      image: {{ print $repository ":" ($values.image.tag | default .root.Chart.AppVersion) | quote }}
+      image: {{ include "weir.image" .root | quote }}
       imagePullPolicy: {{ $values.image.pullPolicy }}
       args: [{{ .component }}]
       envFrom:

@@ -9,4 +9,9 @@ spec:
   selector:
     {{- include "weir.selector" $context | nindent 4 }}
   ports:
-    - { name: api, port: {{ .Values.service.port }}, targetPort: api }
+    - name: api
+      port: {{ .Values.service.port }}
+      targetPort: api
+      {{- with .Values.service.appProtocol }}
+      appProtocol: {{ quote . }}
+      {{- end }}
