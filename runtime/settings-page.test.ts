@@ -20,10 +20,11 @@ function list(env: Readonly<Record<string, string>>): {
 }
 
 describe("the settings page", () => {
-  it("has a row for every setting, and no name twice", () => {
+  it("starts with twelve common settings, and then has one row for every setting", () => {
     expect(new Set(names).size).toBe(names.length);
     const rows = [...settingsPage().matchAll(/^\| `(WEIR_\w+)`/gm)].map((match) => match[1]);
-    expect(rows).toEqual(names);
+    expect(rows[0]).toBe("WEIR_KAFKA_BROKERS");
+    expect(rows.slice(12)).toEqual(names);
   });
 });
 

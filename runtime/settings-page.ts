@@ -62,18 +62,43 @@ export function settingsProblems(): readonly string[] {
 
 /** docs/settings.md. */
 export function settingsPage(): string {
-  const tables = GROUPS.flatMap((group) => [
+  const tables = GROUPS.flatMap((group) => table(group.title, Object.values(group.settings)));
+  return `${[HEAD, ...table("The settings that most installations need", commonSettings()), ...tables].join("\n")}\n`;
+}
+
+function commonSettings(): readonly Setting[] {
+  const all = GROUPS.flatMap((group) => Object.values(group.settings));
+  return COMMON.map((name) => all.find((setting) => setting.name === name)!);
+}
+
+const COMMON = [
+  "WEIR_KAFKA_BROKERS",
+  "WEIR_DATABASE_URL",
+  "WEIR_JWT_ALGORITHM",
+  "WEIR_JWT_ISSUER",
+  "WEIR_JWT_AUDIENCE",
+  "WEIR_HOST",
+  "WEIR_PORT",
+  "WEIR_WORKERS_PORT",
+  "WEIR_SECRET_KEYS",
+  "WEIR_WEBHOOK_ALLOWED_NETWORKS",
+  "WEIR_OUTBOXES",
+  "WEIR_RETENTION",
+];
+
+function table(title: string, settings: readonly Setting[]): readonly string[] {
+  const rows = settings.map((setting) => {
+    const secret = setting.secret === true ? " Secret: never printed." : "";
+    return `| \`${setting.name}\` | ${defaultCell(setting)} | ${setting.unit} | ${setting.description}${secret} |`;
+  });
+  return [
     "",
-    `## ${group.title}`,
+    `## ${title}`,
     "",
     "| Variable | Default | Unit | Meaning |",
     "| --- | --- | --- | --- |",
-    ...Object.values(group.settings).map((setting) => {
-      const secret = setting.secret === true ? " Secret: never printed." : "";
-      return `| \`${setting.name}\` | ${defaultCell(setting)} | ${setting.unit} | ${setting.description}${secret} |`;
-    }),
-  ]);
-  return `${[HEAD, ...tables].join("\n")}\n`;
+    ...rows,
+  ];
 }
 
 function defaultCell(setting: Setting): string {
@@ -84,8 +109,9 @@ function defaultCell(setting: Setting): string {
 
 const HEAD = `# Settings
 
-Every setting is an environment variable. \`weir config\` shows the current values. This page is generated from
-[runtime/settings](../runtime/settings) by \`npm run config -- --markdown\`.
+Every setting is an environment variable. Most installations set only the twelve in the first table. The other tables list all
+settings by group. \`weir config\` shows the current values. This page is generated from
+\`runtime/settings\` by \`npm run config -- --markdown\`.
 
 An empty variable counts as unset. Durations need a unit: \`250ms\`, \`30s\`, \`10m\`, \`24h\`, \`7d\`. So do sizes:
 \`1024B\`, \`512KiB\`, \`64MiB\`, \`1GiB\`. Lists are comma-separated. A process reads only the groups that it needs. If
