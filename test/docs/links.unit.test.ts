@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { dirname, join, matchesGlob } from "node:path";
 import { expect, test } from "vitest";
 
 import { FILES, PAGES, proseOf, read, ROOT } from "./markdown.ts";
@@ -31,6 +31,17 @@ test("every relative link and anchor in the Markdown files resolves", () => {
   const links = PAGES.flatMap((page) => linksOf(page).map((target) => ({ page, target })));
   expect(links.length).toBeGreaterThan(100);
   expect(links.filter(({ target }) => !resolves(target))).toEqual([]);
+});
+
+test("every link in the installed manual leads to a file of the package", () => {
+  const { files } = JSON.parse(read("package.json")) as { files: string[] };
+  // npm always adds the licence.
+  const patterns = ["LICENSE", ...files.flatMap((pattern) => [pattern, `${pattern}/**`])];
+  const shipped = FILES.filter((file) => patterns.some((pattern) => matchesGlob(file, pattern)));
+  const isShipped = (path: string): boolean => shipped.some((file) => `${file}/`.startsWith(`${path}/`));
+  const links = PAGES.filter(isShipped).flatMap((page) => linksOf(page).map((target) => ({ page, target })));
+  expect(links.length).toBeGreaterThan(100);
+  expect(links.filter(({ target }) => !isShipped(target.split("#")[0]!))).toEqual([]);
 });
 
 test("every page that a file cites by its path exists, with the cited section", () => {
