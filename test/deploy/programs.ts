@@ -14,8 +14,17 @@ export type Command = readonly [program: string, ...args: string[]];
  */
 export function findProgram(probe: string, ...commands: readonly Command[]): Command | undefined {
   const found = commands.find(([program, ...args]) => spawnSync(program, [...args, probe]).status === 0);
-  if (found !== undefined) return found;
-  const missing = `${commands[0]!.join(" ")} is not installed. See .ci/run for how to install it.`;
+  return found ?? reportMissing(commands[0]!.join(" "));
+}
+
+/** Like {@link findProgram}, for a pg_dump that can dump the tests' PostgreSQL 18. */
+export function findPgDump(): Command | undefined {
+  const { stdout } = spawnSync("pg_dump", ["--version"], { encoding: "utf8" });
+  return Number(/\d+/.exec(stdout)?.[0]) >= 18 ? ["pg_dump"] : reportMissing("pg_dump 18");
+}
+
+function reportMissing(name: string): undefined {
+  const missing = `${name} is not installed. See .ci/run for how to install it.`;
   if (process.env["WEIR_TEST_INTEROP"] === "required") throw new Error(missing);
   process.stderr.write(`\nSKIPPED: ${missing}\nSet WEIR_TEST_INTEROP=required to make this a failure.\n\n`);
   return undefined;

@@ -182,6 +182,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { has: "doctor --json", before: SETTINGS, replace: { "…": "$WEIR_TOKEN" }, prints: /"ok": ?true/ },
     { has: "/readyz", prints: /"status":"ready"/ },
   ],
+  "docs/backup.md": [{ runBy: "test/docs/backup.slow.test.ts" }],
   "docs/operations.md": [{ runBy: "test/deploy/runbook.slow.test.ts" }],
   "sdk/README.md": [
     ...notRun("It needs a registry. test/sdk/installed.ts packs and installs without one.", "npm pack"),
