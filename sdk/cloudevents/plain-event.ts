@@ -1,10 +1,10 @@
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { timestampDate } from "@bufbuild/protobuf/wkt";
-import { isJsonMediaType } from "../../core/cloudevents/media-type.ts";
 import { checkKeys } from "../check-keys.ts";
 import { type CloudEvent } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
 import { type Event, type Receipt } from "../gen/weir/v1/event_pb.ts";
 import { attributeOf, cloudEvent, type CloudEventInit, dataOf, type ExtensionValue } from "./cloud-event.ts";
+import { type PlainPayload, textPayload } from "./plain-payload.ts";
 
 /** An event to publish. `Data` is the type of its JSON payload. */
 export interface NewEvent<Data = unknown> extends Omit<
@@ -108,17 +108,11 @@ export function toPlainEvent<Data = unknown>(event: Event): PlainEvent<Data> {
   };
 }
 
-function payloadOf<Data>(event: CloudEvent): Pick<PlainEvent<Data>, "data" | "dataText" | "dataBase64"> {
+function payloadOf<Data>(event: CloudEvent): PlainPayload<Data> {
   if (event.data.case === undefined) return {};
   // Weir returns every payload that is valid UTF-8 as text.
   if (event.data.case !== "textData") return { dataBase64: base64Encode(dataOf(event)!) };
-  const dataText = event.data.value;
-  if (!isJsonMediaType(attributeOf(event, "datacontenttype") ?? "application/json")) return { dataText };
-  try {
-    return { data: JSON.parse(dataText) as Data };
-  } catch {
-    return { dataText };
-  }
+  return textPayload(event.data.value, attributeOf(event, "datacontenttype"));
 }
 
 /** `crypto.randomUUID` is missing on pages served over http. */

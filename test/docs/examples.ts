@@ -194,6 +194,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "searchEvents(",
       "tail.cursor",
       "weir.consume",
+      "verifyWebhook",
     ),
   ],
   "docs/deploy.md": [

@@ -1,12 +1,14 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 
+import { createSigner, generateSigningKey } from "#webhooks/signing.ts";
+
 import { startWeir, type Weir } from "../support/weir.ts";
 import { installPackedSdk, readmeSnippets, type ScratchProject } from "./installed.ts";
 import { untilConsuming } from "./running-consumer.ts";
 
 // Runs the README's snippets unchanged, in a customer's project, against a real Weir.
 
-const [quickStart, first, second, third, fourth, consuming, ...more] = readmeSnippets();
+const [quickStart, first, second, third, fourth, consuming, verifying, ...more] = readmeSnippets();
 
 let project: ScratchProject;
 let weir: Weir;
@@ -26,7 +28,7 @@ async function run(snippet = "", scope = "events.write events.read"): Promise<re
   return (await project.run("node", ["snippet.ts"], env)).trimEnd().split("\n");
 }
 
-test("the README has six snippets", () => expect(more).toEqual([]));
+test("the README has seven snippets", () => expect(more).toEqual([]));
 
 test("an event is published and read back", async () => {
   expect(await run(first)).toEqual([
@@ -70,4 +72,21 @@ test("the quick start publishes JSON and reads it back as plain objects", async 
 test("a subscription is consumed, and the process ends after the signal", async () => {
   const scope = "events.write events.read subscriptions.write deliveries.pull";
   expect(await run(consuming, scope)).toEqual(["invoice: 120, attempt 1"]);
+});
+
+test("a signed webhook is accepted, and an altered one gets 401", async () => {
+  const { secret } = generateSigningKey("hmac");
+  const body = '{"specversion":"1.0","id":"1","source":"/shop","type":"paid","data":{"amount":120}}';
+  const timestamp = Math.floor(Date.now() / 1_000);
+  const headers = {
+    "webhook-id": "msg_1",
+    "webhook-timestamp": String(timestamp),
+    "webhook-signature": createSigner(secret)("msg_1", timestamp, Buffer.from(body)),
+  };
+  const requests = `process.env.WEBHOOK_SECRET = "${secret}";
+for (const body of ${JSON.stringify([body, body.replace("120", "999")])}) {
+  const init = { method: "POST", headers: ${JSON.stringify(headers)}, body };
+  console.log(String((await POST(new Request("http://localhost/", init))).status));
+}`;
+  expect(await run(`${verifying}\n${requests}`)).toEqual(["verified: paid, amount 120", "204", "401"]);
 });

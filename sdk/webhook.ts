@@ -1,0 +1,83 @@
+import { checkKeys } from "./check-keys.ts";
+import type { PlainEvent } from "./cloudevents/plain-event.ts";
+import { readEvent, readTemplateOutput } from "./webhook/content.ts";
+import { type IncomingWebhook, readBody, readHeaders } from "./webhook/request.ts";
+import { checkSignature, importKey, readSigned } from "./webhook/signature.ts";
+
+export { WebhookError, type WebhookErrorReason } from "./webhook/error.ts";
+export { type IncomingWebhook } from "./webhook/request.ts";
+
+const FORMATS = ["structured", "json", "thin", "binary", "template"] as const;
+
+/** Options of {@link verifyWebhook}. */
+export interface VerifyOptions {
+  /** The subscription's secret (`whsec_…`) or Ed25519 public key (`whpk_…`). With a list, any one of them may match. */
+  readonly secret: string | readonly string[];
+  /**
+   * The subscription's format. The default reads "structured", "json" and "thin". With "binary", the attributes come
+   * from headers, which the signature does not cover.
+   */
+  readonly format?: Exclude<(typeof FORMATS)[number], "template"> | undefined;
+  /** How far `webhook-timestamp` may be from now, which limits replays. Default: five minutes. */
+  readonly toleranceMs?: number | undefined;
+  /** How much is read from a body that is a stream. Default: 32 MiB. */
+  readonly maxBodyBytes?: number | undefined;
+}
+
+/** Options of {@link verifyWebhook} for a subscription with a template. */
+export interface VerifyTemplateOptions extends Omit<VerifyOptions, "format"> {
+  readonly format: "template";
+}
+
+/** The event of a verified request. `Data` is the type that you expect of its JSON payload; it is not checked. */
+export interface WebhookEvent<Data = unknown> extends Omit<PlainEvent<Data>, "receiveTime"> {
+  /** The `webhook-id` header, which is the same in every repeat of a delivery. */
+  readonly webhookId: string;
+}
+
+/** A verified request in the template format, which carries the template's output instead of an event. */
+export interface TemplateWebhook<Data = unknown> extends Pick<WebhookEvent, "webhookId"> {
+  /** The parsed body. */
+  readonly data: Data;
+}
+
+/**
+ * Verifies the signature and age of a webhook request, and returns its content as a plain object.
+ *
+ * Rejects with a WebhookError if the request is not to be trusted. Rejects with a TypeError if the receiver is at fault:
+ * an option is invalid, the body has already been parsed, or `format` is not the subscription's.
+ *
+ * @example
+ * ```ts
+ * const event = await verifyWebhook<Order>(request, { secret: process.env.WEBHOOK_SECRET! });
+ * ```
+ */
+export function verifyWebhook<Data = unknown>(
+  request: IncomingWebhook,
+  options: VerifyOptions,
+): Promise<WebhookEvent<Data>>;
+export function verifyWebhook<Data = unknown>(
+  request: IncomingWebhook,
+  options: VerifyTemplateOptions,
+): Promise<TemplateWebhook<Data>>;
+export async function verifyWebhook(
+  request: IncomingWebhook,
+  options: VerifyOptions | VerifyTemplateOptions,
+): Promise<WebhookEvent | TemplateWebhook> {
+  if (typeof options !== "object") throw new TypeError("Pass the secret as an option: { secret }.");
+  checkKeys(options, ["secret", "format", "toleranceMs", "maxBodyBytes"]);
+  const { secret, format = "structured", toleranceMs = 300_000, maxBodyBytes = 32 * 1024 * 1024 } = options;
+  if (!FORMATS.includes(format)) throw new TypeError(`format must be one of ${FORMATS.join(", ")}.`);
+  if (!(toleranceMs > 0 && maxBodyBytes > 0))
+    throw new TypeError("toleranceMs and maxBodyBytes must be positive numbers.");
+  const keys = await Promise.all([secret].flat().map(importKey));
+  if (keys.length === 0) throw new TypeError("secret must not be an empty list.");
+
+  const headers = readHeaders(request);
+  const signed = readSigned(headers, toleranceMs);
+  const body = await readBody(request, maxBodyBytes);
+  await checkSignature(signed, body, keys);
+  return format === "template"
+    ? { webhookId: signed.id, data: readTemplateOutput(body) }
+    : { webhookId: signed.id, ...readEvent(headers, body, format === "binary") };
+}
