@@ -5,6 +5,7 @@ import { type Finding } from "#runtime/finding.ts";
 
 import { type ConnectionFacts, inspectConnection, queryRow } from "./db/connection.ts";
 import { certificateRemedy, isPermissionDenied } from "./db/errors.ts";
+import { maxConnections, serverPools, workerPools } from "./db/pools.ts";
 import { unmetRequirements, VERSIONS } from "./db/session.ts";
 import { compareHistory, listMigrations } from "./schema/migrate.ts";
 
@@ -298,16 +299,8 @@ async function checkClock(client: pg.Client): Promise<Result> {
   );
 }
 
-/**
- * Connections beyond the configurable pools. A server has 10 in pools of fixed size, a probe connection for each of its
- * 7 pools, and 2 listeners. A worker has 2 probe connections and 2 listeners.
- */
-const FIXED_CONNECTIONS = { server: 19, worker: 4 };
-
 async function checkConnectionLimit(client: pg.Client, settings: PostgresSettings): Promise<Result> {
-  const { database, search, tail, admin, delivery } = settings;
-  const server = search.poolSize + search.exports + tail.reads + admin.poolSize + FIXED_CONNECTIONS.server;
-  const worker = database.poolSize + delivery.poolSize + FIXED_CONNECTIONS.worker;
+  const [server, worker] = [maxConnections(serverPools(settings)), maxConnections(workerPools(settings))];
   const { allowed } = await inspect<{ allowed: number }>(
     client,
     `select least(

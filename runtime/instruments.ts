@@ -95,7 +95,7 @@ export interface Gauges extends DeadLetterGauges, DeliveryGauges, OutboxGauges {
   "weir.tail.streams": Unlabelled;
   "weir.tail.ring.size": Unlabelled;
   "weir.database.connections": {
-    readonly pool: "write" | "read" | "export" | "tail";
+    readonly pool: "write" | "read" | "export" | "tail" | "progress" | "admin" | "pull";
     readonly state: "idle" | "used" | "waiting";
   };
   "process.memory.usage": Unlabelled;
@@ -363,8 +363,11 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   "weir.search.waiting": { unit: "{search}", help: "Reads waiting in the queue.", labels: NONE },
   "weir.database.connections": {
     unit: "{connection}",
-    help: "Connections of a pool, by state.",
-    labels: { pool: ["write", "read", "export", "tail"], state: ["idle", "used", "waiting"] },
+    help: "Connections of a pool, by state. Those of export and tail are part of read.",
+    labels: {
+      pool: ["write", "read", "export", "tail", "progress", "admin", "pull"],
+      state: ["idle", "used", "waiting"],
+    },
   },
   "process.memory.usage": { unit: "By", help: "The resident memory of the process.", labels: NONE },
   "process.cpu.time": {

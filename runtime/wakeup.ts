@@ -1,5 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 /** Wakes a polling loop early. */
 export interface Wakeup {
   readonly notify: () => void;
@@ -12,15 +10,25 @@ export interface Wakeup {
 
 /** Creates a wake-up signal for a single loop. */
 export function createWakeup(): Wakeup {
-  let notified = Promise.withResolvers<void>();
+  let isNotified = false;
+  let wake: (() => void) | undefined;
   return {
-    notify: () => notified.resolve(),
+    notify() {
+      isNotified = true;
+      wake?.();
+    },
     async wait(ms, signal) {
-      const finished = new AbortController();
-      const either = AbortSignal.any([signal, finished.signal]);
-      await Promise.race([notified.promise, sleep(ms, undefined, { signal: either }).catch(() => undefined)]);
-      finished.abort();
-      notified = Promise.withResolvers();
+      if (!isNotified && !signal.aborted) {
+        const { promise, resolve } = Promise.withResolvers<void>();
+        const end = (): void => resolve();
+        const timer = setTimeout(end, ms);
+        wake = end;
+        signal.addEventListener("abort", end);
+        await promise;
+        clearTimeout(timer);
+        signal.removeEventListener("abort", end);
+      }
+      isNotified = false;
     },
   };
 }

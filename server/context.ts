@@ -1,7 +1,8 @@
 import { loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
 import { type Topic, topicTable } from "#kafka/admin/topics.ts";
-import { countConnections, createDatabase, type Database } from "#postgres/db/pool.ts";
+import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
+import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { SEARCH_SETTINGS } from "#postgres/store/search/index.ts";
 import { type ProcessContext } from "#runtime/process.ts";
@@ -46,11 +47,11 @@ export interface ServerContext extends ServerProcess {
   readonly persist: { readonly group: string; readonly topic: string };
   /** Follows the checkpoints of the `persist` group. */
   readonly progress: Progress;
-  /** The read-only pool for searches and other short queries. */
+  /** The read-only pool for searches and other reads. */
   readonly readDatabase: Database;
-  /** The read-only pool for `progress` and receipts, separate so that searches cannot delay them. */
+  /** The read-only pool for `progress`, receipts and live tails, separate so that searches cannot delay them. */
   readonly progressDatabase: Database;
-  /** The pool of the admin services, and the only one that can write. */
+  /** The pool of the admin services, on the primary. */
   readonly adminDatabase: Database;
   readonly schema: SchemaWatch;
   /** The applications' databases that events are relayed from. */
@@ -66,7 +67,6 @@ export interface ServerContext extends ServerProcess {
 export async function createServerContext(process: ServerProcess): Promise<ServerContext> {
   const { config, log, telemetry, resources, stopping } = process;
   const { kafka, admin } = config;
-  const { poolSize, statementTimeoutMs } = config.search;
 
   const client = await loadKafkaClient(kafka.client);
   const [eventsTopic, deadLettersTopic] = topicTable(config.topics);
@@ -75,28 +75,10 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     client.createProducer({ ...config.producer, connection: kafka, topics: [eventsTopic], log, telemetry }),
   );
 
-  const readDatabase = openReadPool(process, {
-    applicationName: "weir server",
-    poolSize,
-    statementTimeoutMs,
-  });
-  observePool(process, "read", readDatabase);
-  const progressDatabase = openReadPool(process, {
-    applicationName: "weir server progress",
-    // One connection polls the checkpoints, the other looks up the outcomes of events.
-    poolSize: 2,
-    statementTimeoutMs,
-  });
-  const adminDatabase = resources.use(
-    createDatabase({
-      url: config.database.url,
-      poolSize: admin.poolSize,
-      statementTimeoutMs: admin.statementTimeoutMs,
-      connectTimeoutMs: config.database.connectTimeoutMs,
-      applicationName: "weir server admin",
-      logger: log.scope("postgres"),
-    }),
-  );
+  const adminDatabase = openPool(process, "admin");
+  const reading = { readOnly: true, settings: SEARCH_SETTINGS };
+  const readDatabase = openPool(process, "read", { ...reading, probes: adminDatabase.probes });
+  const progressDatabase = openPool(process, "progress", { ...reading, probes: readDatabase.probes });
 
   const schema = createSchemaWatch(readDatabase, config.search.databaseUrl !== undefined);
   const persist = { group: config.workers.persistGroup, topic: eventsTopic.name };
@@ -131,37 +113,30 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   };
 }
 
-/** Opens a read-only pool, on the read replica if one is configured. It is closed when the process stops. */
-export function openReadPool(
-  { config, log, resources }: ServerProcess,
-  pool: { readonly applicationName: string; readonly poolSize: number; readonly statementTimeoutMs: number },
+/** Opens one of the planned pools until the process stops. It uses `probes` unless it needs its own. */
+export function openPool(
+  process: ServerProcess,
+  name: ServerPool,
+  options: Pick<DatabaseOptions, "readOnly" | "settings" | "probes"> = {},
 ): Database {
-  return resources.use(
-    createDatabase({
-      ...pool,
-      url: config.search.databaseUrl ?? config.database.url,
-      connectTimeoutMs: config.database.connectTimeoutMs,
-      readOnly: true,
-      settings: SEARCH_SETTINGS,
-      logger: log.scope("postgres"),
-    }),
+  const { config, log, resources, telemetry } = process;
+  const plan = serverPools(config)[name];
+  const probes = plan.hasOwnProbes ? undefined : options.probes;
+  const database = resources.use(
+    createDatabase({ ...plan, ...options, probes, logger: log.scope("postgres") }),
   );
+  resources.use(observePool(telemetry, name, database));
+  return database;
 }
 
-/** Reports the connections of a pool in the gauge weir.database.connections. */
-export function observePool(
-  { telemetry, resources }: ServerProcess,
-  pool: "read" | "export" | "tail",
-  database: Database,
-): void {
-  resources.use(
-    telemetry.observe("weir.database.connections", () => {
-      const { idle, used, waiting } = countConnections(database);
-      return [
-        [{ pool, state: "idle" }, idle],
-        [{ pool, state: "used" }, used],
-        [{ pool, state: "waiting" }, waiting],
-      ];
-    }),
-  );
+/** Lets exports or lagging tails use the read pool with their own statement timeout. */
+export function shareReadPool(
+  { config, resources, telemetry, readDatabase }: ServerProcess & Pick<ServerContext, "readDatabase">,
+  name: "export" | "tail",
+  statementTimeoutMs: number,
+): Database {
+  const own = { applicationName: `weir server ${name}`, statementTimeoutMs };
+  const database = sharePool(readDatabase, serverPools(config).read, own);
+  resources.use(observePool(telemetry, name, database));
+  return database;
 }

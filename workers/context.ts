@@ -4,7 +4,8 @@ import { hostname } from "node:os";
 import { type KafkaClient, loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
 import { topicTable } from "#kafka/admin/topics.ts";
-import { countConnections, createDatabase, type Database } from "#postgres/db/pool.ts";
+import { createDatabase, type Database } from "#postgres/db/pool.ts";
+import { observePool, workerPools } from "#postgres/db/pools.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
 /** The groups of settings that a worker reads. */
@@ -43,24 +44,14 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
   const { config, log, telemetry, tracer, resources } = context;
   const db = resources.use(
     createDatabase({
-      ...config.database,
-      applicationName: "weir workers",
+      ...workerPools(config).write,
       logger: log.scope("postgres"),
       tracer,
     }),
   );
   const kafka = await loadKafkaClient(config.kafka.client);
   const admin = resources.use(kafka.createAdmin({ connection: config.kafka, log }));
-  resources.use(
-    telemetry.observe("weir.database.connections", () => {
-      const { idle, used, waiting } = countConnections(db);
-      return [
-        [{ pool: "write", state: "idle" }, idle],
-        [{ pool: "write", state: "used" }, used],
-        [{ pool: "write", state: "waiting" }, waiting],
-      ];
-    }),
-  );
+  resources.use(observePool(telemetry, "write", db));
 
   let sharedProducer: Producer | undefined;
   const producer = (): Producer =>

@@ -11,18 +11,22 @@ export interface ChannelListenerOptions {
   readonly url: string;
   /** A constant that is a valid unquoted SQL identifier. */
   readonly channel: string;
-  /** Shown in pg_stat_activity. */
-  readonly applicationName: string;
-  /** Called for every notification, and without a payload after every connect because notifications may have been missed. */
+  /** Called for every notification, and without a payload whenever listening begins, because some may have been missed. */
   readonly onNotify: (payload?: string) => void;
   readonly log: Logger;
 }
 
-/** A dedicated connection that listens on one channel. */
+/** Listens on one channel. All listeners of a process with the same URL share one connection. */
 export interface ChannelListener {
-  /** Connects, and reconnects whenever the connection is lost, until {@link close} is called. */
+  /** Listens, and reconnects whenever the connection is lost, until {@link close} is called. */
   open(): void;
   close(): void;
+}
+
+/** A connection that stays open while it has listeners. */
+interface SharedConnection {
+  add(listener: ChannelListenerOptions): void;
+  remove(listener: ChannelListenerOptions): void;
 }
 
 const CONNECT_TIMEOUT_MS = 5_000;
@@ -30,76 +34,104 @@ const RETRY_MS = 1_000;
 /** A pooler's mode rarely changes. */
 const UNSUPPORTED_RETRY_MS = 60_000;
 
+const connectionsByUrl = new Map<string, SharedConnection>();
+
 /**
  * Does not connect until it is opened. Logs one warning per outage. Behind a transaction pooler it warns and does not
  * listen, because the backend would pass to other clients.
  */
-export function createChannelListener({
-  url,
-  channel,
-  applicationName,
-  onNotify,
-  log,
-}: ChannelListenerOptions): ChannelListener {
+export function createChannelListener(options: ChannelListenerOptions): ChannelListener {
+  const listener = { ...options };
+  const { url, log } = listener;
+  return {
+    open() {
+      if (!connectionsByUrl.has(url)) connectionsByUrl.set(url, openConnection(url, log));
+      connectionsByUrl.get(url)!.add(listener);
+    },
+    close: () => connectionsByUrl.get(url)?.remove(listener),
+  };
+}
+
+function openConnection(url: string, log: Logger): SharedConnection {
+  const listeners = new Set<ChannelListenerOptions>();
   let client: pg.Client | undefined;
+  /** Settles when the connection's last statement has ended. */
+  let lastStatement: Promise<void>;
   let retry: NodeJS.Timeout | undefined;
-  let isOpen = false;
   let hasWarned = false;
 
-  async function connect(): Promise<void> {
+  /** Runs a step after the earlier ones, unless the connection is lost by then. */
+  function enqueue(step: (connection: pg.Client) => Promise<unknown>): void {
+    const connection = client;
+    if (connection === undefined) return;
+    lastStatement = lastStatement
+      .then(async () => void (client === connection && (await step(connection))))
+      .catch((error: unknown) => onLost(connection, error));
+  }
+
+  function listen(listener: ChannelListenerOptions): void {
+    enqueue(async (connection) => {
+      await connection.query(`set idle_session_timeout = 0; listen ${listener.channel}`);
+      if (hasWarned) log.info("Receiving PostgreSQL notifications again");
+      hasWarned = false;
+      if (listeners.has(listener)) listener.onNotify();
+    });
+  }
+
+  function onLost(connection: pg.Client, error?: unknown): void {
+    if (client !== connection) return;
+    disconnect();
+    if (!hasWarned) log.warn("Cannot receive PostgreSQL notifications; relying on polling", { error });
+    hasWarned = true;
+    const delayMs = error instanceof UnsupportedDatabaseError ? UNSUPPORTED_RETRY_MS : RETRY_MS;
+    retry = setTimeout(connect, delayMs).unref();
+  }
+
+  function disconnect(): void {
+    const connection = client;
+    client = undefined;
+    // Ending a connection that is broken or was never established may fail.
+    connection?.end().catch(() => undefined);
+  }
+
+  function connect(): void {
     const connection = new pg.Client({
       connectionString: url,
-      application_name: applicationName,
+      application_name: "weir listener",
       connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
       query_timeout: CONNECT_TIMEOUT_MS,
       keepAlive: true,
       keepAliveInitialDelayMillis: 10_000,
     });
-    client = connection;
-    const onLost = (error?: unknown): void => {
-      if (client !== connection) return;
-      client = undefined;
-      end(connection);
-      if (!hasWarned) log.warn("Cannot receive PostgreSQL notifications; relying on polling", { error });
-      hasWarned = true;
-      const delayMs = error instanceof UnsupportedDatabaseError ? UNSUPPORTED_RETRY_MS : RETRY_MS;
-      retry = setTimeout(() => void connect(), delayMs).unref();
-    };
-    connection.on("error", onLost).on("end", onLost);
-    connection.on("notification", ({ payload }) => onNotify(payload));
-    try {
+    connection.on("error", (error) => onLost(connection, error)).on("end", () => onLost(connection));
+    connection.on("notification", ({ channel, payload }) => {
+      for (const listener of listeners) if (listener.channel === channel) listener.onNotify(payload);
+    });
+    [client, lastStatement] = [connection, Promise.resolve()];
+    enqueue(async () => {
       await connection.connect();
       const { pooling } = await inspectConnection(connection, url, CONNECT_TIMEOUT_MS);
       if (pooling === "transaction")
         throw new UnsupportedDatabaseError("LISTEN does not work through a pooler in transaction mode.");
-      await connection.query(`set idle_session_timeout = 0; listen ${channel}`);
-    } catch (error) {
-      onLost(error);
-      return;
-    }
-    if (client !== connection) return;
-    if (hasWarned) log.info("Receiving PostgreSQL notifications again");
-    hasWarned = false;
-    onNotify();
+    });
+    for (const listener of listeners) listen(listener);
   }
 
+  connect();
   return {
-    open() {
-      if (isOpen) return;
-      isOpen = true;
-      void connect();
+    add(listener) {
+      if (listeners.has(listener)) return;
+      listeners.add(listener);
+      listen(listener);
     },
-    close() {
-      isOpen = false;
-      clearTimeout(retry);
-      const connection = client;
-      client = undefined;
-      if (connection !== undefined) end(connection);
+    remove(listener) {
+      if (!listeners.delete(listener)) return;
+      if (listeners.size === 0) {
+        connectionsByUrl.delete(url);
+        clearTimeout(retry);
+        disconnect();
+      } else if (![...listeners].some(({ channel }) => channel === listener.channel))
+        enqueue((connection) => connection.query(`unlisten ${listener.channel}`));
     },
   };
-}
-
-/** Ignores the error from ending a connection that is broken or was never established. */
-function end(client: pg.Client): void {
-  client.end().catch(() => undefined);
 }

@@ -12,12 +12,25 @@ export interface Database extends AsyncDisposable {
   /** The main pool. */
   readonly pool: pg.Pool;
   /**
-   * One separate connection for {@link probe} and other short statements, so that a busy pool does not look like an
-   * outage.
+   * One separate connection for {@link probe}, heartbeats, lease renewals and other short statements that must not queue
+   * behind the work in the main pool.
    */
   readonly probes: pg.Pool;
+  /** Present if this is a share of another database's pool. See {@link sharePool}. */
+  readonly share?: Share;
   /** Starts a transaction's span if it is sampled. Absent if tracing is off. */
   readonly startSpan?: () => Span<"transaction"> | undefined;
+}
+
+/** What `pg_stat_activity` calls a connection, and how long its statements may run. */
+export type SessionLimits = Pick<DatabaseOptions, "applicationName" | "statementTimeoutMs">;
+
+/** The reads that borrow connections from a pool, under other limits than the pool's own. */
+export interface Share {
+  readonly own: SessionLimits;
+  /** Restored before a connection goes back to the pool. */
+  readonly pool: SessionLimits;
+  readonly connections: { used: number; waiting: number };
 }
 
 /** Options for {@link createDatabase}. */
@@ -36,11 +49,16 @@ export interface DatabaseOptions {
   readonly readOnly?: boolean;
   /** PostgreSQL settings for every connection. */
   readonly settings?: Readonly<Record<string, string>>;
+  /** The probe connection of another database with the same URL, which must outlive this one. Default: its own. */
+  readonly probes?: pg.Pool | undefined;
   /** Receives warnings about connections that are lost while idle. */
   readonly logger: Logger;
   /** Traces the transactions. */
   readonly tracer?: Tracer | undefined;
 }
+
+/** How much longer than the statement timeout a client waits for the server to enforce it. */
+export const CLIENT_GRACE_MS = 1_000;
 
 const PROBE_TIMEOUT_MS = 1_000;
 const CLOSE_TIMEOUT_MS = 5_000;
@@ -71,7 +89,7 @@ export function createDatabase(options: DatabaseOptions): Database {
       application_name: options.applicationName,
       max: size,
       connectionTimeoutMillis: connectTimeoutMs,
-      query_timeout: statementTimeoutMs + 1_000,
+      query_timeout: statementTimeoutMs + CLIENT_GRACE_MS,
       idleTimeoutMillis: 30_000,
       maxLifetimeSeconds: MAX_LIFETIME_S,
       keepAlive: true,
@@ -87,9 +105,9 @@ export function createDatabase(options: DatabaseOptions): Database {
     return pool;
   };
   const pool = createPool(options.poolSize, options.connectTimeoutMs, options.statementTimeoutMs);
-  const probes = createPool(1, PROBE_TIMEOUT_MS, PROBE_TIMEOUT_MS);
+  const probes = options.probes ?? createPool(1, PROBE_TIMEOUT_MS, PROBE_TIMEOUT_MS);
   const close = async (): Promise<void> => {
-    const closed = Promise.all([pool.end(), probes.end()]);
+    const closed = Promise.all([pool.end(), probes === options.probes || probes.end()]);
     const timeout = delay(CLOSE_TIMEOUT_MS, "timeout", { ref: false });
     if ((await Promise.race([closed, timeout])) === "timeout")
       logger.warn("PostgreSQL did not close its connections in time", { timeoutMs: CLOSE_TIMEOUT_MS });
@@ -101,6 +119,14 @@ export function createDatabase(options: DatabaseOptions): Database {
     ...(options.tracer && { startSpan: spansOf(options.tracer, url) }),
     [Symbol.asyncDispose]: () => (closing ??= close()),
   };
+}
+
+/**
+ * Lets `read` use the connections of `db` under other limits, which costs two more short statements per read. The caller
+ * limits how many reads run at once. `pool` are the limits that `db` was created with. Only `db` needs to be disposed of.
+ */
+export function sharePool(db: Database, pool: SessionLimits, own: SessionLimits): Database {
+  return { ...db, share: { own, pool, connections: { used: 0, waiting: 0 } } };
 }
 
 function spansOf(tracer: Tracer, url: string): () => Span<"transaction"> | undefined {
@@ -136,8 +162,9 @@ async function connectIfNoneIdle(pool: pg.Pool): Promise<void> {
   client.release();
 }
 
-/** Counts the main pool's connections, and the callers waiting for one. */
+/** Counts the connections of the main pool or of a share of it, and the callers waiting for one. */
 export function countConnections(db: Database): { idle: number; used: number; waiting: number } {
+  if (db.share !== undefined) return { idle: 0, ...db.share.connections };
   const { idleCount, totalCount, waitingCount } = db.pool;
   return { idle: idleCount, used: totalCount - idleCount, waiting: waitingCount };
 }

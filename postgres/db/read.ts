@@ -1,7 +1,7 @@
 import pg from "pg";
 
 import { isLockTimeout, isQueryTimeout, QueryTimeoutError } from "./errors.ts";
-import { type Database } from "./pool.ts";
+import { CLIENT_GRACE_MS, type Database, type SessionLimits, type Share } from "./pool.ts";
 import { backendPidOf } from "./session.ts";
 
 /**
@@ -32,7 +32,7 @@ const prepared = new WeakMap<pg.PoolClient, PreparedStatements>();
  * Runs one read-only statement and returns its rows.
  *
  * @param signal aborting it cancels the statement and rejects with the signal's reason.
- * @throws QueryTimeoutError if the statement exceeds the pool's statement timeout.
+ * @throws QueryTimeoutError if the statement exceeds the statement timeout of the pool or share.
  */
 export async function read<R extends pg.QueryResultRow>(
   db: Database,
@@ -40,19 +40,22 @@ export async function read<R extends pg.QueryResultRow>(
   signal?: AbortSignal,
 ): Promise<readonly R[]> {
   signal?.throwIfAborted();
-  const client = await db.pool.connect();
+  const { share } = db;
+  const client = await (share === undefined ? db.pool.connect() : borrow(db, share));
+  const timeout = share && { query_timeout: share.own.statementTimeoutMs + CLIENT_GRACE_MS };
   let cancelled: Promise<unknown> | undefined;
   const cancel = (): void => {
     cancelled = db.probes.query("select pg_cancel_backend($1)", [backendPidOf(client)]).catch(() => {});
   };
   let shouldClose = false;
   try {
+    if (share !== undefined) await applyLimits(client, share.own);
     signal?.throwIfAborted();
     signal?.addEventListener("abort", cancel);
     try {
       // Move the rows out of pg's result. Callbacks in V8's old generation still refer to it, so the rows would survive
       // scavenges and make them much slower.
-      return (await client.query<R>(trackPrepared(client, statement))).rows.splice(0);
+      return (await client.query<R>({ ...trackPrepared(client, statement), ...timeout })).rows.splice(0);
     } catch (error) {
       if (!isLockTimeout(error)) throw error;
     }
@@ -60,7 +63,7 @@ export async function read<R extends pg.QueryResultRow>(
     shouldClose = true;
     await client.query(USE_CUSTOM_PLANS);
     signal?.throwIfAborted();
-    return (await client.query<R>(withoutName(statement))).rows;
+    return (await client.query<R>({ ...withoutName(statement), ...timeout })).rows;
   } catch (error) {
     shouldClose ||= !(error instanceof pg.DatabaseError);
     signal?.throwIfAborted();
@@ -69,8 +72,24 @@ export async function read<R extends pg.QueryResultRow>(
     signal?.removeEventListener("abort", cancel);
     // A late cancel request would hit the connection's next user.
     await cancelled;
+    if (share !== undefined) {
+      if (!shouldClose) await applyLimits(client, share.pool).catch(() => (shouldClose = true));
+      share.connections.used -= 1;
+    }
     client.release(shouldClose || (prepared.get(client)?.length ?? 0) > MAX_PREPARED_CHARS);
   }
+}
+
+async function borrow({ pool }: Database, { connections }: Share): Promise<pg.PoolClient> {
+  connections.waiting += 1;
+  const client = await pool.connect().finally(() => (connections.waiting -= 1));
+  connections.used += 1;
+  return client;
+}
+
+async function applyLimits(client: pg.PoolClient, limits: SessionLimits): Promise<void> {
+  const name = pg.escapeLiteral(limits.applicationName);
+  await client.query(`set application_name = ${name}; set statement_timeout = ${limits.statementTimeoutMs}`);
 }
 
 /** Counts the statement towards the connection's limit, or removes its name if it is too long to prepare. */

@@ -49,7 +49,6 @@ export function createProgress(options: ProgressOptions): Progress {
   const listening = createChannelListener({
     url: options.url,
     channel: PROGRESS_CHANNEL,
-    applicationName: "weir server progress",
     onNotify: wakeup.notify,
     log,
   });

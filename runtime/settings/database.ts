@@ -25,9 +25,10 @@ export const DATABASE: Group<DatabaseConfig> = {
     poolSize: {
       name: "WEIR_DATABASE_POOL",
       schema: integer(1, 1_000),
-      default: "8",
+      default: "6",
       unit: "connections",
-      description: "The maximum number of connections that a process uses for writing.",
+      description:
+        "The maximum number of connections that a worker uses for storing, maintenance and redrives. The deliver role has WEIR_DELIVERY_DATABASE_POOL, and a server does not use this setting.",
     },
     connectTimeoutMs: {
       name: "WEIR_DATABASE_CONNECT_TIMEOUT",
@@ -41,7 +42,7 @@ export const DATABASE: Group<DatabaseConfig> = {
       schema: duration("100ms", "1h"),
       default: "30s",
       unit: "duration",
-      description: "How long one write statement may run.",
+      description: "How long one statement of a worker may run.",
     },
   },
   build: (values) => values,

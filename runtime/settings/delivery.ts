@@ -24,7 +24,7 @@ export const DELIVERY: Group<DeliveryConfig> = {
     poolSize: {
       name: "WEIR_DELIVERY_DATABASE_POOL",
       schema: integer(2, 1_000),
-      default: "6",
+      default: "4",
       unit: "connections",
       description:
         "The most connections of the deliver role. They are separate, so delivery cannot delay storing.",

@@ -31,7 +31,7 @@ export const SEARCH: Group<SearchConfig> = {
       default: "8",
       unit: "connections",
       description:
-        "The maximum number of connections that a server uses for reading. PostgreSQL needs up to 50 MB per connection for cached plans, and more with years of events.",
+        "The maximum number of connections that a server uses for searches, exports and lagging tails. It is raised to WEIR_SEARCH_EXPORTS + WEIR_TAIL_READS + 1 if that is more. PostgreSQL needs up to 50 MB per connection for cached plans, and more with years of events.",
     },
     statementTimeoutMs: {
       name: "WEIR_READ_DATABASE_STATEMENT_TIMEOUT",
@@ -76,7 +76,7 @@ export const SEARCH: Group<SearchConfig> = {
       default: "4",
       unit: "exports",
       description:
-        "How many exports run concurrently. Each uses one connection in addition to WEIR_READ_DATABASE_POOL. Further exports fail with UNAVAILABLE.",
+        "How many exports run concurrently. Each uses a connection of WEIR_READ_DATABASE_POOL while it fetches events. Further exports fail with UNAVAILABLE.",
     },
     exportStatementTimeoutMs: {
       name: "WEIR_SEARCH_EXPORT_STATEMENT_TIMEOUT",

@@ -32,17 +32,17 @@ export const TAIL: Group<TailConfig> = {
     reads: {
       name: "WEIR_TAIL_READS",
       schema: integer(1, 1_000),
-      default: "4",
+      default: "3",
       unit: "reads",
       description:
-        "How many lagging tails may read from the database at once; others wait. Each uses one connection in addition to WEIR_READ_DATABASE_POOL.",
+        "How many lagging tails may read from the database at once; others wait. Each uses a connection of WEIR_READ_DATABASE_POOL.",
     },
     statementTimeoutMs: {
       name: "WEIR_TAIL_STATEMENT_TIMEOUT",
       schema: duration("100ms", "5m"),
       default: "10s",
       unit: "duration",
-      description: "How long one statement of a tail may run.",
+      description: "How long one statement of a tail, or of a wait for stored events, may run.",
     },
   },
   build: (values) => values,

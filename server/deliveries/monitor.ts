@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { countDeliveryWorkers } from "#postgres/deliveries/dispatch.ts";
 import { readStatistics, type StateStatistics } from "#postgres/deliveries/statistics.ts";
-import { openReadPool, type ServerContext } from "../context.ts";
+import { type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";
 
 const INTERVAL_MS = 5_000;
@@ -11,13 +11,8 @@ const NO_WORKER =
 
 /** Reports the state of delivery in gauges and /readyz. It runs in the server, because it must work with no worker. */
 export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
-  const { config, resources, telemetry } = context;
+  const { resources, telemetry, readDatabase: database } = context;
   const log = context.log.scope("deliveries");
-  const database = openReadPool(context, {
-    applicationName: "weir server monitor",
-    poolSize: 1,
-    statementTimeoutMs: config.search.statementTimeoutMs,
-  });
   // Unknown values are left out rather than reported stale.
   let workers: number | undefined;
   let states: readonly StateStatistics[] = [];

@@ -25,7 +25,6 @@ export function createPullWaiters(databaseUrl: string, log: Logger): PullWaiters
   const listener = createChannelListener({
     url: databaseUrl,
     channel: DELIVERIES_CHANNEL,
-    applicationName: "weir server pull listener",
     onNotify: (payload) => (payload ? wakeFirst(Number(payload)) : wakeAll()),
     log,
   });

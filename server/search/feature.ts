@@ -1,6 +1,6 @@
 import { OverviewService } from "#gen/weir/v1/overview_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
-import { observePool, openReadPool, type ServerContext } from "../context.ts";
+import { type ServerContext, shareReadPool } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createSemaphore } from "../semaphore.ts";
 import { createOverviewService } from "./overview.ts";
@@ -15,18 +15,13 @@ export function searchFeature(context: ServerContext): FeatureParts {
   const { concurrency, queue, queueWaitMs, exports, exportStatementTimeoutMs } = config.search;
   const semaphore = createSemaphore({ concurrency, queue, waitMs: queueWaitMs });
   context.resources.use(telemetry.observe("weir.search.waiting", () => [[{}, semaphore.waiting]]));
-  const exportDatabase = openReadPool(context, {
-    applicationName: "weir server export",
-    poolSize: exports,
-    statementTimeoutMs: exportStatementTimeoutMs,
-  });
-  observePool(context, "export", exportDatabase);
+  const exportDatabase = shareReadPool(context, "export", exportStatementTimeoutMs);
   const search = createSearchService({
     database,
     exportDatabase,
     schema,
     semaphore,
-    // One permit per connection, and no queue: an export that finds none is rejected at once.
+    // No queue: an export that finds no permit is rejected at once.
     exportSemaphore: createSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }),
     budget: { ms: config.search.partialBudgetMs, minRows: MIN_SLICE_ROWS },
     facetExtensions: config.facets.extensions,

@@ -1,5 +1,5 @@
 import { TailService } from "#gen/weir/v1/tail_pb.ts";
-import { observePool, openReadPool, type ServerContext } from "../context.ts";
+import { type ServerContext, shareReadPool } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createTailReader } from "./reader.ts";
 import { createTailService } from "./service.ts";
@@ -8,15 +8,9 @@ import { createTailService } from "./service.ts";
 export function tailFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, resources, schema } = context;
   const topic = context.eventsTopic.name;
-  const database = openReadPool(context, {
-    applicationName: "weir server tail",
-    // One connection per catch-up read, and one for the shared reader.
-    poolSize: config.tail.reads + 1,
-    statementTimeoutMs: config.tail.statementTimeoutMs,
-  });
-  observePool(context, "tail", database);
+  const database = shareReadPool(context, "tail", config.tail.statementTimeoutMs);
   const reader = createTailReader({
-    database,
+    database: context.progressDatabase,
     progress: context.progress,
     topic,
     ringBytes: config.tail.ringBytes,

@@ -32,7 +32,6 @@ export function createControlWatch({ db, url, group, log }: ControlWatchOptions)
   const listening = createChannelListener({
     url,
     channel: CONTROL_CHANNEL,
-    applicationName: "weir workers control",
     onNotify: wakeup.notify,
     log,
   });

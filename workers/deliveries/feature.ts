@@ -1,4 +1,5 @@
 import { createDatabase } from "#postgres/db/pool.ts";
+import { workerPools } from "#postgres/db/pools.ts";
 import { QUEUE_SETTINGS } from "#postgres/deliveries/queue.ts";
 import { createWebhooks } from "#webhooks/index.ts";
 
@@ -21,12 +22,8 @@ export function deliverFeature(context: WorkerContext): Role {
   const log = context.log.scope("deliver");
   const db = resources.use(
     createDatabase({
-      ...config.database,
-      poolSize: settings.poolSize,
-      // Also ends the transaction of a frozen worker, whose queue locks would otherwise outlast its leases.
-      statementTimeoutMs: Math.min(config.database.statementTimeoutMs, settings.leaseMs),
+      ...workerPools(config).deliver,
       settings: QUEUE_SETTINGS,
-      applicationName: "weir workers deliver",
       logger: log,
     }),
   );

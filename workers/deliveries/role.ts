@@ -30,7 +30,6 @@ export function createDeliverRole({
   const listener = createChannelListener({
     url: databaseUrl,
     channel: DELIVERIES_CHANNEL,
-    applicationName: "weir workers deliver listener",
     onNotify: (payload) => (payload ? scheduler.wake(Number(payload)) : polling.wake()),
     log,
   });

@@ -103,7 +103,6 @@ export function createRelay(options: RelayOptions): Relay {
           : createChannelListener({
               url: options.listenUrl,
               channel: OUTBOX_CHANNEL,
-              applicationName: "weir relay listener",
               onNotify: wakeup.notify,
               log,
             });

@@ -126,7 +126,14 @@ describe("a migrated database", () => {
     await asSuperuser(`alter role ${database.name} connection limit 60`);
     expect(await check("connection limit")).toEqual(finding("ok", "allows 60 connections"));
     const findings = await diagnose(database.url, { WEIR_DATABASE_POOL: "40" });
-    expect(findings["PostgreSQL connection limit"]).toEqual(finding("note", "worker up to 50", "Raise"));
+    expect(findings["PostgreSQL connection limit"]).toEqual(finding("note", "worker up to 47", "Raise"));
+  });
+
+  it("counts few enough connections for three servers and three workers in a default PostgreSQL", async () => {
+    const { message } = (await diagnose(database.url))["PostgreSQL connection limit"]!;
+    const [, server, worker] = /process uses up to (\d+), and each worker up to (\d+)/.exec(message)!;
+    // Three of the default 100 are reserved for superusers.
+    expect(3 * (Number(server) + Number(worker))).toBeLessThanOrEqual(97);
   });
 
   it("reports defaults that stop writes or triggers", async () => {

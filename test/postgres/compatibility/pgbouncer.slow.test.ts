@@ -77,7 +77,7 @@ describe.skipIf(isSkipped)("PgBouncer in session mode", () => {
 
   it("passes notifications on", async () => {
     const onNotify = vi.fn<(payload?: string) => void>();
-    const options = { channel: "news", applicationName: "weir test", log: silentLogger };
+    const options = { channel: "news", log: silentLogger };
     const listener = createChannelListener({ ...options, url: pooler.url, onNotify });
     stack.defer(() => listener.close());
     listener.open();

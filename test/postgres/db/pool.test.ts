@@ -4,8 +4,10 @@ import { createServer } from "node:net";
 import type pg from "pg";
 import { expect, test, vi } from "vitest";
 
-import { classify } from "#postgres/db/errors.ts";
-import { countConnections, probe } from "#postgres/db/pool.ts";
+import { classify, QueryTimeoutError } from "#postgres/db/errors.ts";
+import { createChannelListener } from "#postgres/db/listener.ts";
+import { countConnections, probe, sharePool } from "#postgres/db/pool.ts";
+import { read } from "#postgres/db/read.ts";
 
 import { silentLogger } from "../../support/logger.ts";
 import { createProxy, openDatabase, useDatabase } from "../fixture.ts";
@@ -139,4 +141,51 @@ test("disposing is idempotent, and later queries fail", async () => {
   await db.pool.query("select 1");
   await Promise.all([db[Symbol.asyncDispose](), db[Symbol.asyncDispose]()]);
   expect(await failureOf(db.pool.query("select 1"))).toBeInstanceOf(Error);
+});
+
+test("a share reads on the pool's connection under its own limits, and leaves the pool's in place", async () => {
+  const limits = { applicationName: "owner", statementTimeoutMs: 30_000 };
+  await using db = openDatabase(suite.url, { ...limits, poolSize: 1 });
+  const text = `${BACKEND}, current_setting('application_name') as name, current_setting('statement_timeout') as timeout`;
+  const [before] = await read(db, { text });
+
+  const patient = sharePool(db, limits, { applicationName: "patient", statementTimeoutMs: 60_000 });
+  expect(await read(patient, { text })).toEqual([{ ...before, name: "patient", timeout: "1min" }]);
+  const hasty = sharePool(db, limits, { applicationName: "hasty", statementTimeoutMs: 100 });
+  await expect(read(hasty, { text: "select pg_sleep(60)" })).rejects.toThrow(QueryTimeoutError);
+
+  expect(await read(db, { text })).toMatchObject([{ name: "owner", timeout: "30s" }]);
+  expect(countConnections(hasty)).toEqual({ idle: 0, used: 0, waiting: 0 });
+});
+
+test("listeners share one connection, hear only their own channel, and all resume after it is lost", async () => {
+  const listen = (channel: string) => {
+    const heard: (string | undefined)[] = [];
+    const onNotify = (payload?: string): void => void heard.push(payload);
+    const listener = createChannelListener({ url: suite.url, channel, onNotify, log: silentLogger });
+    listener.open();
+    return { heard, [Symbol.dispose]: () => listener.close() };
+  };
+  const listening =
+    "from pg_stat_activity where datname = current_database() and application_name = 'weir listener'";
+  const connections = async (): Promise<unknown> =>
+    (await suite.db.pool.query(`select ${listening}`)).rowCount;
+  {
+    using first = listen("first");
+    using second = listen("second");
+    await expect.poll(() => second.heard).toEqual([undefined]);
+    expect(await connections()).toBe(1);
+
+    await suite.db.pool.query(`select pg_terminate_backend(pid) ${listening}`);
+    await expect.poll(() => second.heard).toEqual([undefined, undefined]);
+    await suite.db.pool.query("notify first, 'a'; notify second, 'b'");
+    await expect.poll(() => second.heard).toEqual([undefined, undefined, "b"]);
+    expect(first.heard).toEqual([undefined, undefined, "a"]);
+
+    first[Symbol.dispose]();
+    await suite.db.pool.query("notify first, 'c'; notify second, 'd'");
+    await expect.poll(() => second.heard.at(-1)).toBe("d");
+    expect(first.heard).toHaveLength(3);
+  }
+  await expect.poll(connections).toBe(0);
 });
