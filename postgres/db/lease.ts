@@ -103,10 +103,6 @@ export function createLeases<Table extends LeasableTable>(table: Table, active?:
     renew: (target: Queryable, leases: readonly RowLease[], leaseMs: number) =>
       update(target, { leaseUntil: fromNow(leaseMs) }, held(...leases)),
 
-    /** Extends every lease that a process still holds to `leaseMs` from now. */
-    renewAll: (target: Queryable, holder: string, leaseMs: number) =>
-      update(target, { leaseUntil: fromNow(leaseMs) }, and(eq(owner, holder), active)!),
-
     /** Gives up the leases that are still held, so that anyone can claim their rows at once. */
     release: (target: Queryable, leases: readonly RowLease[]) =>
       update(target, { owner: null, leaseUntil: null }, held(...leases)),

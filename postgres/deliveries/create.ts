@@ -4,7 +4,9 @@ import { type Subscription } from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
+import { type DueDelivery } from "./due.ts";
 import { coalesceKey, eventHash, orderKey } from "./keys.ts";
+import { micros } from "./position.ts";
 
 /** What creating a delivery needs to know of its subscription. */
 export type Recipient = Pick<Subscription, "key" | "ordered" | "destination">;
@@ -30,29 +32,81 @@ insert into delivery.delivery
   (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size)
 select subscription, source, event_id, occurred_at, coalesce(stored_at, now()), event_hash::uuid, order_key, coalesce_key::uuid,
   data_size
-from unnest($1::int4[], $2::text[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::text[], $7::int8[], $8::text[], $9::int4[])
+from unnest((select $1::int4[]), (select $2::text[]), (select $3::text[]), (select $4::timestamptz[]),
+    (select $5::timestamptz[]), (select $6::text[]), (select $7::int8[]), (select $8::text[]), (select $9::int4[]))
   as new (subscription, source, event_id, occurred_at, stored_at, event_hash, order_key, coalesce_key, data_size)
 on conflict (occurred_at, event_hash, subscription) do nothing`;
 
-/** Queues a delivery for each event and recipient that has none, in the order given. Returns how many it created. */
-export async function createDeliveries(tx: Tx, matches: Iterable<Match>): Promise<number> {
-  let created = 0;
+const INSERT_RETURNING = `${INSERT}
+returning id, position, ${micros("queued_at")} as queued_at,
+  (select revision from delivery.subscription where key = delivery.subscription)`;
+
+interface InsertedRow {
+  readonly id: string;
+  readonly position: string;
+  readonly queued_at: string;
+  readonly revision: number;
+}
+
+/** A delivery that was just created. */
+export interface CreatedDelivery {
+  /** Its subscription's key, and the revision at that moment. */
+  readonly key: number;
+  readonly revision: number;
+  readonly delivery: DueDelivery;
+}
+
+/**
+ * Queues a delivery for each event and recipient that has none, in the order given.
+ *
+ * @returns the deliveries, if there are at most `maxReturned` and all are new. Otherwise none.
+ */
+export async function createDeliveries(
+  tx: Tx,
+  matches: Iterable<Match>,
+  maxReturned = 0,
+): Promise<readonly CreatedDelivery[]> {
+  let total = 0;
   let rows: Row[] = [];
   for (const { recipients, ...event } of matches) {
     if (recipients.length === 0) continue;
     const hash = eventHash(event.stored.event);
     for (const recipient of recipients) rows.push({ ...event, hash, recipient });
+    total += recipients.length;
     if (rows.length < ROWS_PER_STATEMENT) continue;
-    created += await insert(tx, rows);
+    await insert(tx, rows, false);
     rows = [];
   }
-  return rows.length === 0 ? created : created + (await insert(tx, rows));
+  const inserted = rows.length === 0 ? [] : await insert(tx, rows, total <= maxReturned);
+  return inserted.length === total ? inserted.map((each, index) => toCreated(rows[index]!, each)) : [];
 }
 
-async function insert(tx: Tx, rows: readonly Row[]): Promise<number> {
+function toCreated({ stored, recipient }: Row, inserted: InsertedRow): CreatedDelivery {
+  return {
+    key: recipient.key,
+    revision: inserted.revision,
+    delivery: {
+      id: BigInt(inserted.id),
+      position: BigInt(inserted.position),
+      orderKey: recipient.ordered ? orderKey(stored.event) : null,
+      source: stored.event.source,
+      eventId: stored.event.id,
+      state: "PENDING",
+      attemptCount: 0,
+      scheduleStart: 0,
+      coalesceKey: coalesces(recipient) ? (coalesceKey(stored.event) ?? null) : null,
+      queuedAt: BigInt(inserted.queued_at),
+      stored,
+    },
+  };
+}
+
+function coalesces({ destination }: Recipient): boolean {
+  return destination.kind === "pull" && destination.coalesce;
+}
+
+async function insert(tx: Tx, rows: readonly Row[], isReturning: boolean): Promise<readonly InsertedRow[]> {
   const column = <T>(valueOf: (row: Row) => T): T[] => rows.map(valueOf);
-  const coalesces = ({ destination }: Recipient): boolean =>
-    destination.kind === "pull" && destination.coalesce;
   const keys = column(({ recipient }) => recipient.key);
   const sources = column(({ stored }) => stored.event.source);
   const ids = column(({ stored }) => stored.event.id);
@@ -66,9 +120,9 @@ async function insert(tx: Tx, rows: readonly Row[]): Promise<number> {
   const coalesceKeys = column(({ stored, recipient }) =>
     coalesces(recipient) ? coalesceKey(stored.event) : undefined,
   );
-  const { rowCount } = await tx.query({
-    name: "deliveries.create",
-    text: INSERT,
+  const result = await tx.query<InsertedRow>({
+    name: isReturning ? "deliveries.create-returning" : "deliveries.create",
+    text: isReturning ? INSERT_RETURNING : INSERT,
     values: [
       encodeArray("int4", keys),
       encodeArray("text", sources),
@@ -81,5 +135,5 @@ async function insert(tx: Tx, rows: readonly Row[]): Promise<number> {
       encodeArray("int4", sizes),
     ],
   });
-  return rowCount ?? 0;
+  return result.rows;
 }

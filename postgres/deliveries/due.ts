@@ -4,37 +4,57 @@ import { type StoredEvent } from "#core/event.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../store/event-row.ts";
-import { IS_BLOCKED, parkBlocked } from "./ordering.ts";
-import { type LockedQueue } from "./queue.ts";
-import { finish, type QueuedDelivery } from "./transitions.ts";
+import { IS_BLOCKED } from "./ordering.ts";
+import { earlier, micros, type QueuePosition } from "./position.ts";
+import { type DeliveryUpdate, endWithoutAttempt, type QueuedDelivery } from "./transitions.ts";
 
 /** A delivery that may be attempted now, with its event. */
 export interface DueDelivery extends QueuedDelivery {
   readonly coalesceKey: string | null;
+  /** When it joined the queue, in microseconds since 1970. It is never due before then. */
+  readonly queuedAt: bigint;
   readonly stored: StoredEvent;
 }
 
-/** The front of a queue. */
+/** What to read of one queue. */
+export interface DueRequest {
+  /** The subscription's key. */
+  readonly key: number;
+  readonly limit: number;
+  readonly from: QueuePosition;
+  /** The ids of deliveries to leave out. */
+  readonly skip: readonly bigint[];
+}
+
+/** What was read of one queue. */
 export interface DueBatch {
   readonly ready: readonly DueDelivery[];
-  /** Some due deliveries wait for their key. Pass the batch to {@link clearObstacles}. */
-  readonly hasBlocked: boolean;
-  /** Due deliveries whose event is no longer stored. Pass the batch to {@link clearObstacles}. */
-  readonly orphans: readonly QueuedDelivery[];
+  /** The first delivery that waits for its order key. It stays in the way until it is parked. */
+  readonly blockedFrom: QueuePosition | undefined;
+  /** Updates that fail the due deliveries whose event is no longer stored. They stay in the way until these are applied. */
+  readonly orphans: readonly DeliveryUpdate[];
   /** The time until more may be due: 0 if the batch was cut off, undefined if nothing else is scheduled. */
   readonly nextDueMs: number | undefined;
+  /** Where the next read can start. */
+  readonly next: QueuePosition;
   /** The subscription's revision in the same snapshot. */
   readonly revision: number | undefined;
 }
 
-/** A batch ends with the delivery that brings its payloads to this size. */
-const MAX_BATCH_BYTES = 4 * 1024 * 1024;
+/** A read ends with the delivery that brings its payloads to this size. */
+const MAX_READ_BYTES = 4 * 1024 * 1024;
+/** A new delivery is due from the start of its transaction, so the next read starts this long before the present. */
+const COMMIT_MARGIN_MICROS = 1_000_000n;
 
 interface Row extends Omit<EventRow, "topic"> {
+  readonly key: number;
   readonly revision: number | null;
   readonly next_due_ms: number | null;
+  readonly read_at: string;
   readonly delivery: string | null;
   readonly position: string;
+  readonly due_at: string;
+  readonly queued_at: string;
   readonly order_key: string | null;
   readonly coalesce_key: string | null;
   readonly event_source: string;
@@ -43,48 +63,78 @@ interface Row extends Omit<EventRow, "topic"> {
   readonly attempt_count: number;
   readonly schedule_start: number;
   readonly is_blocked: boolean;
-  readonly total_bytes: number;
+  /** It is within the size limit. */
+  readonly fits: boolean;
   /** Null if the event was not found or not looked up. */
   readonly topic: string | null;
 }
 
+// The subqueries around the parameters hide the lengths of the arrays, so that PostgreSQL keeps one plan for all calls.
 const READ = `
-select (select revision from delivery.subscription where key = $1),
-  (select date_part('epoch', min(due_at) - statement_timestamp()) * 1000 from delivery.delivery
-    where subscription = $1 and due_at > statement_timestamp()) as next_due_ms,
-  due.id as delivery, position, order_key, coalesce_key, due.source as event_source, event_id, state, attempt_count,
-  schedule_start, is_blocked, total_bytes, event.*
-from (select) as one_row
-left join (
-  select *, ${IS_BLOCKED} as is_blocked,
-    (sum(data_size) over (order by due_at, position rows unbounded preceding))::float8 as total_bytes
-  from delivery.delivery
-  where subscription = $1 and due_at <= statement_timestamp() and leased_at is null and id not in (select unnest($2::int8[]))
-  order by due_at, position limit $3
-) as due on total_bytes - due.data_size < ${MAX_BATCH_BYTES}
+select key, revision, next_due_ms, (select ${micros("statement_timestamp()")}) as read_at,
+  due.id as delivery, position, ${micros("due_at")} as due_at, ${micros("queued_at")} as queued_at, order_key, coalesce_key,
+  due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, fits, event.*
+from (
+  select key, revision, next_due_ms, front.*,
+    sum(case when is_blocked then 0 else data_size end) over (rows unbounded preceding) - data_size < ${MAX_READ_BYTES} as fits
+  from (
+    select *,
+      (select revision from delivery.subscription where key = wanted.key),
+      (select date_part('epoch', due_at - statement_timestamp()) * 1000 from delivery.delivery
+        where subscription = key and due_at > statement_timestamp() order by due_at limit 1) as next_due_ms
+    from unnest((select $1::int4[]), (select $2::int4[]), (select $3::timestamptz[]), (select $4::int8[]))
+      as wanted (key, size, time, place)
+    offset 0
+  ) as queue
+  left join lateral (
+    select id, position, due_at, queued_at, order_key, coalesce_key, occurred_at, source, event_id, state, attempt_count,
+      schedule_start, data_size, ${IS_BLOCKED} as is_blocked
+    from delivery.delivery
+    where subscription = key and (due_at, position) >= (queue.time, queue.place) and due_at <= statement_timestamp()
+      and leased_at is null and id not in (select unnest((select $5::int8[])))
+    order by due_at, position limit queue.size
+  ) as front on true
+) as due
 left join lateral (
   select ${EVENT_COLUMNS} from events.event
-  where not is_blocked and occurred_at = due.occurred_at and source = due.source and id = due.event_id limit 1
+  where fits and not is_blocked and occurred_at = due.occurred_at and source = due.source and id = due.event_id limit 1
 ) as event on true`;
 
-/** Reads up to `limit` due deliveries of a subscription, longest due first, except those in `skip`. It changes nothing. */
+/**
+ * Reads the due deliveries of several subscriptions in one statement, longest due first, and returns a batch for each
+ * request. Large payloads cut off the later requests first. It changes nothing.
+ */
 export async function readDue(
   db: Pick<Tx, "query">,
-  key: number,
-  limit: number,
-  skip: readonly bigint[] = [],
-): Promise<DueBatch> {
+  requests: readonly DueRequest[],
+): Promise<readonly DueBatch[]> {
+  const column = <T>(valueOf: (request: DueRequest) => T): T[] => requests.map(valueOf);
+  const times = column(({ from }) => from.time);
+  const skipped = requests.flatMap(({ skip }) => skip);
   const { rows } = await db.query<Row>({
     name: "deliveries.due",
     text: READ,
-    values: [key, encodeArray("int8", skip), limit],
+    values: [
+      column(({ key }) => key),
+      column(({ limit }) => limit),
+      encodeArray("timestamptz", times),
+      column(({ from }) => from.position),
+      encodeArray("int8", skipped),
+    ],
   });
+  const rowsOfQueue = Map.groupBy(rows, ({ key }) => key);
+  return column((request) => toBatch(request, rowsOfQueue.get(request.key)!));
+}
+
+function toBatch({ limit }: DueRequest, rows: readonly Row[]): DueBatch {
+  const { revision, next_due_ms: nextDueMs, read_at: readAt, delivery: first } = rows[0]!;
+  const found = first === null ? [] : rows;
   const ready: DueDelivery[] = [];
-  const orphans: QueuedDelivery[] = [];
-  for (const row of rows) {
-    if (row.delivery === null || row.is_blocked) continue;
+  const orphans: DeliveryUpdate[] = [];
+  for (const row of found) {
+    if (row.is_blocked || !row.fits) continue;
     const delivery: QueuedDelivery = {
-      id: BigInt(row.delivery),
+      id: BigInt(row.delivery!),
       position: BigInt(row.position),
       orderKey: row.order_key === null ? null : BigInt(row.order_key),
       source: row.event_source,
@@ -93,28 +143,30 @@ export async function readDue(
       attemptCount: row.attempt_count,
       scheduleStart: row.schedule_start,
     };
-    if (row.topic === null) orphans.push(delivery);
-    else ready.push({ ...delivery, coalesceKey: row.coalesce_key, stored: toStoredEvent(row as EventRow) });
+    if (row.topic === null)
+      orphans.push(endWithoutAttempt(delivery, { state: "FAILED", failureReason: "EVENT_REMOVED" }));
+    else
+      ready.push({
+        ...delivery,
+        coalesceKey: row.coalesce_key,
+        queuedAt: BigInt(row.queued_at),
+        stored: toStoredEvent(row as EventRow),
+      });
   }
-  const { revision, next_due_ms: nextDueMs, delivery: first } = rows[0]!;
-  const isCutOff =
-    first !== null && (rows.length === limit || rows.some((row) => row.total_bytes >= MAX_BATCH_BYTES));
+  const blocked = found.find((row) => row.is_blocked);
+  const [unread, last] = [found.find(({ fits }) => !fits), found[limit - 1]];
+  const cutOff = unread ? positionOf(unread) : last && positionOf(last, 1n);
+  const settled = { time: BigInt(readAt) - COMMIT_MARGIN_MICROS, position: 0n };
   return {
     ready,
     orphans,
-    hasBlocked: rows.some((row) => row.is_blocked),
-    nextDueMs: isCutOff ? 0 : (nextDueMs ?? undefined),
+    blockedFrom: blocked && positionOf(blocked),
+    nextDueMs: cutOff === undefined ? (nextDueMs ?? undefined) : 0,
+    next: cutOff === undefined ? settled : earlier(cutOff, settled),
     revision: revision ?? undefined,
   };
 }
 
-/** Whether the batch has due deliveries that cannot be attempted. */
-export function hasObstacles({ hasBlocked, orphans }: DueBatch): boolean {
-  return hasBlocked || orphans.length > 0;
-}
-
-/** Takes the deliveries that cannot be attempted off the front of the queue. */
-export async function clearObstacles(locked: LockedQueue, { hasBlocked, orphans }: DueBatch): Promise<void> {
-  await finish(locked, orphans, { state: "FAILED", failureReason: "EVENT_REMOVED" });
-  if (hasBlocked) await parkBlocked(locked);
+function positionOf(row: Row, offset = 0n): QueuePosition {
+  return { time: BigInt(row.due_at), position: BigInt(row.position) + offset };
 }

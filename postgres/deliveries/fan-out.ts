@@ -5,33 +5,79 @@ import { createMatcher, type Matcher } from "#core/subscriptions/matcher.ts";
 
 import { isNull } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
 import { type Tx } from "../db/tx.ts";
 import { subscriptions } from "../schema/tables/deliveries.ts";
-import { createDeliveries, type Match, type Recipient } from "./create.ts";
+import { type CreatedDelivery, createDeliveries, type Match, type Recipient } from "./create.ts";
+import { wakeQueues } from "./wakeups.ts";
 
 /** The version is random and so identifies one list of one database. The matcher is absent if the list is empty. */
 let cache: { readonly version: string; readonly matcher: Matcher<Recipient> | undefined } | undefined;
 
-/**
- * Creates the deliveries of newly inserted events, in the transaction that inserts them (invariant 14 in
- * docs/architecture.md). Call it last: changes to the subscription list wait from here until the commit.
- *
- * @returns the keys of the subscriptions that got a delivery.
- */
-export async function fanOut(tx: Tx, events: readonly StoredEvent[]): Promise<ReadonlySet<number>> {
-  const keys = new Set<number>();
-  const matcher = events.length === 0 ? undefined : await currentMatcher(tx);
-  if (matcher === undefined) return keys;
+/** A scheduler in the process that stores events. It gets new deliveries without a notification or a read. */
+export interface LocalScheduler {
+  /** Called before the commit, so that none of its own reads can find these deliveries first. */
+  expect(created: readonly CreatedDelivery[]): Handover;
+}
+
+/** Deliveries that a {@link LocalScheduler} expects. */
+export interface Handover {
+  /** They are committed, and these webhooks got deliveries, expected or not. Returns those that other workers send. */
+  complete(webhooks: ReadonlySet<number>): Iterable<number>;
+  /** They may or may not have been committed. */
+  cancel(): void;
+}
+
+/** The deliveries of one transaction. Dispose of it once the transaction has ended. */
+export interface FanOut extends Disposable {
+  /**
+   * Creates the deliveries of newly inserted events, in the transaction that inserts them (invariant 14 in
+   * docs/architecture.md). Call it last: changes to the subscription list wait from here until the commit.
+   */
+  create(tx: Tx, events: readonly StoredEvent[]): Promise<void>;
+  /** Tells whoever delivers them. Call it after the commit. */
+  committed(): void;
+}
+
+/** More deliveries than this are a backlog, which the scheduler reads at its own pace. */
+const MAX_HANDOVER = 500;
+
+const schedulers = new WeakMap<Database["pool"], LocalScheduler>();
+
+/** Hands the deliveries of the events that are stored through `db` to this scheduler. */
+export function handOverTo({ pool }: Pick<Database, "pool">, scheduler: LocalScheduler): void {
+  schedulers.set(pool, scheduler);
+}
+
+/** See {@link FanOut}. */
+export function beginFanOut(db: Pick<Database, "pool">): FanOut {
+  const scheduler = schedulers.get(db.pool);
+  const keys = { webhook: new Set<number>(), pull: new Set<number>() };
+  let handover: Handover | undefined;
+
   // A generator, so that only one parsed payload and one statement's rows are in memory at a time.
-  function* matches(match: Matcher<Recipient>): Generator<Match> {
+  function* matches(match: Matcher<Recipient>, events: readonly StoredEvent[]): Generator<Match> {
     for (const stored of events) {
       const recipients = match(examine(stored));
-      for (const { key } of recipients) keys.add(key);
+      for (const { key, destination } of recipients)
+        keys[destination.kind === "pull" ? "pull" : "webhook"].add(key);
       yield { stored, recipients };
     }
   }
-  await createDeliveries(tx, matches(matcher));
-  return keys;
+
+  return {
+    async create(tx, events) {
+      const matcher = events.length === 0 ? undefined : await currentMatcher(tx);
+      if (matcher === undefined) return;
+      const created = await createDeliveries(tx, matches(matcher, events), scheduler ? MAX_HANDOVER : 0);
+      handover = scheduler?.expect(created);
+    },
+    committed() {
+      wakeQueues(db, [...keys.pull, ...(handover?.complete(keys.webhook) ?? keys.webhook)]);
+      handover = undefined;
+    },
+    [Symbol.dispose]: () => handover?.cancel(),
+  };
 }
 
 async function currentMatcher(tx: Tx): Promise<Matcher<Recipient> | undefined> {

@@ -1,22 +1,32 @@
-import { type LockedQueue } from "./queue.ts";
+import { encodeArray } from "../db/binary-format.ts";
+import { type Tx } from "../db/tx.ts";
+import { type QueuePosition } from "./position.ts";
 
 // Fan-out takes no queue lock, so it makes every delivery due. When a delivery of an ordered subscription comes up and
 // it is not its turn, it is parked (due_at = null), which takes it out of the index of due deliveries. Whenever an
 // attempt ends or a delivery finishes, the first delivery of its key is made due again. Both steps hold the queue lock,
 // so no delivery stays parked with nothing ahead of it.
 
-/** SQL: whether the row `delivery` of subscription $1 must wait for another with its key, which is earlier or leased. */
+/**
+ * SQL: whether the row `delivery` must wait for another with its key, which is earlier or leased. $1 is an array that
+ * includes its subscription.
+ */
 export const IS_BLOCKED = `(delivery.order_key is not null and (
   delivery.position > (
-    select min(other.position) from delivery.delivery as other
-    where other.subscription = $1 and other.order_key = delivery.order_key and other.finished_at is null)
-  or delivery.order_key in (select order_key from delivery.delivery where subscription = $1 and leased_at is not null)))`;
+    select other.position from delivery.delivery as other
+    where other.subscription = delivery.subscription and other.order_key = delivery.order_key and other.finished_at is null
+    order by other.position limit 1)
+  or (delivery.subscription, delivery.order_key) in (
+    select subscription, order_key from delivery.delivery
+    where subscription = any((select $1::int4[])::int4[]) and leased_at is not null and order_key is not null)))`;
 
 const PARK = `
 update delivery.delivery set due_at = null where id = any(array(
-  select id from (
-    select id, position, order_key from delivery.delivery
-    where subscription = $1 and due_at <= statement_timestamp() and leased_at is null order by due_at, position limit 2000
+  select id from unnest($1::int4[], $2::timestamptz[], $3::int8[]) as start (key, time, place), lateral (
+    select id, subscription, position, order_key from delivery.delivery
+    where subscription = key and (due_at, position) >= (start.time, start.place) and due_at <= statement_timestamp()
+      and leased_at is null
+    order by due_at, position limit 2000
   ) as delivery where ${IS_BLOCKED}))`;
 
 // It keeps its place in the queue, or every delivery of a busy key would wait for the whole backlog.
@@ -24,20 +34,35 @@ const RELEASE = `
 update delivery.delivery set due_at = queued_at
 where due_at is null and id = any(array(
   select (
-    select id from delivery.delivery where subscription = $1 and order_key = key and finished_at is null
+    select id from delivery.delivery where subscription = freed.key and order_key = freed.order_key and finished_at is null
     order by position limit 1
-  ) from unnest($2::int8[]) as key))`;
+  ) from unnest($1::int4[], $2::int8[]) as freed (key, order_key)))`;
 
-/** Parks the blocked deliveries near the front of the queue. */
-export async function parkBlocked({ tx, subscription }: LockedQueue): Promise<void> {
-  await tx.query({ text: PARK, values: [subscription.key] });
+/** Parks the blocked deliveries that come soon after a position in each queue. `tx` must hold the queue locks. */
+export async function parkBlocked(
+  tx: Tx,
+  queues: readonly { readonly key: number; readonly from: QueuePosition }[],
+): Promise<void> {
+  if (queues.length === 0) return;
+  const times = queues.map(({ from }) => from.time);
+  await tx.query({
+    text: PARK,
+    values: [
+      queues.map(({ key }) => key),
+      encodeArray("timestamptz", times),
+      queues.map(({ from }) => from.position),
+    ],
+  });
 }
 
-/** Makes the first unfinished delivery of each key due, if it is parked. */
+/** Makes the first unfinished delivery of each order key due, if it is parked. `tx` must hold the queue locks. */
 export async function releaseKeys(
-  { tx, subscription }: LockedQueue,
-  orderKeys: readonly (bigint | null)[],
+  tx: Tx,
+  freed: readonly { readonly key: number; readonly orderKey: bigint }[],
 ): Promise<void> {
-  const keys = [...new Set(orderKeys)].filter((key) => key !== null);
-  if (keys.length > 0) await tx.query({ text: RELEASE, values: [subscription.key, keys] });
+  if (freed.length === 0) return;
+  await tx.query({
+    text: RELEASE,
+    values: [freed.map(({ key }) => key), freed.map(({ orderKey }) => orderKey)],
+  });
 }

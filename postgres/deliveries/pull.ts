@@ -5,7 +5,9 @@ import { fromNow } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
 import { coalesce } from "./coalescing.ts";
-import { clearObstacles, type DueDelivery, hasObstacles, readDue } from "./due.ts";
+import { type DueDelivery, readDue } from "./due.ts";
+import { parkBlocked } from "./ordering.ts";
+import { FRONT } from "./position.ts";
 import { type LockedQueue } from "./queue.ts";
 import { applyUpdates, QUEUED_DELIVERY } from "./transitions.ts";
 
@@ -28,13 +30,16 @@ const MAX_EXPIRED_AT_ONCE = 1_000;
 
 /** Leases up to `maxCount` due deliveries. The subscription must be an active pull subscription. */
 export async function pull(locked: LockedQueue, maxCount: number, leaseMs: number): Promise<Pulled> {
-  const { tx, subscription } = locked;
+  const { tx } = locked;
+  const { key } = locked.subscription;
   await expireLeases(locked);
   for (let round = 1; ; round += 1) {
-    const batch = await readDue(tx, subscription.key, maxCount);
-    await clearObstacles(locked, batch);
+    const batch = (await readDue(tx, [{ key, limit: maxCount, from: FRONT, skip: [] }]))[0]!;
+    const { orphans, blockedFrom } = batch;
+    await applyUpdates(locked, orphans);
+    if (blockedFrom !== undefined) await parkBlocked(tx, [{ key, from: blockedFrom }]);
     const ready = await coalesce(locked, batch.ready);
-    const hasChanged = hasObstacles(batch) || ready.length < batch.ready.length;
+    const hasChanged = orphans.length > 0 || blockedFrom !== undefined || ready.length < batch.ready.length;
     if (hasChanged && round < MAX_ROUNDS) continue;
     if (ready.length === 0) return { leased: [], nextDueMs: hasChanged ? 0 : batch.nextDueMs };
     const [row] = await orm(tx)

@@ -1,11 +1,13 @@
 import { type DeliveryChange } from "#core/deliveries/change.ts";
 import { type Attempt, type DeliveryProgress, type Transition } from "#core/deliveries/delivery.ts";
+import { type Subscription } from "#core/subscriptions/subscription.ts";
 
 import { and, eq, inArray, isNotNull, sql } from "../db/drizzle.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { orm } from "../db/orm.ts";
+import { type Tx } from "../db/tx.ts";
 import { replaceNul, truncateText } from "../persist/record-values.ts";
-import { deliveries, queues } from "../schema/tables/deliveries.ts";
+import { deliveries } from "../schema/tables/deliveries.ts";
 import { addChanges } from "./notices.ts";
 import { releaseKeys } from "./ordering.ts";
 import { type LockedQueue } from "./queue.ts";
@@ -51,25 +53,40 @@ where delivery.id = new.id and delivery.position = new.position and delivery.att
   and delivery.finished_at is null
 returning delivery.id`;
 
-const INSERT_ATTEMPTS = `
-insert into delivery.attempt (delivery, time, duration_ms, outcome, http_status, response_preview, error, probe)
-select * from unnest($1::int8[], $2::timestamptz[], $3::float8[], $4::text[], $5::int2[], $6::text[], $7::text[], $8::bool[])
-on conflict do nothing`;
+// A queue has been failing since the first attempt after its last success.
+const RECORD_ATTEMPTS = `
+with inserted as (
+  insert into delivery.attempt (delivery, time, duration_ms, outcome, http_status, response_preview, error, probe)
+  select * from unnest($1::int8[], $2::timestamptz[], $3::float8[], $4::text[], $5::int2[], $6::text[], $7::text[], $8::bool[])
+  on conflict do nothing
+)
+update delivery.queue
+set failing_since = coalesce(case when not has_succeeded then queue.failing_since end, new.failing_since),
+  last_success_at = case when has_succeeded then now() else last_success_at end
+from unnest($9::int4[], $10::bool[], $11::timestamptz[]) as new (key, has_succeeded, failing_since)
+where subscription = any($9::int4[]) and subscription = new.key`;
+
+/** Updates of one subscription's deliveries, in the order in which they happened. */
+export interface QueueUpdates {
+  readonly subscription: Pick<Subscription, "key" | "id">;
+  readonly updates: readonly DeliveryUpdate[];
+}
 
 /**
- * Records attempts and moves deliveries to their next states. Every state change except {@link requeue} goes through
- * here. A delivery that was finished or requeued since it was read keeps its state, but its attempt is still recorded.
- * So the same updates can be applied again after a lost commit.
+ * Records attempts and moves deliveries to their next states, with the same few statements for any number of queues.
+ * `tx` must hold their locks. Every state change except {@link requeue} goes through here. A delivery that was finished
+ * or requeued since it was read keeps its state, but its attempt is still recorded. So the same updates can be applied
+ * again after a lost commit.
  *
- * @returns the updates that changed a delivery.
+ * @returns how many deliveries it changed.
  */
-export async function applyUpdates(
-  locked: LockedQueue,
-  updates: readonly DeliveryUpdate[],
-): Promise<readonly DeliveryUpdate[]> {
-  if (updates.length === 0) return [];
-  const column = <T>(valueOf: (update: DeliveryUpdate) => T): T[] => updates.map(valueOf);
-  const { rows } = await locked.tx.query<{ id: string }>({
+export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Promise<number> {
+  const all = queues.flatMap(({ subscription, updates }) =>
+    updates.map((update) => ({ subscription, update })),
+  );
+  if (all.length === 0) return 0;
+  const column = <T>(valueOf: (update: DeliveryUpdate) => T): T[] => all.map(({ update }) => valueOf(update));
+  const { rows } = await tx.query<{ id: string }>({
     text: UPDATE,
     values: [
       column(({ delivery }) => delivery.id),
@@ -82,30 +99,49 @@ export async function applyUpdates(
     ],
   });
   const changed = new Set(rows.map(({ id }) => BigInt(id)));
-  const applied = updates.filter(({ delivery }) => changed.has(delivery.id));
-  await recordAttempts(locked, updates);
+  const applied = all.filter(({ update }) => changed.has(update.delivery.id));
+  await recordAttempts(tx, queues);
   await releaseKeys(
-    locked,
-    column(({ delivery }) => delivery.orderKey),
+    tx,
+    all.flatMap(({ subscription: { key }, update: { delivery } }) =>
+      delivery.orderKey === null ? [] : { key, orderKey: delivery.orderKey },
+    ),
   );
   await addChanges(
-    locked.tx,
-    applied.map((update) => toChange(locked, update)),
+    tx,
+    applied.map(({ subscription, update }) => toChange(subscription.id, update)),
   );
-  return applied;
+  return applied.length;
+}
+
+/** {@link applyToQueues} for one queue. */
+export function applyUpdates(
+  { tx, subscription }: LockedQueue,
+  updates: readonly DeliveryUpdate[],
+): Promise<number> {
+  return applyToQueues(tx, [{ subscription, updates }]);
+}
+
+/** How a delivery ends without an attempt. */
+export type Ending = Pick<Transition, "failureReason"> & {
+  readonly state: "FAILED" | "CANCELLED" | "COALESCED";
+};
+
+/** The update that ends an unfinished delivery without an attempt. */
+export function endWithoutAttempt(delivery: QueuedDelivery, end: Ending): DeliveryUpdate {
+  return { delivery, transition: { ...end, attemptCount: delivery.attemptCount } };
 }
 
 /** Ends unfinished deliveries without an attempt. Returns how many it changed. */
-export async function finish(
+export function finish(
   locked: LockedQueue,
   unfinished: readonly QueuedDelivery[],
-  end: Pick<Transition, "failureReason"> & { readonly state: "FAILED" | "CANCELLED" | "COALESCED" },
+  end: Ending,
 ): Promise<number> {
-  const updates = unfinished.map((delivery) => ({
-    delivery,
-    transition: { ...end, attemptCount: delivery.attemptCount },
-  }));
-  return (await applyUpdates(locked, updates)).length;
+  return applyUpdates(
+    locked,
+    unfinished.map((delivery) => endWithoutAttempt(delivery, end)),
+  );
 }
 
 /** Puts finished deliveries at the end of the queue, in their previous order, with a fresh schedule. Returns how many. */
@@ -140,18 +176,24 @@ export async function requeue({ tx, subscription }: LockedQueue, ids: readonly b
   return rows.length;
 }
 
-async function recordAttempts(locked: LockedQueue, updates: readonly DeliveryUpdate[]): Promise<void> {
-  const made = updates.flatMap(({ delivery, attempt }) => (attempt ? [{ ...attempt, id: delivery.id }] : []));
-  if (made.length === 0) return;
-  const column = <T>(valueOf: (attempt: (typeof made)[number]) => T): T[] => made.map(valueOf);
+async function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): Promise<void> {
+  const health = queues.flatMap(({ subscription: { key }, updates }) => {
+    const attempts = updates.flatMap(({ attempt }) => attempt ?? []);
+    const lastSuccess = attempts.findLastIndex(({ outcome }) => outcome === "SUCCEEDED");
+    const failingSince = attempts[lastSuccess + 1]?.time;
+    return attempts.length === 0 ? [] : { key, hasSucceeded: lastSuccess !== -1, failingSince };
+  });
+  if (health.length === 0) return;
+  const made = queues.flatMap(({ updates }) => updates.filter(({ attempt }) => attempt !== undefined));
+  const column = <T>(valueOf: (attempt: Attempt) => T): T[] => made.map(({ attempt }) => valueOf(attempt!));
   const times = column(({ time }) => time);
   const previews = column(({ responsePreview }) => storable(responsePreview));
   const errors = column(({ error }) => storable(error));
-  await locked.tx.query({
-    name: "deliveries.insert-attempts",
-    text: INSERT_ATTEMPTS,
+  const failingTimes = health.map(({ failingSince }) => failingSince);
+  await tx.query({
+    text: RECORD_ATTEMPTS,
     values: [
-      column(({ id }) => id),
+      made.map(({ delivery }) => delivery.id),
       encodeArray("timestamptz", times),
       column(({ durationMs }) => durationMs),
       column(({ outcome }) => outcome),
@@ -159,30 +201,20 @@ async function recordAttempts(locked: LockedQueue, updates: readonly DeliveryUpd
       encodeArray("text", previews),
       encodeArray("text", errors),
       column(({ probe }) => probe),
+      health.map(({ key }) => key),
+      health.map(({ hasSucceeded }) => hasSucceeded),
+      encodeArray("timestamptz", failingTimes),
     ],
   });
-
-  const lastSuccess = made.findLastIndex(({ outcome }) => outcome === "SUCCEEDED");
-  const earlier = lastSuccess === -1 ? locked.queue.failingSince : null;
-  await orm(locked.tx)
-    .update(queues)
-    .set({
-      failingSince: earlier ?? made[lastSuccess + 1]?.time ?? null,
-      ...(lastSuccess !== -1 && { lastSuccessAt: sql`now()` }),
-    })
-    .where(eq(queues.id, locked.subscription.key));
 }
 
 function storable(text: string | undefined): string | undefined {
   return text ? truncateText(replaceNul(text), MAX_TEXT_BYTES) : undefined;
 }
 
-function toChange(
-  { subscription }: LockedQueue,
-  { delivery, transition, attempt }: DeliveryUpdate,
-): DeliveryChange {
+function toChange(subscription: string, { delivery, transition, attempt }: DeliveryUpdate): DeliveryChange {
   return {
-    subscription: subscription.id,
+    subscription,
     delivery: String(delivery.id),
     source: delivery.source,
     eventId: delivery.eventId,

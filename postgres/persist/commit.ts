@@ -4,8 +4,7 @@ import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type TransactionSource, type Tx } from "../db/tx.ts";
-import { fanOut } from "../deliveries/fan-out.ts";
-import { wakeQueues } from "../deliveries/wakeups.ts";
+import { beginFanOut } from "../deliveries/fan-out.ts";
 import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./accounting.ts";
 import { type Claim } from "./claims.ts";
 import { classifyDuplicates } from "../store/write/duplicates.ts";
@@ -77,7 +76,7 @@ export async function commitBatches(
 ): Promise<readonly PersistResult[]> {
   const events = batches.flatMap(({ batch }) => batch.events);
   const encoded = encodeEvents(events);
-  let queues: Iterable<number> = [];
+  using fanOut = beginFanOut(db);
   const committed = await transaction(db, async (tx): Promise<readonly PersistResult[]> => {
     if (lockTimeoutMs !== undefined) await tx.query({ text: `set local lock_timeout = ${lockTimeoutMs}` });
     if (!(await advanceCheckpoints(tx, batches))) {
@@ -99,10 +98,10 @@ export async function commitBatches(
       const keyed = existing.map((event) => retries.get(event) ?? event);
       results.push({ outcome: "stored", ...(await accountForRest(tx, each, keyed)) });
     }
-    queues = await fanOut(tx, inserted);
+    await fanOut.create(tx, inserted);
     return results;
   });
-  wakeQueues(db, queues);
+  fanOut.committed();
   return committed;
 }
 

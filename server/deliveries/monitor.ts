@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { countDeliveryWorkers } from "#postgres/deliveries/dispatch.ts";
+import { countDeliveryWorkers } from "#postgres/deliveries/leases.ts";
 import { readStatistics, type StateStatistics } from "#postgres/deliveries/statistics.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts } from "../feature.ts";

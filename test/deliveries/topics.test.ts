@@ -85,6 +85,7 @@ it("delivers without Kafka, and publishes the changes in order once it is back",
 
   // Saves waiting for the leases of the killed worker.
   await sql(fixture.weir, "update delivery.queue set owner = null, lease_until = null");
+  await sql(fixture.weir, "update delivery.worker set alive_until = now()");
   await Promise.all([1, 2].map(() => fixture.weir.startWorker({ WEIR_WORKER_ROLES: "deliver" })));
   await expect.poll(waitingNotices, SLOWLY).toBe(0);
   const [results, deadLetters, state] = await Promise.all([

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { AttemptOutcome } from "#gen/weir/v1/delivery_pb.ts";
 import { SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
 
+import { queryOnce } from "../faults/query.ts";
 import { openDatabase } from "../postgres/fixture.ts";
 import { sql } from "../server/dead-letters/poison.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
@@ -31,6 +32,8 @@ const read = async ({ name }: TestSubscription) =>
   (await fixture.clients.subscriptions.getSubscription({ name })).subscription!;
 const drained = (hook: TestSubscription) =>
   expect.poll(async () => (await read(hook)).health!.backlog, { timeout: 25_000 }).toBe(0n);
+const liveWorkers = async () =>
+  (await queryOnce(fixture.weir.databaseUrl, "select from delivery.worker where alive_until > now()")).length;
 
 async function startWorker(env = {}) {
   const child = await fixture.weir.startWorker(env);
@@ -59,27 +62,32 @@ it("a worker killed during 300 requests loses none: another repeats them under t
 it("two workers share the webhooks, and dead and stuck ones do not hold up a healthy one on the same partition", async () => {
   await using _first = await startWorker();
   await using _second = await startWorker();
+  await expect.poll(liveWorkers).toBe(2);
   await using stuck = await startReceiver(() => {});
   await using healthy = await startReceiver();
   await using dead = await startReceiver((_, response) => void response.destroy());
   const hook = await fixture.webhook({ url: healthy.url });
   const same = { filter: `source = "${hook.source}"` };
   const others = [
-    await fixture.webhook({ url: stuck.url, maxInFlight: 7, timeout: millis(60_000) }, same),
     await fixture.webhook({ url: dead.url }, same),
+    await fixture.webhook({ url: stuck.url, maxInFlight: 7, timeout: millis(60_000) }, same),
   ];
-  const workers = async () =>
-    new Set(await Promise.all([hook, ...others].map(async (each) => (await read(each)).health!.worker)));
-  await expect
-    .poll(async () => [...(await workers())].filter((name) => name !== "").length, { timeout: 25_000 })
-    .toBe(2);
 
   await hook.publish(...ids(300));
   await drained(hook);
   expect(healthy.eventIds().toSorted()).toEqual(ids(300).toSorted());
   await expect.poll(() => stuck.open.now).toBe(7);
   expect(stuck.open.max).toBe(7);
-  for (const { name } of others) await fixture.clients.subscriptions.deleteSubscription({ name });
+
+  const neighbour = await fixture.webhook({ url: stuck.url, timeout: millis(60_000) });
+  await neighbour.publish("a");
+  await expect.poll(() => stuck.open.now).toBe(8);
+  const workers = await Promise.all(
+    [others[1]!, neighbour].map(async (each) => (await read(each)).health!.worker),
+  );
+  expect(new Set(workers.filter((name) => name !== "")).size).toBe(2);
+  for (const { name } of [...others, neighbour])
+    await fixture.clients.subscriptions.deleteSubscription({ name });
 }, 60_000);
 
 it("an endpoint that only fails, or only sends Retry-After, is disabled and its deliveries are kept", async () => {

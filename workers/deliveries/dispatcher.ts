@@ -1,196 +1,272 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
-import { type Database } from "#postgres/db/pool.ts";
-import { type QueueLease, readDispatchState, recordDispatch } from "#postgres/deliveries/dispatch.ts";
+import { type DispatchReport } from "#postgres/deliveries/dispatch.ts";
+import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
+import { type DispatchState, type QueueLease } from "#postgres/deliveries/leases.ts";
+import { type QueuePosition } from "#postgres/deliveries/position.ts";
 import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
 import { type Logger } from "#runtime/log.ts";
 import { SecretKeyError } from "#webhooks/keyring.ts";
 
+import { type Admission } from "./admission.ts";
 import { createPrefetch } from "./prefetch.ts";
 import { createSender, type Sender, type SenderOptions } from "./sender.ts";
 
+/**
+ * ```
+ * sending ◀──▶ loading ◀──▶ unsignable
+ *    └────────────┼─────────────┘
+ *                 ▼
+ *              draining ──▶ closed      (and from any state, if the lease is lost)
+ * ```
+ */
+export type DispatcherState =
+  /** Starts requests as fast as the webhook's limits allow. */
+  | { readonly name: "sending"; readonly sender: Sender; readonly isOrdered: boolean }
+  /** Waits for the subscription's current revision to be read. */
+  | { readonly name: "loading" }
+  /** Cannot use the subscription's secrets until an operator fixes the problem. */
+  | { readonly name: "unsignable"; readonly problem: string }
+  /** Starts no more requests, and gives up the lease once those in flight are recorded. */
+  | { readonly name: "draining" }
+  | { readonly name: "closed" };
+
+/** What all dispatchers of a worker share. */
 export interface DispatcherOptions extends SenderOptions {
-  readonly db: Database;
+  readonly admission: Admission;
+  readonly leaseMs: number;
   readonly log: Logger;
-  /** Whether the worker's leases were renewed recently enough to be certain. */
-  readonly hasLeases: () => boolean;
+  /** Asks for `configure` if the dispatcher is loading, and otherwise for `beginRead`. */
+  readonly requestRead: (dispatcher: Dispatcher) => void;
+  /** Asks for `beginRecord`: at once if something waits for the record, and otherwise soon. */
+  readonly requestRecord: (dispatcher: Dispatcher, isUrgent: boolean) => void;
+  /** @param isDue it may have left due deliveries behind. */
+  readonly onClosed: (dispatcher: Dispatcher, isDue: boolean) => void;
 }
 
-/** Delivers one leased webhook subscription: reads what is due, sends it, then records what happened. */
+/**
+ * Delivers one leased webhook. It runs no statement: the worker's reader and recorder serve all dispatchers together.
+ * Times are on the clock of `performance.now()`.
+ */
 export interface Dispatcher {
   readonly lease: QueueLease;
-  /** Deliveries may have become due. */
-  wake(): void;
-  /** Passes on what the worker's poll found. */
-  poll(revision: number, hasDue: boolean): void;
-  /** Starts no more requests. `stopped` resolves once those in flight have ended and are recorded. */
-  stop(): void;
+  readonly state: DispatcherState;
+  /** When the statement that last renewed the lease began, so that the lease ends here no later than in the database. */
+  readonly renewedAt: number;
+  /** Nothing would be lost or delayed if it gave up its lease now. */
+  readonly isIdle: boolean;
+  /** Deliveries may have become due. `from` is where, if they may be behind what was read. */
+  wake(from?: QueuePosition): void;
+  /** The subscription has at least this revision. */
+  notice(revision: number): void;
+  /** Switches to a revision of the subscription. Without one, it drains. */
+  configure(loaded: DispatchState | undefined): void;
+  /** Returns what to read, if anything. `endRead` must then follow, without a batch if the read failed. */
+  beginRead(limit: number): DueRequest | undefined;
+  endRead(batch: DueBatch | undefined): void;
+  /** Offers deliveries that are about to be committed. If it takes them, it returns the function to tell whether they were. */
+  expect(deliveries: readonly DueDelivery[]): ((isCommitted: boolean) => void) | undefined;
+  /** Returns what to record, unless a record is under way. `endRecord` must then follow. */
+  beginRecord(limit: number): DispatchReport | undefined;
+  endRecord(report: DispatchReport, isCommitted: boolean): void;
+  renewed(startedAt: number, revision: number): void;
+  /** Starts whatever can be started. Every event ends here. */
+  advance(): void;
+  drain(): void;
   /** Stops at once. Attempts that are not recorded yet will be repeated. */
-  abort(): void;
-  readonly stopped: Promise<void>;
-  readonly isStopping: boolean;
-  /** What an operator must fix before anything can be sent. */
-  readonly problem: string | undefined;
+  close(): void;
 }
 
-/** Reading pauses at this many deliveries without a recorded outcome, which limits what a crash can repeat. */
-const MAX_HELD = 2_500;
-/** Under load, outcomes are collected for this long, or until there is a full batch, and recorded together. */
-const RECORD_INTERVAL_MS = 40;
-const RECORD_BATCH = 1_000;
-const RETRY_MS = 500;
-
-export function createDispatcher(options: DispatcherOptions, lease: QueueLease): Dispatcher {
-  const { db, log, hasLeases } = options;
-  const prefetch = createPrefetch(db, lease.id);
-  const stopped = Promise.withResolvers<void>();
-  const finished: DeliveryUpdate[] = [];
+/** Returns a dispatcher that is loading. */
+export function createDispatcher(
+  options: DispatcherOptions,
+  lease: QueueLease,
+  claimedAt: number,
+): Dispatcher {
+  const { admission, leaseMs, log, requestRead, requestRecord, onClosed } = options;
+  const prefetch = createPrefetch(admission);
+  let state: DispatcherState = { name: "loading" };
+  /** It outlives the state "sending", because its requests do. */
   let sender: Sender | undefined;
-  /** The revision that `sender` has, and the newest that is known to exist. */
-  let [revision, newestRevision] = [0, 1];
-  let storedLane: string | undefined;
-  let state: "running" | "draining" | "aborted" = "running";
-  let problem: string | undefined;
-  let isOrdered = false;
-  const reading = createJob(read);
-  const recording = createJob(record);
+  let revision = 0;
+  let renewedAt = claimedAt;
+  let expiry = watchLease();
   let timer: NodeJS.Timeout | undefined;
 
-  /** Runs one database step at a time, and after a failure not again for a while. */
-  function createJob(step: () => Promise<void>): { start(): void; readonly isRunning: boolean } {
-    async function run(): Promise<void> {
-      job.isRunning = true;
-      try {
-        await step();
-      } catch (error) {
-        log.debug("A delivery step failed and will be retried", { subscription: lease.id, error });
-        await sleep(RETRY_MS, undefined, { ref: false });
-      }
-      job.isRunning = false;
-      advance();
-    }
-    const job = {
-      isRunning: false,
-      start(): void {
-        if (!job.isRunning) void run();
-      },
-    };
-    return job;
-  }
+  const unrecorded: DeliveryUpdate[] = [];
+  let storedLane: string | undefined;
+  /** What the last read found in the way. The next read waits until it is cleared, or it would find the same. */
+  let obstacles: Pick<DueBatch, "blockedFrom" | "orphans"> | undefined;
+  let recording: { readonly obstacles: typeof obstacles } | undefined;
 
-  async function read(): Promise<void> {
-    if (revision >= newestRevision) {
-      newestRevision = Math.max(newestRevision, (await prefetch.fill(revision)) ?? Infinity);
-      return;
-    }
+  const isOpen = (): boolean => state.name !== "draining" && state.name !== "closed";
+  const isDrained = (): boolean => state.name === "draining" && !sender?.inFlight;
+
+  function enter(next: DispatcherState): void {
+    state = next;
     prefetch.discard();
-    const loaded = await readDispatchState(db, lease);
-    if (loaded === undefined) return abort();
-    const { subscription } = loaded;
-    if (subscription.state !== "ACTIVE" || subscription.deletedAt !== null) return stop();
-    revision = newestRevision = Math.max(subscription.revision, revision);
-    isOrdered = subscription.ordered;
-    storedLane = loaded.lane;
-    try {
-      if (sender !== undefined) sender.configure(loaded);
-      else
-        sender = createSender(options, loaded, {
-          onUpdate: (update) => finished.push(update),
-          onChange: advance,
-        });
-      problem = undefined;
-    } catch (error) {
-      problem =
-        error instanceof SecretKeyError
-          ? error.message
-          : `The secrets of subscriptions/${subscription.id} are corrupt.`;
-      log.error("A webhook cannot be signed", { subscription: subscription.id, reason: problem });
-    }
-  }
-
-  async function record(): Promise<void> {
-    const updates = finished.slice(0, RECORD_BATCH);
-    const report = sender!.report();
-    if (!(await recordDispatch(db, lease, { ...report, updates }))) return abort();
-    finished.splice(0, updates.length);
-    storedLane = report.lane;
-    prefetch.release(updates.map(({ delivery }) => delivery));
-    if (isOrdered || updates.some(({ transition }) => transition.delayMs !== undefined)) prefetch.wake();
-    if (report.disable !== undefined && report.revision === revision) newestRevision = revision + 1;
-    // An ordered key waits for this record, so it is never delayed.
-    if (isOrdered || state !== "running" || finished.length >= RECORD_BATCH) return;
+    if (next.name === "loading") requestRead(dispatcher);
     advance();
-    await sleep(RECORD_INTERVAL_MS);
   }
 
-  /** Starts whatever can be started. Every event ends here. */
   function advance(): void {
     clearTimeout(timer);
-    if (state === "aborted") return;
-    const waitMs = state === "running" ? sendReady() : Infinity;
+    if (isDrained()) requestRecord(dispatcher, true);
+    if (state.name !== "sending" || performance.now() >= renewedAt + leaseMs) return;
+    const waitMs = sendReady(state.sender);
     if (waitMs !== Infinity) timer = setTimeout(advance, Math.min(waitMs, 60_000)).unref();
-    if (finished.length > 0 || (sender !== undefined && sender.report().lane !== storedLane))
-      recording.start();
-    if (state === "draining" && !sender?.inFlight && !recording.isRunning) stopped.resolve();
+    if (state.sender.report().lane !== storedLane) requestRecord(dispatcher, false);
   }
 
   /** Returns how long to wait before looking again, unless something happens first. */
-  function sendReady(): number {
-    if (revision < newestRevision) {
-      reading.start();
-      return Infinity;
-    }
-    if (sender === undefined || problem !== undefined || !hasLeases()) return Infinity;
+  function sendReady(to: Sender): number {
     for (;;) {
-      const waitMs = sender.waitMs();
+      const waitMs = to.waitMs();
       if (waitMs > 0) return waitMs;
       const delivery = prefetch.take();
-      if (delivery !== undefined) sender.send(delivery);
-      const dueInMs = prefetch.isLow ? prefetch.dueAt - performance.now() : Infinity;
-      if (dueInMs <= 0 && prefetch.held < MAX_HELD) reading.start();
+      if (delivery !== undefined) to.send(delivery);
+      const readInMs = obstacles === undefined ? prefetch.readAt - performance.now() : Infinity;
+      if (readInMs <= 0) requestRead(dispatcher);
       if (delivery !== undefined) continue;
-      if (dueInMs <= 0 || reading.isRunning) return Infinity;
-      sender.idle();
-      return dueInMs;
+      if (!prefetch.isDue) to.idle();
+      return readInMs > 0 ? readInMs : Infinity;
     }
   }
 
-  function stop(): void {
-    if (state === "running") state = "draining";
-    prefetch.discard();
-    advance();
+  function onUpdate(update: DeliveryUpdate): void {
+    unrecorded.push(update);
+    admission.add(1);
+    requestRecord(dispatcher, isAwaited(update));
   }
 
-  function abort(): void {
-    state = "aborted";
-    clearTimeout(timer);
-    prefetch.discard();
-    sender?.abort();
-    stopped.resolve();
-  }
-
-  function wake(): void {
+  function configure(loaded: DispatchState | undefined): void {
+    if (!isOpen()) return;
+    if (loaded === undefined) return drain();
+    const { subscription } = loaded;
+    [revision, storedLane] = [subscription.revision, loaded.lane];
+    try {
+      if (sender === undefined) sender = createSender(options, loaded, { onUpdate, onChange: advance });
+      else sender.configure(loaded);
+    } catch (error) {
+      const corrupt = `The secrets of subscriptions/${subscription.id} are corrupt.`;
+      const problem = error instanceof SecretKeyError ? error.message : corrupt;
+      log.error("A webhook cannot be signed", { subscription: subscription.id, reason: problem });
+      return enter({ name: "unsignable", problem });
+    }
+    // The change may have made waiting deliveries due.
     prefetch.wake();
-    advance();
+    enter({ name: "sending", sender, isOrdered: subscription.ordered });
   }
 
-  advance();
-  return {
+  function notice(latest: number): void {
+    if (latest > revision && isOpen()) enter({ name: "loading" });
+  }
+
+  /** Once the lease has run out, another worker may send. What has finished can still be recorded until one does. */
+  function watchLease(): NodeJS.Timeout {
+    const giveUp = (): void => {
+      sender?.abort();
+      enter({ name: "draining" });
+    };
+    return setTimeout(giveUp, renewedAt + leaseMs - performance.now()).unref();
+  }
+
+  function drain(): void {
+    if (isOpen()) enter({ name: "draining" });
+  }
+
+  function close(): void {
+    if (state.name === "closed") return;
+    clearTimeout(expiry);
+    enter({ name: "closed" });
+    sender?.abort();
+    admission.remove(unrecorded.splice(0).length);
+    onClosed(dispatcher, prefetch.isDue);
+  }
+
+  const dispatcher: Dispatcher = {
     lease,
-    wake,
-    stop,
-    abort,
-    poll(latest, hasDue) {
-      newestRevision = Math.max(newestRevision, latest);
-      if (hasDue) prefetch.wake();
+    notice,
+    configure,
+    advance,
+    drain,
+    close,
+    get state() {
+      return state;
+    },
+    get renewedAt() {
+      return renewedAt;
+    },
+    get isIdle() {
+      if (state.name !== "sending" || prefetch.held > 0 || state.sender.isPacing) return false;
+      return state.sender.isOnHold || !prefetch.isDue;
+    },
+    wake(from) {
+      prefetch.wake(from);
       advance();
     },
-    stopped: stopped.promise,
-    get isStopping() {
-      return state !== "running";
+    beginRead(limit) {
+      if (state.name !== "sending" || obstacles !== undefined || prefetch.readAt > performance.now())
+        return undefined;
+      return { key: lease.id, ...prefetch.beginRead(limit) };
     },
-    get problem() {
-      return problem;
+    endRead(batch) {
+      if (batch !== undefined) notice(batch.revision ?? Infinity);
+      const usable = state.name === "sending" ? batch : undefined;
+      prefetch.endRead(usable);
+      if (usable !== undefined && (usable.blockedFrom !== undefined || usable.orphans.length > 0)) {
+        obstacles = { blockedFrom: usable.blockedFrom, orphans: usable.orphans };
+        requestRecord(dispatcher, true);
+      }
+      advance();
+    },
+    expect(deliveries) {
+      // Only a read can tell whether it is an ordered delivery's turn.
+      if (state.name !== "sending" || state.isOrdered || !prefetch.expect(deliveries)) return undefined;
+      return (isCommitted) => {
+        if (isCommitted && state.name === "sending") prefetch.accept(deliveries);
+        else prefetch.putBack(deliveries);
+        advance();
+      };
+    },
+    beginRecord(limit) {
+      if (state.name === "closed" || recording !== undefined) return undefined;
+      recording = { obstacles };
+      return {
+        lease,
+        updates: [...unrecorded.slice(0, limit), ...(obstacles?.orphans ?? [])],
+        health: sender?.report(),
+        parkFrom: obstacles?.blockedFrom,
+        release: isDrained() && unrecorded.length <= limit,
+      };
+    },
+    endRecord(report, isCommitted) {
+      const cleared = recording!.obstacles;
+      recording = undefined;
+      if (!isCommitted || state.name === "closed") return;
+      const recorded = unrecorded.splice(0, report.updates.length - (cleared?.orphans.length ?? 0));
+      admission.remove(recorded.length);
+      for (const { delivery, transition } of recorded) prefetch.release(delivery.id, transition.delayMs);
+      if (report.release) return close();
+      if (report.health?.revision === revision) storedLane = report.health.lane;
+      if (cleared !== undefined) {
+        obstacles = undefined;
+        prefetch.wake(cleared.blockedFrom);
+      }
+      if (unrecorded.length > 0 || obstacles !== undefined)
+        requestRecord(dispatcher, obstacles !== undefined || unrecorded.some(isAwaited));
+      advance();
+    },
+    renewed(startedAt, latest) {
+      if (state.name === "closed") return;
+      renewedAt = Math.max(renewedAt, startedAt);
+      clearTimeout(expiry);
+      expiry = watchLease();
+      notice(latest);
     },
   };
+  return dispatcher;
+}
+
+/** Whether something waits for an update to be recorded: the next delivery of its key, its retry, or an operator. */
+function isAwaited({ delivery, transition }: DeliveryUpdate): boolean {
+  return delivery.orderKey !== null || transition.state !== "DELIVERED";
 }

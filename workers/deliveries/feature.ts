@@ -1,5 +1,6 @@
 import { createDatabase } from "#postgres/db/pool.ts";
 import { workerPools } from "#postgres/db/pools.ts";
+import { handOverTo } from "#postgres/deliveries/fan-out.ts";
 import { QUEUE_SETTINGS } from "#postgres/deliveries/queue.ts";
 import { createWebhooks } from "#webhooks/index.ts";
 
@@ -39,16 +40,27 @@ export function deliverFeature(context: WorkerContext): Role {
     ]),
   );
   const { leaseMs } = settings;
+  const drainMs = config.process.drainTimeoutMs;
+  const scheduler = createScheduler({
+    db,
+    webhooks,
+    lanes,
+    settings,
+    workerId,
+    leaseMs,
+    drainMs,
+    telemetry,
+    log,
+  });
+  handOverTo(context.db, scheduler);
   return createDeliverRole({
-    scheduler: createScheduler({ db, webhooks, lanes, settings, workerId, leaseMs, telemetry, log }),
+    scheduler,
     tasks: [
       ...createHousekeeping(db, settings, webhooks.keyring, log),
       ...createRecoveryTasks(db, log),
       ...createNoticeTasks(context, db, log),
     ],
     databaseUrl: config.database.url,
-    pollMs: Math.min(1_000, leaseMs / 5),
-    drainMs: config.process.drainTimeoutMs,
     log,
   });
 }

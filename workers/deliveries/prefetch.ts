@@ -1,105 +1,172 @@
-import { type Database } from "#postgres/db/pool.ts";
-import { clearObstacles, type DueDelivery, hasObstacles, readDue } from "#postgres/deliveries/due.ts";
-import { withQueue } from "#postgres/deliveries/queue.ts";
+import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
+import { earlier, FRONT, type QueuePosition } from "#postgres/deliveries/position.ts";
 
-/** Reads one subscription's due deliveries ahead, and hands each out once until it is released. */
+import { type Admission, weightOf } from "./admission.ts";
+
+/** Holds one subscription's due deliveries, and hands each out once until it is released. It does not use the database. */
 export interface Prefetch {
-  /** The next delivery, if one has been read. */
+  /** The next delivery, if one is ready. */
   take(): DueDelivery | undefined;
-  /** The outcomes of these deliveries are committed, so they may be read again. */
-  release(deliveries: readonly { readonly id: bigint }[]): void;
-  /** The number of deliveries that were read and not released. */
+  /** The outcome of this delivery is committed. If it is unfinished, it is due again in `delayMs`. */
+  release(id: bigint, delayMs: number | undefined): void;
+  /** The number of deliveries that are expected, ready, or taken and not released. */
   readonly held: number;
-  /** Only the latest batch is left, so the next can be read while this one is sent. */
-  readonly isLow: boolean;
-  /** When `fill` may next find something, on the clock of `performance.now()`. */
-  readonly dueAt: number;
-  /** Notes that something may have become due. */
-  wake(): void;
-  /** Reads more deliveries, unless the subscription's revision is no longer this one. Returns its revision. */
-  fill(revision: number): Promise<number | undefined>;
-  /** Forgets what was read and not taken. */
+  /** When to read next, on the clock of `performance.now()`. Infinity while enough is ready or a read is under way. */
+  readonly readAt: number;
+  /** Due deliveries may be waiting in the database. */
+  readonly isDue: boolean;
+  /** Notes that something may have become due. `from` is where, if it may be behind what was read. */
+  wake(from?: QueuePosition): void;
+  /** Starts a read of at most `limit` deliveries. */
+  beginRead(limit: number): Omit<DueRequest, "key">;
+  /** Ends the read. Without a batch, it counts as not made. */
+  endRead(batch: DueBatch | undefined): void;
+  /** Keeps reads from returning deliveries that are about to be committed. Returns false if others are ahead of them. */
+  expect(deliveries: readonly DueDelivery[]): boolean;
+  /** Makes expected deliveries ready. */
+  accept(deliveries: readonly DueDelivery[]): void;
+  /** Leaves deliveries that were expected or ready to a later read. */
+  putBack(deliveries: readonly DueDelivery[]): void;
+  /** Puts back everything that is ready. */
   discard(): void;
 }
 
 interface Batch {
   /** In reverse order. */
   readonly deliveries: DueDelivery[];
+  /** How many it had at first. */
+  readonly size: number;
   readonly expiry: NodeJS.Timeout;
 }
 
-const MIN_BATCH = 8;
+const FIRST_BATCH = 8;
 const MAX_BATCH = 500;
 /** A delivery that was read this long ago may have been cancelled since, so it is read again. */
 const MAX_AGE_MS = 500;
+/** Reading pauses at this many deliveries without a recorded outcome, so that one webhook cannot fill the worker. */
+const MAX_HELD = 2_500;
 
-export function createPrefetch(db: Database, key: number): Prefetch {
-  const held = new Map<bigint, DueDelivery["orderKey"]>();
+export function createPrefetch(admission: Admission): Prefetch {
+  const held = new Map<bigint, QueuePosition & Pick<DueDelivery, "orderKey">>();
   let batches: Batch[] = [];
-  let batchSize = MIN_BATCH;
+  let batchSize = FIRST_BATCH;
   let dueAt = 0;
+  let hasBacklog = false;
+  /** Where the next read starts. While one is under way, only what has turned up since it began. */
+  let from: QueuePosition | undefined = FRONT;
+  /** The read under way, and the deliveries that have been expected since it began, which it may still return. */
+  let reading: { readonly from: QueuePosition; readonly expected: Set<bigint> } | undefined;
 
-  function release(deliveries: readonly { readonly id: bigint }[]): void {
-    for (const { id } of deliveries) held.delete(id);
+  function wake(position?: QueuePosition): void {
+    dueAt = 0;
+    if (position !== undefined) rewind(position);
+  }
+
+  function rewind(position: QueuePosition): void {
+    from = earlier(from ?? position, position);
+  }
+
+  function hold(deliveries: readonly DueDelivery[]): void {
+    for (const { id, queuedAt, position, orderKey } of deliveries)
+      held.set(id, { time: queuedAt, position, orderKey });
+  }
+
+  function accept(deliveries: readonly DueDelivery[]): void {
+    if (deliveries.length === 0) return;
+    for (const delivery of deliveries) admission.add(weigh(delivery));
+    const expiry = setTimeout(expire, MAX_AGE_MS).unref();
+    batches.push({ deliveries: deliveries.toReversed(), size: deliveries.length, expiry });
+  }
+
+  function putBack(deliveries: readonly DueDelivery[]): void {
+    for (const { id, queuedAt, position } of deliveries) {
+      held.delete(id);
+      wake({ time: queuedAt, position });
+      hasBacklog = true;
+    }
+  }
+
+  // The size follows the endpoint's pace: it grows when a batch is used up, and shrinks to what was used of an expired one.
+  function expire(): void {
+    const { size, deliveries } = batches[0]!;
+    batchSize = Math.max(1, size - deliveries.length);
+    discard();
   }
 
   function discard(): void {
-    if (batches.length === 0) return;
     for (const { deliveries, expiry } of batches) {
       clearTimeout(expiry);
-      release(deliveries);
+      putBack(deliveries);
+      for (const delivery of deliveries) admission.remove(weigh(delivery));
     }
     batches = [];
-    batchSize = Math.max(MIN_BATCH, batchSize >> 2);
-    dueAt = 0;
   }
 
   return {
+    wake,
+    accept,
+    putBack,
+    discard,
     get held() {
       return held.size;
     },
-    get isLow() {
-      return batches.length <= (batchSize === MIN_BATCH ? 0 : 1);
+    get readAt() {
+      // A fast endpoint gets its next batch while the last one is sent.
+      const isLow = batches.length <= (batchSize > FIRST_BATCH ? 1 : 0);
+      return isLow && reading === undefined && held.size < MAX_HELD ? dueAt : Infinity;
     },
-    get dueAt() {
-      return dueAt;
-    },
-    release,
-    discard,
-    wake() {
-      dueAt = 0;
+    get isDue() {
+      return reading !== undefined || dueAt <= performance.now();
     },
     take() {
       const [batch] = batches;
-      if (batch?.deliveries.length === 1) {
+      if (batch === undefined) return undefined;
+      const delivery = batch.deliveries.pop()!;
+      admission.remove(weigh(delivery));
+      if (batch.deliveries.length === 0) {
         clearTimeout(batch.expiry);
         batches.shift();
-        // The size follows the endpoint's pace: it grows when a batch is used up, and shrinks when one expires.
-        batchSize = Math.min(2 * batchSize, MAX_BATCH);
+        batchSize = Math.min(Math.max(batchSize, 2 * batch.size), MAX_BATCH);
       }
-      return batch?.deliveries.pop();
+      return delivery;
     },
-    async fill(revision) {
-      dueAt = Infinity;
-      try {
-        const due = await readDue(db.pool, key, batchSize, [...held.keys()]);
-        dueAt = Math.min(dueAt, performance.now() + (due.nextDueMs ?? Infinity));
-        if (due.revision !== revision) {
-          dueAt = 0;
-          return due.revision;
-        }
-        if (hasObstacles(due)) await withQueue(db, key, (locked) => clearObstacles(locked, due));
-        // The database lets a key go on when its delivery is cancelled, but that delivery's request may still be in flight.
-        const busyKeys = new Set(held.values());
-        const ready = due.ready.filter(({ orderKey }) => orderKey === null || !busyKeys.has(orderKey));
-        for (const { id, orderKey } of ready) held.set(id, orderKey);
-        if (ready.length > 0)
-          batches.push({ deliveries: ready.toReversed(), expiry: setTimeout(discard, MAX_AGE_MS).unref() });
-        return revision;
-      } catch (error) {
-        dueAt = 0;
-        throw error;
-      }
+    release(id, delayMs) {
+      const released = held.get(id);
+      held.delete(id);
+      // The next delivery of its key is due again, at its old place in the queue.
+      if (released !== undefined && released.orderKey !== null) wake(released);
+      if (delayMs !== undefined) dueAt = Math.min(dueAt, performance.now() + delayMs);
+    },
+    beginRead(limit) {
+      reading = { from: from!, expected: new Set() };
+      [from, dueAt] = [undefined, Infinity];
+      return { limit: Math.min(limit, batchSize), from: reading.from, skip: [...held.keys()] };
+    },
+    endRead(batch) {
+      const read = reading!;
+      reading = undefined;
+      if (batch === undefined) return wake(read.from);
+      rewind(batch.next);
+      dueAt = Math.min(dueAt, performance.now() + (batch.nextDueMs ?? Infinity));
+      hasBacklog = batch.nextDueMs === 0;
+      // The database lets a key go on when its delivery is cancelled, but that delivery's request may still be in flight.
+      const busyKeys = new Set(Array.from(held.values(), ({ orderKey }) => orderKey));
+      busyKeys.delete(null);
+      const ready = batch.ready.filter(
+        ({ id, orderKey }) => !read.expected.has(id) && !busyKeys.has(orderKey),
+      );
+      hold(ready);
+      accept(ready);
+    },
+    expect(deliveries) {
+      if (hasBacklog || !admission.hasRoom || held.size >= MAX_HELD) return false;
+      hold(deliveries);
+      for (const { id } of deliveries) reading?.expected.add(id);
+      return true;
     },
   };
+}
+
+function weigh({ stored }: DueDelivery): number {
+  return weightOf(stored.event.data?.bytes.byteLength ?? 0);
 }

@@ -2,7 +2,7 @@ import { createChannelListener } from "#postgres/db/listener.ts";
 import { DELIVERIES_CHANNEL } from "#postgres/deliveries/wakeups.ts";
 import { type Logger } from "#runtime/log.ts";
 
-import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
+import { type PeriodicTask } from "../periodic.ts";
 import { type Role } from "../role.ts";
 import { type Scheduler } from "./scheduler.ts";
 
@@ -11,26 +11,15 @@ export interface DeliverRoleOptions {
   /** Their failures are notes, because deliveries go on without them. */
   readonly tasks: readonly PeriodicTask[];
   readonly databaseUrl: string;
-  readonly pollMs: number;
-  /** How long requests in flight may take to finish when the worker stops. */
-  readonly drainMs: number;
   readonly log: Logger;
 }
 
 /** Sends webhooks. It needs only PostgreSQL, so deliveries go on while Kafka is unavailable. */
-export function createDeliverRole({
-  scheduler,
-  tasks,
-  databaseUrl,
-  pollMs,
-  drainMs,
-  log,
-}: DeliverRoleOptions): Role {
-  const polling = createPeriodicTask("Looking for due deliveries", pollMs, log, () => scheduler.poll());
+export function createDeliverRole({ scheduler, tasks, databaseUrl, log }: DeliverRoleOptions): Role {
   const listener = createChannelListener({
     url: databaseUrl,
     channel: DELIVERIES_CHANNEL,
-    onNotify: (payload) => (payload ? scheduler.wake(Number(payload)) : polling.wake()),
+    onNotify: (payload) => (payload ? scheduler.wake(Number(payload)) : scheduler.sweep()),
     log,
   });
   return {
@@ -39,7 +28,7 @@ export function createDeliverRole({
     ready: Promise.resolve(),
     failed: false,
     get unhealthyReason() {
-      return polling.error;
+      return scheduler.error;
     },
     get note() {
       const notes = [...scheduler.problems.slice(0, 3), ...tasks.flatMap(({ error }) => error ?? [])];
@@ -47,10 +36,7 @@ export function createDeliverRole({
     },
     async run(signal) {
       listener.open();
-      await Promise.all([
-        polling.run(signal).then(() => scheduler.stop(drainMs)),
-        ...tasks.map((task) => task.run(signal)),
-      ]);
+      await Promise.all([scheduler.run(signal), ...tasks.map((task) => task.run(signal))]);
       listener.close();
     },
   };

@@ -1,106 +1,161 @@
-import {
-  claimWebhooks,
-  countDeliveryWorkers,
-  heartbeat,
-  listActiveWebhooks,
-  type QueueLease,
-  releaseWebhooks,
-  signOff,
-} from "#postgres/deliveries/dispatch.ts";
+import { setTimeout as sleep } from "node:timers/promises";
 
+import { type Database } from "#postgres/db/pool.ts";
+import { type CreatedDelivery } from "#postgres/deliveries/create.ts";
+import { type Handover, type LocalScheduler } from "#postgres/deliveries/fan-out.ts";
+import { type Claimant, signOff, sweepQueues } from "#postgres/deliveries/leases.ts";
+import { announceSubscriptionChange, wakeQueues } from "#postgres/deliveries/wakeups.ts";
+import { type Logger } from "#runtime/log.ts";
+
+import { createPeriodicTask } from "../periodic.ts";
+import { createAdmission } from "./admission.ts";
 import { createDispatcher, type Dispatcher, type DispatcherOptions } from "./dispatcher.ts";
+import { createHeartbeat } from "./heartbeat.ts";
+import { createReader } from "./reader.ts";
+import { createRecorder } from "./recorder.ts";
+import { type SenderOptions } from "./sender.ts";
 
-export interface SchedulerOptions extends Omit<DispatcherOptions, "hasLeases"> {
-  readonly workerId: string;
-  /** How long a dead worker keeps its subscriptions. */
-  readonly leaseMs: number;
+export interface SchedulerOptions extends SenderOptions, Claimant {
+  readonly db: Database;
+  /** How long requests in flight may take to finish when the worker stops. */
+  readonly drainMs: number;
+  readonly log: Logger;
 }
 
-/** Leases this worker's share of the active webhooks, and runs a dispatcher for each. */
-export interface Scheduler {
-  /** Renews, claims and sheds leases, and looks for due deliveries. Call it about once a second. */
-  poll(): Promise<void>;
+/**
+ * Runs a dispatcher for each of this worker's webhooks that has due deliveries, and nothing for the others. See
+ * docs/decisions/delivery.md.
+ */
+export interface Scheduler extends LocalScheduler {
+  /** Runs until the signal is aborted. Then it lets requests in flight finish, and gives up every lease. */
+  run(signal: AbortSignal): Promise<void>;
   /** The subscription with this key may have due deliveries. */
   wake(key: number): void;
-  /** Lets requests in flight finish for up to `drainMs`, then gives up every lease. */
-  stop(drainMs: number): Promise<void>;
-  /** What an operator must fix before some of the leased webhooks can be sent. */
+  /** Subscriptions or workers have changed, or notifications were missed. */
+  readonly sweep: () => void;
+  /** Why it cannot deliver, if it cannot. */
+  readonly error: string | undefined;
+  /** What an operator must fix before some of the webhooks can be sent. */
   readonly problems: readonly string[];
 }
 
+/** After a sweep, the next waits this many times as long as it took, so that a slow one cannot occupy the database. */
+const SWEEP_REST_FACTOR = 20;
+const MAX_SWEEP_REST_MS = 10_000;
+
 export function createScheduler(options: SchedulerOptions): Scheduler {
-  const { db, log, workerId, leaseMs } = options;
+  const { db, log, workerId, leaseMs, drainMs } = options;
   const dispatchers = new Map<number, Dispatcher>();
-  let renewedAt = -Infinity;
-  let expiry: NodeJS.Timeout | undefined;
-  const hasLeases = (): boolean => performance.now() < renewedAt + leaseMs;
+  /** The workers that divide the webhooks by key, in order. Empty before the first sweep. */
+  let workers: readonly string[] = [];
+  let isStopping = false;
+  const allClosed = Promise.withResolvers<void>();
 
-  async function renew(): Promise<void> {
-    // Taken before the statement, so that the lease ends here no later than in the database.
-    const started = performance.now();
-    const held = await heartbeat(db, workerId, leaseMs);
-    renewedAt = started;
-    clearTimeout(expiry);
-    expiry = setTimeout(abortAll, started + leaseMs - performance.now()).unref();
-    const epochs = new Map(held.map(({ id, epoch }) => [id, epoch]));
-    for (const [key, dispatcher] of dispatchers)
-      if (epochs.get(key) !== dispatcher.lease.epoch) dispatcher.abort();
-    const unused = held.filter(({ id }) => !dispatchers.has(id));
-    if (unused.length > 0) await releaseWebhooks(db, unused);
+  const isOwn = (key: number): boolean => !isStopping && workers[key % workers.length] === workerId;
+
+  const admission = createAdmission(() => reader.task.wake());
+  const recorder = createRecorder(db, leaseMs, log);
+  const reader = createReader({
+    ...options,
+    admission,
+    wants: (key) => isOwn(key) && !dispatchers.has(key),
+    onClaimed(lease, state, claimedAt) {
+      const dispatcher = createDispatcher(shared, lease, claimedAt);
+      dispatchers.set(lease.id, dispatcher);
+      dispatcher.configure(isOwn(lease.id) ? state : undefined);
+    },
+  });
+  const shared: DispatcherOptions = {
+    ...options,
+    admission,
+    requestRead: (dispatcher) => reader.read(dispatcher),
+    requestRecord: (dispatcher, isUrgent) => recorder.record(dispatcher, isUrgent),
+    onClosed({ lease: { id: key } }, isDue) {
+      dispatchers.delete(key);
+      if (isDue && !wake(key)) wakeQueues(db, [key]);
+      if (isStopping && dispatchers.size === 0) allClosed.resolve();
+    },
+  };
+
+  /** Returns false if the webhook is another worker's. */
+  function wake(key: number): boolean {
+    const dispatcher = dispatchers.get(key);
+    if (dispatcher !== undefined) dispatcher.wake();
+    else if (isOwn(key)) reader.claim(key);
+    else return false;
+    return true;
   }
 
-  function abortAll(): void {
-    for (const dispatcher of dispatchers.values()) dispatcher.abort();
+  async function sweep(signal: AbortSignal): Promise<void> {
+    const found = await sweepQueues(db, options);
+    workers = [...new Set([workerId, ...found.workers])].toSorted();
+    for (const [key, dispatcher] of dispatchers) if (!isOwn(key)) dispatcher.drain();
+    for (const { key, revision, front } of found.due) {
+      const dispatcher = dispatchers.get(key);
+      dispatcher?.notice(revision);
+      if (dispatcher === undefined) wake(key);
+      else dispatcher.wake(front);
+    }
+    await sleep(Math.min(SWEEP_REST_FACTOR * found.elapsedMs, MAX_SWEEP_REST_MS), undefined, { signal });
   }
 
-  async function run(lease: QueueLease): Promise<void> {
-    const dispatcher = createDispatcher({ ...options, hasLeases }, lease);
-    dispatchers.set(lease.id, dispatcher);
-    await dispatcher.stopped;
-    // If this fails, the next renewal finds the lease unused and releases it.
-    await releaseWebhooks(db, [lease]).catch((error: unknown) =>
-      log.debug("A lease was not released", { error }),
+  function expect(created: readonly CreatedDelivery[]): Handover {
+    const taken = new Map<number, (isCommitted: boolean) => void>();
+    for (const [key, ofQueue] of Map.groupBy(created, (each) => each.key)) {
+      const dispatcher = dispatchers.get(key);
+      dispatcher?.notice(ofQueue[0]!.revision);
+      const settle = dispatcher?.expect(ofQueue.map(({ delivery }) => delivery));
+      if (settle !== undefined) taken.set(key, settle);
+    }
+    return {
+      complete(webhooks) {
+        for (const settle of taken.values()) settle(true);
+        return [...webhooks].filter((key) => !taken.has(key) && !wake(key));
+      },
+      cancel: () => taken.forEach((settle) => settle(false)),
+    };
+  }
+
+  async function stop(): Promise<void> {
+    isStopping = true;
+    const deadline = setTimeout(allClosed.resolve, dispatchers.size === 0 ? 0 : drainMs);
+    for (const dispatcher of dispatchers.values()) dispatcher.drain();
+    await signOff(db, workerId).then(
+      () => announceSubscriptionChange(db),
+      (error: unknown) => log.debug("The worker did not sign off", { error }),
     );
-    dispatchers.delete(lease.id);
+    await allClosed.promise;
+    clearTimeout(deadline);
+    for (const dispatcher of dispatchers.values()) dispatcher.close();
   }
 
-  const running = new Set<Promise<void>>();
+  const intervalMs = Math.min(1_000, leaseMs / 10);
+  const sweeping = createPeriodicTask("Looking for due deliveries", intervalMs, log, sweep);
+  const beat = createHeartbeat({ ...options, dispatchers, recorder, isStopping: () => isStopping });
+  const heartbeat = createPeriodicTask("Renewing the leases of webhooks", intervalMs, log, beat);
 
   return {
-    async poll() {
-      if (performance.now() >= renewedAt + leaseMs / 5) await renew();
-      const active = new Map(
-        (await listActiveWebhooks(db, workerId)).map((webhook) => [webhook.key, webhook]),
-      );
-      const share =
-        active.size === 0 ? 0 : Math.ceil(active.size / Math.max(await countDeliveryWorkers(db), 1));
-      let kept = 0;
-      for (const [key, dispatcher] of dispatchers) {
-        const webhook = active.get(key);
-        if (webhook === undefined || kept >= share) dispatcher.stop();
-        else dispatcher.poll(webhook.revision, webhook.hasDue);
-        if (!dispatcher.isStopping) kept += 1;
-      }
-      if (kept >= share) return;
-      const claim = { owner: workerId, leaseMs, limit: share - kept };
-      for (const lease of await claimWebhooks(db, claim, [...dispatchers.keys()])) {
-        const done = run(lease).finally(() => running.delete(done));
-        running.add(done);
-      }
+    wake,
+    expect,
+    sweep: sweeping.wake,
+    async run(signal) {
+      const drained = new AbortController();
+      const draining = [heartbeat, ...recorder.tasks].map((task) => task.run(drained.signal));
+      await Promise.all([sweeping.run(signal), reader.task.run(signal)]);
+      await stop();
+      drained.abort();
+      await Promise.all(draining);
     },
-    wake: (key) => dispatchers.get(key)?.wake(),
-    async stop(drainMs) {
-      const deadline = setTimeout(abortAll, drainMs);
-      for (const dispatcher of dispatchers.values()) dispatcher.stop();
-      await Promise.all(running);
-      clearTimeout(deadline);
-      clearTimeout(expiry);
-      await signOff(db, workerId).catch((error: unknown) =>
-        log.debug("The worker did not sign off", { error }),
-      );
+    get error() {
+      return sweeping.error ?? reader.task.error;
     },
     get problems() {
-      return [...dispatchers.values()].flatMap(({ problem }) => problem ?? []);
+      return [
+        ...[...dispatchers.values()].flatMap(({ state }) =>
+          state.name === "unsignable" ? state.problem : [],
+        ),
+        ...[heartbeat, ...recorder.tasks].flatMap(({ error }) => error ?? []),
+      ];
     },
   };
 }

@@ -3,8 +3,9 @@ import { afterAttempt } from "#core/deliveries/delivery.ts";
 import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
-import { type DispatchReport, type DispatchState } from "#postgres/deliveries/dispatch.ts";
+import { type HealthReport } from "#postgres/deliveries/dispatch.ts";
 import { type DueDelivery } from "#postgres/deliveries/due.ts";
+import { type DispatchState } from "#postgres/deliveries/leases.ts";
 import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { createEndpoint, type Sending } from "#webhooks/endpoint.ts";
@@ -45,8 +46,12 @@ export interface Sender {
   /** Aborts the requests in flight. They produce no update, so their deliveries are sent again. */
   abort(): void;
   readonly inFlight: number;
+  /** The circuit or a Retry-After header forbids requests for now. That is stored, so it outlasts the lease. */
+  readonly isOnHold: boolean;
+  /** The rate limit forbids requests for now. Only this sender knows that. */
+  readonly isPacing: boolean;
   /** The state to store with the next updates. */
-  report(): Omit<DispatchReport, "updates">;
+  report(): HealthReport;
 }
 
 export interface SenderEvents {
@@ -148,6 +153,12 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     },
     get inFlight() {
       return inFlight.size;
+    },
+    get isOnHold() {
+      return (current.health.circuit.holdUntil ?? 0) > Date.now();
+    },
+    get isPacing() {
+      return pacer.waitMs(performance.now()) > 0;
     },
     report() {
       const { subscription, health, tracker } = current;

@@ -1,8 +1,10 @@
+import { takeFirst } from "./take-first.ts";
+
 /** A worker's bounded share of connections for one lane. */
 export interface SlotPool {
   /**
    * Whether a webhook that already holds `held` slots may take more. If not, `onFree` is called once, when slots are
-   * released. A webhook may hold only as many slots as remain free, so a few stuck endpoints cannot take them all.
+   * released and it is among the longest waiting. A webhook may hold only as many slots as remain free, so a few stuck endpoints cannot take them all.
    */
   isAvailable(held: number, onFree: () => void): boolean;
   acquire(slots: number): void;
@@ -13,6 +15,9 @@ export interface SlotPool {
 /** A request takes one slot for each of these in its payload, so the pool also limits memory. */
 const SLOT_BYTES = 256 * 1024;
 
+/** Waking every waiting webhook after every request would cost more than the requests. */
+const WOKEN_AT_ONCE = 8;
+
 /** The slots that a request with this payload takes. */
 export function slotsFor(payloadBytes: number): number {
   return Math.max(1, Math.ceil(payloadBytes / SLOT_BYTES));
@@ -21,7 +26,7 @@ export function slotsFor(payloadBytes: number): number {
 /** @param reserved every webhook may hold this many slots, even if the pool is exhausted. */
 export function createSlotPool(capacity: number, reserved: number): SlotPool {
   let used = 0;
-  let waiting = new Set<() => void>();
+  const waiting = new Set<() => void>();
   return {
     get used() {
       return used;
@@ -36,11 +41,8 @@ export function createSlotPool(capacity: number, reserved: number): SlotPool {
     },
     release(slots) {
       used -= slots;
-      if (waiting.size === 0) return;
-      // In order of arrival. Those that still get nothing join the new set in the same order.
-      const woken = waiting;
-      waiting = new Set();
-      for (const onFree of woken) onFree();
+      // In order of arrival. Those that still get nothing join the end again.
+      for (const onFree of takeFirst(waiting, WOKEN_AT_ONCE)) onFree();
     },
   };
 }

@@ -117,4 +117,5 @@ export const notices = schema.table(
 export const deliveryWorkers = schema.table("worker", {
   name: text().primaryKey(),
   aliveUntil: timestampMicros("alive_until").notNull(),
+  leasesOnDemand: boolean("leases_on_demand").notNull().default(false),
 });

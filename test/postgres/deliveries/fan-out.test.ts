@@ -3,8 +3,10 @@ import { describe, expect, it } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { applyRetention, cancelDeleted } from "#postgres/deliveries/cleanup.ts";
-import { claimWebhooks, recordDispatch } from "#postgres/deliveries/dispatch.ts";
+import { recordDispatches } from "#postgres/deliveries/dispatch.ts";
 import { readDue } from "#postgres/deliveries/due.ts";
+import { claimQueues } from "#postgres/deliveries/leases.ts";
+import { FRONT } from "#postgres/deliveries/position.ts";
 import { listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
 import { CLOSED_CIRCUIT } from "#core/deliveries/circuit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
@@ -163,13 +165,13 @@ describe("recording attempts", () => {
     const key = await subscribe({ destination: { kind: "webhook" } as never });
     await store(event("a", 0));
     const claim = async (owner: string) =>
-      (await claimWebhooks(suite.db, { owner, leaseMs: 0, limit: 1 }, []))[0]!;
+      (await claimQueues(suite.db, { workerId: owner, leaseMs: 0 }, [key]))[0]!.lease;
     const lease = await claim("first");
-    const [delivery] = (await readDue(suite.db.pool, key, 10)).ready;
+    const [delivery] = (await readDue(suite.db.pool, [{ key, limit: 10, from: FRONT, skip: [] }]))[0]!.ready;
     const report = (time: bigint, attemptCount: number) => ({
-      revision: 1,
-      circuit: CLOSED_CIRCUIT,
-      lane: "FAST" as const,
+      lease,
+      release: false,
+      health: { revision: 1, circuit: CLOSED_CIRCUIT, lane: "FAST" as const },
       updates: [
         {
           delivery: { ...delivery!, attemptCount },
@@ -179,10 +181,12 @@ describe("recording attempts", () => {
       ],
     });
 
-    for (const _ of ["once", "again"])
-      expect(await recordDispatch(suite.db, lease, report(1n, 0))).toBe(true);
+    const record = async (time: bigint, attemptCount: number) =>
+      (await recordDispatches(suite.db, [report(time, attemptCount)], { leaseMs: 0, wait: true })).has(key);
+
+    for (const _ of ["once", "again"]) expect(await record(1n, 0)).toBe(true);
     await claim("second");
-    expect(await recordDispatch(suite.db, lease, report(2n, 1))).toBe(false);
+    expect(await record(2n, 1)).toBe(false);
     expect(await rowsOf(key)).toMatchObject([{ attemptCount: 1 }]);
     expect((await readAttempts(suite.db, [delivery!.id])).get(delivery!.id)).toHaveLength(1);
   });

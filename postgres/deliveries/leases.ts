@@ -1,0 +1,206 @@
+import { type Circuit } from "#core/deliveries/circuit.ts";
+import { type Lane } from "#core/deliveries/lane.ts";
+import { type Subscription } from "#core/subscriptions/subscription.ts";
+
+import { count, eq, gt, sql } from "../db/drizzle.ts";
+import { type Lease } from "../db/lease.ts";
+import { orm } from "../db/orm.ts";
+import { type Database } from "../db/pool.ts";
+import { deliveryWorkers } from "../schema/tables/deliveries.ts";
+import { micros, type QueuePosition } from "./position.ts";
+
+// A worker leases a whole webhook subscription, so its in-flight count, rate and circuit are local to that worker. These
+// are the leases of db/lease.ts, as prepared statements, because a quiet webhook needs one for every delivery.
+
+/** A worker's lease on a subscription. Its id is the subscription's key. */
+export type QueueLease = Lease<number>;
+
+/** A subscription with the state that its dispatcher keeps. */
+export interface DispatchState {
+  readonly subscription: Subscription;
+  readonly circuit: Circuit | null;
+  readonly lane: Lane;
+}
+
+/** SQL: the end of a lease that starts now and lasts as many milliseconds as the parameter says. */
+export function leaseEnd(parameter: string): string {
+  return `(clock_timestamp() + ${parameter}::float8 * interval '1 ms')`;
+}
+
+/** SQL: whether the row `queue` is held under one of the leases whose keys and epochs are $1 and $2. */
+export const IS_HELD = `queue.subscription = any($1::int4[]) and queue.owner is not null
+  and (queue.subscription, queue.epoch) in (select * from unnest($1::int4[], $2::int8[]) offset 0)`;
+
+/** The values of $1 and $2 for {@link IS_HELD}. */
+export function leaseParameters(leases: readonly QueueLease[]): [number[], bigint[]] {
+  return [leases.map(({ id }) => id), leases.map(({ epoch }) => epoch)];
+}
+
+const IS_ACTIVE_WEBHOOK = `deleted_at is null and state = 'ACTIVE' and destination ->> 'kind' <> 'pull'`;
+
+// $1 is the worker, $2 the length of a lease, and $3 the worker's time, by which holds are measured. A lease that
+// outlasts a fresh one was written before the clock went back, so it counts as expired.
+const IS_CLAIMABLE = `
+  (owner = $1 or lease_until is null or lease_until not between clock_timestamp() and ${leaseEnd("$2")})
+  and coalesce((circuit ->> 'holdUntil')::float8, 0) <= $3
+  and (select ${IS_ACTIVE_WEBHOOK} from delivery.subscription where key = queue.subscription)`;
+
+const SUBSCRIPTION_COLUMNS =
+  "key, id, uid, revision, description, filter, ordered, retry, destination, state, secrets";
+
+type StateRow = Subscription & Omit<DispatchState, "subscription">;
+
+// Each step of the recursion jumps to the next subscription in delivery_due_idx, so idle subscriptions cost nothing.
+const SWEEP = `
+with recursive front as (
+  (select subscription, due_at, position from delivery.delivery where due_at is not null
+    order by subscription, due_at, position limit 1)
+  union all
+  select next.* from front, lateral (
+    select subscription, due_at, position from delivery.delivery where due_at is not null and subscription > front.subscription
+    order by subscription, due_at, position limit 1
+  ) as next
+)
+select
+  array(select name from delivery.worker where leases_on_demand and alive_until > now()) as workers,
+  coalesce(json_agg(json_build_array(
+    subscription, (select revision from delivery.subscription where key = subscription), ${micros("due_at")}::text, position::text
+  )), '[]') as due,
+  date_part('epoch', clock_timestamp() - statement_timestamp()) * 1000 as "elapsedMs"
+from front
+where due_at <= now()
+  and (select owner = $1 or ${IS_CLAIMABLE} from delivery.queue where queue.subscription = front.subscription)`;
+
+/** Who asks, and how long its leases last. */
+export interface Claimant {
+  readonly workerId: string;
+  readonly leaseMs: number;
+}
+
+/** A queue that has a due delivery. */
+export interface DueQueue {
+  readonly key: number;
+  readonly revision: number;
+  /** Its first due delivery. */
+  readonly front: QueuePosition;
+}
+
+/** What a pass over all unfinished work found. */
+export interface Sweep {
+  /** The live workers that divide the webhooks among themselves. */
+  readonly workers: readonly string[];
+  /** The due queues that the worker holds or could claim. */
+  readonly due: readonly DueQueue[];
+  /** How long PostgreSQL worked on it. */
+  readonly elapsedMs: number;
+}
+
+/** Looks at the front of every queue that has unfinished deliveries. */
+export async function sweepQueues(db: Database, { workerId, leaseMs }: Claimant): Promise<Sweep> {
+  const { rows } = await db.pool.query<Omit<Sweep, "due"> & { due: [number, number, string, string][] }>({
+    name: "deliveries.sweep",
+    text: SWEEP,
+    values: [workerId, leaseMs, Date.now()],
+  });
+  const due = rows[0]!.due.map(([key, revision, time, position]) => ({
+    key,
+    revision,
+    front: { time: BigInt(time), position: BigInt(position) },
+  }));
+  return { ...rows[0]!, due };
+}
+
+const CLAIM = `
+with claimed as (
+  update delivery.queue set owner = $1, epoch = epoch + 1, lease_until = ${leaseEnd("$2")}
+  where subscription = any(array(
+    select subscription from delivery.queue
+    where subscription = any((select $4::int4[])::int4[]) and ${IS_CLAIMABLE} and (
+      select due_at <= now() from delivery.delivery where subscription = queue.subscription and due_at is not null
+      order by due_at limit 1)
+    for no key update skip locked))
+  returning subscription, epoch, circuit, lane
+)
+select epoch, circuit, lane, found.* from claimed, lateral (
+  select ${SUBSCRIPTION_COLUMNS} from delivery.subscription where key = claimed.subscription offset 0
+) as found`;
+
+/**
+ * Leases those of these subscriptions that are active webhooks, have a due delivery, are not on hold, and are not held by
+ * another worker. It fences their previous holders, and skips locked queues.
+ */
+export async function claimQueues(
+  db: Database,
+  { workerId, leaseMs }: Claimant,
+  keys: readonly number[],
+): Promise<readonly { readonly lease: QueueLease; readonly state: DispatchState }[]> {
+  const { rows } = await db.pool.query<StateRow & { epoch: string }>({
+    name: "deliveries.claim",
+    text: CLAIM,
+    values: [workerId, leaseMs, Date.now(), keys],
+  });
+  return rows.map(({ epoch, ...row }) => ({
+    lease: { id: row.key, epoch: BigInt(epoch) },
+    state: toState(row),
+  }));
+}
+
+const LOAD = `
+select circuit, lane, found.* from delivery.queue, lateral (
+  select ${SUBSCRIPTION_COLUMNS} from delivery.subscription where key = queue.subscription and ${IS_ACTIVE_WEBHOOK} offset 0
+) as found where ${IS_HELD}`;
+
+/** Reads leased subscriptions again, by key. Those whose lease is lost or that are no longer active are absent. */
+export async function reloadQueues(
+  db: Database,
+  leases: readonly QueueLease[],
+): Promise<ReadonlyMap<number, DispatchState>> {
+  const { rows } = await db.pool.query<StateRow>(LOAD, leaseParameters(leases));
+  return new Map(rows.map((row) => [row.key, toState(row)]));
+}
+
+function toState({ circuit, lane, ...subscription }: StateRow): DispatchState {
+  return { subscription, circuit, lane };
+}
+
+const RENEW = `
+update delivery.queue set lease_until = ${leaseEnd("$3")}
+where subscription = any(array(select subscription from delivery.queue where ${IS_HELD} for no key update skip locked))
+returning subscription as key, (select revision from delivery.subscription where key = queue.subscription)`;
+
+/**
+ * Renews leases without waiting for the pool or for a lock, so it skips locked queues. Returns the revision of each
+ * renewed subscription, by key.
+ */
+export async function renewQueues(
+  db: Database,
+  leases: readonly QueueLease[],
+  leaseMs: number,
+): Promise<ReadonlyMap<number, number>> {
+  const values = [...leaseParameters(leases), leaseMs];
+  const { rows } = await db.probes.query<{ key: number; revision: number }>(RENEW, values);
+  return new Map(rows.map(({ key, revision }) => [key, revision]));
+}
+
+const ANNOUNCE = `
+insert into delivery.worker (name, alive_until, leases_on_demand) values ($1, ${leaseEnd("$2")}, true)
+on conflict (name) do update set alive_until = excluded.alive_until`;
+
+/** Announces that a worker is alive for the length of a lease, without waiting for the pool. */
+export async function announceWorker(db: Database, { workerId, leaseMs }: Claimant): Promise<void> {
+  await db.probes.query({ name: "deliveries.announce", text: ANNOUNCE, values: [workerId, leaseMs] });
+}
+
+/** Removes a stopping worker, so that the others take its share at once. */
+export async function signOff(db: Database, worker: string): Promise<void> {
+  await orm(db.probes).delete(deliveryWorkers).where(eq(deliveryWorkers.name, worker));
+}
+
+/** The number of live workers that have the deliver role. */
+export async function countDeliveryWorkers(db: Database): Promise<number> {
+  const [row] = await orm(db.pool)
+    .select({ count: count() })
+    .from(deliveryWorkers)
+    .where(gt(deliveryWorkers.aliveUntil, sql`now()`));
+  return row!.count;
+}

@@ -1,0 +1,62 @@
+import { type Database } from "#postgres/db/pool.ts";
+import { announceWorker, type Claimant, renewQueues } from "#postgres/deliveries/leases.ts";
+import { announceSubscriptionChange } from "#postgres/deliveries/wakeups.ts";
+
+import { type Dispatcher } from "./dispatcher.ts";
+import { type Recorder } from "./recorder.ts";
+
+export interface HeartbeatOptions extends Claimant {
+  readonly db: Database;
+  readonly dispatchers: ReadonlyMap<number, Dispatcher>;
+  readonly recorder: Recorder;
+  readonly isStopping: () => boolean;
+}
+
+/** The heartbeat's connection has a short statement timeout. */
+const LEASES_PER_STATEMENT = 500;
+
+/**
+ * Returns the step that announces the worker, renews the leases that are in use and gives up the idle ones. It waits for
+ * neither the pool nor a lock, so no load can starve it. Call it at least five times in the length of a lease.
+ */
+export function createHeartbeat(options: HeartbeatOptions): () => Promise<void> {
+  const { db, leaseMs, dispatchers, recorder, isStopping } = options;
+  const renewAfterMs = leaseMs / 5;
+  /** Keeping an idle lease for a moment saves a claim for each of a webhook's deliveries. */
+  const keepIdleMs = leaseMs / 3;
+  let announcedAt = -Infinity;
+
+  async function announce(): Promise<void> {
+    const startedAt = performance.now();
+    if (isStopping() || startedAt < announcedAt + renewAfterMs) return;
+    await announceWorker(db, options);
+    // The other workers divide the webhooks again.
+    if (startedAt > announcedAt + leaseMs) announceSubscriptionChange(db);
+    announcedAt = startedAt;
+  }
+
+  async function renew(busy: readonly Dispatcher[]): Promise<void> {
+    const startedAt = performance.now();
+    const leases = busy.map(({ lease }) => lease);
+    const revisions = await renewQueues(db, leases, leaseMs);
+    for (const dispatcher of busy) {
+      const revision = revisions.get(dispatcher.lease.id);
+      // The recorder can wait for a locked queue, and finds out if the lease is lost.
+      if (revision === undefined) recorder.record(dispatcher, true);
+      else dispatcher.renewed(startedAt, revision);
+    }
+  }
+
+  return async () => {
+    const busy: Dispatcher[] = [];
+    for (const dispatcher of dispatchers.values()) {
+      // Time alone can change a lane, and a free slot wakes only a few of those that wait.
+      dispatcher.advance();
+      const ageMs = performance.now() - dispatcher.renewedAt;
+      if (!dispatcher.isIdle && ageMs >= renewAfterMs) busy.push(dispatcher);
+      else if (ageMs >= keepIdleMs) dispatcher.drain();
+    }
+    await announce();
+    while (busy.length > 0) await renew(busy.splice(0, LEASES_PER_STATEMENT));
+  };
+}

@@ -1,0 +1,103 @@
+import { type Database } from "#postgres/db/pool.ts";
+import { type DueBatch, readDue } from "#postgres/deliveries/due.ts";
+import {
+  type Claimant,
+  claimQueues,
+  type DispatchState,
+  type QueueLease,
+  reloadQueues,
+} from "#postgres/deliveries/leases.ts";
+import { type Logger } from "#runtime/log.ts";
+
+import { type PeriodicTask } from "../periodic.ts";
+import { type Admission } from "./admission.ts";
+import { createBatchTask } from "./batch-task.ts";
+import { type Dispatcher } from "./dispatcher.ts";
+import { takeFirst } from "./take-first.ts";
+
+export interface ReaderOptions extends Claimant {
+  readonly db: Database;
+  readonly admission: Admission;
+  readonly log: Logger;
+  /** Whether the worker still wants to lease this subscription. */
+  readonly wants: (key: number) => boolean;
+  readonly onClaimed: (lease: QueueLease, state: DispatchState, claimedAt: number) => void;
+}
+
+/** Leases queues and reads their due deliveries, many with each statement, in the order in which they were requested. */
+export interface Reader {
+  readonly task: PeriodicTask;
+  /** Leases a subscription if it has due deliveries. */
+  claim(key: number): void;
+  /** Reads the subscription if the dispatcher is loading, and otherwise its deliveries. */
+  read(dispatcher: Dispatcher): void;
+}
+
+const QUEUES_PER_STATEMENT = 100;
+/** The queues of a statement share these equally. */
+const ROWS_PER_STATEMENT = 800;
+
+export function createReader(options: ReaderOptions): Reader {
+  const { db, admission, log, wants, onClaimed } = options;
+  const toClaim = new Set<number>();
+  const toReload = new Set<Dispatcher>();
+  const toRead = new Set<Dispatcher>();
+
+  // After a failure, the next sweep finds these queues again.
+  async function claim(): Promise<void> {
+    const keys = takeFirst(toClaim, QUEUES_PER_STATEMENT).filter(wants);
+    if (keys.length === 0) return;
+    const startedAt = performance.now();
+    for (const { lease, state } of await claimQueues(db, options, keys)) onClaimed(lease, state, startedAt);
+  }
+
+  async function reload(): Promise<void> {
+    const loading = [...toReload].slice(0, QUEUES_PER_STATEMENT);
+    if (loading.length === 0) return;
+    const leases = loading.map(({ lease }) => lease);
+    const states = await reloadQueues(db, leases);
+    for (const dispatcher of loading) {
+      toReload.delete(dispatcher);
+      dispatcher.configure(states.get(dispatcher.lease.id));
+    }
+  }
+
+  async function read(): Promise<void> {
+    const dispatchers = takeFirst(toRead, QUEUES_PER_STATEMENT);
+    const share = Math.floor(ROWS_PER_STATEMENT / dispatchers.length);
+    const reads = dispatchers.flatMap((dispatcher) => {
+      const request = dispatcher.beginRead(share);
+      return request === undefined ? [] : { dispatcher, request };
+    });
+    if (reads.length === 0) return;
+    const requests = reads.map(({ request }) => request);
+    let batches: readonly DueBatch[] = [];
+    try {
+      batches = await readDue(db.pool, requests);
+    } finally {
+      // In reverse, so that the queues that large payloads cut off ask first for the next read.
+      for (const [index, { dispatcher }] of [...reads.entries()].toReversed())
+        dispatcher.endRead(batches[index]);
+    }
+  }
+
+  const task = createBatchTask("Reading due deliveries", log, async () => {
+    if (!admission.hasRoom) return false;
+    await claim();
+    await reload();
+    await read();
+    return toClaim.size + toReload.size + toRead.size > 0;
+  });
+
+  return {
+    task,
+    claim(key) {
+      toClaim.add(key);
+      task.wake();
+    },
+    read(dispatcher) {
+      (dispatcher.state.name === "loading" ? toReload : toRead).add(dispatcher);
+      task.wake();
+    },
+  };
+}

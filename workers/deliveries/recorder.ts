@@ -1,0 +1,103 @@
+import { classify } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { type DispatchReport, recordDispatches } from "#postgres/deliveries/dispatch.ts";
+import { type Logger } from "#runtime/log.ts";
+
+import { type PeriodicTask } from "../periodic.ts";
+import { createBatchTask } from "./batch-task.ts";
+import { type Dispatcher } from "./dispatcher.ts";
+import { takeFirst } from "./take-first.ts";
+
+/** Records what the dispatchers report, many in each transaction, and so renews or gives up their leases. */
+export interface Recorder {
+  readonly tasks: readonly PeriodicTask[];
+  /** An urgent request joins the next transaction. The others collect for a moment. */
+  record(dispatcher: Dispatcher, isUrgent: boolean): void;
+}
+
+interface Entry {
+  readonly dispatcher: Dispatcher;
+  readonly report: DispatchReport;
+}
+
+const COLLECT_MS = 250;
+/** Collecting ends early at this many requests, of which each outcome makes one. */
+const COLLECT_COUNT = 500;
+const MAX_UPDATES = 2_000;
+const MAX_QUEUES = 1_000;
+
+export function createRecorder(db: Database, leaseMs: number, log: Logger): Recorder {
+  const waiting = new Set<Dispatcher>();
+  // A queue that stays locked, or whose report fails, gets a transaction of its own, so that it holds up no other.
+  const troubled = new Set<Dispatcher>();
+  const skippedOnce = new WeakSet<Dispatcher>();
+  let collecting: NodeJS.Timeout | undefined;
+  let collected = 0;
+
+  /** Returns the dispatchers whose queue was locked or whose lease is lost. */
+  async function commit(entries: readonly Entry[], wait: boolean): Promise<readonly Dispatcher[]> {
+    const startedAt = performance.now();
+    const reports = entries.map(({ report }) => report);
+    const revisions = await recordDispatches(db, reports, { leaseMs, wait }).catch((error: unknown) => {
+      const retryIn = wait || classify(error) !== "unavailable" ? troubled : waiting;
+      for (const { dispatcher, report } of entries) {
+        dispatcher.endRecord(report, false);
+        // The lease runs out by itself, so a stopping worker need not wait for the database.
+        if (report.release && report.updates.length === 0) dispatcher.close();
+        else retryIn.add(dispatcher);
+      }
+      alone.wake();
+      throw error;
+    });
+    return entries.flatMap(({ dispatcher, report }) => {
+      const revision = revisions.get(report.lease.id);
+      dispatcher.endRecord(report, revision !== undefined);
+      if (revision === undefined) return dispatcher;
+      dispatcher.renewed(startedAt, revision);
+      skippedOnce.delete(dispatcher);
+      return [];
+    });
+  }
+
+  const together = createBatchTask("Recording delivery attempts", log, async () => {
+    clearTimeout(collecting);
+    [collecting, collected] = [undefined, 0];
+    const entries: Entry[] = [];
+    let room = MAX_UPDATES;
+    for (const dispatcher of waiting) {
+      if (room <= 0 || entries.length === MAX_QUEUES) break;
+      waiting.delete(dispatcher);
+      const report = troubled.has(dispatcher) ? undefined : dispatcher.beginRecord(room);
+      if (report === undefined) continue;
+      entries.push({ dispatcher, report });
+      room -= report.updates.length;
+    }
+    if (entries.length === 0) return false;
+    const isFull = room <= 0 || waiting.size > 0;
+    const skipped = await commit(entries, false);
+    for (const dispatcher of skipped) {
+      (skippedOnce.has(dispatcher) ? troubled : waiting).add(dispatcher);
+      skippedOnce.add(dispatcher);
+    }
+    if (troubled.size > 0) alone.wake();
+    return isFull || skipped.length > 0;
+  });
+
+  const alone = createBatchTask("Recording the delivery attempts of one webhook", log, async () => {
+    for (const dispatcher of takeFirst(troubled, 1)) {
+      const report = dispatcher.beginRecord(MAX_UPDATES);
+      if (report !== undefined) for (const lost of await commit([{ dispatcher, report }], true)) lost.close();
+    }
+    return troubled.size > 0;
+  });
+
+  return {
+    tasks: [together, alone],
+    record(dispatcher, isUrgent) {
+      waiting.add(dispatcher);
+      collected += 1;
+      if (isUrgent || collected >= COLLECT_COUNT) together.wake();
+      else collecting ??= setTimeout(together.wake, COLLECT_MS);
+    },
+  };
+}
