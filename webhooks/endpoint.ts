@@ -78,9 +78,11 @@ export function createEndpoint({
     const sent = result.then(({ status, headers: responseHeaders, preview, error }): Sent => {
       const retryAfter = [responseHeaders?.["retry-after"]].flat()[0];
       const { outcome, retryAfterMs } = classifyResponse({ status, retryAfter }, retryStatuses, Date.now());
+      const isRedirect = status !== undefined && status >= 300 && status < 400;
+      const location = isRedirect ? [responseHeaders?.["location"]].flat()[0] : undefined;
       const [time, durationMs] = [BigInt(now) * 1_000n, performance.now() - started];
       return {
-        attempt: { time, durationMs, outcome, httpStatus: status, responsePreview: preview, error },
+        attempt: { time, durationMs, outcome, httpStatus: status, responsePreview: preview, location, error },
         retryAfterMs,
       };
     });

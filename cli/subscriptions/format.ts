@@ -34,7 +34,7 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
     ...destinationOf(subscription),
     ["Ordered", subscription.ordered && "yes"],
     ["Retry delays", delaysOf(subscription)],
-    ["Retry statuses", retry?.retryStatuses.join(", ")],
+    ["Retry statuses", retry?.retryAllStatuses ? "every 4xx but 410" : retry?.retryStatuses.join(", ")],
     ["State", health && nameOf(SubscriptionState, subscription.state)],
     [
       "Disabled",

@@ -27,6 +27,7 @@ export interface Settings extends HeaderOptions {
   readonly ordered?: true;
   readonly retryDelays?: readonly number[];
   readonly retryStatuses?: readonly number[];
+  readonly retryAllStatuses?: boolean;
   readonly removeHeader?: readonly string[];
   readonly format?: string;
   readonly signature?: string;
@@ -45,6 +46,7 @@ const PATHS: Readonly<Record<Exclude<keyof Settings, "pull">, string>> = {
   ordered: "ordered",
   retryDelays: "retry.delays",
   retryStatuses: "retry.retry_statuses",
+  retryAllStatuses: "retry.retry_all_statuses",
   webhook: "webhook.url",
   header: "webhook.headers",
   headerEnv: "webhook.headers",
@@ -76,6 +78,7 @@ export function addSettings(command: WeirCommand): WeirCommand {
       "4xx statuses to retry instead of failing, such as 401,404",
       listOf(integer(400, 499)),
     )
+    .option("--retry-all-statuses", "retry every 4xx status but 410")
     .option(
       "--header <name:value>",
       "send this header; other users can see command lines (repeatable)",
@@ -139,7 +142,11 @@ export async function toSubscription(
     throw new UsageError(`--${flag} does not apply to a ${kind} subscription.`);
   }
   const { filter = "", description = "", ordered = false, retryDelays = [], retryStatuses = [] } = settings;
-  const retry = { delays: retryDelays.map(fromMillis), retryStatuses: [...retryStatuses] };
+  const retry = {
+    delays: retryDelays.map(fromMillis),
+    retryStatuses: [...retryStatuses],
+    retryAllStatuses: settings.retryAllStatuses ?? false,
+  };
   const common = { filter, description, ordered, retry };
   if (kind === "pull") {
     const { lease, coalesce = false } = settings;

@@ -58,6 +58,7 @@ export function define(command: WeirCommand): void {
   );
   handle(
     addSettings(add("update", "Change the given settings, and keep the others"))
+      .option("--no-retry-all-statuses", "retry only the 4xx statuses of --retry-statuses")
       .option("--no-handshake", "stop asking for consent")
       .option("--remove-header <name>", "stop sending this header (repeatable)", repeated),
     EXPOSE_SCOPES,

@@ -65,13 +65,14 @@ export function messagesOf(
 
 /** The `weir.subscription.*` event for something that happened at `timeMs`, in milliseconds since 1970. */
 export function toSubscriptionEvent(
-  { id, kind, subscription, reason }: SubscriptionEvent,
+  { id, kind, subscription, reason, count }: SubscriptionEvent,
   timeMs: number,
 ): CloudEvent {
   const subject = formatSubscriptionName(subscription);
   return toEvent({ id, type: SUBSCRIPTION_EVENT_PREFIX + kind, subject }, timeMs, {
     subscription: subject,
     reason,
+    count,
   });
 }
 

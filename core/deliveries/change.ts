@@ -14,7 +14,9 @@ export interface DeliveryChange {
   /** The time from the change to the next attempt. */
   readonly delayMs?: number | undefined;
   /** The attempt that caused the change. Its `time` is in milliseconds since 1970. */
-  readonly attempt?: (Omit<Attempt, "time" | "responsePreview"> & { readonly time: number }) | undefined;
+  readonly attempt?:
+    | (Omit<Attempt, "time" | "responsePreview" | "location"> & { readonly time: number })
+    | undefined;
 }
 
 /** Something that happened to a subscription, as it waits to be published to the events topic. It must survive JSON. */
@@ -22,8 +24,10 @@ export interface SubscriptionEvent {
   /** The CloudEvent id, fixed here so that a second publication is a duplicate. */
   readonly id: string;
   /** The end of the type, after `weir.subscription.`. */
-  readonly kind: "disabled" | "circuit_opened";
+  readonly kind: "disabled" | "circuit_opened" | "delivery_failed" | "recovered";
   /** The id of the subscription. */
   readonly subscription: string;
   readonly reason: string;
+  /** For delivery_failed: how many deliveries have failed since the last such event. */
+  readonly count?: number | undefined;
 }

@@ -4,53 +4,71 @@ import { type Circuit, type CircuitInput, CLOSED_CIRCUIT, nextCircuit } from "./
 
 const SETTINGS = { probeDelayMs: 30_000, maxProbeDelayMs: 300_000 };
 
-function after(circuit: Circuit, ...inputs: Partial<CircuitInput>[]): Circuit {
-  const defaults = { delivery: "1", outcome: "RETRYABLE", probe: false, mayOpen: true } as const;
+function after(circuit: Circuit, ...inputs: (Partial<CircuitInput> & { now?: number })[]): Circuit {
+  const defaults = { outcome: "RETRYABLE", probe: false, position: 1, isFirst: true, mayOpen: true } as const;
   return inputs.reduce<Circuit>(
-    (current, input) => nextCircuit(current, { ...defaults, ...input }, SETTINGS, 0),
+    (current, { now = 0, ...input }) => nextCircuit(current, { ...defaults, ...input }, SETTINGS, now),
     circuit,
   );
 }
 
-const FIVE_FAILURES = [{}, {}, {}, {}, { delivery: "2" }];
-const OPEN = after(CLOSED_CIRCUIT, ...FIVE_FAILURES);
-const SUCCESSFUL_PROBE = { outcome: "SUCCEEDED", probe: true } as const;
+const times = (count: number, input: Partial<CircuitInput> = {}) =>
+  Array.from({ length: count }, () => input);
+const OPEN = after(CLOSED_CIRCUIT, ...times(5));
+const OUTAGE = after(CLOSED_CIRCUIT, ...times(50));
+const THROTTLED = { outcome: "THROTTLED", retryAfterMs: 1_000 } as const;
 
 describe("a circuit", () => {
-  it("opens after five consecutive failures of at least two deliveries", () => {
-    expect(after(CLOSED_CIRCUIT, ...FIVE_FAILURES.slice(1)).state).toBe("CLOSED");
+  it("opens after five first attempts have failed in a row", () => {
+    expect(after(CLOSED_CIRCUIT, ...times(4)).state).toBe("CLOSED");
     expect(OPEN).toMatchObject({ state: "OPEN", holdUntil: 30_000, unavailableSince: 0 });
   });
 
-  it("is not opened by one bad event, by failures between successes, or by Weir's own events", () => {
-    expect(after(CLOSED_CIRCUIT, ...Array(20).fill({})).state).toBe("CLOSED");
-    expect(after(CLOSED_CIRCUIT, {}, { outcome: "SUCCEEDED" }, ...FIVE_FAILURES.slice(1)).state).toBe(
-      "CLOSED",
-    );
-    expect(after(CLOSED_CIRCUIT, ...FIVE_FAILURES.map((input) => ({ ...input, mayOpen: false }))).state).toBe(
-      "CLOSED",
-    );
+  it("is not opened by retries, by failures between successes, or by Weir's own events", () => {
+    expect(after(CLOSED_CIRCUIT, ...times(4), ...times(20, { isFirst: false })).state).toBe("CLOSED");
+    expect(after(CLOSED_CIRCUIT, {}, { outcome: "SUCCEEDED" }, ...times(4)).state).toBe("CLOSED");
+    expect(after(CLOSED_CIRCUIT, ...times(5, { mayOpen: false })).state).toBe("CLOSED");
   });
 
   it("doubles the wait after each failed probe, up to the limit", () => {
-    const waits = [1, 2, 3, 4, 5].map(
-      (probes) => after(OPEN, ...Array(probes).fill({ probe: true })).holdUntil,
-    );
+    const waits = [1, 2, 3, 4, 5].map((probes) => after(OUTAGE, ...times(probes, { probe: true })).holdUntil);
     expect(waits).toEqual([60_000, 120_000, 240_000, 300_000, 300_000]);
   });
 
-  it("closes after two successful probes in a row", () => {
-    expect(after(OPEN, SUCCESSFUL_PROBE).state).toBe("HALF_OPEN");
-    expect(after(OPEN, SUCCESSFUL_PROBE, { probe: true }, SUCCESSFUL_PROBE).state).toBe("HALF_OPEN");
-    expect(after(OPEN, SUCCESSFUL_PROBE, SUCCESSFUL_PROBE).state).toBe("CLOSED");
+  it("makes only retries wait longer, until more than a dozen deliveries have failed", () => {
+    const few = after(OPEN, ...times(7, { probe: true }), { probe: true, isFirst: false });
+    expect(few).toMatchObject({ holdUntil: 30_000, retriesHeldUntil: 60_000 });
+    expect(after(few, { probe: true }).holdUntil).toBe(120_000);
   });
 
-  it("counts Retry-After as unavailable, and any 2xx resets that clock", () => {
-    const throttled = after(CLOSED_CIRCUIT, { outcome: "THROTTLED", pauseMs: 9_000 });
+  it.each([true, false])("closes after any success (probe: %s)", (probe) => {
+    const { state, holdUntil, unavailableSince } = after(OUTAGE, { outcome: "SUCCEEDED", probe });
+    expect([state, holdUntil, unavailableSince]).toEqual(["CLOSED", undefined, undefined]);
+  });
+
+  it("lets the backlog behind a successful probe fail, but not without end", () => {
+    const closed = after(OUTAGE, { outcome: "SUCCEEDED", probe: true, position: 5_000 });
+    expect(after(closed, ...times(999)).state).toBe("CLOSED");
+    expect(after(closed, ...times(1_000)).state).toBe("OPEN");
+    expect(after(closed, ...times(5, { position: 5_001 })).state).toBe("OPEN");
+  });
+
+  it("counts Retry-After as unavailable. A 2xx resets that clock, and leaves the pause", () => {
+    const throttled = after(CLOSED_CIRCUIT, { ...THROTTLED, retryAfterMs: 9_000 });
     expect(throttled).toMatchObject({ state: "CLOSED", holdUntil: 9_000, unavailableSince: 0 });
-    for (const circuit of [throttled, OPEN]) {
-      const { state, holdUntil, unavailableSince } = after(circuit, { outcome: "SUCCEEDED" });
-      expect([state, holdUntil, unavailableSince]).toEqual([circuit.state, circuit.holdUntil, undefined]);
-    }
+    const { holdUntil, unavailableSince } = after(throttled, { outcome: "SUCCEEDED" });
+    expect([holdUntil, unavailableSince]).toEqual([9_000, undefined]);
+  });
+
+  it("doubles short pauses in a row, once for all the requests that were in flight", () => {
+    let circuit = CLOSED_CIRCUIT;
+    const pauses = times(11).map(() => {
+      const now = circuit.holdUntil ?? 0;
+      circuit = after(circuit, { ...THROTTLED, now }, { ...THROTTLED, now });
+      return (circuit.holdUntil! - now) / 1_000;
+    });
+    expect(pauses).toEqual([1, 2, 4, 8, 16, 32, 64, 128, 256, 300, 300]);
+    const now = circuit.holdUntil!;
+    expect(after(circuit, { outcome: "SUCCEEDED", now }, { ...THROTTLED, now }).holdUntil).toBe(now + 1_000);
   });
 });

@@ -1,18 +1,29 @@
 import { type AttemptOutcome } from "./delivery.ts";
 
+// A failure can be the fault of the event or of the endpoint, and only other events tell which. So only the first
+// attempts of deliveries open the circuit, the probe is the newest delivery that has had no attempt, and any success
+// closes the circuit.
+
+/** Only workers of Weir 0.2 write HALF_OPEN. It is treated as OPEN. */
 export type CircuitState = "CLOSED" | "OPEN" | "HALF_OPEN";
 
 /** A webhook's circuit breaker. It is stored, so another worker can take over. Times are milliseconds since 1970. */
 export interface Circuit {
   readonly state: CircuitState;
-  /** Consecutive retryable failures while closed. */
+  /** The deliveries whose first attempt has failed since the last success. */
   readonly failures: number;
-  /** The ids of up to two deliveries among those failures. One bad event alone must not open the circuit. */
+  /** Always empty. Workers of Weir 0.2 need it. */
   readonly failedDeliveries: readonly string[];
-  /** Failed probes since the circuit opened. */
+  /** How often the wait between probes has doubled. */
   readonly failedProbes: number;
-  /** Nothing is sent before this time: the next probe, or the end of a Retry-After. */
+  /** The pauses for Retry-After since the last success. */
+  readonly pauses?: number | undefined;
+  /** Nothing is sent before this time: the next probe, or the end of a pause. */
   readonly holdUntil?: number | undefined;
+  /** Before this time, only a delivery that has had no attempt may be a probe. */
+  readonly retriesHeldUntil?: number | undefined;
+  /** The queue position of the last probe that succeeded. */
+  readonly probedPosition?: number | undefined;
   /** Since when the circuit has been open, or every response has been Retry-After. */
   readonly unavailableSince?: number | undefined;
 }
@@ -32,16 +43,25 @@ export interface CircuitSettings {
 
 /** What the circuit needs to know of a finished attempt. */
 export interface CircuitInput {
-  readonly delivery: string;
   readonly outcome: AttemptOutcome;
   readonly probe: boolean;
-  /** The endpoint asked for a pause of all requests, this long. */
-  readonly pauseMs?: number | undefined;
+  /** The delivery's position in the queue. */
+  readonly position: number;
+  /** The delivery has had no other attempt since it was queued. */
+  readonly isFirst: boolean;
+  /** For THROTTLED: the pause that the endpoint asked for. */
+  readonly retryAfterMs?: number | undefined;
   /** Whether a failure may count towards opening the circuit. */
   readonly mayOpen: boolean;
 }
 
 const FAILURES_TO_OPEN = 5;
+/** A probe has overtaken the backlog and succeeded, so failures in that backlog are probably bad events. */
+const BACKLOG_FAILURES_TO_OPEN = 1_000;
+/** Up to this many failed deliveries may all be bad events, so they must not make a new delivery wait any longer. */
+const FEW_FAILURES = 12;
+/** The shortest pause. It doubles with each pause in a row, because a throttled request uses no attempt. */
+const MIN_PAUSE_MS = 1_000;
 
 /** Returns the circuit after an attempt that ended at `now`. */
 export function nextCircuit(
@@ -50,53 +70,76 @@ export function nextCircuit(
   settings: CircuitSettings,
   now: number,
 ): Circuit {
-  const { state, holdUntil } = circuit;
   switch (input.outcome) {
     case "SUCCEEDED":
-      if (state === "CLOSED" || (input.probe && state === "HALF_OPEN"))
-        return { ...CLOSED_CIRCUIT, holdUntil };
-      // A request from before the circuit opened is no evidence that the endpoint has recovered.
-      return { ...circuit, state: input.probe ? "HALF_OPEN" : state, unavailableSince: undefined };
-    case "THROTTLED": {
-      const pauseMs = input.pauseMs ?? (input.probe ? probeDelay(circuit.failedProbes, settings) : undefined);
-      return {
-        ...circuit,
-        holdUntil: pauseMs === undefined ? holdUntil : Math.max(holdUntil ?? 0, now + pauseMs),
-        unavailableSince: circuit.unavailableSince ?? now,
-      };
-    }
+      return close(circuit, input.probe ? input.position : circuit.probedPosition);
+    case "THROTTLED":
+      return pause(circuit, input, settings, now);
     case "RETRYABLE":
-      if (input.probe) return open(circuit, circuit.failedProbes + 1, settings, now);
-      return state === "CLOSED" && input.mayOpen ? countFailure(circuit, input, settings, now) : circuit;
+      return (input.probe ? afterFailedProbe : afterFailure)(circuit, input, settings, now);
     case "REJECTED":
       // Each rejected probe fails a delivery for good, so the next one waits like any other probe.
-      if (input.probe) return open(circuit, circuit.failedProbes, settings, now);
-      return state === "CLOSED" ? { ...CLOSED_CIRCUIT, holdUntil } : circuit;
+      if (input.probe) return open(circuit, settings, now);
+      return circuit.state === "CLOSED" ? close(circuit, circuit.probedPosition) : circuit;
     case "GONE":
       return circuit;
   }
 }
 
-function countFailure(
+function afterFailure(
   circuit: Circuit,
   input: CircuitInput,
   settings: CircuitSettings,
   now: number,
 ): Circuit {
-  const failures = circuit.failures + 1;
-  const failedDeliveries = [...new Set([...circuit.failedDeliveries, input.delivery])].slice(0, 2);
-  return failures >= FAILURES_TO_OPEN && failedDeliveries.length > 1
-    ? open(circuit, 0, settings, now)
-    : { ...circuit, failures, failedDeliveries, unavailableSince: undefined };
+  const isCounted = input.isFirst && input.mayOpen;
+  const next = { ...circuit, failures: circuit.failures + Number(isCounted) };
+  if (circuit.state !== "CLOSED") return next;
+  const isBacklog = input.position < (circuit.probedPosition ?? 0);
+  return isCounted && next.failures >= (isBacklog ? BACKLOG_FAILURES_TO_OPEN : FAILURES_TO_OPEN)
+    ? open(next, settings, now)
+    : { ...next, unavailableSince: undefined };
 }
 
-function open(circuit: Circuit, failedProbes: number, settings: CircuitSettings, now: number): Circuit {
+function afterFailedProbe(
+  circuit: Circuit,
+  { isFirst }: CircuitInput,
+  settings: CircuitSettings,
+  now: number,
+): Circuit {
+  const next = { ...circuit, failures: circuit.failures + Number(isFirst) };
+  const failedProbes = circuit.failedProbes + 1;
+  if (next.failures > FEW_FAILURES) return open({ ...next, failedProbes }, settings, now);
+  return isFirst
+    ? next
+    : { ...next, failedProbes, retriesHeldUntil: now + probeDelay(failedProbes, settings) };
+}
+
+function pause(circuit: Circuit, input: CircuitInput, settings: CircuitSettings, now: number): Circuit {
+  const { holdUntil = 0, pauses = 0, unavailableSince = now } = circuit;
+  // The other requests that were in flight when the pause began belong to the same pause.
+  const isNew = now >= holdUntil;
+  const grownMs = isNew ? Math.min(MIN_PAUSE_MS * 2 ** pauses, settings.maxProbeDelayMs) : 0;
+  return {
+    ...circuit,
+    pauses: pauses + Number(isNew),
+    holdUntil: Math.max(holdUntil, now + Math.max(input.retryAfterMs ?? 0, grownMs)),
+    unavailableSince,
+  };
+}
+
+function open(circuit: Circuit, settings: CircuitSettings, now: number): Circuit {
+  const { holdUntil = 0, unavailableSince = now } = circuit;
+  const nextProbeAt = now + probeDelay(circuit.failedProbes, settings);
+  return { ...circuit, state: "OPEN", holdUntil: Math.max(holdUntil, nextProbeAt), unavailableSince };
+}
+
+/** A pause that the endpoint asked for goes on, but the wait for a probe ends. */
+function close({ state, pauses, holdUntil }: Circuit, probedPosition: number | undefined): Circuit {
   return {
     ...CLOSED_CIRCUIT,
-    state: "OPEN",
-    failedProbes,
-    holdUntil: Math.max(circuit.holdUntil ?? 0, now + probeDelay(failedProbes, settings)),
-    unavailableSince: circuit.unavailableSince ?? now,
+    holdUntil: state === "CLOSED" || pauses ? holdUntil : undefined,
+    probedPosition,
   };
 }
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
 import { DEFAULT_RETRY_DELAYS_MS } from "../subscriptions/subscription.ts";
-import { afterAttempt, type DeliveryProgress } from "./delivery.ts";
+import { afterAttempt, type DeliveryProgress, withDelay } from "./delivery.ts";
 
 const FRESH: DeliveryProgress = { state: "PENDING", attemptCount: 0, scheduleStart: 0 };
 const RETRYABLE = { outcome: "RETRYABLE", probe: false } as const;
@@ -42,12 +42,22 @@ describe("after an attempt", () => {
   it.each([
     [{ outcome: "THROTTLED", probe: false }, 7_000],
     [{ outcome: "GONE", probe: false }, 0],
-    [{ outcome: "RETRYABLE", probe: true }, 0],
+    [{ outcome: "RETRYABLE", probe: true }, 7_000],
   ] as const)("%o uses up no attempt, even the last one", (attempt, delayMs) => {
     expect(afterAttempt(FRESH, attempt, { delaysMs: [] }, 7_000)).toMatchObject({ attemptCount: 0, delayMs });
   });
 
   it("a nack's own delay does not add attempts to the schedule", () => {
-    expect(afterAttempt(FRESH, RETRYABLE, { delaysMs: [] }, 5).state).toBe("FAILED");
+    expect(withDelay(afterAttempt(FRESH, RETRYABLE, { delaysMs: [] }), 5)).not.toHaveProperty("delayMs");
+    expect(withDelay(afterAttempt(FRESH, RETRYABLE, { delaysMs: [9_000] }), 5).delayMs).toBe(5);
+  });
+
+  it("Retry-After on a failure uses an attempt, and can only lengthen the delay", () => {
+    const after = (retryAfterMs: number) =>
+      afterAttempt(FRESH, RETRYABLE, { delaysMs: [5_000] }, retryAfterMs, () => 0.5);
+    expect([after(1_000), after(9_000)]).toEqual([
+      { state: "RETRYING", attemptCount: 1, delayMs: 5_000 },
+      { state: "RETRYING", attemptCount: 1, delayMs: 9_000 },
+    ]);
   });
 });

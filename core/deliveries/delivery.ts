@@ -31,6 +31,8 @@ export interface Attempt {
   readonly outcome: AttemptOutcome;
   readonly httpStatus?: number | undefined;
   readonly responsePreview?: string | undefined;
+  /** The target of a redirect. */
+  readonly location?: string | undefined;
   readonly error?: string | undefined;
   /** It was sent to test an open circuit. */
   readonly probe: boolean;
@@ -59,23 +61,35 @@ const JITTER = 0.1;
  * Decides what follows an attempt. Throttled attempts, a 410 and failed probes say something about the endpoint rather
  * than the event, so they use up no attempt.
  *
- * @param delayMs replaces the schedule's delay: a Retry-After header, or the delay of a nack.
+ * @param retryAfterMs the least time until the next attempt, from a Retry-After header.
  * @param random returns a number in [0, 1), for jitter.
  */
 export function afterAttempt(
   { state, attemptCount: used, scheduleStart }: DeliveryProgress,
   { outcome, probe }: Pick<Attempt, "outcome" | "probe">,
   { delaysMs }: Pick<RetryPolicy, "delaysMs">,
-  delayMs?: number,
+  retryAfterMs = 0,
   random: () => number = Math.random,
 ): Transition {
   const attemptCount = used + 1;
   if (outcome === "SUCCEEDED") return { state: "DELIVERED", attemptCount };
   if (outcome === "REJECTED") return { state: "FAILED", attemptCount, failureReason: "REJECTED" };
-  if (outcome === "THROTTLED") return { state: "RETRYING", attemptCount: used, delayMs: delayMs ?? 0 };
-  if (outcome === "GONE" || probe) return { state, attemptCount: used, delayMs: 0 };
+  if (outcome === "GONE") return { state, attemptCount: used, delayMs: 0 };
+  if (outcome === "THROTTLED" || probe)
+    return { state: "RETRYING", attemptCount: used, delayMs: retryAfterMs };
   const scheduled = delaysMs[used - scheduleStart];
   if (scheduled === undefined) return { state: "FAILED", attemptCount, failureReason: "RETRIES_EXHAUSTED" };
   const jittered = Math.round(scheduled * (1 + JITTER * (2 * random() - 1)));
-  return { state: "RETRYING", attemptCount, delayMs: delayMs ?? jittered };
+  return { state: "RETRYING", attemptCount, delayMs: Math.max(jittered, retryAfterMs) };
+}
+
+/** Replaces the delay of a transition, as a nack may. A finished delivery stays finished. */
+export function withDelay(transition: Transition, delayMs: number | undefined): Transition {
+  return delayMs === undefined || transition.delayMs === undefined ? transition : { ...transition, delayMs };
+}
+
+/** Why an attempt failed, in words. It never quotes the response's body. */
+export function describeFailure({ error, httpStatus }: Pick<Attempt, "error" | "httpStatus">): string {
+  if (error) return error;
+  return httpStatus === undefined ? "The client gave no reason." : `The endpoint returned ${httpStatus}.`;
 }

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 
-import { classifyResponse } from "./http-outcome.ts";
+import { classifyResponse, retriedStatuses } from "./http-outcome.ts";
 
 const NOW = Date.UTC(2026, 0, 1);
 
@@ -15,6 +15,7 @@ it.each([
 
 it.each([
   ["120", 120_000],
+  ["120.5", 120_500],
   ["0", 1_000],
   ["99999999999999999999", 36_000_000],
   ["Thu, 01 Jan 2026 00:01:00 GMT", 60_000],
@@ -28,8 +29,21 @@ it.each([
   });
 });
 
-it.each(["", "-1", "1.5", "soon"])("Retry-After: %j is ignored", (retryAfter) => {
+it.each(["", "-1", "1e3", "soon"])("Retry-After: %j is ignored", (retryAfter) => {
   expect(classifyResponse({ status: 503, retryAfter }, [], NOW)).toEqual({ outcome: "RETRYABLE" });
+});
+
+it.each([302, 408, 500, 502])("Retry-After on a %d only delays its delivery", (status) => {
+  expect(classifyResponse({ status, retryAfter: "5" }, [], NOW)).toEqual({
+    outcome: "RETRYABLE",
+    retryAfterMs: 5_000,
+  });
+});
+
+it("retry_all_statuses retries every 4xx but 410", () => {
+  const retried = retriedStatuses({ delaysMs: [], statuses: [], allStatuses: true });
+  const outcomes = [400, 404, 410, 499].map((status) => classifyResponse({ status }, retried, NOW).outcome);
+  expect(outcomes).toEqual(["RETRYABLE", "RETRYABLE", "GONE", "RETRYABLE"]);
 });
 
 it("Retry-After does not make a rejection retryable", () => {

@@ -1,15 +1,23 @@
+import { type RetryPolicy } from "../subscriptions/subscription.ts";
 import { type AttemptOutcome } from "./delivery.ts";
 
 /** What a webhook response means for its delivery. */
 export interface HttpOutcome {
   readonly outcome: AttemptOutcome;
-  /** For THROTTLED: how long to wait. */
+  /** How long Retry-After asks to wait: the whole subscription if THROTTLED, else this delivery. */
   readonly retryAfterMs?: number;
 }
 
 /** The lower limit keeps `Retry-After: 0`, which uses up no attempt, from becoming a busy loop. */
 const MIN_RETRY_AFTER_MS = 1_000;
 const MAX_RETRY_AFTER_MS = 10 * 3_600_000;
+
+const ALL_4XX: readonly number[] = Array.from({ length: 100 }, (_, index) => 400 + index);
+
+/** The 4xx statuses that a policy retries, for {@link classifyResponse}. */
+export function retriedStatuses({ statuses, allStatuses }: RetryPolicy): readonly number[] {
+  return allStatuses ? ALL_4XX : statuses;
+}
 
 /**
  * Classifies a webhook response.
@@ -30,14 +38,16 @@ export function classifyResponse(
   const wait = retryAfter === undefined ? NaN : parseRetryAfter(retryAfter.trim(), now);
   if (Number.isNaN(wait)) return { outcome: "RETRYABLE" };
   return {
-    outcome: "THROTTLED",
+    // Only with these statuses is the header about the endpoint, and not about one event.
+    outcome: status === 429 || status === 503 ? "THROTTLED" : "RETRYABLE",
     retryAfterMs: Math.min(Math.max(wait, MIN_RETRY_AFTER_MS), MAX_RETRY_AFTER_MS),
   };
 }
 
 function parseRetryAfter(text: string, now: number): number {
-  if (/^\d+$/.test(text)) return Number(text) * 1_000;
-  // Date.parse accepts almost anything, such as "1.5". Every HTTP date starts with a weekday and is in GMT.
+  // HTTP allows only whole seconds, but some APIs send fractions.
+  if (/^\d+(\.\d+)?$/.test(text)) return Math.ceil(Number(text) * 1_000);
+  // Date.parse accepts almost anything, such as "-1". Every HTTP date starts with a weekday and is in GMT.
   if (!/^(Mon|Tue|Wed|Thu|Fri|Sat|Sun)/.test(text)) return NaN;
   return Date.parse(text.endsWith("GMT") ? text : `${text} GMT`) - now;
 }

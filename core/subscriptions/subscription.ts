@@ -13,6 +13,8 @@ export interface RetryPolicy {
   readonly delaysMs: readonly number[];
   /** 4xx statuses that are retried instead of failing the delivery. */
   readonly statuses: readonly number[];
+  /** Every 4xx status but 410 is retried. */
+  readonly allStatuses?: boolean | undefined;
 }
 
 export interface WebhookDestination {

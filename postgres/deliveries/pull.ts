@@ -1,4 +1,4 @@
-import { afterAttempt, type Attempt } from "#core/deliveries/delivery.ts";
+import { afterAttempt, type Attempt, withDelay } from "#core/deliveries/delivery.ts";
 
 import { and, eq, inArray, isNotNull, lte, type SQL, sql } from "../db/drizzle.ts";
 import { fromNow } from "../db/lease.ts";
@@ -133,7 +133,7 @@ async function endLeases(
     return {
       delivery,
       attempt,
-      transition: afterAttempt(delivery, attempt, locked.subscription.retry, delayMs),
+      transition: withDelay(afterAttempt(delivery, attempt, locked.subscription.retry), delayMs),
     };
   });
   await applyUpdates(locked, updates);

@@ -29,7 +29,11 @@ export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription 
     description,
     filter,
     ordered,
-    retry: { delays: retry.delaysMs.map(toDuration), retryStatuses: [...retry.statuses] },
+    retry: {
+      delays: retry.delaysMs.map(toDuration),
+      retryStatuses: [...retry.statuses],
+      retryAllStatuses: retry.allStatuses ?? false,
+    },
     destination:
       destination.kind === "pull"
         ? { case: "pull", value: { lease: toDuration(destination.leaseMs), coalesce: destination.coalesce } }

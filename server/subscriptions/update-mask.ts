@@ -9,6 +9,7 @@ const WRITABLE: readonly string[] = [
   "ordered",
   "retry.delays",
   "retry.retry_statuses",
+  "retry.retry_all_statuses",
   "webhook.url",
   "webhook.headers",
   "webhook.format",

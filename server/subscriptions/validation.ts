@@ -100,7 +100,7 @@ function readRetry(
   invalid: Invalid,
   violations: ViolationCollector,
 ): RetryPolicy {
-  const { delays = [], retryStatuses = [] } = message ?? {};
+  const { delays = [], retryStatuses = [], retryAllStatuses = false } = message ?? {};
   if (delays.length > MAX_RETRIES) invalid("retry.delays", `At most ${MAX_RETRIES} delays are allowed.`);
   const delaysMs = delays.map((delay, index) =>
     readDuration(delay, `subscription.retry.delays[${index}]`, RETRY_DELAY_RANGE, violations)!,
@@ -115,6 +115,7 @@ function readRetry(
   return {
     delaysMs: delays.length > 0 ? delaysMs : DEFAULT_RETRY_DELAYS_MS,
     statuses: [...new Set(retryStatuses)],
+    allStatuses: retryAllStatuses,
   };
 }
 

@@ -1,5 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { type Attempt } from "#core/deliveries/delivery.ts";
+import { retriedStatuses } from "#core/deliveries/http-outcome.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { type CloudEvent } from "#core/event.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
@@ -140,7 +141,7 @@ export function createWebhookSetup({ client, keyring, origin }: Webhooks): Webho
         ...open(subscription),
         client,
         origin,
-        retryStatuses: subscription.retry.statuses,
+        retryStatuses: retriedStatuses(subscription.retry),
       });
       const event = testEvent(subscription.id);
       const id = webhookId(subscription.uid, event.source, event.id, 0n);

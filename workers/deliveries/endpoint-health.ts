@@ -1,11 +1,16 @@
 import { type Circuit, type CircuitSettings, CLOSED_CIRCUIT, nextCircuit } from "#core/deliveries/circuit.ts";
-import { type Attempt } from "#core/deliveries/delivery.ts";
+import { type Attempt, describeFailure } from "#core/deliveries/delivery.ts";
 import { SUBSCRIPTION_EVENT_PREFIX } from "#core/subscriptions/subscription.ts";
 import { type DueDelivery } from "#postgres/deliveries/due.ts";
 
 export interface HealthSettings extends CircuitSettings {
   /** How long an endpoint may be unavailable before its subscription is disabled. */
   readonly disableAfterMs: number;
+}
+
+/** A delivery, as it was before its attempt. */
+interface ObservedDelivery extends Pick<DueDelivery, "position" | "state"> {
+  readonly stored: { readonly event: { readonly type: string } };
 }
 
 /** What a webhook's responses say about its endpoint. */
@@ -15,34 +20,36 @@ export interface EndpointHealth {
   readonly failure: string | undefined;
   /** Why the subscription must be disabled, if it must. */
   readonly disable: string | undefined;
-  observe(delivery: DueDelivery, attempt: Attempt, retryAfterMs: number | undefined): void;
+  observe(delivery: ObservedDelivery, attempt: Attempt, retryAfterMs: number | undefined): void;
 }
 
-/** With these statuses, Retry-After is about the endpoint and not about one event. */
-const ENDPOINT_WIDE_STATUSES: ReadonlySet<number | undefined> = new Set([429, 503]);
-
-export function createEndpointHealth(stored: Circuit | null, settings: HealthSettings): EndpointHealth {
+/** @param clock returns milliseconds since 1970. */
+export function createEndpointHealth(
+  stored: Circuit | null,
+  settings: HealthSettings,
+  clock: () => number = Date.now,
+): EndpointHealth {
   const health = {
     circuit: stored ?? CLOSED_CIRCUIT,
     failure: undefined as string | undefined,
     disable: undefined as string | undefined,
-    observe(
-      delivery: DueDelivery,
-      { outcome, probe, httpStatus, error }: Attempt,
-      retryAfterMs?: number,
-    ): void {
-      const now = Date.now();
+    observe(delivery: ObservedDelivery, attempt: Attempt, retryAfterMs?: number): void {
+      const { outcome, probe, httpStatus } = attempt;
+      // Weir could not build the request, so the endpoint never saw it.
+      if (outcome === "REJECTED" && httpStatus === undefined) return;
+      const now = clock();
       const input = {
-        delivery: String(delivery.id),
         outcome,
         probe,
-        pauseMs: ENDPOINT_WIDE_STATUSES.has(httpStatus) ? retryAfterMs : undefined,
+        position: Number(delivery.position),
+        isFirst: delivery.state === "PENDING",
+        retryAfterMs,
         // An opened circuit is an event. If delivering it could open another circuit, the two could feed each other.
         mayOpen: !delivery.stored.event.type.startsWith(SUBSCRIPTION_EVENT_PREFIX),
       };
       health.circuit = nextCircuit(health.circuit, input, settings, now);
       if (outcome === "SUCCEEDED") return;
-      health.failure = error ?? `The endpoint returned ${httpStatus}.`;
+      health.failure = describeFailure(attempt);
       const since = health.circuit.unavailableSince;
       if (outcome === "GONE") health.disable = "The endpoint returned 410 Gone.";
       else if (since !== undefined && now - since >= settings.disableAfterMs)

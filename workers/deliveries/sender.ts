@@ -1,5 +1,6 @@
 import { occurredAt } from "#core/event-time.ts";
 import { afterAttempt } from "#core/deliveries/delivery.ts";
+import { retriedStatuses } from "#core/deliveries/http-outcome.ts";
 import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
@@ -84,7 +85,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
         client,
         destination,
         secrets,
-        retryStatuses: subscription.retry.statuses,
+        retryStatuses: retriedStatuses(subscription.retry),
         origin,
       }),
       health: createEndpointHealth(circuit, settings),
@@ -131,9 +132,9 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     },
     waitMs() {
       const { health, tracker, maxInFlight } = current;
-      const { state, holdUntil = 0 } = health.circuit;
+      const { state, holdUntil = 0, retriesHeldUntil = 0 } = health.circuit;
       if (health.disable !== undefined) return Infinity;
-      const holdMs = holdUntil - Date.now();
+      const holdMs = Math.max(holdUntil, retriesHeldUntil) - Date.now();
       if (holdMs > 0) return holdMs;
       if (state !== "CLOSED" && inFlight.size > 0) return Infinity;
       const now = performance.now();

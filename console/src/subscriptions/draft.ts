@@ -24,6 +24,7 @@ export interface Draft {
   readonly ordered: boolean;
   readonly delays: string;
   readonly retryStatuses: string;
+  readonly retryAllStatuses: boolean;
   readonly url: string;
   readonly headers: readonly Header[];
   readonly format: WebhookFormat;
@@ -71,6 +72,7 @@ export function draftOf(subscription?: Subscription): Draft {
     ordered,
     delays: retry?.delays.map(formatExact).join(", ") ?? "",
     retryStatuses: retry?.retryStatuses.join(", ") ?? "",
+    retryAllStatuses: retry?.retryAllStatuses ?? false,
     url: webhook?.url ?? "",
     headers: Object.keys(webhook?.headers ?? {}).map((header) => ({ name: header, value: "" })),
     format: webhook?.format || WebhookFormat.STRUCTURED,
@@ -116,6 +118,7 @@ export function readDraft(draft: Draft) {
         draft.kind === "pull"
           ? []
           : items(draft.retryStatuses).map((item) => integer("retry.retry_statuses", item)),
+      retryAllStatuses: draft.kind === "webhook" && draft.retryAllStatuses,
     },
     destination:
       draft.kind === "pull"

@@ -205,6 +205,13 @@ function RetryFields({ draft, isNew, change, errorAt }: FieldsProps) {
           />
         )}
       </div>
+      {draft.kind === "webhook" && (
+        <Checkbox
+          label="Retry every 4xx status but 410"
+          checked={draft.retryAllStatuses}
+          onChange={(retryAllStatuses) => change({ retryAllStatuses })}
+        />
+      )}
       {isNew && (
         <Checkbox
           label="Deliver in order for each partition key (cannot be changed later)"

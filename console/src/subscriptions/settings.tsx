@@ -31,7 +31,10 @@ export function Settings({ subscription }: { readonly subscription: Subscription
             ["Filter", filter === "" ? "Every event" : <code>{filter}</code>],
             ["Order", ordered ? "In order for each partition key" : "Any order"],
             ["Retry delays", retry && formatDelays(retry)],
-            ["Also retries", retry?.retryStatuses.join(", ")],
+            [
+              "Also retries",
+              retry?.retryAllStatuses ? "Every 4xx status but 410" : retry?.retryStatuses.join(", "),
+            ],
             ["Created", <Time value={createTime} />],
             ["Updated", <Time value={updateTime} />],
           ]}
