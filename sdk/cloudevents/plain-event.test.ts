@@ -61,9 +61,10 @@ test.each([
 });
 
 test.each([
-  [{ data: { a: [1] } }, { data: { a: [1] } }],
-  [{ data: null }, { data: null }],
-  [{ data: "[1]" }, { data: [1] }],
+  [{ data: { a: [1] } }, { data: { a: [1] }, dataJson: '{"a":[1]}' }],
+  [{ data: null }, { data: null, dataJson: "null" }],
+  [{ data: "[ 9007199254740993 ]" }, { data: [2 ** 53], dataJson: "[ 9007199254740993 ]" }],
+  [{ data: "[1]" }, { data: [1], dataJson: "[1]" }],
   [{ data: "[1]", datacontenttype: "text/plain" }, { dataText: "[1]" }],
   [{ data: "{", datacontenttype: "application/json" }, { dataText: "{" }],
   [{ data: new Uint8Array([0xff]) }, { dataBase64: "/w==" }],
@@ -72,8 +73,8 @@ test.each([
   const cloudEvent = fromNewEvent({ ...BASE, ...given, extensions: { tenant: "eu" } });
   const timeText = "2026-11-01T10:30:00+01:00";
   const event = toPlainEvent(create(EventSchema, { cloudEvent, timeText, receiveTime: { seconds: 1n } }));
-  const { data, dataText, dataBase64 } = event;
-  expect({ data, dataText, dataBase64 }).toEqual(payload);
+  const { data, dataJson, dataText, dataBase64 } = event;
+  expect({ data, dataJson, dataText, dataBase64 }).toEqual(payload);
   expect(event).toMatchObject({ ...BASE, time: timeText, receiveTime: "1970-01-01T00:00:01.000Z" });
   expect(event.extensions).toEqual({ tenant: "eu" });
   expect(JSON.parse(JSON.stringify(event))).toStrictEqual(event);

@@ -51,8 +51,10 @@ export interface PlainEvent<Data = unknown> {
   readonly extensions: Readonly<Record<string, string>>;
   /** When Weir accepted the event, in RFC 3339. */
   readonly receiveTime: string;
-  /** The parsed payload, if it is JSON. As with `JSON.parse`, integers above 2^53 lose precision. */
+  /** The parsed payload, if it is JSON. As with `JSON.parse`, numbers are rounded to about 16 digits. */
   readonly data?: Data;
+  /** The exact text that `data` was parsed from. Use it for 64-bit integers and long decimals. */
+  readonly dataJson?: string;
   /** The payload, if it is text but not JSON. */
   readonly dataText?: string;
   /** The payload, if it is binary. */
