@@ -1,8 +1,10 @@
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { context, isSpanContextValid, trace } from "@opentelemetry/api";
 import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloudevents/cloud-event.ts";
+import { runInTransaction, type Statement, type Transaction } from "./outbox-transaction.ts";
 
 export { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "../core/outbox/install-sql.ts";
+export type { DrizzleTransaction, PgTransaction, Statement, Transaction } from "./outbox-transaction.ts";
 
 /** An event to record. Unlike {@link CloudEventInit}, `id` and `time` are optional. */
 export interface OutboxEvent extends Omit<CloudEventInit, "id" | "time"> {
@@ -10,23 +12,6 @@ export interface OutboxEvent extends Omit<CloudEventInit, "id" | "time"> {
   readonly id?: string | undefined;
   /** Defaults to the database's clock. It is kept to the microsecond. */
   readonly time?: Date | string | undefined;
-}
-
-/** A statement with numbered placeholders ($1, $2, …). It returns one row, with the event's name in the column `name`. */
-export interface Statement {
-  readonly text: string;
-  readonly values: (string | null)[];
-}
-
-/** A `pg` client on which a transaction has begun. */
-export interface PgTransaction {
-  query(text: string, values: unknown[]): Promise<unknown>;
-}
-
-/** The argument of Drizzle's `db.transaction()`, with any PostgreSQL driver. */
-export interface DrizzleTransaction {
-  execute(query: never): PromiseLike<unknown>;
-  rollback(): never;
 }
 
 /** Every value is sent as text, so that no driver re-encodes it. */
@@ -39,8 +24,8 @@ const TEXT =
  * transaction commits. The payload is kept byte for byte, and the active OpenTelemetry span becomes the event's
  * `traceparent`.
  *
- * Rejects with a TypeError if `tx` is a pool or a Drizzle database, whose statement would commit on its own, and for
- * the values that `cloudEvent` rejects.
+ * `tx` is a transaction of pg, Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js. Rejects with a TypeError if it is
+ * one of their pools, whose statement would commit on its own, and for the values that `cloudEvent` rejects.
  *
  * @example
  * ```ts
@@ -51,19 +36,9 @@ const TEXT =
  * await weir.search.waitForEvent({ name, stage: Stage.STORED });
  * ```
  */
-export async function recordEvent(
-  tx: PgTransaction | DrizzleTransaction,
-  event: OutboxEvent,
-): Promise<string> {
-  const { text, values } = recordEventStatement(event);
-  const isDrizzle = "execute" in tx;
-  if (isDrizzle ? !("rollback" in tx) : "idleCount" in tx) {
-    throw new TypeError(
-      "recordEvent needs a transaction, not a pool: pass the client on which you ran BEGIN, or the argument of Drizzle's db.transaction()",
-    );
-  }
-  const result = await (isDrizzle ? executeInDrizzle(tx, { text, values }) : tx.query(text, values));
-  // Some of Drizzle's drivers return the rows themselves.
+export async function recordEvent(tx: Transaction, event: OutboxEvent): Promise<string> {
+  const result = await runInTransaction(tx, recordEventStatement(event));
+  // Some libraries return the rows themselves.
   const rows = (Array.isArray(result) ? result : (result as { rows: unknown }).rows) as { name: string }[];
   return rows[0]!.name;
 }
@@ -74,7 +49,7 @@ export async function recordEvent(
  * @example
  * ```ts
  * const { text, values } = recordEventStatement({ type: "com.acme.order.placed", source: "/shop" });
- * const [{ name }] = await sql.unsafe(text, values);
+ * const [{ name }] = await tx.any(text, values);
  * ```
  */
 export function recordEventStatement(event: OutboxEvent): Statement {
@@ -112,15 +87,4 @@ function activeTraceContext(): { traceparent: string; tracestate: string | undef
     traceparent: `00-${span.traceId}-${span.spanId}-${flags}`,
     tracestate: span.traceState?.serialize() || undefined,
   };
-}
-
-async function executeInDrizzle(tx: DrizzleTransaction, { text, values }: Statement): Promise<unknown> {
-  // Imported here, so that only callers who use Drizzle need it installed.
-  const { sql } = await import("drizzle-orm");
-  const chunks = text
-    .split(/\$\d+/)
-    .flatMap((part, index) =>
-      index < values.length ? [sql.raw(part), sql.param(values[index])] : [sql.raw(part)],
-    );
-  return await tx.execute(sql.join(chunks) as never);
 }

@@ -14,6 +14,7 @@ export interface Application extends AsyncDisposable {
   /** Has exactly the application's grants from docs/outbox.md. */
   readonly app: pg.Pool;
   readonly appRole: string;
+  readonly appUrl: string;
   /** Has exactly the relay's grants from docs/outbox.md. */
   readonly relayUrl: string;
   /** The grant statements that were run. */
@@ -56,6 +57,7 @@ export async function createApplication(admin: string = inject("databaseUrl")): 
     ownerUrl: urlOf("owner"),
     app,
     appRole: `${name}_app`,
+    appUrl: urlOf("app"),
     relayUrl: urlOf("relay"),
     grants,
     count: async (table) => (await owner.query(`select count(*)::int from weir.${table}`)).rows[0].count,

@@ -1,11 +1,11 @@
 import { context, createTraceState, ROOT_CONTEXT, trace } from "@opentelemetry/api";
-import { drizzle } from "drizzle-orm/node-postgres";
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
 
-import { type OutboxEvent, recordEvent, recordEventStatement } from "../../sdk/outbox.ts";
-import { type Application, begin, createApplication } from "./application.ts";
+import { type OutboxEvent, recordEvent, recordEventStatement, type Transaction } from "../../sdk/outbox.ts";
+import { type Application, createApplication } from "./application.ts";
+import { LIBRARIES, type Library } from "./libraries.ts";
 
 const DATA = Uint8Array.from([0, 255, 39, 92, 0xc3]);
 const EVENT: OutboxEvent = {
@@ -38,25 +38,32 @@ async function pending(): Promise<Record<string, unknown>[]> {
   return (await shop.owner.query(`select ${columns} from weir.outbox order by seq`)).rows;
 }
 
-it("commits and rolls back with a pg transaction", async () => {
-  using tx = await begin(shop.app);
-  await recordEvent(tx, { ...EVENT, id: "undone" });
-  await tx.query("rollback; begin");
-  expect(await recordEvent(tx, EVENT)).toBe(formatEventName("/shop", "it's $1"));
-  expect(await pending()).toEqual([]);
-  await tx.query("commit");
-  expect(await pending()).toEqual([ROW]);
-});
+describe.each(Object.entries(LIBRARIES))("with %s", (_name, connect) => {
+  let library: Library;
+  beforeAll(async () => void (library = await connect(shop.appUrl)));
+  afterAll(() => library.close());
 
-it("commits and rolls back with a Drizzle transaction", async () => {
-  const db = drizzle(shop.app);
-  const undone = db.transaction(async (tx) => {
-    await recordEvent(tx, { ...EVENT, id: "undone" });
-    tx.rollback();
+  it("commits and rolls back with the transaction", async () => {
+    const undone = library.transaction(async (tx) => {
+      await recordEvent(tx, { ...EVENT, id: "undone" });
+      throw new Error("Roll back");
+    });
+    await expect(undone).rejects.toThrow("Roll back");
+    const name = await library.transaction(async (tx) => {
+      await recordEvent(tx, { type: "t", source: "/shop" });
+      return recordEvent(tx, EVENT);
+    });
+    expect(name).toBe(formatEventName("/shop", "it's $1"));
+    expect(await pending()).toMatchObject([{ subject: null, data: null }, ROW]);
   });
-  await expect(undone).rejects.toThrow("Rollback");
-  expect(await db.transaction((tx) => recordEvent(tx, EVENT))).toBe(formatEventName("/shop", "it's $1"));
-  expect(await pending()).toEqual([ROW]);
+
+  it("rejects the pool, also while a transaction is open", async () => {
+    await library.transaction(async () => {
+      for (const pool of library.pools)
+        await expect(recordEvent(pool as Transaction, EVENT)).rejects.toThrow("not a pool");
+    });
+    expect(await pending()).toEqual([]);
+  });
 });
 
 it("offers the statement to other drivers, and tells empty data from none", async () => {
@@ -68,10 +75,9 @@ it("offers the statement to other drivers, and tells empty data from none", asyn
   ]);
 });
 
-it("rejects a pool, a Drizzle database and values that an event cannot have", async () => {
-  await expect(recordEvent(shop.app, EVENT)).rejects.toThrow("needs a transaction");
-  // @ts-expect-error -- A database is not a transaction.
-  await expect(recordEvent(drizzle(shop.app), EVENT)).rejects.toThrow("needs a transaction");
+it("rejects an unknown library, and values that an event cannot have", async () => {
+  // @ts-expect-error -- It is not a transaction.
+  await expect(recordEvent({}, EVENT)).rejects.toThrow("run recordEventStatement");
   expect(() => recordEventStatement({ ...EVENT, source: "" })).toThrow("source is required");
   expect(() => recordEventStatement({ ...EVENT, time: "tomorrow" })).toThrow("RFC 3339");
   expect(await pending()).toEqual([]);

@@ -59,7 +59,7 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
   pg: ["postgres", "cli"],
   undici: ["webhooks"],
   "ipaddr.js": ["webhooks"],
-  "drizzle-orm": ["postgres", "sdk"],
+  "drizzle-orm": ["postgres"],
   "drizzle-orm/pg-core": ["postgres"],
   commander: ["cli"],
   zod: ["runtime", "dev"],

@@ -74,7 +74,7 @@ console.log(JSON.stringify([
   ]);
 });
 
-test("the outbox entry point works without Drizzle", async () => {
+test("the outbox entry point works without a database library", async () => {
   project.write(
     "outbox.js",
     `import { recordEventStatement } from "@weir/sdk/outbox";
