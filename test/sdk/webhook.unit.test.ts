@@ -91,7 +91,8 @@ describe.each([
       ] as const) {
         const request = sign(encode(eventWith(type, payload), format), [signing]);
         const event = await verifyWebhook(request, { secret: verifying, format });
-        expect(event).toEqual({ ...PLAIN, datacontenttype: type, ...expected });
+        const dataJson = "data" in expected ? payload : undefined;
+        expect(event).toEqual({ ...PLAIN, datacontenttype: type, ...expected, dataJson });
       }
     },
   );
