@@ -56,3 +56,13 @@ export interface AcceptedEvent {
 export interface StoredEvent extends AcceptedEvent {
   readonly position: LogPosition;
 }
+
+/** A stored event without its payload, as it appears in lists. */
+export interface EventSummary extends Omit<StoredEvent, "event"> {
+  readonly event: Omit<CloudEvent, "data">;
+  /** The payload size in bytes; 0 if it is empty or absent. */
+  readonly dataSize: number;
+  /** OpenTelemetry severity number, 1 to 24. */
+  readonly severity: number | undefined;
+  readonly tags: readonly string[];
+}

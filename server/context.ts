@@ -1,10 +1,12 @@
+import { type EventStore } from "#core/store/store.ts";
 import { loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
 import { type Topic, topicTable } from "#kafka/admin/topics.ts";
 import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
 import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
-import { SEARCH_SETTINGS } from "#postgres/store/search/index.ts";
+import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
+import { type Tx } from "#postgres/db/tx.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
 import { shuttingDown } from "./http/serving.ts";
@@ -53,6 +55,8 @@ export interface ServerContext extends ServerProcess {
   readonly progressDatabase: Database;
   /** The pool of the admin services, on the primary. */
   readonly adminDatabase: Database;
+  /** The event store, using the connections of a pool. */
+  readonly storeOn: (database: Database) => EventStore<Tx>;
   readonly schema: SchemaWatch;
   /** The applications' databases that events are relayed from. */
   readonly outboxes: Outboxes;
@@ -80,6 +84,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
   const readDatabase = openPool(process, "read", { ...reading, probes: adminDatabase.probes });
   const progressDatabase = openPool(process, "progress", { ...reading, probes: readDatabase.probes });
 
+  const storeOn: ServerContext["storeOn"] = createEventStore;
   const schema = createSchemaWatch(readDatabase, config.search.databaseUrl !== undefined);
   const persist = { group: config.workers.persistGroup, topic: eventsTopic.name };
   const streamsEnd = new AbortController();
@@ -94,7 +99,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     persist,
     progress: createProgress({
       ...persist,
-      database: progressDatabase,
+      store: storeOn(progressDatabase),
       url: config.database.url,
       pollMs: config.progress.pollMs,
       log: log.scope("progress"),
@@ -102,6 +107,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
     readDatabase,
     progressDatabase,
     adminDatabase,
+    storeOn,
     schema,
     outboxes: openOutboxes(process),
     adminLimiter: createAdminLimiter(

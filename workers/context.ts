@@ -1,11 +1,14 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 
+import { type EventStore } from "#core/store/store.ts";
 import { type KafkaClient, loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
 import { topicTable } from "#kafka/admin/topics.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { observePool, workerPools } from "#postgres/db/pools.ts";
+import { type Tx } from "#postgres/db/tx.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
 /** The groups of settings that a worker reads. */
@@ -33,6 +36,7 @@ export interface WorkerContext extends WorkerProcess {
   /** Identifies this process as the owner of partitions and leases. */
   readonly workerId: string;
   readonly db: Database;
+  readonly store: EventStore<Tx>;
   readonly kafka: KafkaClient;
   readonly admin: Admin;
   /** The shared producer, created on first use. */
@@ -65,5 +69,5 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
       }),
     ));
   const workerId = `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`;
-  return { ...context, workerId, db, kafka, admin, producer };
+  return { ...context, workerId, db, store: createEventStore(db), kafka, admin, producer };
 }

@@ -5,8 +5,7 @@ import { orm } from "#postgres/db/orm.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch } from "#postgres/persist/commit.ts";
-import { encodeEvents, insertNewEvents } from "#postgres/store/write/events.ts";
+import { writeEvents } from "#postgres/store/write/events.ts";
 import { subscriptionList, subscriptions } from "#postgres/schema/tables/deliveries.ts";
 import { WORKERS } from "#runtime/settings/workers.ts";
 
@@ -14,6 +13,7 @@ import { createEvents, LOG_PARTITIONS } from "../persist/events.ts";
 import { startServer } from "../persist/store.ts";
 import { describeRatio, printRow } from "../support/report.ts";
 import { alternate, describeRates, ratiosOf } from "../support/rounds.ts";
+import { persistBatch } from "../../test/support/persist.ts";
 
 // Stores a backlog as the persist role does. The baseline is the same transaction without the fan-out.
 
@@ -37,15 +37,15 @@ const withFanOut: StoreBatch = async (db, claim, events) => {
     throw new Error(`A batch of the benchmark was not stored: ${JSON.stringify(result)}`);
 };
 
-const withoutFanOut: StoreBatch = (db, { partition }, events) => {
-  const encoded = encodeEvents(events);
+const withoutFanOut: StoreBatch = async (db, { partition }, events) => {
+  const write = await writeEvents([{ events, logSince: "-infinity" }]);
   return transaction(db, async (tx) => {
     await tx.query({
       name: "bench.advance",
       text: "update consumer.checkpoint set next_offset = $2, high_water = $2, updated_at = now() where partition = $1",
       values: [partition, events.at(-1)!.position.offset + 1n],
     });
-    await insertNewEvents(tx, events, encoded);
+    await write(tx);
   });
 };
 

@@ -3,7 +3,6 @@ import { parseArgs } from "node:util";
 import { type StoredEvent } from "#core/event.ts";
 import { termsOf } from "#core/search/terms.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch } from "#postgres/persist/commit.ts";
 import { COPY_EVENTS, encodeRows } from "#postgres/store/write/event-columns.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { mergeTerms } from "#postgres/store/search/term-index.ts";
@@ -19,6 +18,7 @@ import { createEvents, LOG_PARTITIONS } from "./events.ts";
 import { type Server, startServer, type Store } from "./store.ts";
 import { describeLoad, describeRatio, describeSpread, printRow } from "../support/report.ts";
 import { spreadOf, spreadOfAll } from "../support/statistics.ts";
+import { persistBatch } from "../../test/support/persist.ts";
 
 // `npm run bench -- persist`: stores a backlog in batches over one connection, as the persist role does, while the
 // index role uses another. The baseline is a binary COPY of the same rows into the same table with only its primary

@@ -1,6 +1,5 @@
 import { type StoredEvent } from "#core/event.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch } from "#postgres/persist/commit.ts";
 import { createDatabase } from "#postgres/db/pool.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
@@ -8,6 +7,7 @@ import { silentLogger } from "../../test/support/logger.ts";
 import { createIndexTerms } from "../../workers/search/index-role.ts";
 import { createRollUp } from "../../workers/rollups/roll-up.ts";
 import { reply, taskOptions } from "../support/child-task.ts";
+import { persistBatch } from "../../test/support/persist.ts";
 import { CHUNK, createChunk, FACET_EXTENSIONS, GROUP, LOG_PARTITIONS, TOPIC } from "./events.ts";
 
 // Stores events the way the persist role does until it is stopped, and runs the index and rollup work alongside.

@@ -1,8 +1,9 @@
 import { parseFilter } from "#core/filter/parse.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { type FacetField, facetEvents } from "#postgres/store/search/facets.ts";
+import { type FacetField, type Cursor, type SearchQuery } from "#core/store/search.ts";
+import { facetEvents } from "#postgres/store/search/facets.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Cursor, type SearchQuery, searchEvents } from "#postgres/store/search/search.ts";
+import { searchEvents } from "#postgres/store/search/search.ts";
 import { countEvents, histogramEvents } from "#postgres/store/search/summaries.ts";
 
 import { createRandom } from "../support/random.ts";

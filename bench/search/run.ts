@@ -1,7 +1,8 @@
 import { parseArgs } from "node:util";
 
+import { type Cursor } from "#core/store/search.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Cursor, SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
+import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
 
 import { recordStatements } from "../../test/support/recorded-statements.ts";
 import { cpuSeconds } from "../support/process-usage.ts";

@@ -13,7 +13,7 @@ const cursors: fc.Arbitrary<Cursor> = fc.record(
     partition: fc.nat(2 ** 31 - 1),
     offset: int64,
     requestedAt: fc.integer({ min: 0, max: 8_640_000_000_000_000 }),
-    sliceRows: fc.integer({ min: 1, max: 2 ** 32 - 1 }),
+    hint: fc.integer({ min: 1, max: 2 ** 32 - 1 }),
   },
   { requiredKeys: ["time", "partition", "offset"] },
 );

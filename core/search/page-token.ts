@@ -17,8 +17,8 @@ export interface Cursor {
    * nothing depends on it.
    */
   readonly requestedAt?: number;
-  /** If a search is scanning in slices: the number of events in the next one, from 1 to 2³² − 1. */
-  readonly sliceRows?: number;
+  /** A number from 1 to 2³² − 1 that only the token's issuer understands. */
+  readonly hint?: number;
 }
 
 /** The query that a page token belongs to. The token is rejected with any other. */
@@ -31,17 +31,17 @@ export interface PageTokenQuery {
 
 const VERSION = 2;
 const CURSOR_BYTES = 29;
-/** This version adds `sliceRows` after the cursor. Other tokens keep the earlier one, which older servers can read. */
-const SLICE_VERSION = 3;
-const SLICE_CURSOR_BYTES = CURSOR_BYTES + 4;
+/** This version adds `hint` after the cursor. Other tokens keep the earlier one, which older servers can read. */
+const HINT_VERSION = 3;
+const HINT_CURSOR_BYTES = CURSOR_BYTES + 4;
 const CHECKSUM_BYTES = 4;
 /** Kafka limits topic names to 249 characters. */
 const MAX_TOPIC_BYTES = 249;
-const MAX_TOKEN_CHARACTERS = Math.ceil(((SLICE_CURSOR_BYTES + MAX_TOPIC_BYTES + CHECKSUM_BYTES) * 4) / 3);
+const MAX_TOKEN_CHARACTERS = Math.ceil(((HINT_CURSOR_BYTES + MAX_TOPIC_BYTES + CHECKSUM_BYTES) * 4) / 3);
 
 /** Encodes a cursor as an opaque, URL-safe token that is tied to its query. */
 export function encodePageToken(cursor: Cursor, query: PageTokenQuery): string {
-  const version = cursor.sliceRows === undefined ? VERSION : SLICE_VERSION;
+  const version = cursor.hint === undefined ? VERSION : HINT_VERSION;
   const bytes = new Uint8Array(cursorBytesOf(version));
   const view = new DataView(bytes.buffer);
   view.setUint8(0, version);
@@ -49,7 +49,7 @@ export function encodePageToken(cursor: Cursor, query: PageTokenQuery): string {
   view.setInt32(9, cursor.partition);
   view.setBigInt64(13, cursor.offset);
   view.setFloat64(21, cursor.requestedAt ?? Number.NaN);
-  if (cursor.sliceRows !== undefined) view.setUint32(CURSOR_BYTES, cursor.sliceRows);
+  if (cursor.hint !== undefined) view.setUint32(CURSOR_BYTES, cursor.hint);
   const position = concatBytes([bytes, encodeUtf8(cursor.topic ?? "")]);
   const checksum = new Uint8Array(CHECKSUM_BYTES);
   new DataView(checksum.buffer).setInt32(0, checksumOf(position, query));
@@ -78,7 +78,7 @@ export function decodePageToken(token: string, query: PageTokenQuery): Result<Cu
       offset: view.getBigInt64(13),
       ...(topic !== "" && { topic }),
       ...(!Number.isNaN(requestedAt) && { requestedAt }),
-      ...(bytes[0] === SLICE_VERSION && { sliceRows: Math.max(1, view.getUint32(CURSOR_BYTES)) }),
+      ...(bytes[0] === HINT_VERSION && { hint: Math.max(1, view.getUint32(CURSOR_BYTES)) }),
     },
   };
 }
@@ -95,7 +95,7 @@ export function pageTokenViolations(token: string): readonly Violation[] {
 
 function bytesOf(token: string): Uint8Array | undefined {
   const bytes = token.length > MAX_TOKEN_CHARACTERS ? undefined : decodeBase64(token, "url");
-  if (bytes === undefined || (bytes[0] !== VERSION && bytes[0] !== SLICE_VERSION)) return undefined;
+  if (bytes === undefined || (bytes[0] !== VERSION && bytes[0] !== HINT_VERSION)) return undefined;
   if (bytes.length < cursorBytesOf(bytes[0]) + CHECKSUM_BYTES) return undefined;
   // A forged token can hold any number here, which would break later date arithmetic.
   const requestedAt = requestedAtOf(bytes);
@@ -106,7 +106,7 @@ function bytesOf(token: string): Uint8Array | undefined {
 }
 
 function cursorBytesOf(version: number | undefined): number {
-  return version === SLICE_VERSION ? SLICE_CURSOR_BYTES : CURSOR_BYTES;
+  return version === HINT_VERSION ? HINT_CURSOR_BYTES : CURSOR_BYTES;
 }
 
 /** Whether the milliseconds since 1970 are a valid Date. */

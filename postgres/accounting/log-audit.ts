@@ -1,3 +1,4 @@
+import { type EventLog, type OffsetRange, type PartitionRange } from "#core/store/log.ts";
 import { and, eq, isNotNull, sql } from "../db/drizzle.ts";
 import { INFINITE_MICROS } from "../db/columns.ts";
 import { ormRead } from "../db/orm.ts";
@@ -5,23 +6,11 @@ import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { type Tx } from "../db/tx.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
+import { storedOffsets } from "../store/joins.ts";
 
 /** An offset range of a partition that a consumer group has advanced past. */
-export interface ConsumedRange {
+export interface ConsumedRange extends PartitionRange {
   readonly group: string;
-  readonly topic: string;
-  readonly partition: number;
-  readonly from: bigint;
-  /** Exclusive. */
-  readonly to: bigint;
-  /** When the group started reading this log. Rows recorded earlier belong to a previous log and are ignored. */
-  readonly logSince: string;
-}
-
-/** An offset range. `to` is exclusive. */
-export interface OffsetRange {
-  readonly from: bigint;
-  readonly to: bigint;
 }
 
 /** The number of offsets in a range with each outcome. */
@@ -48,26 +37,22 @@ export const MAX_RANGES = 100;
 /** The number of offsets that one statement covers. */
 const CHUNK_OFFSETS = 20_000n;
 
-// Each branch is one index range scan that needs only the offset, plus the recording time if the log is not the first.
-// A skip that starts before the chunk can extend into it.
-const accounted = (sinceCondition: (column: string) => string): string => `
+// Each branch is one index range scan. A skip that starts before the chunk can extend into it.
+const accounted = (storedSpans: string): string => `
 with accounted (kind, span) as (
-  select 1, int8range("offset", "offset", '[]') from events.event
-  where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5${sinceCondition("stored_at")}
+  select 1, span from (${storedSpans}) as stored
   union all
   select 2, int8range("offset", "offset", '[]') from events.duplicate
-  where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5${sinceCondition("recorded_at")}
+  where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5 and recorded_at >= $6::timestamptz
   union all
   select 3, int8range("offset", "offset", '[]') from consumer.dead_letter
-  where group_id = $1 and topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5${sinceCondition("recorded_at")}
+  where group_id = $1 and topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5 and recorded_at >= $6::timestamptz
   union all
   select case kind when 'NO_RECORD' then 5 else 4 end, int8range(from_offset, to_offset) * int8range($4, $5) from consumer.skip
-  where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5 and to_offset > $4${sinceCondition("recorded_at")}
+  where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5 and to_offset > $4 and recorded_at >= $6::timestamptz
 )`;
-const account = (
-  sinceCondition: (column: string) => string,
-): string => `${accounted(sinceCondition)}, counted as (
-  select count(*) filter (where kind = 1) as stored, count(*) filter (where kind = 2) as duplicates,
+const ACCOUNT = `${accounted("select unnest($7::int8multirange) as span")}, counted as (
+  select count(*) filter (where kind = 2) as duplicates,
     count(*) filter (where kind = 3) as dead_letters,
     coalesce(range_agg(span) filter (where kind >= 4), '{}') as skips,
     coalesce(range_agg(span) filter (where kind = 5), '{}') as empty,
@@ -77,7 +62,7 @@ const account = (
 ), compared as (
   select counted.*, int8multirange(int8range($4, $5)) - skips - read - dead_lettered as missing, skips * read + empty * dead_lettered as contradicted from counted
 )
-select stored, duplicates, dead_letters,
+select duplicates, dead_letters,
   (select coalesce(sum(upper(skip) - lower(skip)), 0) from unnest(skips) as skip) as skipped,
   array(select lower(gap)::text from unnest(missing) as gap order by lower(gap)) as gap_starts,
   array(select upper(gap)::text from unnest(missing) as gap order by lower(gap)) as gap_ends,
@@ -85,13 +70,7 @@ select stored, duplicates, dead_letters,
   array(select upper(gap)::text from unnest(contradicted) as gap order by lower(gap)) as contradicted_ends
 from compared`;
 
-/** One statement for a topic's first log, and one for a recreated log, which takes `logSince` as a sixth parameter. */
-const ACCOUNT = account(() => "");
-const ACCOUNT_SINCE = account((column) => ` and ${column} >= $6::timestamptz`);
-const FIRST_LOG_SINCE = "-infinity";
-
 interface AccountRow {
-  readonly stored: string;
   readonly duplicates: string;
   readonly dead_letters: string;
   readonly skipped: string;
@@ -102,13 +81,14 @@ interface AccountRow {
 }
 
 /**
- * Accounts for every offset in a range, with one bounded statement per chunk. Commits between chunks are harmless,
+ * Accounts for every offset in a range, in chunks of limited size. Commits between chunks are harmless,
  * because nothing below the high-water mark changes.
  *
  * @throws QueryTimeoutError if a query exceeds the pool's statement timeout, or the signal's reason if it is aborted.
  */
 export async function accountFor(
   db: Database,
+  store: EventLog,
   range: ConsumedRange,
   signal: AbortSignal,
 ): Promise<OffsetAccounting> {
@@ -116,17 +96,18 @@ export async function accountFor(
   let [stored, duplicates, deadLetters, skipped] = [0n, 0n, 0n, 0n];
   const missing = createRanges();
   const contradicted = createRanges();
-  const isFirst = logSince === FIRST_LOG_SINCE;
   for (let from = range.from; from < to; from += CHUNK_OFFSETS) {
     signal.throwIfAborted();
     const end = from + CHUNK_OFFSETS < to ? from + CHUNK_OFFSETS : to;
+    const events = await store.countStored({ ...range, from, to: end });
+    const spans = `{${events.ranges.map((each) => `[${each.from},${each.to})`).join(",")}}`;
     const [row] = await read<AccountRow>(db, {
-      name: isFirst ? "log-audit.account" : "log-audit.account-since",
-      text: isFirst ? ACCOUNT : ACCOUNT_SINCE,
-      values: [group, topic, partition, from, end, ...(isFirst ? [] : [logSince])],
+      name: "log-audit.account",
+      text: ACCOUNT,
+      values: [group, topic, partition, from, end, logSince, spans],
     });
     if (row === undefined) throw new Error("The accounting query returned no row.");
-    stored += BigInt(row.stored);
+    stored += events.count;
     duplicates += BigInt(row.duplicates);
     deadLetters += BigInt(row.dead_letters);
     skipped += BigInt(row.skipped);
@@ -145,10 +126,11 @@ export async function accountFor(
   };
 }
 
+const RANGE = { topic: "$2", partition: "$3", from: "$4", to: "$5" };
+
 const NEXT_ACCOUNTED = `
 select least(
-  (select "offset" from events.event
-    where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5 order by "offset" limit 1),
+  (${storedOffsets(RANGE)} order by "offset" limit 1),
   (select "offset" from events.duplicate
     where topic = $2 and partition = $3 and "offset" >= $4 and "offset" < $5 order by "offset" limit 1),
   (select "offset" from consumer.dead_letter
@@ -157,7 +139,8 @@ select least(
     where group_id = $1 and topic = $2 and partition = $3 and from_offset < $5 and to_offset > $4 order by from_offset limit 1)
 ) as "offset"`;
 
-const UNACCOUNTED = `${accounted((column) => ` and ${column} >= $6::timestamptz`)}
+const STORED_SPANS = `select int8range("offset", "offset", '[]') as span from (${storedOffsets({ ...RANGE, since: "$6" })}) as stored`;
+const UNACCOUNTED = `${accounted(STORED_SPANS)}
 select lower(gap) as start, upper(gap) as end
 from unnest(int8multirange(int8range($4, $5)) - (select coalesce(range_agg(span), '{}') from accounted)) as gap order by lower(gap)`;
 

@@ -86,17 +86,13 @@ function startsAsArray({ starts }: LogStarts): Buffer {
   );
 }
 
-/** What retention has removed from the database. */
-export interface Removed {
-  readonly hasRemovedEvents: boolean;
-  /** The day, such as "2026-08-01", up to which dead letters and skips may be missing; undefined if none is. */
-  readonly accountingUntil: string | undefined;
-}
-
-/** Reports what retention has removed for a topic. It does not depend on the current settings. */
-export async function removedByRetention(db: Database, topic: string, signal: AbortSignal): Promise<Removed> {
-  const text = `select exists (select from events.log_floor where topic = $1) as events,
-    (select to_char(cutoff at time zone 'UTC', 'YYYY-MM-DD') from consumer.retention where topic = $1) as until`;
-  const [row] = await read<{ events: boolean; until: string | null }>(db, { text, values: [topic] }, signal);
-  return { hasRemovedEvents: row!.events, accountingUntil: row!.until ?? undefined };
+/** The day, such as "2026-08-01", up to which retention may have deleted a topic's dead letters and skips, if any. */
+export async function accountingDeletedUntil(
+  db: Database,
+  topic: string,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const text = `select to_char(cutoff at time zone 'UTC', 'YYYY-MM-DD') as until from consumer.retention where topic = $1`;
+  const [row] = await read<{ until: string }>(db, { text, values: [topic] }, signal);
+  return row?.until;
 }

@@ -5,6 +5,7 @@ import { type Orm, orm, ormRead } from "../db/orm.ts";
 import { checkpoints } from "../schema/tables/consumers.ts";
 import { skipUnaccounted } from "./skips.ts";
 import { type Tx } from "../db/tx.ts";
+import { lockLog } from "../store/joins.ts";
 
 /** A consumer group's position in a partition. */
 export interface Checkpoint {
@@ -159,11 +160,10 @@ export async function clearCheckpoints(tx: Tx, group: string): Promise<readonly 
   return existing;
 }
 
-/** Waits for running batch commits and rollups, and blocks new ones until the transaction ends. */
+/** Waits for running batch commits and the store's background work, and blocks new ones until the transaction ends. */
 async function lockCheckpoints(tx: Tx, group: string): Promise<readonly Checkpoint[]> {
   const rows = await selectCheckpoints(orm(tx), group).for("update");
-  // Lock in the same order as postgres/store/log/segments.ts. The trigger's own order could deadlock with it.
-  await tx.query({ text: "select from events.rollup_era where end_offset is null order by era for update" });
+  await lockLog(tx);
   return rows.map(toCheckpoint);
 }
 

@@ -1,5 +1,6 @@
+import { type OffsetRange } from "#core/store/log.ts";
 import { encodeArray } from "../db/binary-format.ts";
-import { findUnaccounted, type OffsetRange, type ConsumedRange } from "../accounting/log-audit.ts";
+import { findUnaccounted, type ConsumedRange } from "../accounting/log-audit.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** A partition and the group that reads it. */

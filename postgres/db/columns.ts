@@ -42,3 +42,8 @@ function parseMicros(text: string): bigint {
   const seconds = local + cycles * SECONDS_PER_400_YEARS - offset;
   return BigInt(seconds) * 1_000_000n + BigInt((match[7] ?? "").padEnd(6, "0"));
 }
+
+/** SQL: a timestamp as microseconds since 1970. */
+export function microsSql(timestamp: string): string {
+  return `(extract(epoch from ${timestamp}) * 1000000)::int8`;
+}

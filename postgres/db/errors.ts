@@ -1,3 +1,4 @@
+import { StoreTimeoutError } from "#core/store/store.ts";
 import { isUntrustedCertificate } from "#runtime/certificates.ts";
 
 /**
@@ -102,12 +103,17 @@ export function isTransientReadError(error: unknown): boolean {
 }
 
 /** A statement timed out: the server cancelled it, or had still not responded one second after the timeout. */
-export class QueryTimeoutError extends Error {
+export class QueryTimeoutError extends StoreTimeoutError {
   override readonly name = "QueryTimeoutError";
   /** Whether it was waiting for another session's table lock. */
   readonly isLocked: boolean;
   constructor(cause: unknown) {
-    super("PostgreSQL did not finish the query within its time limit.", { cause });
+    super(
+      isLockTimeout(cause)
+        ? "The query timed out waiting for a table lock in PostgreSQL, such as VACUUM FULL takes."
+        : "The query exceeded the statement timeout.",
+      { cause },
+    );
     this.isLocked = isLockTimeout(cause);
   }
 }

@@ -6,7 +6,7 @@ import { type LogPosition } from "#core/event.ts";
 import { type Filter } from "#core/filter/tree.ts";
 
 import { type ElementType, type ElementValue, encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
-import { compileFilter } from "../store/filter/compile.ts";
+import { compileFilter } from "../store/joins.ts";
 import { createParameters } from "../db/parameters.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -120,7 +120,7 @@ const SELECT_DEAD_LETTERS = `select group_id, topic, partition, "offset", time, 
 const SELECT_FOREIGN = `select '' collate "C", topic, partition, "offset", time, time, null, 0, 0, '' collate "C", why,
   topic, partition, "offset", null, null, null, null, null, value_size, preview, key_preview, '-infinity'::timestamptz,
   null, null, null from consumer.foreign_letter`;
-// Filters compile to the column names of events.event. These aliases supply the names that differ.
+// Filters compile to the column names of stored events. These aliases supply the names that differ.
 const EVENT_ALIASES = "time as occurred_at, record_time as receive_time, '' as time_text";
 
 const MICROS = (column: string): string => `(extract(epoch from ${column}) * 1000000)::bigint`;

@@ -3,7 +3,7 @@ import { type StoredEvent } from "#core/event.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
-import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../store/event-row.ts";
+import { eventByKey, type EventRow, toStoredEvent } from "../store/joins.ts";
 import { IS_BLOCKED } from "./ordering.ts";
 import { earlier, micros, type QueuePosition } from "./position.ts";
 import { type DeliveryUpdate, endWithoutAttempt, type QueuedDelivery } from "./transitions.ts";
@@ -96,8 +96,7 @@ from (
   ) as front on true
 ) as due
 left join lateral (
-  select ${EVENT_COLUMNS} from events.event
-  where fits and not is_blocked and occurred_at = due.occurred_at and source = due.source and id = due.event_id limit 1
+  ${eventByKey({ time: "due.occurred_at", source: "due.source", id: "due.event_id", when: "fits and not is_blocked" })}
 ) as event on true`;
 
 /**

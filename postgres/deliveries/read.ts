@@ -2,12 +2,12 @@ import { occurredAt } from "#core/event-time.ts";
 import { type Attempt, DELIVERY_STATES, type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type EventIdentity } from "#core/event-name.ts";
 import { type ChildName } from "#core/subscriptions/name.ts";
+import { type EventLookup } from "#core/store/lookup.ts";
 
 import { and, desc, eq, inArray, isNull, type SQL, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { attempts, deliveries, subscriptions } from "../schema/tables/deliveries.ts";
-import { getEvent } from "../store/search/index.ts";
 import { eventHash } from "./keys.ts";
 
 /** A delivery, with the names of its subscription. */
@@ -32,6 +32,7 @@ const MAX_ATTEMPTS_SHOWN = 100;
 /** Lists deliveries, newest first. */
 export async function listDeliveries(
   db: Database,
+  store: EventLookup,
   query: DeliveryQuery,
   signal?: AbortSignal,
 ): Promise<readonly DeliveryView[]> {
@@ -42,7 +43,7 @@ export async function listDeliveries(
   const ofSubscription = subscription === undefined ? undefined : eq(subscriptions.key, subscription);
   if (event !== undefined) {
     // The index of deliveries starts with the event's time, which a name does not have.
-    const found = await getEvent(db, event, signal);
+    const found = await store.get(event, signal);
     if (found === undefined) return [];
     const shownState = sql`case when ${subscriptions.deletedAt} is not null and ${deliveries.finishedAt} is null
       then 'CANCELLED' else ${deliveries.state} end`;

@@ -1,19 +1,11 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { type EventIdentity } from "#core/event-name.ts";
-import { idTerm } from "#core/search/terms.ts";
 import { formatChildName } from "#core/subscriptions/name.ts";
+import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { eventHash } from "../deliveries/keys.ts";
-import { INCOMPLETE } from "../store/filter/text.ts";
-
-/** An event by name. Without a time, any event with the name will do. */
-export interface AwaitedEvent extends EventIdentity {
-  /** Microseconds since 1970. */
-  readonly time: bigint | undefined;
-}
 
 /** What became of an event that the consumer has read. */
 export type Arrival =
@@ -24,28 +16,21 @@ const MAX_DELIVERIES = 500;
 
 // A dead letter that has been replayed is not the event's outcome: the replay's is.
 const ARRIVALS = `
-select nth::int, stored.occurred_at is not null as is_stored, letter.topic, letter.partition, letter."offset",
+select nth::int, stored_time is not null as is_stored, letter.topic, letter.partition, letter."offset",
   array(
     select array[subscription.id, delivery.id::text] from delivery.delivery join delivery.subscription on key = delivery.subscription
-    where delivery.occurred_at = stored.occurred_at and event_hash = wanted.hash::uuid
+    where delivery.occurred_at = stored_time and event_hash = wanted.hash::uuid
     order by delivery.subscription limit ${MAX_DELIVERIES + 1}
   ) as deliveries
-from unnest($2::text[], $3::text[], $4::timestamptz[], $5::int4[], $6::text[])
-  with ordinality as wanted (source, id, time, term, hash, nth)
-left join lateral (
-  (select occurred_at from events.event where source = wanted.source and id = wanted.id and occurred_at = wanted.time)
-  union all
-  (select occurred_at from events.event
-    where wanted.time is null and source = wanted.source and id = wanted.id and (terms @> array[term] or ${INCOMPLETE})
-    order by receive_time, partition, "offset" limit 1)
-) as stored on true
+from unnest($2::text[], $3::text[], $4::timestamptz[], $5::timestamptz[], $6::text[])
+  with ordinality as wanted (source, id, time, stored_time, hash, nth)
 left join lateral (
   select topic, partition, "offset" from consumer.dead_letter
-  where stored.occurred_at is null and group_id = $1 and source = wanted.source and id = wanted.id and replays = 0
+  where stored_time is null and group_id = $1 and source = wanted.source and id = wanted.id and replays = 0
     and (wanted.time is null or coalesce(event_time, record_time) = wanted.time)
   order by recorded_at desc limit 1
 ) as letter on true
-where stored.occurred_at is not null or letter.topic is not null`;
+where stored_time is not null or letter.topic is not null`;
 
 interface Row {
   readonly nth: number;
@@ -57,34 +42,30 @@ interface Row {
 }
 
 /**
- * Returns the arrival of each event, in order, with one statement; undefined for one that has not arrived.
+ * Returns the arrival of each event, in order; undefined for one that has not arrived.
  *
  * @param group the consumer group whose dead letters are read.
  */
 export async function arrivalsOf(
   db: Database,
+  store: EventLookup,
   group: string,
-  events: readonly AwaitedEvent[],
+  events: readonly EventKey[],
   signal: AbortSignal,
 ): Promise<readonly (Arrival | undefined)[]> {
-  const rows = await read<Row>(db, arrivalsStatement(group, events), signal);
-  const arrivals: (Arrival | undefined)[] = events.map(() => undefined);
-  for (const row of rows) arrivals[row.nth - 1] = toArrival(row, group);
-  return arrivals;
-}
-
-/** Exported so that tests can check the query plan. */
-export function arrivalsStatement(group: string, events: readonly AwaitedEvent[]) {
   const times = events.map(({ time }) => time);
   const values = [
     group,
     events.map(({ source }) => source),
     events.map(({ id }) => id),
     encodeArray("timestamptz", times),
-    events.map(({ id }) => idTerm(id)),
+    encodeArray("timestamptz", await store.timesOf(events, signal)),
     events.map((event) => eventHash(event)),
   ];
-  return { name: "journey.arrivals", text: ARRIVALS, values };
+  const rows = await read<Row>(db, { name: "journey.arrivals", text: ARRIVALS, values }, signal);
+  const arrivals: (Arrival | undefined)[] = events.map(() => undefined);
+  for (const row of rows) arrivals[row.nth - 1] = toArrival(row, group);
+  return arrivals;
 }
 
 function toArrival(

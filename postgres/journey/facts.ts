@@ -1,15 +1,13 @@
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type EventIdentity } from "#core/event-name.ts";
 import { type LogPosition } from "#core/event.ts";
-import { idTerm } from "#core/search/terms.ts";
+import { type EventLookup, type EventRecord } from "#core/store/lookup.ts";
 
-import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
-import { type EventSummary, SUMMARY_COLUMNS, type SummaryRow, toSummary } from "../store/event-row.ts";
-import { INCOMPLETE } from "../store/filter/text.ts";
-import { MONTHLY_PARTITIONS } from "../store/partitions/partitions.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
 import { truncateText, DEAD_LETTER_TEXT_BYTES, replaceNul } from "../persist/record-values.ts";
+import { microsSql } from "../db/columns.ts";
+import { encodePositions } from "../log/positions.ts";
 
 // Queries for everything the database knows about one event. Each reads limited index ranges. Times are microseconds
 // since 1970. The event time (`key` in SQL) distinguishes events with the same name.
@@ -20,13 +18,6 @@ export const MAX_ROWS = 100;
 const MAX_DUPLICATES = 1_000;
 /** The limit on skip rows summed by {@link countUnread}. */
 const MAX_SKIPS = 100_000;
-
-/** A row of events.event. */
-export interface StoredFact {
-  readonly event: EventSummary;
-  readonly eventTime: bigint;
-  readonly storedAt: bigint;
-}
 
 /** A row of events.duplicate. */
 export interface DuplicateFact extends EventIdentity {
@@ -90,7 +81,7 @@ export interface SkipFact {
 /** Rows found by an event's name. */
 export interface NamedFacts {
   /** In the order of acceptance. */
-  readonly stored: readonly StoredFact[];
+  readonly stored: readonly EventRecord[];
   /** The earliest duplicates. */
   readonly duplicates: readonly DuplicateFact[];
   readonly deadLetters: readonly DeadLetterFact[];
@@ -100,7 +91,7 @@ export interface NamedFacts {
 
 /** Rows found by log position. */
 export interface PositionFacts {
-  readonly stored: readonly StoredFact[];
+  readonly stored: readonly EventRecord[];
   readonly duplicates: readonly DuplicateFact[];
   readonly deadLetters: readonly DeadLetterFact[];
   /** Replays from or to these positions. */
@@ -108,10 +99,8 @@ export interface PositionFacts {
   readonly truncated: boolean;
 }
 
-const MICROS = (column: string, name: string): string =>
-  `(extract(epoch from ${column}) * 1000000)::bigint as ${name}`;
+const MICROS = (column: string, name: string): string => `${microsSql(column)} as ${name}`;
 
-const STORED = `${SUMMARY_COLUMNS}, ${MICROS("occurred_at", "key")}, ${MICROS("stored_at", "stored_micros")}`;
 const DUPLICATE = `topic, partition, "offset", source, id, differs, ${MICROS("occurred_at", "key")}, ${MICROS("recorded_at", "recorded_micros")}`;
 const DEAD_LETTER = `group_id, topic, partition, "offset", reason, detail, attempt, principal, replays, source, id,
   ${MICROS("time", "time")}, ${MICROS("recorded_at", "recorded_micros")}, ${MICROS("record_time", "record_micros")}, ${MICROS("replayed_at", "replay_micros")},
@@ -127,11 +116,8 @@ function eachAt(columns: string, from: string): string {
 
 /** The names of the journey statements. */
 export type StatementName =
-  | "named"
-  | "keyed"
   | "duplicates"
   | "deadLetters"
-  | "storedAt"
   | "duplicatesAt"
   | "deadLettersAt"
   | "replaysOf"
@@ -141,16 +127,10 @@ export type StatementName =
 
 /** Exported so that tests can check the query plans. */
 export const STATEMENTS: Readonly<Record<StatementName, string>> = {
-  // The id's term finds the rows through the term index. Rows with incomplete terms must be checked as well.
-  named: `select ${STORED} from events.event
-    where source = $1 and id = $2 and (terms @> $3::int4[] or ${INCOMPLETE})
-    order by receive_time, partition, "offset" limit ${MAX_ROWS + 1}`,
-  keyed: `select ${STORED} from events.event where source = $1 and id = $2 and occurred_at = $3::timestamptz`,
   duplicates: `select ${DUPLICATE} from (
       select * from events.duplicate where source = $1 and id = $2 limit ${MAX_DUPLICATES}
     ) as found order by recorded_at, topic, partition, "offset" limit ${MAX_ROWS + 1}`,
   deadLetters: `select ${DEAD_LETTER} from consumer.dead_letter where source = $1 and id = $2 limit ${MAX_ROWS + 1}`,
-  storedAt: eachAt(STORED, `events.event where partition = p and "offset" = o and topic = t`),
   duplicatesAt: eachAt(DUPLICATE, `events.duplicate where partition = p and "offset" = o and topic = t`),
   deadLettersAt: eachAt(
     DEAD_LETTER,
@@ -178,19 +158,19 @@ export const STATEMENTS: Readonly<Record<StatementName, string>> = {
  */
 export async function factsByName(
   db: Database,
+  store: EventLookup,
   { source, id, time }: EventIdentity & { readonly time: bigint | undefined },
   signal: AbortSignal,
 ): Promise<NamedFacts> {
   const query = <R extends object>(name: StatementName, values: readonly unknown[]) =>
     read<R>(db, { name: `journey.${name}`, text: STATEMENTS[name], values: [...values] }, signal);
-  const named = await query<StoredRow>("named", [source, id, [idTerm(id)]]);
-  const keyed =
-    time === undefined ? [] : await query<StoredRow>("keyed", [source, id, encodeTimestamptz(time)]);
+  const named = await store.findByName({ source, id }, MAX_ROWS + 1, signal);
+  const keyed = time === undefined ? [] : await store.findByName({ source, id, time }, 1, signal);
   const duplicates = await query<DuplicateRow>("duplicates", [source, id]);
   const deadLetters = await query<DeadLetterRow>("deadLetters", asStored({ source, id }));
-  const isKnown = ({ key }: StoredRow): boolean => named.slice(0, MAX_ROWS).some((row) => row.key === key);
+  const isKnown = named.slice(0, MAX_ROWS).some(({ eventTime }) => eventTime === time);
   return {
-    stored: [...named.slice(0, MAX_ROWS), ...keyed.filter((row) => !isKnown(row))].map(toStored),
+    stored: [...named.slice(0, MAX_ROWS), ...(isKnown ? [] : keyed)],
     duplicates: duplicates.slice(0, MAX_ROWS).map(toDuplicate),
     deadLetters: deadLetters.slice(0, MAX_ROWS).map(toDeadLetter),
     truncated: [named, duplicates, deadLetters].some(({ length }) => length > MAX_ROWS),
@@ -205,34 +185,22 @@ export async function factsByName(
  */
 export async function factsByPosition(
   db: Database,
+  store: EventLookup,
   group: string,
   positions: readonly LogPosition[],
   signal: AbortSignal,
 ): Promise<PositionFacts> {
-  const at = [
-    encodeArray(
-      "text",
-      positions.map(({ topic }) => topic),
-    ),
-    encodeArray(
-      "int4",
-      positions.map(({ partition }) => partition),
-    ),
-    encodeArray(
-      "int8",
-      positions.map(({ offset }) => offset),
-    ),
-  ];
+  const at = encodePositions(positions);
   const query = <R extends object>(name: StatementName, ...more: readonly string[]) =>
     read<R>(db, { name: `journey.${name}`, text: STATEMENTS[name], values: [...at, ...more] }, signal);
-  const stored = await query<StoredRow>("storedAt");
+  const stored = await store.findAt(positions, MAX_ROWS + 1, signal);
   const duplicates = await query<DuplicateRow>("duplicatesAt");
   const deadLetters = await query<DeadLetterRow>("deadLettersAt", group);
   const forward = await query<ReplayRow>("replaysOf", group);
   const backward = await query<ReplayRow>("replaysTo");
   const all = [stored, duplicates, deadLetters, forward, backward];
   return {
-    stored: stored.slice(0, MAX_ROWS).map(toStored),
+    stored: stored.slice(0, MAX_ROWS),
     duplicates: duplicates.slice(0, MAX_ROWS).map(toDuplicate),
     deadLetters: deadLetters.slice(0, MAX_ROWS).map(toDeadLetter),
     replays: [...forward.slice(0, MAX_ROWS), ...backward.slice(0, MAX_ROWS)].map(toReplay),
@@ -270,28 +238,10 @@ export async function countUnread(db: Database, group: string, signal: AbortSign
   return BigInt(row?.records ?? 0);
 }
 
-/** The month of the oldest table partition, such as "2026-08", or undefined if there are none. */
-export async function firstMonth(db: Database, signal: AbortSignal): Promise<string | undefined> {
-  const [row] = await read<{ readonly month: string | null }>(
-    db,
-    {
-      name: "journey.first-month",
-      text: `select min(replace(substr(relname, 7), '_', '-')) as month from ${MONTHLY_PARTITIONS}`,
-    },
-    signal,
-  );
-  return row?.month ?? undefined;
-}
-
 interface PositionRow {
   readonly topic: string;
   readonly partition: number;
   readonly offset: string;
-}
-
-interface StoredRow extends SummaryRow {
-  readonly key: string;
-  readonly stored_micros: string;
 }
 
 interface DuplicateRow extends PositionRow, EventIdentity {
@@ -338,10 +288,6 @@ interface SkipRow {
 
 function positionOf({ topic, partition, offset }: PositionRow): LogPosition {
   return { topic, partition, offset: BigInt(offset) };
-}
-
-function toStored(row: StoredRow): StoredFact {
-  return { event: toSummary(row), eventTime: BigInt(row.key), storedAt: BigInt(row.stored_micros) };
 }
 
 function toDuplicate(row: DuplicateRow): DuplicateFact {

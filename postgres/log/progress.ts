@@ -1,11 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { type EventLog, type LogProgress } from "#core/store/log.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Service } from "#runtime/service.ts";
 import { createChannelListener } from "../db/listener.ts";
-import { type LogProgress, logProgress } from "../store/log/positions.ts";
-import { type Database } from "../db/pool.ts";
 import { PROGRESS_CHANNEL } from "./progress-hints.ts";
 
 /** Receives progress updates. */
@@ -22,8 +21,8 @@ export interface Progress extends Service {
 
 /** Options of {@link createProgress}. */
 export interface ProgressOptions {
-  /** Where checkpoints are read. Must be the database from which followers read events. */
-  readonly database: Database;
+  /** Must read from the same place as the followers do. */
+  readonly store: EventLog;
   /** The primary's URL, for LISTEN. */
   readonly url: string;
   readonly group: string;
@@ -43,7 +42,7 @@ const LINGER_MS = 60_000;
  * lag, connection poolers and lost connections. While the database is unavailable, followers get no updates.
  */
 export function createProgress(options: ProgressOptions): Progress {
-  const { database, group, topic, pollMs, log } = options;
+  const { store, group, topic, pollMs, log } = options;
   const followers = new Set<Follower>();
   const wakeup = createWakeup();
   const listening = createChannelListener({
@@ -57,7 +56,7 @@ export function createProgress(options: ProgressOptions): Progress {
   async function lookUp(): Promise<void> {
     let found: LogProgress;
     try {
-      found = await logProgress(database, { group, topic });
+      found = await store.logProgress({ group, topic });
     } catch (error) {
       if (!isFailing) log.warn("Failed to read the consumer group's progress; retrying", { error });
       isFailing = true;

@@ -7,6 +7,3 @@
 export function logStartTimes(topic: string): string {
   return `(select partition as log_partition, max(log_since) as log_since from consumer.checkpoint where topic = ${topic} group by partition)`;
 }
-
-/** SQL condition: the row aliased `event` belongs to the log that started at `log.log_since`. True if that is null. */
-export const IS_IN_CURRENT_LOG = "event.stored_at >= coalesce(log.log_since, '-infinity')";

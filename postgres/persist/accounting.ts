@@ -4,11 +4,11 @@ import { type DeadLetterReason } from "#core/dead-letters/dead-letter.ts";
 import { type DeadLetterIdentity } from "#core/dead-letters/name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { toMicrosWithin } from "#core/encoding/timestamp.ts";
+import { type Duplicate } from "#core/store/writer.ts";
 
 import { type ElementType, type ElementValue, encodeArray } from "../db/binary-format.ts";
 import { linkFailedReplays } from "../dead-letters/resolution.ts";
 import { truncateText, DEAD_LETTER_TEXT_BYTES, PREVIEW_BYTES, replaceNul } from "./record-values.ts";
-import { type Duplicate } from "../store/write/duplicates.ts";
 import { type Tx } from "../db/tx.ts";
 
 /** A dead-lettered record, as written to the dead-letter index. */

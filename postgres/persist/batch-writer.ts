@@ -1,17 +1,11 @@
 import { AsyncResource } from "node:async_hooks";
 
+import { type EventWriter } from "#core/store/writer.ts";
 import { classify } from "../db/errors.ts";
 import { type Database } from "../db/pool.ts";
-import { type TransactionSource } from "../db/tx.ts";
+import { type TransactionSource, type Tx } from "../db/tx.ts";
 import { type Claim } from "./claims.ts";
-import {
-  type Batch,
-  type ClaimedBatch,
-  commitBatches,
-  isReread,
-  persistBatch,
-  type PersistResult,
-} from "./commit.ts";
+import { type Batch, type ClaimedBatch, commitBatches, isReread, type PersistResult } from "./commit.ts";
 
 /** A larger batch gets its own transaction, because its rows cost more than the transaction does. */
 const MAX_SMALL_BATCH_EVENTS = 100;
@@ -22,7 +16,7 @@ const SHARED_LOCK_TIMEOUT_MS = 200;
 /** Stores batches, using group commit for small ones. */
 export interface BatchWriter {
   /**
-   * Like {@link persistBatch}, but small batches that arrive while a shared transaction is running are queued and committed
+   * Like {@link commitBatches} for one batch, but small batches that arrive while a shared transaction is running are queued and committed
    * together in the next one.
    */
   persist(claim: Claim, batch: Batch): Promise<PersistResult>;
@@ -36,9 +30,14 @@ interface Queued extends ClaimedBatch {
 }
 
 /** See {@link BatchWriter}. */
-export function createBatchWriter(db: Database): BatchWriter {
+export function createBatchWriter(db: Database, store: EventWriter<Tx>): BatchWriter {
   let queue: Queued[] = [];
   let lastCommit: Promise<void> = Promise.resolve();
+
+  async function commitAlone(batch: ClaimedBatch): Promise<PersistResult> {
+    const [result] = await commitBatches(db, store, [batch]);
+    return result!;
+  }
 
   async function commitQueued(): Promise<void> {
     let events = 0;
@@ -46,7 +45,7 @@ export function createBatchWriter(db: Database): BatchWriter {
     const batches = end === -1 ? queue : queue.slice(0, end);
     queue = end === -1 ? [] : queue.slice(end);
     const traced = { pool: db.pool, startSpan: () => startSpans(batches) };
-    const results = commitBatches(traced, batches, { lockTimeoutMs: SHARED_LOCK_TIMEOUT_MS }).catch(
+    const results = commitBatches(traced, store, batches, { lockTimeoutMs: SHARED_LOCK_TIMEOUT_MS }).catch(
       (error: unknown) => {
         if (classify(error) === "unavailable") throw error;
         // Nothing was written. Retrying each batch on its own shows which one caused the error.
@@ -59,13 +58,13 @@ export function createBatchWriter(db: Database): BatchWriter {
 
   return {
     async persist(claim, batch) {
-      if (!canShareTransaction(claim, batch)) return persistBatch(db, claim, batch);
+      if (!canShareTransaction(claim, batch)) return commitAlone({ claim, batch });
       const startSpan = db.startSpan && AsyncResource.bind(db.startSpan);
       const queued: Queued = { claim, batch, result: undefined, startSpan };
       queue.push(queued);
       lastCommit = lastCommit.then(() => (queued.result === undefined ? commitQueued() : undefined));
       await lastCommit;
-      return (await queued.result) ?? persistBatch(db, claim, batch);
+      return (await queued.result) ?? commitAlone({ claim, batch });
     },
   };
 }

@@ -82,8 +82,8 @@ export class OtherGroupError extends Error {
   }
 }
 
-// The row is reused because it records which log is read and since when. Setting the generation starts a new log
-// segment for the new group's rollups.
+// The row is reused because it records which log is read and since when. Setting the generation tells the store
+// that offsets may be read again.
 const ADOPT_CLEARED = `
 with wanted as (
   select * from unnest($2::text[], $3::int4[]) as wanted (topic, partition)

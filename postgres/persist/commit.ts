@@ -1,4 +1,5 @@
 import { type StoredEvent } from "#core/event.ts";
+import { type EventWriter, type Written } from "#core/store/writer.ts";
 
 import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers/skips.ts";
 import { encodeArray } from "../db/binary-format.ts";
@@ -7,9 +8,6 @@ import { transaction, type TransactionSource, type Tx } from "../db/tx.ts";
 import { beginFanOut } from "../deliveries/fan-out.ts";
 import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./accounting.ts";
 import { type Claim } from "./claims.ts";
-import { classifyDuplicates } from "../store/write/duplicates.ts";
-import { encodeEvents, insertNewEvents, notInserted } from "../store/write/events.ts";
-import { findTimelessRetries } from "../store/write/timeless.ts";
 
 /** A processed offset range of one partition. Every offset in it is an event, a dead letter or a skip. */
 export interface Batch {
@@ -71,11 +69,13 @@ where held.group_id = $1 and held.topic = $2 and held.partition = batch.partitio
  */
 export async function commitBatches(
   db: TransactionSource,
+  store: EventWriter<Tx>,
   batches: readonly ClaimedBatch[],
   { lockTimeoutMs }: { readonly lockTimeoutMs?: number } = {},
 ): Promise<readonly PersistResult[]> {
-  const events = batches.flatMap(({ batch }) => batch.events);
-  const encoded = encodeEvents(events);
+  const write = await store.write(
+    batches.map(({ claim, batch }) => ({ events: batch.events, logSince: claim.logSince })),
+  );
   using fanOut = beginFanOut(db);
   const committed = await transaction(db, async (tx): Promise<readonly PersistResult[]> => {
     if (lockTimeoutMs !== undefined) await tx.query({ text: `set local lock_timeout = ${lockTimeoutMs}` });
@@ -88,27 +88,16 @@ export async function commitBatches(
       if (isReread(claim, batch))
         await trimSkips(tx, claim, { from: firstOffset(batch), to: batch.nextOffset });
     }
-    const retries = await findTimelessRetries(tx, events);
-    const offered = retries.size === 0 ? events : events.filter((event) => !retries.has(event));
-    // Exactly the rows that this transaction adds to events.event, without duplicates and redeliveries.
-    const inserted = await insertNewEvents(tx, offered, offered === events ? encoded : encodeEvents(offered));
+    const outcomes = await write(tx);
     const results: PersistResult[] = [];
-    for (const each of batches) {
-      const existing = inserted.length === events.length ? [] : notInserted(each.batch.events, inserted);
-      const keyed = existing.map((event) => retries.get(event) ?? event);
-      results.push({ outcome: "stored", ...(await accountForRest(tx, each, keyed)) });
-    }
+    for (const [index, each] of batches.entries())
+      results.push({ outcome: "stored", ...(await accountForRest(tx, each, outcomes[index]!)) });
+    const inserted = outcomes.flatMap(({ written }) => written);
     await fanOut.create(tx, inserted);
     return results;
   });
   fanOut.committed();
   return committed;
-}
-
-/** {@link commitBatches} for a single batch. */
-export async function persistBatch(db: Database, claim: Claim, batch: Batch): Promise<PersistResult> {
-  const [result] = await commitBatches(db, [{ claim, batch }]);
-  return result!;
 }
 
 /**
@@ -145,23 +134,22 @@ function firstOffset({ events, deadLetters, skips, nextOffset }: Batch): bigint 
   );
 }
 
-/** Records the offsets of a batch that did not become new rows. `existing` are its events whose key was already stored. */
+/** Records the offsets of a batch that did not become new events. */
 async function accountForRest(
   tx: Tx,
   { claim, batch }: ClaimedBatch,
-  existing: readonly StoredEvent[],
+  { written, repeated }: Written,
 ): Promise<StoredCounts> {
-  const matches = await classifyDuplicates(tx, existing, claim.logSince);
-  await insertDuplicates(tx, matches, claim.logSince);
+  await insertDuplicates(tx, repeated, claim.logSince);
   await insertDeadLetters(tx, claim.group, batch.deadLetters, claim.logSince);
   await insertSkips(tx, claim, batch.skips);
-  const duplicates = matches.filter(({ isSamePosition }) => !isSamePosition);
+  const duplicates = repeated.filter(({ isSamePosition }) => !isSamePosition);
   const conflicts = duplicates.filter(({ differs }) => differs).length;
   return {
-    written: batch.events.length - existing.length,
+    written: written.length,
     duplicates: duplicates.length - conflicts,
     conflicts,
-    redelivered: matches.length - duplicates.length,
+    redelivered: repeated.length - duplicates.length,
   };
 }
 

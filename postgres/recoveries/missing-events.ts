@@ -1,15 +1,12 @@
 import { type StoredEvent } from "#core/event.ts";
+import { type EventWriter, type FullKey } from "#core/store/writer.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
 import { type Tx } from "../db/tx.ts";
 import { eventHash } from "../deliveries/keys.ts";
-import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../store/event-row.ts";
 
-/** The primary key of an event, with the size of its payload. */
-export interface EventRef {
-  readonly occurredAt: bigint;
-  readonly source: string;
-  readonly eventId: string;
+/** The key of an event, with the size of its payload. */
+export interface EventRef extends FullKey {
   readonly dataSize: number;
 }
 
@@ -18,16 +15,12 @@ export const STEP_ROWS = 1_000;
 /** A step ends with the event that brings its payloads to this size. */
 const STEP_BYTES = 8 * 1024 * 1024;
 
-// LIMIT keeps each subquery a lookup by index, whatever the planner estimates.
+// OFFSET keeps the subquery a lookup by index, whatever the planner estimates.
 const WITHOUT_DELIVERY = `
-select nth::int, event.*
-from unnest($2::timestamptz[], $3::text[], $4::text[], $5::uuid[]) with ordinality as wanted (time, event_source, event_id, hash, nth)
-cross join lateral (
-  select ${EVENT_COLUMNS} from events.event
-  where occurred_at = wanted.time and source = event_source and id = wanted.event_id and not exists (
-    select from delivery.delivery where occurred_at = wanted.time and event_hash = hash and subscription = $1)
-  limit 1
-) as event`;
+select nth::int from unnest($2::timestamptz[], $3::uuid[]) with ordinality as wanted (time, hash, nth)
+where not exists (
+  select from delivery.delivery where occurred_at = wanted.time and event_hash = hash and subscription = $1 offset 0)
+order by nth`;
 
 /** The first of `refs` whose payloads fit into one step; at least one. */
 export function withinStep<T extends EventRef>(refs: readonly T[]): readonly T[] {
@@ -39,21 +32,20 @@ export function withinStep<T extends EventRef>(refs: readonly T[]): readonly T[]
 /** Loads those events that are still stored and have no delivery for the subscription, in the order given. */
 export async function loadMissing<T extends EventRef>(
   tx: Tx,
+  store: EventWriter<Tx>,
   subscription: number,
   refs: readonly T[],
 ): Promise<readonly (T & { readonly stored: StoredEvent })[]> {
   const times = refs.map(({ occurredAt }) => occurredAt);
-  const { rows } = await tx.query<EventRow & { readonly nth: number }>({
+  const { rows } = await tx.query<{ readonly nth: number }>({
     text: WITHOUT_DELIVERY,
     values: [
       subscription,
       encodeArray("timestamptz", times),
-      refs.map(({ source }) => source),
-      refs.map(({ eventId }) => eventId),
       refs.map(({ source, eventId: id }) => eventHash({ source, id })),
     ],
   });
-  return rows
-    .toSorted((a, b) => a.nth - b.nth)
-    .map((row) => ({ ...refs[row.nth - 1]!, stored: toStoredEvent(row) }));
+  const missing = rows.map(({ nth }) => refs[nth - 1]!);
+  const events = await store.fetch(tx, missing);
+  return events.flatMap((stored, index) => (stored === undefined ? [] : { ...missing[index]!, stored }));
 }

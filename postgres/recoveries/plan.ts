@@ -1,10 +1,9 @@
 import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine } from "#core/filter/examine.ts";
 import { parseStoredFilter } from "#core/filter/parse.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 
 import { and, eq, gt, sql } from "../db/drizzle.ts";
-import { encodeTimestamptz } from "../db/binary-format.ts";
-import { INFINITE_MICROS } from "../db/columns.ts";
 import { orm } from "../db/orm.ts";
 import { type Tx } from "../db/tx.ts";
 import { type SubscriptionRow } from "../deliveries/queue.ts";
@@ -33,11 +32,14 @@ export interface PlanPage {
 /** Reads a limited number of rows, and returns what a recovery would do for them. It changes nothing. */
 export function planPage(
   tx: Tx,
+  store: EventWriter<Tx>,
   subscription: SubscriptionRow,
   range: RecoveryRange,
   cursor: PlanCursor,
 ): Promise<PlanPage> {
-  return (range.mode === "FAILED" ? planFailed : planMissing)(tx, subscription, range, cursor);
+  return range.mode === "FAILED"
+    ? planFailed(tx, subscription, range, cursor)
+    : planMissing(tx, store, subscription, range, cursor);
 }
 
 async function planFailed(
@@ -65,23 +67,9 @@ async function planFailed(
   };
 }
 
-const EVENTS = `
-select (extract(epoch from occurred_at) * 1000000)::int8 as occurred_micros, source, id, data_size,
-  (extract(epoch from stored_at) * 1000000)::int8 as stored_micros
-from events.event
-where occurred_at >= $1::timestamptz and (occurred_at, source, id) > ($1::timestamptz, $2, $3) and occurred_at < $4::timestamptz
-order by occurred_at, source, id limit ${STEP_ROWS}`;
-
-interface EventKeyRow {
-  readonly occurred_micros: string;
-  readonly stored_micros: string;
-  readonly source: string;
-  readonly id: string;
-  readonly data_size: number;
-}
-
 async function planMissing(
   tx: Tx,
+  store: EventWriter<Tx>,
   subscription: SubscriptionRow,
   { since, until }: RecoveryRange,
   cursor: PlanCursor,
@@ -89,21 +77,11 @@ async function planMissing(
   const filter = parseStoredFilter(subscription.filter);
   if (!filter.ok) throw new Error("This version of Weir cannot parse the subscription's filter. Upgrade it.");
   const matches = createEvaluator(filter.value);
-  const [time = since, source = "", id = ""] = cursor ?? [];
-  const { rows } = await tx.query<EventKeyRow>({
-    text: EVENTS,
-    values: [encodeTimestamptz(BigInt(time)), source, id, encodeTimestamptz(until ?? INFINITE_MICROS)],
-  });
-  const page = withinStep(
-    rows.map((row) => ({
-      occurredAt: BigInt(row.occurred_micros),
-      storedAt: BigInt(row.stored_micros),
-      source: row.source,
-      eventId: row.id,
-      dataSize: row.data_size,
-    })),
-  );
-  const missing = await loadMissing(tx, subscription.key, page);
+  const [time = since, source = "", eventId = ""] = cursor ?? [];
+  const after = { occurredAt: BigInt(time), source, eventId };
+  const rows = await store.listKeys(tx, { after, before: until ?? undefined }, STEP_ROWS);
+  const page = withinStep(rows);
+  const missing = await loadMissing(tx, store, subscription.key, page);
   // After the deliveries were looked up, so that a purge in between is seen.
   const mayRepeat = await readPurges(tx, subscription);
   const last = rows.length === STEP_ROWS || page.length < rows.length ? page.at(-1) : undefined;

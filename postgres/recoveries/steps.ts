@@ -1,3 +1,4 @@
+import { type EventWriter } from "#core/store/writer.ts";
 import { and, eq, inArray, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
@@ -30,7 +31,7 @@ export async function listRunning(db: Database): Promise<readonly bigint[]> {
 }
 
 /** Takes one step of a recovery. Returns false if it has ended or another worker is taking a step. */
-export async function takeStep(db: Database, id: bigint): Promise<boolean> {
+export async function takeStep(db: Database, store: EventWriter<Tx>, id: bigint): Promise<boolean> {
   const before = await transaction(db, async (tx) => {
     const [found] = await orm(tx)
       .select()
@@ -40,7 +41,7 @@ export async function takeStep(db: Database, id: bigint): Promise<boolean> {
     if (found === undefined) return undefined;
     await orm(tx)
       .update(recoveries)
-      .set({ ...(await advance(tx, found)), error: null, updatedAt: sql`now()` })
+      .set({ ...(await advance(tx, store, found)), error: null, updatedAt: sql`now()` })
       .where(eq(recoveries.id, id));
     return found;
   });
@@ -67,19 +68,24 @@ export async function discardCancelledItems(db: Database): Promise<boolean> {
   return rowCount !== 0;
 }
 
-async function advance(tx: Tx, recovery: RecoveryRow): Promise<Progress> {
+async function advance(tx: Tx, store: EventWriter<Tx>, recovery: RecoveryRow): Promise<Progress> {
   const [subscription] = await orm(tx)
     .select()
     .from(subscriptions)
     .where(eq(subscriptions.key, recovery.subscription));
   if (subscription?.deletedAt !== null) return CANCELLED;
-  if (!recovery.planned) return plan(tx, subscription, recovery);
+  if (!recovery.planned) return plan(tx, store, subscription, recovery);
   const locked = await lockQueue(tx, recovery.subscription);
-  return locked?.subscription.deletedAt === null ? queue(locked, recovery) : CANCELLED;
+  return locked?.subscription.deletedAt === null ? queue(locked, store, recovery) : CANCELLED;
 }
 
-async function plan(tx: Tx, subscription: SubscriptionRow, recovery: RecoveryRow): Promise<Progress> {
-  const { items, next } = await planPage(tx, subscription, recovery, recovery.cursor);
+async function plan(
+  tx: Tx,
+  store: EventWriter<Tx>,
+  subscription: SubscriptionRow,
+  recovery: RecoveryRow,
+): Promise<Progress> {
+  const { items, next } = await planPage(tx, store, subscription, recovery, recovery.cursor);
   if (items.length > 0)
     await orm(tx)
       .insert(recoveryItems)
@@ -87,7 +93,7 @@ async function plan(tx: Tx, subscription: SubscriptionRow, recovery: RecoveryRow
   return { cursor: next ?? null, planned: next === undefined };
 }
 
-async function queue(locked: LockedQueue, recovery: RecoveryRow): Promise<Progress> {
+async function queue(locked: LockedQueue, store: EventWriter<Tx>, recovery: RecoveryRow): Promise<Progress> {
   const { storedAt, sequence, id } = recoveryItems;
   const isOwn = eq(recoveryItems.recovery, recovery.id);
   const front = await orm(locked.tx)
@@ -101,7 +107,9 @@ async function queue(locked: LockedQueue, recovery: RecoveryRow): Promise<Progre
   if (last === undefined) return COMPLETED;
   const isTaken = sql`(${storedAt}, ${sequence}, ${id}) <= (${sql.param(last.storedAt, storedAt)}, ${last.sequence}, ${last.id})`;
   await orm(locked.tx).delete(recoveryItems).where(and(isOwn, isTaken));
-  return (recovery.mode === "FAILED" ? retry : backfill)(locked, recovery, items);
+  return recovery.mode === "FAILED"
+    ? retry(locked, recovery, items)
+    : backfill(locked, store, recovery, items);
 }
 
 async function retry(
@@ -121,10 +129,11 @@ async function retry(
 
 async function backfill(
   { tx, subscription }: LockedQueue,
+  store: EventWriter<Tx>,
   { created, mayRepeat }: RecoveryRow,
   items: readonly PlanItem[],
 ): Promise<Progress> {
-  const missing = await loadMissing(tx, subscription.key, items);
+  const missing = await loadMissing(tx, store, subscription.key, items);
   await createDeliveries(
     tx,
     missing.map(({ stored, storedAt }) => ({ stored, storedAt, recipients: [subscription] })),

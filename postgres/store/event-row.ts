@@ -1,15 +1,5 @@
-import { type CloudEvent, type StoredEvent } from "#core/event.ts";
+import { type EventSummary, type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
-
-/** A stored event without its payload, as it appears in lists. */
-export interface EventSummary extends Omit<StoredEvent, "event"> {
-  readonly event: Omit<CloudEvent, "data">;
-  /** The payload size in bytes; 0 if it is empty or absent. */
-  readonly dataSize: number;
-  /** OpenTelemetry severity number, 1 to 24. */
-  readonly severity: number | undefined;
-  readonly tags: readonly string[];
-}
 
 /** SQL: the first of the four numbers in an event's severity range; null if it has no severity. */
 export const SEVERITY_RANGE = "(severity - 1) / 4 * 4 + 1";

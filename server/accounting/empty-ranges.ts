@@ -1,9 +1,9 @@
+import { type OffsetRange } from "#core/store/log.ts";
 import { type Admin } from "#kafka/ports.ts";
 import {
   type OffsetAccounting,
   emptyRanges,
   MAX_RANGES,
-  type OffsetRange,
   type ConsumedRange,
 } from "#postgres/accounting/log-audit.ts";
 import { type Database } from "#postgres/db/pool.ts";

@@ -8,6 +8,7 @@ export function accountingFeature(context: ServerContext): FeatureParts {
   const service = createAccountingService({
     ...context.persist,
     database: context.readDatabase,
+    store: context.storeOn(context.readDatabase),
     schema: context.schema,
     admin: context.kafkaAdmin,
   });

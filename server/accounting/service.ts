@@ -1,5 +1,6 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
+import { type EventLog } from "#core/store/log.ts";
 import { type AccountingService, type AuditLogResponseSchema } from "#gen/weir/admin/v1/accounting_pb.ts";
 import { type Admin, KafkaError } from "#kafka/ports.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
@@ -14,6 +15,7 @@ import { checkEmpty } from "./empty-ranges.ts";
 export interface AccountingServiceOptions {
   /** A read-only pool with a statement timeout. */
   readonly database: Database;
+  readonly store: EventLog;
   readonly schema: ReadSource;
   readonly admin: Pick<Admin, "logRanges" | "readFrom">;
   /** The consumer group that stores events, and the topic that it consumes. */
@@ -45,7 +47,7 @@ export function createAccountingService(
 }
 
 async function* auditLog(
-  { database, admin, group, topic }: AccountingServiceOptions,
+  { database, store, admin, group, topic }: AccountingServiceOptions,
   signal: AbortSignal,
 ): AsyncGenerator<MessageInitShape<typeof AuditLogResponseSchema>> {
   // Read the group's progress first, so that it cannot be ahead of the log end offsets.
@@ -62,13 +64,13 @@ async function* auditLog(
     // If the log was truncated, audit only up to its end.
     const to = highWater < end ? highWater : end;
     let range = { group, topic, partition, from: start, to, logSince };
-    let accounts = await accountFor(database, range, signal);
+    let accounts = await accountFor(database, store, range, signal);
     // Kafka may have deleted records during the audit, and retention may then have deleted their rows.
     while (accounts.unaccounted > 0n) {
       const from = (await admin.logRanges(topic)).get(partition)?.start ?? 0n;
       if (from <= accounts.unaccountedRanges[0]!.from || from > to) break;
       range = { ...range, from };
-      accounts = await accountFor(database, range, signal);
+      accounts = await accountFor(database, store, range, signal);
     }
     const checked = await checkEmpty({ database, admin }, range, accounts, signal);
     yield { ...bounds, logStart: range.from, highWater, ...accounts, ...checked };

@@ -18,9 +18,10 @@ export function deliveriesFeature(context: ServerContext): FeatureParts {
   const log = context.log.scope("deliveries");
   const pullDatabase = openPool(context, "pull", { settings: QUEUE_SETTINGS, probes: adminDatabase.probes });
   const pulls = createSemaphore({ ...PULL_QUEUE, concurrency: serverPools(config).pull.poolSize });
+  const store = context.storeOn(adminDatabase);
   const service = {
-    ...createRecordMethods(adminDatabase, adminLimiter),
-    ...createRecoveryMethods(adminDatabase, adminLimiter),
+    ...createRecordMethods(adminDatabase, store, adminLimiter),
+    ...createRecoveryMethods(adminDatabase, store, adminLimiter),
     ...createPullMethods({
       database: pullDatabase,
       withPermit: createAdminLimiter(pulls, schema, pullCapacityReached),

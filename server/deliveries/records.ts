@@ -4,6 +4,7 @@ import { parseEventName } from "#core/event-name.ts";
 import { type Result, type Violation } from "#core/reason.ts";
 import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
 import { type ChildName, parseChildName, parseSubscriptionName } from "#core/subscriptions/name.ts";
+import { type EventLookup } from "#core/store/lookup.ts";
 import { type Delivery, type DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type LockedQueue, withQueue } from "#postgres/deliveries/queue.ts";
@@ -22,6 +23,7 @@ type Methods = "listDeliveries" | "getDelivery" | "retryDelivery" | "cancelDeliv
 /** The methods of DeliveryService that show and repair single deliveries. */
 export function createRecordMethods(
   database: Database,
+  store: EventLookup,
   withPermit: AdminLimiter,
 ): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   async function find(name: ChildName, signal?: AbortSignal): Promise<DeliveryView> {
@@ -92,6 +94,7 @@ export function createRecordMethods(
         const before = cursor && { createdAt: cursor.time, id: cursor.offset };
         return listDeliveries(
           database,
+          store,
           { subscription, state, event, before, limit: size.value + 1 },
           signal,
         );

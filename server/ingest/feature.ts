@@ -22,6 +22,7 @@ export function ingestFeature(context: ServerContext): FeatureParts {
   const stored = createStoredWatch({
     ...context.persist,
     database: context.progressDatabase,
+    store: context.storeOn(context.progressDatabase),
     progress: context.progress,
     capacity: config.progress.waits,
     telemetry,

@@ -1,5 +1,6 @@
 import { formatDeadLetterName } from "#core/dead-letters/name.ts";
-import { outcomesOf } from "#postgres/store/log/outcomes.ts";
+import { type EventLog } from "#core/store/log.ts";
+import { outcomesOf } from "#postgres/log/outcomes.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -10,6 +11,7 @@ import { type Reached } from "../rpc/mappers.ts";
 export interface StoredWatchOptions {
   /** Where dead letters and skips are looked up. */
   readonly database: Database;
+  readonly store: EventLog;
   readonly progress: Pick<Progress, "follow">;
   /** The consumer group that stores events, and the topic that it consumes. */
   readonly group: string;
@@ -23,11 +25,11 @@ export interface StoredWatchOptions {
 
 /** Waits until events are stored or dead-lettered. */
 export function createStoredWatch(options: StoredWatchOptions): StageWatch<Reached> {
-  const { database, group, topic } = options;
+  const { database, store, group, topic } = options;
   return createStageWatch<Reached>({
     ...options,
     async lookUp(positions) {
-      const outcomes = await outcomesOf(database, { group, topic }, positions);
+      const outcomes = await outcomesOf(database, store, { group, topic }, positions);
       return positions.map((position, index) => {
         switch (outcomes[index]) {
           case "stored":

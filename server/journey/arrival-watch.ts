@@ -1,23 +1,24 @@
-import { type Arrival, type AwaitedEvent } from "#postgres/journey/arrivals.ts";
-import { type LogProgress } from "#postgres/store/log/positions.ts";
+import { type LogProgress } from "#core/store/log.ts";
+import { type EventKey } from "#core/store/lookup.ts";
+import { type Arrival } from "#postgres/journey/arrivals.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 
 /** Waits for events that are known only by name. All waiters share one lookup each time the checkpoints move. */
 export interface ArrivalWatch {
   /** Joins before the caller's own first lookup, so that no commit is missed. Returns undefined if too many wait. */
-  join(event: AwaitedEvent): (Disposable & { readonly arrival: Promise<Arrival> }) | undefined;
+  join(event: EventKey): (Disposable & { readonly arrival: Promise<Arrival> }) | undefined;
 }
 
 export interface ArrivalWatchOptions {
   readonly progress: Pick<Progress, "follow">;
   /** Called again at the next progress update if it rejects. */
-  readonly lookUp: (events: readonly AwaitedEvent[]) => Promise<readonly (Arrival | undefined)[]>;
+  readonly lookUp: (events: readonly EventKey[]) => Promise<readonly (Arrival | undefined)[]>;
   /** The most waiters at once. */
   readonly capacity: number;
 }
 
 interface Waiter {
-  readonly event: AwaitedEvent;
+  readonly event: EventKey;
   readonly resolve: (arrival: Arrival) => void;
 }
 

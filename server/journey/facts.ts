@@ -1,6 +1,7 @@
 import { type EventIdentity } from "#core/event-name.ts";
 import { type LogPosition } from "#core/event.ts";
 import { quote } from "#core/violations.ts";
+import { type EventLookup, type EventRecord } from "#core/store/lookup.ts";
 import {
   factsByName,
   factsByPosition,
@@ -8,13 +9,12 @@ import {
   type DeadLetterFact,
   type ReplayFact,
   type DuplicateFact,
-  type StoredFact,
 } from "#postgres/journey/facts.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 /** The database rows about an event and the records that carried it, keyed by {@link positionKey}. */
 export interface Facts {
-  readonly stored: Map<string, StoredFact>;
+  readonly stored: Map<string, EventRecord>;
   readonly duplicates: Map<string, DuplicateFact>;
   readonly deadLetters: Map<string, DeadLetterFact>;
   /** Keyed by the position of the republished record. */
@@ -57,11 +57,12 @@ export function describePosition({ topic, partition, offset }: LogPosition): str
  */
 export async function collectFacts(
   db: Database,
+  store: EventLookup,
   group: string,
   target: TargetInLog,
   signal: AbortSignal,
 ): Promise<Facts> {
-  const named = await factsByName(db, target, signal);
+  const named = await factsByName(db, store, target, signal);
   const facts: Facts = {
     stored: new Map(),
     duplicates: new Map(),
@@ -122,7 +123,7 @@ export async function collectFacts(
     }
     const batch = next;
     next = [];
-    const found = await factsByPosition(db, group, batch, signal);
+    const found = await factsByPosition(db, store, group, batch, signal);
     facts.truncated ||= found.truncated;
     add(found);
     for (const replay of found.replays) {

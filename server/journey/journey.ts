@@ -4,6 +4,7 @@ import { occurredAt } from "#core/event-time.ts";
 import { formatEventName, parseEventName } from "#core/event-name.ts";
 import { type LogPosition, type StoredEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
+import { type EventReader } from "#core/store/store.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import {
   type GetEventJourneyRequest,
@@ -40,6 +41,7 @@ import { type RunRead } from "../search/reads.ts";
 /** Dependencies of GetEventJourney. */
 export interface JourneyOptions extends Omit<LogOptions, "semaphore"> {
   readonly database: Database;
+  readonly store: EventReader;
   readonly runRead: RunRead;
   readonly outboxes: Pick<Outboxes, "search">;
   /** The consumer group that stores the events of `topic`. */
@@ -130,7 +132,7 @@ function toPosition({ topic, partition, offset }: LogPosition): LogPosition {
 }
 
 async function lookUp(
-  { database, group, topic }: JourneyOptions,
+  { database, store, group, topic }: JourneyOptions,
   target: JourneyTarget,
   signal: AbortSignal,
 ): Promise<StoreLookup> {
@@ -138,7 +140,7 @@ async function lookUp(
   const passed = await readConsumedPartitions(database, { group, topic }, signal);
   const { position } = target;
   const since = position?.topic === topic ? passed.get(position.partition)?.logSinceMicros : undefined;
-  const facts = await collectFacts(database, group, { ...target, since }, signal);
+  const facts = await collectFacts(database, store, group, { ...target, since }, signal);
   const skips: Skipped[] = [];
   for (const pending of pendingPositions(facts, position)) {
     if (!isPassed(passed, topic, pending)) continue;

@@ -1,10 +1,11 @@
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { formatEventName } from "#core/event-name.ts";
 import { quote } from "#core/violations.ts";
+import { type EventLog } from "#core/store/log.ts";
 import { isDifferentLog } from "#postgres/persist/claims.ts";
-import { countUnread, firstMonth } from "#postgres/journey/facts.ts";
+import { countUnread } from "#postgres/journey/facts.ts";
 import { type ConsumedPartition } from "#postgres/accounting/log-audit.ts";
-import { removedByRetention } from "#postgres/accounting/retention.ts";
+import { accountingDeletedUntil } from "#postgres/accounting/retention.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { type Facts, otherTimes, describePosition, type JourneyTarget } from "./facts.ts";
@@ -28,11 +29,13 @@ export interface FailedLookup {
 export async function notFound(
   {
     database,
+    store,
     runRead,
     group,
     topic,
   }: {
     readonly database: Database;
+    readonly store: EventLog;
     readonly runRead: RunRead;
     readonly group: string;
     readonly topic: string;
@@ -49,13 +52,13 @@ export async function notFound(
       retryAfterMs: 1_000,
     });
   const ranges = await lookup.ranges();
-  const [month, unread, removed] = await runRead(
+  const [{ hasRemovedEvents, firstMonth: month }, unread, deletedUntil] = await runRead(
     { method: "journey", signal },
     async () =>
       [
-        await firstMonth(database, signal),
+        await store.retained(topic, signal),
         await countUnread(database, group, signal),
-        await removedByRetention(database, topic, signal),
+        await accountingDeletedUntil(database, topic, signal),
       ] as const,
   );
   const waiting = ranges && inFlight(ranges, passed);
@@ -77,14 +80,12 @@ export async function notFound(
       : [
           `${unread === 1n ? "1 record was" : `${unread} records were`} skipped without being read (because of a restart of the consumer group, or Kafka's retention), and ${mayBeAmong(unread)}. Pass the position from its receipt to check.`,
         ]),
-    ...(removed.hasRemovedEvents && month !== undefined
+    ...(hasRemovedEvents && month !== undefined
       ? [`Retention has removed old events. The earliest month that is kept is ${month}.`]
       : []),
-    ...(removed.accountingUntil === undefined
+    ...(deletedUntil === undefined
       ? []
-      : [
-          `Retention has removed resolved dead letters or skips from ${removed.accountingUntil} and earlier.`,
-        ]),
+      : [`Retention has removed resolved dead letters or skips from ${deletedUntil} and earlier.`]),
   ];
   return toConnectError({
     code: Code.NotFound,

@@ -1,14 +1,15 @@
 import { expect, test } from "vitest";
 
-import { type DeadLetterFact, type ReplayFact, type StoredFact } from "#postgres/journey/facts.ts";
+import { type EventRecord } from "#core/store/lookup.ts";
+import { type DeadLetterFact, type ReplayFact } from "#postgres/journey/facts.ts";
 import { type Facts, positionKey } from "./facts.ts";
 import { stationsOf } from "./stations.ts";
 
 const positionAt = (offset: bigint) => ({ topic: "events", partition: 0, offset });
 const NAME = { source: "/a", id: "1" };
 
-function stored(offset: bigint, acceptTime: number, storedAt: bigint): StoredFact {
-  const event = { ...NAME, type: "t", extensions: new Map() } as unknown as StoredFact["event"]["event"];
+function stored(offset: bigint, acceptTime: number, storedAt: bigint): EventRecord {
+  const event = { ...NAME, type: "t", extensions: new Map() } as unknown as EventRecord["event"]["event"];
   return {
     event: {
       event,
@@ -56,7 +57,7 @@ function replay(from: bigint, to: bigint, attempt: number, time: bigint): Replay
 }
 
 function factsWith(facts: {
-  readonly stored?: readonly StoredFact[];
+  readonly stored?: readonly EventRecord[];
   readonly deadLetters?: readonly DeadLetterFact[];
   readonly replays?: readonly ReplayFact[];
   readonly duplicates?: readonly bigint[];

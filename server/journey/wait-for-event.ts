@@ -3,10 +3,11 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { Code, type ConnectError, type HandlerContext } from "@connectrpc/connect";
 import { parseEventName } from "#core/event-name.ts";
 import { createViolationCollector } from "#core/violations.ts";
+import { type EventKey, type EventLookup } from "#core/store/lookup.ts";
 import { Stage } from "#gen/weir/v1/event_pb.ts";
 import { type WaitForEventRequest, type WaitForEventResponseSchema } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Arrival, arrivalsOf, type AwaitedEvent } from "#postgres/journey/arrivals.ts";
+import { type Arrival, arrivalsOf } from "#postgres/journey/arrivals.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { waitTime } from "../ingest/receipts.ts";
@@ -21,6 +22,7 @@ import { toRecorded } from "./outbox-stations.ts";
 /** Dependencies of WaitForEvent. */
 export interface WaitForEventOptions {
   readonly database: Database;
+  readonly store: EventLookup;
   readonly runRead: RunRead;
   readonly outboxes: Pick<Outboxes, "search">;
   /** The consumer group that stores events. */
@@ -40,13 +42,13 @@ const AWAITABLE: readonly Stage[] = [Stage.UNSPECIFIED, Stage.STORED, Stage.FANN
 
 /** Implements SearchService/WaitForEvent. */
 export function createWaitForEvent(options: WaitForEventOptions) {
-  const { database, runRead, group, stopping } = options;
-  const lookUp = (events: readonly AwaitedEvent[], signal: AbortSignal) =>
-    runRead({ method: "get", signal }, () => arrivalsOf(database, group, events, signal));
+  const { database, store, runRead, group, stopping } = options;
+  const lookUp = (events: readonly EventKey[], signal: AbortSignal) =>
+    runRead({ method: "get", signal }, () => arrivalsOf(database, store, group, events, signal));
   const watch = createArrivalWatch({ ...options, lookUp: (events) => lookUp(events, stopping) });
 
   /** Only a wait that fails asks the outboxes, so that the usual one puts no load on the applications' databases. */
-  async function notArrived(event: AwaitedEvent, context: HandlerContext): Promise<Response> {
+  async function notArrived(event: EventKey, context: HandlerContext): Promise<Response> {
     const timeLeftMs = Math.max(0, context.timeoutMs() ?? Infinity);
     const { entries } = await options.outboxes.search(event, context.signal, timeLeftMs / 2);
     const own = entries.filter(({ eventTime }) => event.time === undefined || eventTime === event.time);
@@ -102,7 +104,7 @@ function toResponse(arrival: Arrival, requested: Stage): Response {
   if (arrival.stage === "dead_lettered")
     return { stage: Stage.DEAD_LETTERED, deadLetter: arrival.deadLetter };
   return {
-    // Deliveries commit with the event's row, so both stages are reached together.
+    // Deliveries commit with the event's checkpoint, so both stages are reached together.
     stage: requested === Stage.FANNED_OUT ? requested : Stage.STORED,
     deliveries: [...arrival.deliveries],
     truncated: arrival.truncated,

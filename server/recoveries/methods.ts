@@ -9,6 +9,7 @@ import {
   parseSubscriptionName,
 } from "#core/subscriptions/name.ts";
 import { createViolationCollector } from "#core/violations.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 import {
   type DeliveryService,
   type Recovery,
@@ -18,7 +19,7 @@ import {
   type StartRecoveryRequest,
 } from "#gen/weir/v1/delivery_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { transaction } from "#postgres/db/tx.ts";
+import { transaction, type Tx } from "#postgres/db/tx.ts";
 import { type PlanCursor, planPage, type PlanPage } from "#postgres/recoveries/plan.ts";
 import {
   cancelRecovery,
@@ -45,6 +46,7 @@ const MAX_DRY_RUN_MS = 10_000;
 /** The methods of DeliveryService for recoveries. */
 export function createRecoveryMethods(
   database: Database,
+  store: EventWriter<Tx>,
   withPermit: AdminLimiter,
 ): Pick<ServiceImpl<typeof DeliveryService>, Methods> {
   async function find(name: ChildName, signal?: AbortSignal): Promise<RecoveryView> {
@@ -62,7 +64,9 @@ export function createRecoveryMethods(
     do {
       signal.throwIfAborted();
       const from: PlanCursor = cursor;
-      const page: PlanPage = await transaction(database, (tx) => planPage(tx, subscription, range, from));
+      const page: PlanPage = await transaction(database, (tx) =>
+        planPage(tx, store, subscription, range, from),
+      );
       for (const { mayRepeat } of page.items)
         counts[range.mode === "FAILED" ? "retried" : mayRepeat ? "mayRepeat" : "created"] += 1n;
       cursor = page.next;

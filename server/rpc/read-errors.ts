@@ -1,5 +1,6 @@
 import { Code, ConnectError } from "@connectrpc/connect";
-import { isUndefinedObject, isTransientReadError, QueryTimeoutError } from "#postgres/db/errors.ts";
+import { StoreTimeoutError, StoreUnavailableError } from "#core/store/store.ts";
+import { isUndefinedObject, isTransientReadError } from "#postgres/db/errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
 import { toConnectError } from "./errors.ts";
 
@@ -17,15 +18,12 @@ export function toReadError(
   advice = "Request a smaller page, or retry.",
 ): ConnectError | undefined {
   if (error instanceof ConnectError) return error;
-  if (error instanceof QueryTimeoutError) {
-    const what = error.isLocked
-      ? "The query timed out waiting for a table lock in PostgreSQL, such as VACUUM FULL takes."
-      : "The query exceeded the statement timeout.";
+  if (error instanceof StoreTimeoutError) {
     return toConnectError(
       {
         code: Code.DeadlineExceeded,
         reason: "QUERY_TIMEOUT",
-        message: `${what} ${advice}`,
+        message: `${error.message} ${advice}`,
       },
       error,
     );
@@ -41,7 +39,7 @@ export function toReadError(
       error,
     );
   }
-  if (!isTransientReadError(error)) return undefined;
+  if (!(error instanceof StoreUnavailableError) && !isTransientReadError(error)) return undefined;
   return toConnectError(
     {
       code: Code.Unavailable,

@@ -1,8 +1,8 @@
 import { create, toBinary } from "@bufbuild/protobuf";
 import { describe, expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
+import { type Continuation } from "#core/store/search.ts";
 import { ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
-import { type Continuation } from "#postgres/store/search/index.ts";
 import { exportMessages } from "./export.ts";
 
 const query = { continueAt: ({ after }: Continuation) => ({ nextPageToken: `after ${after.offset}` }) };

@@ -1,9 +1,9 @@
 import { type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { Code, type ConnectError } from "@connectrpc/connect";
 import { type StoredEvent } from "#core/event.ts";
+import { cursorOf, type Page } from "#core/store/search.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
 import { type ExportEventsResponseSchema } from "#gen/weir/v1/search_pb.ts";
-import { cursorOf, type Page } from "#postgres/store/search/index.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { toEventMessage, viewOf } from "../rpc/mappers.ts";
 import { type SearchQuery } from "./query.ts";
@@ -24,8 +24,7 @@ export async function* exportMessages(
   { continueAt }: Pick<SearchQuery, "continueAt">,
   json: boolean,
 ): AsyncGenerator<MessageInitShape<typeof ExportEventsResponseSchema>> {
-  const continueAfter = (event: StoredEvent) =>
-    continueAt({ after: cursorOf(event), sliceRows: undefined, isPartial: false });
+  const continueAfter = (event: StoredEvent) => continueAt({ after: cursorOf(event), isPartial: false });
   for await (const batch of batches) {
     let events: Event[] = [];
     let bytes = 0;

@@ -6,9 +6,6 @@ import { createSemaphore } from "../semaphore.ts";
 import { createOverviewService } from "./overview.ts";
 import { createSearchService } from "./service.ts";
 
-/** Every call with allow_partial checks at least this many events, which usually takes a few milliseconds. */
-const MIN_SLICE_ROWS = 1_000;
-
 /** Reads stored events: search, export, overview, and the journey of an event (../journey). */
 export function searchFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, schema, readDatabase: database } = context;
@@ -16,14 +13,16 @@ export function searchFeature(context: ServerContext): FeatureParts {
   const semaphore = createSemaphore({ concurrency, queue, waitMs: queueWaitMs });
   context.resources.use(telemetry.observe("weir.search.waiting", () => [[{}, semaphore.waiting]]));
   const exportDatabase = shareReadPool(context, "export", exportStatementTimeoutMs);
+  const store = context.storeOn(database);
   const search = createSearchService({
     database,
-    exportDatabase,
+    store,
+    exportStore: context.storeOn(exportDatabase),
     schema,
     semaphore,
     // No queue: an export that finds no permit is rejected at once.
     exportSemaphore: createSemaphore({ concurrency: exports, queue: 0, waitMs: 0 }),
-    budget: { ms: config.search.partialBudgetMs, minRows: MIN_SLICE_ROWS },
+    budgetMs: config.search.partialBudgetMs,
     facetExtensions: config.facets.extensions,
     telemetry,
     mapError: context.mapError,
@@ -31,7 +30,7 @@ export function searchFeature(context: ServerContext): FeatureParts {
     outboxes: context.outboxes,
     waits: { progress: context.progress, capacity: config.progress.nameWaits, stopping: context.streamsEnd },
   });
-  const overview = createOverviewService({ database, schema, semaphore, telemetry });
+  const overview = createOverviewService({ store, schema, semaphore, telemetry });
   return {
     rpcServices: [
       rpcService(SearchService, ["postgresql"], search),

@@ -2,10 +2,8 @@ import { type ServiceImpl } from "@connectrpc/connect";
 import { type Filter } from "#core/filter/tree.ts";
 import { type Violation } from "#core/reason.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
+import { type EventSearch, MAX_BUCKETS, type TopValues } from "#core/store/search.ts";
 import { type GetOverviewRequest, type OverviewService } from "#gen/weir/v1/overview_pb.ts";
-import { readOverview, type TopValues } from "#postgres/store/rollups/overview.ts";
-import { type Database } from "#postgres/db/pool.ts";
-import { MAX_BUCKETS, searchEvents } from "#postgres/store/search/index.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { createReadRunner, type ReadsOptions } from "./reads.ts";
 import { toHistogramMessage } from "./summary-mappers.ts";
@@ -13,8 +11,7 @@ import { fromMicros, toDuration, toEventMessage, toMicros } from "../rpc/mappers
 
 /** Dependencies of OverviewService. */
 export interface OverviewServiceOptions extends ReadsOptions {
-  /** Read-only, with a statement timeout. */
-  readonly database: Database;
+  readonly store: EventSearch;
 }
 
 const HOUR = 3_600_000_000n;
@@ -27,9 +24,9 @@ const ALERTS = 20;
 /** The severity range of ERROR. Events at or above it are alerts. */
 const ERROR = { kind: "severity", low: 17, high: 20 } as const;
 
-/** Implements weir.v1.OverviewService on the hourly rollups. */
+/** Implements weir.v1.OverviewService. */
 export function createOverviewService(options: OverviewServiceOptions): ServiceImpl<typeof OverviewService> {
-  const { database } = options;
+  const { store } = options;
   const runRead = createReadRunner(options);
   return {
     async getOverview(request, { signal }) {
@@ -41,10 +38,9 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
       )!;
       const advice = "Request a shorter time range.";
       const [totals, alerts] = await runRead({ method: "overview", signal, advice }, async () => [
-        await readOverview(database, { ...range, intervalHours, values: VALUES }, signal),
-        await searchEvents(
-          database,
-          { filter: alertsOf(range), now, order: "time desc", after: undefined, limit: ALERTS },
+        await store.overview({ ...range, intervalHours, values: VALUES }, signal),
+        await store.page(
+          { filter: alertsOf(range), now, order: "time desc", after: undefined, size: ALERTS },
           signal,
         ),
       ]);
@@ -62,7 +58,7 @@ export function createOverviewService(options: OverviewServiceOptions): ServiceI
         sources: toValueMessages(totals.sources),
         otherTypesCount: BigInt(totals.types.untracked),
         otherSourcesCount: BigInt(totals.sources.untracked),
-        alerts: alerts.map((event) => toEventMessage(event)),
+        alerts: alerts.events.map((event) => toEventMessage(event)),
         ...(totals.stalenessMs !== undefined && { staleness: toDuration(totals.stalenessMs) }),
       };
     },

@@ -1,23 +1,13 @@
 import { type Timestamp } from "@bufbuild/protobuf/wkt";
-import { type Filter } from "#core/filter/tree.ts";
 import { quote } from "#core/violations.ts";
 import { decodePageToken, encodePageToken, pageTokenViolations } from "#core/search/page-token.ts";
 import { type Violation, type Result } from "#core/reason.ts";
-import { type Continuation, type Cursor, type EventOrder } from "#postgres/store/search/index.ts";
+import { type Continuation, type EventOrder, type ScanQuery } from "#core/store/search.ts";
 import { readFilter } from "../rpc/filter.ts";
 import { fromMicros } from "../rpc/mappers.ts";
 
-/** A validated search: which events, in what order, and where to resume. */
-export interface SearchQuery {
-  /** Undefined matches all events. */
-  readonly filter: Filter | undefined;
-  /** The value of `now` in the filter: when the first page was requested, in milliseconds since 1970. */
-  readonly now: number;
-  readonly order: EventOrder;
-  /** Undefined for the first page. */
-  readonly after: Cursor | undefined;
-  /** Set if the previous call was scanning in slices. */
-  readonly sliceRows: number | undefined;
+/** A validated search. Its `now` is when the first page was requested. */
+export interface SearchQuery extends Omit<ScanQuery, "budgetMs"> {
   /** Returns the response fields that say where to continue. */
   continueAt(this: void, next: Continuation): ContinuationFields;
 }
@@ -66,9 +56,9 @@ export function readQuery(fields: QueryFields): Result<SearchQuery> {
     now,
     order,
     after: cursor && { ...cursor.value, occurredAt: cursor.value.time },
-    sliceRows: cursor?.value.sliceRows,
-    continueAt({ after: { occurredAt: time, partition, offset }, sliceRows, isPartial }) {
-      const position = { time, partition, offset, requestedAt: now, ...(sliceRows && { sliceRows }) };
+    hint: cursor?.value.hint,
+    continueAt({ after: { occurredAt: time, partition, offset }, hint, isPartial }) {
+      const position = { time, partition, offset, requestedAt: now, ...(hint && { hint }) };
       return {
         nextPageToken: encodePageToken(position, pages),
         ...(isPartial && { searchedTo: fromMicros(time) }),

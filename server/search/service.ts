@@ -2,26 +2,21 @@ import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "
 import { parseEventName } from "#core/event-name.ts";
 import { quote } from "#core/violations.ts";
 import { type Violation } from "#core/reason.ts";
+import { type EventKey } from "#core/store/lookup.ts";
+import { type EventSearch } from "#core/store/search.ts";
+import { type EventReader } from "#core/store/store.ts";
 import {
   type GetEventRequest,
   type SearchEventsRequest,
   type SearchService,
 } from "#gen/weir/v1/search_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import {
-  type Budget,
-  type EventKey,
-  exportEvents,
-  getEvent,
-  searchPage,
-} from "#postgres/store/search/index.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
 import { toReadError } from "../rpc/read-errors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
-import { adviceFor } from "./advice.ts";
 import { createGetEventJourney, type JourneyOptions } from "../journey/journey.ts";
 import { createWaitForEvent, type WaitForEventOptions } from "../journey/wait-for-event.ts";
 import { exportCapacityReached, exportMessages } from "./export.ts";
@@ -33,17 +28,19 @@ import { fromMicros, toEventMessage, toMicros, viewOf } from "../rpc/mappers.ts"
 
 /** Dependencies of SearchService. */
 export interface SearchServiceOptions {
-  /** Read-only, with a statement timeout. */
+  /** Read-only. Has the rest of an event's journey. */
   readonly database: Database;
-  /** Like `database`, but a separate pool for exports. */
-  readonly exportDatabase: Database;
+  /** Uses the connections of `database`. */
+  readonly store: EventReader;
+  /** Has connections of its own. */
+  readonly exportStore: EventSearch;
   readonly schema: ReadSource;
   /** Limits concurrent reads: one permit per connection of `database`. */
   readonly semaphore: Semaphore;
-  /** Limits concurrent exports: one permit per connection of `exportDatabase`. */
+  /** Limits concurrent exports: one permit per connection of `exportStore`. */
   readonly exportSemaphore: Semaphore;
   /** The time budget of requests with allow_partial. */
-  readonly budget: Budget;
+  readonly budgetMs: number;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
   readonly telemetry: Telemetry;
@@ -57,22 +54,23 @@ export interface SearchServiceOptions {
 const DEFAULT_PAGE_SIZE = 50;
 const MAX_PAGE_SIZE = 500;
 
-/** Implements weir.v1.SearchService. A page takes one SQL statement, unless it exceeds its time budget. */
+/** Implements weir.v1.SearchService. */
 export function createSearchService(options: SearchServiceOptions): ServiceImpl<typeof SearchService> {
-  const { database, exportDatabase, schema, exportSemaphore } = options;
+  const { database, store, exportStore, schema, exportSemaphore } = options;
   const runRead = createReadRunner(options);
   const summaries = { ...options, runRead };
   return {
     async searchEvents(request, context) {
       const { query, size, wanted } = readSearch(request);
-      const budget = request.allowPartial ? options.budget : undefined;
+      const budgetMs = request.allowPartial ? options.budgetMs : undefined;
       using work = abortable(context.signal);
       const { signal } = work;
-      const page = runRead({ method: "search", signal, advice: timeoutAdvice(query, request) }, () =>
-        searchPage(database, { ...query, size }, budget, signal),
+      const page = runRead(
+        { method: "search", signal, advice: timeoutAdvice(store.adviceFor(query), request) },
+        () => store.page({ ...query, size, budgetMs }, signal),
       );
       // The page has already requested its permit, so its summaries cannot overtake it.
-      const summarized = summarize({ ...summaries, budget }, query, wanted, signal);
+      const summarized = summarize(summaries, { ...query, budgetMs }, wanted, signal);
       const { events, next } = await page;
       return {
         events: events.map((event) => toEventMessage(event)),
@@ -85,7 +83,7 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const key = readKey(request);
       const { signal } = context;
       const found = await runRead({ method: "get", signal }, async () => {
-        const event = isStorable(key) ? await getEvent(database, key, signal) : undefined;
+        const event = await store.get(key, signal);
         if (event === undefined) throw notFound(request);
         return event;
       });
@@ -95,13 +93,20 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       };
     },
 
-    getEventJourney: createGetEventJourney({ ...options.log, outboxes: options.outboxes, database, runRead }),
+    getEventJourney: createGetEventJourney({
+      ...options.log,
+      outboxes: options.outboxes,
+      database,
+      store,
+      runRead,
+    }),
 
     waitForEvent: createWaitForEvent({
       ...options.waits,
       group: options.log.group,
       outboxes: options.outboxes,
       database,
+      store,
       runRead,
     }),
 
@@ -113,20 +118,18 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       try {
         using permit = await exportSemaphore.acquire(signal);
         if (permit === undefined) throw exportCapacityReached();
-        const budget = request.allowPartial ? options.budget : undefined;
-        yield* exportMessages(exportEvents(exportDatabase, query, budget, signal), query, wantsJson(context));
+        const budgetMs = request.allowPartial ? options.budgetMs : undefined;
+        yield* exportMessages(exportStore.export({ ...query, budgetMs }, signal), query, wantsJson(context));
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);
-        throw toReadError(cause, schema, timeoutAdvice(query, request)) ?? cause;
+        throw toReadError(cause, schema, timeoutAdvice(store.adviceFor(query), request)) ?? cause;
       }
     },
   };
 }
 
-function timeoutAdvice(query: SearchQuery, { allowPartial }: { readonly allowPartial: boolean }): string {
-  return allowPartial
-    ? adviceFor(query)
-    : `${adviceFor(query)} Or set allow_partial to get the results in parts.`;
+function timeoutAdvice(advice: string, { allowPartial }: { readonly allowPartial: boolean }): string {
+  return allowPartial ? advice : `${advice} Or set allow_partial to get the results in parts.`;
 }
 
 /** Derives a signal that is also aborted on disposal, to cancel any work still running. */
@@ -180,11 +183,6 @@ function readKey({ name, time }: GetEventRequest): EventKey {
 /** @param violations must not be empty. */
 function toInvalidArgument(violations: readonly Violation[]): ConnectError {
   return toConnectError(failureOf(violations as [Violation, ...Violation[]]));
-}
-
-/** PostgreSQL text cannot contain NUL, so no stored event's name does. */
-function isStorable({ source, id }: EventKey): boolean {
-  return !source.includes("\0") && !id.includes("\0");
 }
 
 function notFound({ name, time }: GetEventRequest): ConnectError {

@@ -2,26 +2,16 @@ import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type ConnectError } from "@connectrpc/connect";
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
 import { type Violation } from "#core/reason.ts";
+import { type Covered, type EventSearch, type FacetField, type OrderedQuery } from "#core/store/search.ts";
 import {
   type MissingSummarySchema,
   type PartialSummarySchema,
   type SearchEventsResponseSchema,
   Summary,
 } from "#gen/weir/v1/search_pb.ts";
-import {
-  type Budget,
-  countEvents,
-  facetEvents,
-  type FacetField,
-  histogramEvents,
-  summarizeWithin,
-} from "#postgres/store/search/index.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
 import { reasonOf } from "../rpc/errors.ts";
 import { fromMicros } from "../rpc/mappers.ts";
-import { adviceFor } from "./advice.ts";
-import { type SearchQuery } from "./query.ts";
 import { type RunRead, type Read } from "./reads.ts";
 import { toFacetMessage, toHistogramMessage } from "./summary-mappers.ts";
 
@@ -33,13 +23,7 @@ const ALL: readonly SummaryKind[] = [Summary.FACETS, Summary.HISTOGRAM, Summary.
 const KNOWN: readonly Summary[] = [...ALL, Summary.NONE];
 
 const FACET_FIELDS: readonly FacetField[] = ["type", "source", "subject", "severity", "tags"];
-/**
- * A facet lists up to FACET_VALUES values. Counts are exact for up to FACET_CANDIDATES matching events; above that,
- * only the newest FACET_SAMPLE are counted. A larger sample would dominate the cost of an unfiltered first page.
- */
 const FACET_VALUES = 20;
-const FACET_CANDIDATES = 50_000;
-const FACET_SAMPLE = 3_000;
 /** Counting stops here. */
 const TOTAL_LIMIT = 10_001;
 
@@ -59,14 +43,11 @@ export function readSummaries(
 
 /** Dependencies of {@link summarize}. */
 export interface SummariesOptions {
-  /** Read-only. */
-  readonly database: Database;
+  readonly store: EventSearch;
   readonly runRead: RunRead;
   readonly mapError: ErrorMapper;
   /** The extension attributes that have a facet. */
   readonly facetExtensions: readonly string[];
-  /** If set, a summary that takes longer covers only part of the time range. */
-  readonly budget: Budget | undefined;
 }
 
 /** The summary fields of a search response. */
@@ -76,12 +57,12 @@ export type SummariesMessage = Pick<
 >;
 
 /**
- * Computes the summaries concurrently, each with its own statement and permit, at a lower priority than pages. A
+ * Computes the summaries concurrently, each with its own permit, at a lower priority than pages. A
  * summary that fails is listed in `missing` and does not affect the others. Never rejects.
  */
 export async function summarize(
-  { database, runRead, mapError, facetExtensions, budget }: SummariesOptions,
-  query: Pick<SearchQuery, "filter" | "now" | "order">,
+  { store, runRead, mapError, facetExtensions }: SummariesOptions,
+  query: OrderedQuery,
   wanted: readonly SummaryKind[],
   signal: AbortSignal,
 ): Promise<SummariesMessage> {
@@ -90,15 +71,12 @@ export async function summarize(
   const attempt = async <T>(
     summary: SummaryKind,
     method: Read["method"],
-    work: (query: Pick<SearchQuery, "filter" | "now">, signal: AbortSignal | undefined) => Promise<T>,
+    work: () => Promise<Covered<T>>,
   ): Promise<T | undefined> => {
     if (!wanted.includes(summary)) return undefined;
     try {
-      const read = { method, signal, priority: "later", advice: adviceFor(query) } as const;
-      if (budget === undefined) return await runRead(read, () => work(query, signal));
-      const { value, bounds } = await runRead(read, () =>
-        summarizeWithin(database, query, budget, work, signal),
-      );
+      const read = { method, signal, priority: "later", advice: store.adviceFor(query) } as const;
+      const { value, bounds } = await runRead(read, work);
       // A total that has reached its limit is final, whatever range it covers.
       if (bounds !== undefined && value !== TOTAL_LIMIT) partial.push({ summary, ...toTimeRange(bounds) });
       return value;
@@ -113,17 +91,9 @@ export async function summarize(
     ...facetExtensions.map((name) => `ext.${name}` as const),
   ];
   const [facets, histogram, count] = await Promise.all([
-    attempt(Summary.FACETS, "facets", (part, limited) =>
-      facetEvents(
-        database,
-        { ...part, fields, candidates: FACET_CANDIDATES, sample: FACET_SAMPLE, values: FACET_VALUES },
-        limited,
-      ),
-    ),
-    attempt(Summary.HISTOGRAM, "histogram", (part, limited) => histogramEvents(database, part, limited)),
-    attempt(Summary.TOTAL, "total", (part, limited) =>
-      countEvents(database, { ...part, limit: TOTAL_LIMIT }, limited),
-    ),
+    attempt(Summary.FACETS, "facets", () => store.facets({ ...query, fields, values: FACET_VALUES }, signal)),
+    attempt(Summary.HISTOGRAM, "histogram", () => store.histogram(query, signal)),
+    attempt(Summary.TOTAL, "total", () => store.count({ ...query, limit: TOTAL_LIMIT }, signal)),
   ]);
   return {
     facets: facets?.map(toFacetMessage) ?? [],

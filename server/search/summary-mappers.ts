@@ -1,7 +1,7 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { SEVERITY_NAMES } from "#core/search/severity.ts";
+import { type Facet, type Histogram } from "#core/store/search.ts";
 import { type FacetSchema, type HistogramSchema } from "#gen/weir/v1/search_pb.ts";
-import { type Facet, type Histogram } from "#postgres/store/search/index.ts";
 import { fromMicros, toSeverity } from "../rpc/mappers.ts";
 
 /** Maps a facet to its protobuf message. */

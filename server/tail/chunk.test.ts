@@ -1,6 +1,7 @@
 import { expect, test, vi } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
+import { examine } from "#core/filter/examine.ts";
 
 import { createChunk } from "./chunk.ts";
 
@@ -31,7 +32,7 @@ const stored = (offset: bigint): StoredEvent => ({
 });
 
 test("tails share filter results and messages for an event", () => {
-  const events = [0n, 1n, 2n].map((offset) => ({ stored: stored(offset), terms: [] }));
+  const events = [0n, 1n, 2n].map((offset) => examine(stored(offset)));
   const chunk = createChunk(new Map(), { events, next: new Map([[0, 3n]]) });
   const matches = vi.fn<(event: { readonly stored: StoredEvent }) => boolean>(
     ({ stored: { event } }) => event.id !== "1",
@@ -49,7 +50,7 @@ test("tails share filter results and messages for an event", () => {
 });
 
 test("the match cache is limited, however many filters there are", () => {
-  const events = [{ stored: stored(0n), terms: [] }];
+  const events = [examine(stored(0n))];
   const chunk = createChunk(new Map(), { events, next: new Map([[0, 1n]]) });
   let evaluations = 0;
   for (let round = 0; round < 2; round += 1) {
@@ -63,7 +64,7 @@ test("the match cache is limited, however many filters there are", () => {
 });
 
 test("an uncached filter is evaluated only for the events that are consumed", () => {
-  const events = Array.from({ length: 100 }, (_, offset) => ({ stored: stored(BigInt(offset)), terms: [] }));
+  const events = Array.from({ length: 100 }, (_, offset) => examine(stored(BigInt(offset))));
   const chunk = createChunk(new Map(), { events, next: new Map([[0, 100n]]) });
   const odd = ({ stored: { position } }: { readonly stored: StoredEvent }): boolean =>
     position.offset % 2n === 1n;

@@ -1,9 +1,9 @@
 import { toBinary } from "@bufbuild/protobuf";
 import { type Evaluator } from "#core/filter/evaluate.ts";
-import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
+import { type ExaminedEvent } from "#core/filter/examine.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
+import { type LogChunk } from "#core/store/log.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
-import { type LogEvent, type LogChunk } from "#postgres/store/log/reader.ts";
 import { toEventMessage, viewOf } from "../rpc/mappers.ts";
 
 /** How an event is sent: without its payload, with it, or with it in a JSON response. */
@@ -88,11 +88,12 @@ export function createChunk(start: LogOffsets, { events: read, next }: LogChunk)
   };
 }
 
-function createTailEvent({ stored, terms }: LogEvent): TailEvent {
+function createTailEvent(examined: ExaminedEvent): TailEvent {
+  const { stored } = examined;
   const forms = new Map<Form, SizedMessage>();
   const { partition, offset } = stored.position;
   return {
-    examined: examine(stored, terms),
+    examined,
     partition,
     offset,
     toMessage(form) {

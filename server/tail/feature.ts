@@ -8,9 +8,9 @@ import { createTailService } from "./service.ts";
 export function tailFeature(context: ServerContext): FeatureParts {
   const { config, telemetry, resources, schema } = context;
   const topic = context.eventsTopic.name;
-  const database = shareReadPool(context, "tail", config.tail.statementTimeoutMs);
+  const store = context.storeOn(shareReadPool(context, "tail", config.tail.statementTimeoutMs));
   const reader = createTailReader({
-    database: context.progressDatabase,
+    store: context.storeOn(context.progressDatabase),
     progress: context.progress,
     topic,
     ringBytes: config.tail.ringBytes,
@@ -21,7 +21,7 @@ export function tailFeature(context: ServerContext): FeatureParts {
   resources.use(telemetry.observe("weir.tail.ring.size", () => [[{}, reader.ring.bytes]]));
   const service = createTailService({
     ...config.tail,
-    database,
+    store,
     schema,
     reader,
     ...context.persist,

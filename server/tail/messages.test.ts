@@ -16,7 +16,7 @@ test("a tail stays open when a replica cancels its read because of a recovery co
   const messages = tailMessages(
     {
       reader: { ring, logs: { began: new Map(), since: 0 } },
-      store: { read: () => Promise.reject(cancelled) },
+      catchUp: { read: () => Promise.reject(cancelled) },
       cursorOf: () => "",
       telemetry: { count: () => {}, record: () => {} },
     },
@@ -47,7 +47,7 @@ test("an idle tail sends a heartbeat exactly when the requested interval has pas
   const messages = tailMessages(
     {
       reader: { ring, logs: { began: new Map(), since: 0 } },
-      store: { read: () => Promise.reject(new Error("Unexpected database read.")) },
+      catchUp: { read: () => Promise.reject(new Error("Unexpected database read.")) },
       cursorOf: () => "",
       telemetry: { count: () => {}, record: () => {} },
     },

@@ -1,8 +1,8 @@
 import { type MessageInitShape } from "@bufbuild/protobuf";
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
+import { StoreUnavailableError } from "#core/store/store.ts";
 import { type Event } from "#gen/weir/v1/event_pb.ts";
 import { type TailEventsResponseSchema } from "#gen/weir/v1/tail_pb.ts";
-import { isTransientReadError } from "#postgres/db/errors.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { fromMillis } from "../rpc/mappers.ts";
 import { type CursorOf } from "./cursors.ts";
@@ -10,7 +10,7 @@ import { distance, furthest, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
 import { cursorExpired } from "./errors.ts";
 import { type TailQuery } from "./request.ts";
-import { type TailStore } from "./store.ts";
+import { type CatchUp } from "./catch-up.ts";
 import { type Form, type Chunk, type TailEvent } from "./chunk.ts";
 
 /** A response message of TailEvents. */
@@ -19,7 +19,7 @@ export type TailMessage = MessageInitShape<typeof TailEventsResponseSchema>;
 /** Dependencies of {@link tailMessages}. */
 export interface TailMessagesOptions {
   readonly reader: Pick<TailReader, "ring" | "logs">;
-  readonly store: Pick<TailStore, "read">;
+  readonly catchUp: Pick<CatchUp, "read">;
   readonly cursorOf: CursorOf;
   readonly telemetry: Pick<Telemetry, "count" | "record">;
 }
@@ -47,7 +47,7 @@ export async function* tailMessages(
 }
 
 function createTail(
-  { reader, store, cursorOf, telemetry }: TailMessagesOptions,
+  { reader, catchUp, cursorOf, telemetry }: TailMessagesOptions,
   { from, form, matching, start, skips, heartbeatMs }: TailQuery & { from: TailPosition; form: Form },
   signal: AbortSignal,
 ): () => Promise<TailMessage> {
@@ -141,7 +141,7 @@ function createTail(
   /** The next message from the database for a tail that is behind the ring, or undefined if there is none yet. */
   async function fromStore(to: LogOffsets): Promise<TailMessage | undefined> {
     if (maySkip && distance(offsets, to) > SKIP_RECORDS) return gapTo(to, "LAG");
-    const found = await store.read(cacheKey, offsets, to, signal);
+    const found = await catchUp.read(cacheKey, offsets, to, signal);
     switch (found.outcome) {
       case "busy":
         return undefined;
@@ -177,7 +177,7 @@ function createTail(
         const stored = await fromStore(ring.end);
         if (stored !== undefined) return stored;
       } catch (error) {
-        if (signal.aborted || !isTransientReadError(error)) throw error;
+        if (signal.aborted || !(error instanceof StoreUnavailableError)) throw error;
         await ring.wait(Math.min(RETRY_MS, left), signal);
       }
     }

@@ -1,7 +1,5 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { type LogProgress } from "#postgres/store/log/positions.ts";
-import { readLog } from "#postgres/store/log/reader.ts";
-import { type Database } from "#postgres/db/pool.ts";
+import { type EventLog, type LogProgress } from "#core/store/log.ts";
 import { type Progress } from "#postgres/log/progress.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
@@ -24,7 +22,7 @@ export interface TailReader {
 
 /** Dependencies of the reader. */
 export interface TailReaderOptions {
-  readonly database: Database;
+  readonly store: EventLog;
   readonly progress: Pick<Progress, "follow">;
   readonly topic: string;
   /** The ring's capacity in bytes. */
@@ -36,9 +34,9 @@ export interface TailReaderOptions {
 /** The approximate size limit of one read. */
 const READ_BYTES = 4 * 1024 * 1024;
 
-/** Reads each new row once, as soon as the checkpoint has passed it, with one statement for all partitions. */
+/** Reads each new event once, as soon as the checkpoint has passed it, with one read for all partitions. */
 export function createTailReader(options: TailReaderOptions): TailReader {
-  const { database, progress, topic, telemetry, log } = options;
+  const { store, progress, topic, telemetry, log } = options;
   const ring = createRing(options.ringBytes);
   let tails = 0;
   let following: Disposable | undefined;
@@ -63,7 +61,7 @@ export function createTailReader(options: TailReaderOptions): TailReader {
     try {
       while (following === subscription && ring.end !== undefined && !hasReached(ring.end, target)) {
         const from = ring.end;
-        const chunk = await readLog(database, topic, { from, to: target, bytes: READ_BYTES });
+        const chunk = await store.readLog(topic, { from, to: target, bytes: READ_BYTES });
         telemetry.count("weir.tail.reads", { by: "reader" });
         if (isFailing) log.info("Reading new events for tails has recovered");
         isFailing = false;

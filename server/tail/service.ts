@@ -1,7 +1,7 @@
 import { type ConnectError, type ServiceImpl } from "@connectrpc/connect";
 import { type Violation } from "#core/reason.ts";
+import { type EventLog } from "#core/store/log.ts";
 import { type TailService } from "#gen/weir/v1/tail_pb.ts";
-import { type Database } from "#postgres/db/pool.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { abortErrorOf } from "../http/deadlines.ts";
@@ -15,13 +15,13 @@ import { type TailReader } from "./reader.ts";
 import { tailCapacityReached } from "./errors.ts";
 import { readTailRequest } from "./request.ts";
 import { findStart } from "./start.ts";
-import { createTailStore } from "./store.ts";
+import { createCatchUp } from "./catch-up.ts";
 import { createSemaphore } from "../semaphore.ts";
 
 /** Dependencies of TailService. */
 export interface TailServiceOptions {
-  /** Read-only, with `reads` connections plus one for the reader. */
-  readonly database: Database;
+  /** Has `reads` connections plus one for the reader. */
+  readonly store: EventLog;
   readonly schema: ReadSource;
   readonly reader: TailReader;
   /** The consumer group that stores events. */
@@ -44,8 +44,8 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
   const { reader, schema, topic, streams, reads } = options;
   const semaphore = createSemaphore({ concurrency: reads, queue: streams, waitMs: PERMIT_WAIT_MS });
   const cursorOf = createCursorOf(topic);
-  const store = createTailStore({ ...options, semaphore });
-  const parts = { ...options, store, cursorOf, semaphore };
+  const catchUp = createCatchUp({ ...options, semaphore });
+  const parts = { ...options, catchUp, cursorOf, semaphore };
   return {
     async *tailEvents(request, context) {
       const parsed = readTailRequest(request, { topic, now: Date.now() });

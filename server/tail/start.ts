@@ -1,6 +1,5 @@
 import { type LogOffsets, type TailPosition } from "#core/tail/cursor.ts";
-import { offsetsOfNewest, offsetsSince } from "#postgres/store/log/seek.ts";
-import { type Database } from "#postgres/db/pool.ts";
+import { type EventLog } from "#core/store/log.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { type CursorOf } from "./cursors.ts";
 import { type ReadSource } from "../health/schema-watch.ts";
@@ -8,15 +7,15 @@ import { furthest, hasReached, validOffsets } from "./offsets.ts";
 import { type TailReader } from "./reader.ts";
 import { cursorAhead, cursorExpired, progressUnknown, tailCapacityReached } from "./errors.ts";
 import { type TailQuery } from "./request.ts";
-import { type TailStore } from "./store.ts";
+import { type CatchUp } from "./catch-up.ts";
 
 /** Dependencies of {@link findStart}. */
 export interface TailStartOptions {
-  readonly database: Database;
+  readonly store: EventLog;
   readonly schema: ReadSource;
   readonly topic: string;
   readonly reader: TailReader;
-  readonly store: TailStore;
+  readonly catchUp: CatchUp;
   /** Limits database reads by tails to `reads` at once. */
   readonly semaphore: Semaphore;
   readonly reads: number;
@@ -25,8 +24,6 @@ export interface TailStartOptions {
 
 /** How long to wait for the consumer group's progress to be known and to reach the cursor. */
 const PROGRESS_WAIT_MS = 3_000;
-/** The assumed maximum skew between the servers' clocks (accept times) and PostgreSQL's clock (store times). */
-const SKEW_MS = 60_000;
 /** How many records per partition `last` searches. */
 const LOOK_BACK = 100_000n;
 
@@ -65,7 +62,7 @@ export async function findStart(
   }
   const offsets =
     start.at === "cursor" ? start.position.offsets : await search(options, query, ring.end, now, signal);
-  const floor = await options.store.floor();
+  const floor = await options.catchUp.floor();
   const oldest = furthest(offsets, floor.offsets);
   // `last` only promises events that still exist, so retention is not an error.
   if (start.at === "last") return { offsets: oldest, since };
@@ -98,7 +95,7 @@ async function untilReached(
 }
 
 async function search(
-  { database, topic, semaphore, reads }: TailStartOptions,
+  { store, topic, semaphore, reads }: TailStartOptions,
   { filter, start }: TailQuery,
   to: LogOffsets,
   now: number,
@@ -106,13 +103,7 @@ async function search(
 ): Promise<LogOffsets> {
   using permit = await semaphore.acquire(signal);
   if (permit === undefined) throw tailCapacityReached(reads, "WEIR_TAIL_READS");
-  if (start.at === "time")
-    return offsetsSince(database, topic, { time: start.time, skew: SKEW_MS, to }, signal);
+  if (start.at === "time") return store.offsetsSince(topic, { time: start.time, to }, signal);
   if (start.at !== "last") return to;
-  return offsetsOfNewest(
-    database,
-    topic,
-    { filter, now, count: start.count, to, lookBack: LOOK_BACK },
-    signal,
-  );
+  return store.offsetsOfNewest(topic, { filter, now, count: start.count, to, lookBack: LOOK_BACK }, signal);
 }

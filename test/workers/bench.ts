@@ -8,6 +8,7 @@ import { type OutgoingRecord } from "#kafka/ports.ts";
 import { encodeRecord } from "#kafka/record.ts";
 import { topicTable } from "#kafka/admin/topics.ts";
 import { type Database } from "#postgres/db/pool.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
@@ -171,6 +172,7 @@ function startWorker(
   });
   const parts: PersistOptions = {
     db,
+    store: createEventStore(db),
     writeDeadLetter: createDeadLetterWriter({ producer, topic: letters, group }),
     group,
     owner: `test/${randomUUID()}`,

@@ -4,6 +4,7 @@ import pg from "pg";
 import { expect, test, vi } from "vitest";
 
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 import { startWorkerProcess, type WorkerProcess } from "./process.ts";
@@ -19,7 +20,8 @@ async function unaccounted(bench: Bench): Promise<bigint> {
     topic,
   })) {
     const range = { group, topic, partition, from: 0n, to, logSince };
-    sum += (await accountFor(bench.db, range, AbortSignal.timeout(60_000))).unaccounted;
+    sum += (await accountFor(bench.db, createEventStore(bench.db), range, AbortSignal.timeout(60_000)))
+      .unaccounted;
   }
   return sum;
 }

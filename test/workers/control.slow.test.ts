@@ -10,6 +10,7 @@ import { commandGroup, type GroupMember, listMembers } from "#postgres/consumers
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { lastRestart } from "#postgres/consumers/restarts.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { holdBack } from "../postgres/hold-back.ts";
 import { type Clients, createClients, rejectionOf } from "../server/clients.ts";
@@ -92,6 +93,7 @@ async function expectAllStored(): Promise<void> {
     const range = { group, topic, partition, from: 0n, to, logSince };
     const { duplicates, unaccounted, contradicted, skipped } = await accountFor(
       bench.db,
+      createEventStore(bench.db),
       range,
       AbortSignal.timeout(60_000),
     );

@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { type DeadLetterWriter } from "#kafka/dead-letters/writer.ts";
 import { type ReceivedRecord } from "#kafka/ports.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { createPersist, type Persist } from "../../workers/persist/persist.ts";
 import { readTopic } from "../support/topic.ts";
@@ -19,6 +20,7 @@ const noLetters = (): Promise<never> => Promise.reject(new Error("this test expe
 function idleWorker({ db, group, broker }: Bench, writeDeadLetter: DeadLetterWriter = noLetters): Persist {
   return createPersist({
     db,
+    store: createEventStore(db),
     writeDeadLetter,
     group,
     owner: `test/${randomUUID()}`,

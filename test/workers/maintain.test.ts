@@ -1,7 +1,6 @@
 import { expect, test } from "vitest";
 
 import { takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch } from "#postgres/persist/commit.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { createMaintain } from "../../workers/maintain/role.ts";
@@ -9,6 +8,7 @@ import { createProxy, openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { type Role } from "../../workers/role.ts";
+import { persistBatch } from "../support/persist.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 const soon = { timeout: 30_000, interval: 25 };

@@ -3,10 +3,10 @@ import { createHash, randomBytes } from "node:crypto";
 import type { Message } from "kafkajs";
 import { describe, expect, test } from "vitest";
 
+import { getEvent } from "#postgres/store/lookup.ts";
 import { type AcceptedEvent, type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
 import { kafkajs } from "#kafka/kafkajs/library.ts";
-import { getEvent } from "#postgres/store/search/search.ts";
 
 import { accepted, type Bench, eventRecord, eventRecords, openBench } from "./bench.ts";
 

@@ -1,6 +1,7 @@
 import { createRouterTransport, createClient } from "@connectrpc/connect";
 import { expect, test } from "vitest";
 
+import { createEventStore } from "#postgres/store/index.ts";
 import { AccountingService } from "#gen/weir/admin/v1/accounting_pb.ts";
 
 import { createAccountingService } from "../../server/accounting/service.ts";
@@ -100,6 +101,7 @@ test("retention removes only expired rows that nothing needs, so the audit and t
   const service = createAccountingService({
     ...owner,
     database: db,
+    store: createEventStore(db),
     schema: { behind: undefined },
     admin: {
       logRanges: async (topic) => stale.pop() ?? admin.logRanges(topic),

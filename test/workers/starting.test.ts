@@ -4,14 +4,15 @@ import { expect, test } from "vitest";
 import { type OutgoingRecord } from "#kafka/ports.ts";
 import { encodeRecord } from "#kafka/record.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch } from "#postgres/persist/commit.ts";
 import { accountFor, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { runInProcess } from "../cli/command.ts";
 import { openBroker } from "../kafka/broker.ts";
 import { publish, sql } from "../server/dead-letters/poison.ts";
 import { startWeir } from "../support/weir.ts";
 import { holdBack } from "../postgres/hold-back.ts";
+import { persistBatch } from "../support/persist.ts";
 import { accepted, type Bench, eventRecords, openBench, type Worker } from "./bench.ts";
 
 const soon = { timeout: 30_000, interval: 50 };
@@ -284,6 +285,7 @@ async function audited(bench: Bench): Promise<unknown> {
   const range = { group: bench.group, topic: bench.events, partition: 0, from: 0n, to: known.highWater };
   const accounts = await accountFor(
     bench.db,
+    createEventStore(bench.db),
     { ...range, logSince: known.logSince },
     AbortSignal.timeout(60_000),
   );

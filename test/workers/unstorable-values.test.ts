@@ -2,8 +2,8 @@ import { randomBytes } from "node:crypto";
 
 import { expect, test } from "vitest";
 
+import { getEvent } from "#postgres/store/lookup.ts";
 import { type OutgoingRecord } from "#kafka/ports.ts";
-import { getEvent } from "#postgres/store/search/search.ts";
 
 import { accepted, eventRecord, eventRecords, openBench } from "./bench.ts";
 

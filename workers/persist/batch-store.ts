@@ -5,18 +5,18 @@ import { DEAD_LETTER_REASONS, type DeadLetterReason } from "#core/dead-letters/d
 import { replayedFrom } from "#core/dead-letters/replay.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { type Violation } from "#core/reason.ts";
+import { type OffsetRange } from "#core/store/log.ts";
+import { type EventWriter } from "#core/store/writer.ts";
 import { type DeadLetterReceipt, type DeadLetterWriter } from "#kafka/dead-letters/writer.ts";
 import { type ReceivedRecord, type TopicPartition } from "#kafka/ports.ts";
 import { decodeRecord, principalOf } from "#kafka/record.ts";
 import { type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
 import { type Claim } from "#postgres/persist/claims.ts";
 import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
-import { classify } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { findRejected } from "#postgres/store/write/rejected-rows.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { type ProgressHints } from "#postgres/log/progress-hints.ts";
-import { type OffsetRange } from "#postgres/accounting/log-audit.ts";
+import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
@@ -25,6 +25,7 @@ import { FencedError } from "./fenced.ts";
 /** Options for {@link createBatchStore}. */
 export interface BatchStoreOptions {
   readonly db: Database;
+  readonly store: EventWriter<Tx>;
   readonly writeDeadLetter: DeadLetterWriter;
   /** Creates table partitions for a batch's events before they are stored. */
   readonly preparePartitions?: (events: readonly StoredEvent[]) => Promise<void>;
@@ -90,13 +91,14 @@ export interface BatchStore {
 /** See {@link BatchStore}. */
 export function createBatchStore({
   db,
+  store,
   writeDeadLetter,
   preparePartitions,
   hints,
   telemetry,
   log,
 }: BatchStoreOptions): BatchStore {
-  const writer = createBatchWriter(db);
+  const writer = createBatchWriter(db, store);
   const pending = new Map<string, PendingDeadLetters>();
 
   function pendingDeadLetters(claim: Claim): PendingDeadLetters["letters"] {
@@ -159,10 +161,10 @@ export function createBatchStore({
     try {
       await commit(claim, part, signal);
     } catch (error) {
-      if (classify(error) !== "data" || part.items.length === 0 || signal === undefined) throw error;
-      // Dead-letter the events that PostgreSQL rejects. The rest usually fits in one transaction.
-      const errors = await findRejected(
-        db,
+      if (store.rejectionOf(error) === undefined || part.items.length === 0 || signal === undefined)
+        throw error;
+      // Dead-letter the events that the store rejects. The rest usually fits in one transaction.
+      const errors = await store.findRejected(
         part.items.map(({ event }) => event),
         signal,
       );
@@ -176,9 +178,10 @@ export function createBatchStore({
       await commit(claim, part, signal);
     } catch (error) {
       const [first, ...others] = part.items;
-      if (classify(error) !== "data" || !(error instanceof Error) || first === undefined) throw error;
+      const rejection = store.rejectionOf(error);
+      if (rejection === undefined || first === undefined) throw error;
       if (others.length === 0) {
-        const rest = await deadLetterRejected(claim, part, new Map([[first.event, error]]), signal);
+        const rest = await deadLetterRejected(claim, part, new Map([[first.event, rejection]]), signal);
         return commit(claim, rest, signal);
       }
       // Each half advances the checkpoint in its own transaction.
@@ -192,13 +195,12 @@ export function createBatchStore({
   async function deadLetterRejected(
     claim: Claim,
     part: Part,
-    errors: ReadonlyMap<StoredEvent, Error>,
+    errors: ReadonlyMap<StoredEvent, string>,
     signal: AbortSignal,
   ): Promise<Part> {
     const rejected = part.items.flatMap(({ record, event }): Rejected[] => {
-      const error = errors.get(event);
-      const detail = `PostgreSQL rejected it: ${error?.message}`;
-      return error === undefined ? [] : [{ record, reason: "UNPERSISTABLE", detail }];
+      const detail = errors.get(event);
+      return detail === undefined ? [] : [{ record, reason: "UNPERSISTABLE", detail }];
     });
     const letters = await deadLetterAll(claim, rejected, signal);
     const items = part.items.filter(({ event }) => !errors.has(event));
@@ -226,7 +228,7 @@ export function createBatchStore({
       } catch (error) {
         if (error instanceof FencedError) throw error;
         ended("failed");
-        if (classify(error) === "data" || attempt === MAX_ATTEMPTS) throw error;
+        if (store.rejectionOf(error) !== undefined || attempt === MAX_ATTEMPTS) throw error;
         log.warn("Could not store a batch; retrying", { attempt, records, error });
         await sleep(RETRY_DELAY_MS, undefined, signal && { signal });
       }

@@ -11,12 +11,13 @@ import { createPersistRole } from "./role.ts";
 
 /** The persist role: consumes the events topic and stores it in PostgreSQL. */
 export function persistFeature(context: WorkerContext): Role {
-  const { config, telemetry, tracer, workerId, db, kafka, admin, producer } = context;
+  const { config, telemetry, tracer, workerId, db, store, kafka, admin, producer } = context;
   const [events, deadLetters] = topicTable(config.topics);
   const group = config.workers.persistGroup;
   const log = context.log.scope("persist");
   const persist = createPersist({
     db,
+    store,
     writeDeadLetter: createDeadLetterWriter({
       producer: traceProducer(producer(), tracer),
       topic: deadLetters,

@@ -1,5 +1,7 @@
+import { type EventWriter } from "#core/store/writer.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { discardCancelledItems, listRunning, recordFailure, takeStep } from "#postgres/recoveries/steps.ts";
+import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
@@ -8,14 +10,18 @@ const POLL_MS = 1_000;
 const DISCARD_INTERVAL_MS = 10_000;
 
 /** The tasks that run recoveries, one step of each in turn. Any number of workers can run them. */
-export function createRecoveryTasks(db: Database, log: Logger): readonly PeriodicTask[] {
+export function createRecoveryTasks(
+  db: Database,
+  store: EventWriter<Tx>,
+  log: Logger,
+): readonly PeriodicTask[] {
   async function stepAll(signal: AbortSignal): Promise<boolean> {
     let hasMore = false;
     const failures: Error[] = [];
     for (const id of await listRunning(db)) {
       if (signal.aborted) break;
       try {
-        hasMore = (await takeStep(db, id)) || hasMore;
+        hasMore = (await takeStep(db, store, id)) || hasMore;
       } catch (cause) {
         const error = cause instanceof Error ? cause : new Error(String(cause));
         failures.push(error);

@@ -1,9 +1,11 @@
-import { type LogOffsets } from "#core/tail/cursor.ts";
+import { type LogFloor, type Retained } from "#core/store/log.ts";
 
-import { IS_IN_CURRENT_LOG, logStartTimes } from "../../log/resets.ts";
+import { logStartTimes } from "../../log/resets.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { type Tx } from "../../db/tx.ts";
+import { MONTHLY_PARTITIONS } from "../partitions/partitions.ts";
+import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
 // events.rollup_era has a permanent row for every Kafka partition that was ever stored, so finding each one's last
 // event takes one index probe. The `exists` check avoids scanning a whole Kafka partition when the table has no rows
@@ -36,16 +38,6 @@ export async function raiseFloor(tx: Tx, month: string): Promise<void> {
   await tx.query({ text: raiseFrom(month) });
 }
 
-/** How far retention has advanced in a topic. */
-export interface LogFloor {
-  /**
-   * For each partition, the offset from which no event has been removed. Partitions that have lost nothing are omitted.
-   */
-  readonly offsets: LogOffsets;
-  /** The accept time of the last removed event in milliseconds since 1970, or undefined if none was removed. */
-  readonly receiveTime: number | undefined;
-}
-
 /** @throws QueryTimeoutError if the pool's statement timeout is exceeded. */
 export async function logFloor(db: Database, topic: string, signal?: AbortSignal): Promise<LogFloor> {
   const rows = await read<{ partition: number; next_offset: string; millis: string }>(
@@ -63,4 +55,15 @@ export async function logFloor(db: Database, topic: string, signal?: AbortSignal
     offsets: new Map(rows.map((row) => [row.partition, BigInt(row.next_offset)])),
     receiveTime: rows.length === 0 ? undefined : Math.max(...rows.map(({ millis }) => Number(millis))),
   };
+}
+
+const RETAINED = `
+select exists (select from events.log_floor where topic = $1) as has_removed,
+  (select min(replace(substr(relname, 7), '_', '-')) from ${MONTHLY_PARTITIONS}) as month`;
+
+/** Implements `EventLog.retained`. */
+export async function retained(db: Database, topic: string, signal?: AbortSignal): Promise<Retained> {
+  const statement = { name: "log-floor.retained", text: RETAINED, values: [topic] };
+  const [row] = await read<{ has_removed: boolean; month: string | null }>(db, statement, signal);
+  return { hasRemovedEvents: row!.has_removed, firstMonth: row!.month ?? undefined };
 }

@@ -1,21 +1,7 @@
-import { type LogOffsets } from "#core/tail/cursor.ts";
+import { type LogProgress } from "#core/store/log.ts";
 
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
-
-/** A consumer group's progress in a topic. Partitions from which nothing was ever stored are omitted. */
-export interface LogProgress {
-  /** In each partition, every record below this offset is accounted for. */
-  readonly passed: LogOffsets;
-  /**
-   * When Weir started reading each partition's current log, in milliseconds since 1970. Earlier rows at the same
-   * offsets came from a deleted topic. For the first log this is when the database was created, so that cursors from an
-   * earlier database are recognised.
-   */
-  readonly began: ReadonlyMap<number, number>;
-  /** The latest time in `began`, or the database's creation time if nothing is stored. */
-  readonly since: number;
-}
 
 // Always returns at least one row, even without checkpoints. A cleared checkpoint, possibly from a previous group, does
 // not show how far the log was stored. In that case use the end of the log's last closed segment, which was the

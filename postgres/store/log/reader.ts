@@ -1,25 +1,12 @@
-import { type StoredEvent } from "#core/event.ts";
-import { type LogOffsets } from "#core/tail/cursor.ts";
+import { type LogChunk, type LogQuery } from "#core/store/log.ts";
+import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 
 import { encodeArray } from "../../db/binary-format.ts";
 import { EVENT_COLUMNS, type EventRow, toStoredEvent } from "../event-row.ts";
-import { IS_IN_CURRENT_LOG, logStartTimes } from "../../log/resets.ts";
+import { logStartTimes } from "../../log/resets.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
-
-/** A stored event and the search terms from its row. */
-export interface LogEvent {
-  readonly stored: StoredEvent;
-  readonly terms: readonly number[];
-}
-
-/** The result of one log read. */
-export interface LogChunk {
-  /** In offset order within each partition. Partitions are interleaved roughly by accept time. */
-  readonly events: readonly LogEvent[];
-  /** The offsets to continue from. */
-  readonly next: LogOffsets;
-}
+import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
 /** The bytes counted for each row in addition to its payload. */
 const ROW_BYTES = 1_024;
@@ -43,17 +30,11 @@ order by partition, "offset"`;
 
 type LogRow = EventRow & { readonly terms: readonly number[]; readonly total: number };
 
-/**
- * Reads the events between two sets of offsets with one statement, stopping at about `bytes` (each event counts as its
- * payload plus 1 KiB). Returns at least one event if there are any.
- *
- * @param to must not exceed the checkpoints. Beyond them there may be holes that are filled later.
- * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
- */
+/** Implements `EventLog.readLog` with one statement. */
 export async function readLog(
   db: Database,
   topic: string,
-  { from, to, bytes }: { readonly from: LogOffsets; readonly to: LogOffsets; readonly bytes: number },
+  { from, to, bytes }: LogQuery,
   signal?: AbortSignal,
 ): Promise<LogChunk> {
   const spans = [...to].filter(([partition, high]) => (from.get(partition) ?? 0n) < high);
@@ -93,13 +74,13 @@ export async function readLog(
 }
 
 /** Sorts by accept time but keeps each partition in offset order, which can differ because of clock skew. */
-function interleave(rows: readonly LogRow[]): LogEvent[] {
+function interleave(rows: readonly LogRow[]): ExaminedEvent[] {
   let [partition, latest] = [-1, 0];
   const timed = rows.map((row) => {
     const stored = toStoredEvent(row);
     latest = row.partition === partition ? Math.max(latest, stored.acceptTime) : stored.acceptTime;
     partition = row.partition;
-    return { latest, event: { stored, terms: row.terms } };
+    return { latest, event: examine(stored, row.terms) };
   });
   return timed.toSorted((a, b) => a.latest - b.latest).map(({ event }) => event);
 }

@@ -1,12 +1,13 @@
-import { type Filter } from "#core/filter/tree.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
+import { type NewestQuery, type SinceQuery } from "#core/store/log.ts";
 
 import { encodeArray, encodeTimestamptz } from "../../db/binary-format.ts";
 import { compileFilter } from "../filter/compile.ts";
-import { IS_IN_CURRENT_LOG, logStartTimes } from "../../log/resets.ts";
+import { logStartTimes } from "../../log/resets.ts";
 import { createParameters } from "../../db/parameters.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
+import { IS_IN_CURRENT_LOG } from "./current-log.ts";
 
 // A binary search over the offsets of all partitions at once: about 40 steps at most, each one probe of event_log_idx.
 // It uses stored_at because all earlier records were accepted before a record was stored, whereas a replayed record
@@ -50,27 +51,14 @@ cross join lateral (
 /** The time limit of the linear scan. */
 const SCAN_TIMEOUT_MS = 2_000;
 
-/** Options of {@link offsetsSince}. */
-export interface SinceOptions {
-  /** In milliseconds since 1970. */
-  readonly time: number;
-  /** The maximum clock skew between the servers and PostgreSQL, in milliseconds. */
-  readonly skew: number;
-  /** The exclusive end of the search. */
-  readonly to: LogOffsets;
-}
+/** The assumed maximum skew between the servers' clocks (accept times) and PostgreSQL's clock (store times). */
+const SKEW_MS = 60_000;
 
-/**
- * Finds, in each partition, the offset of the first event accepted at or after a time, or the end if there is none. The
- * result is never too late. It can be too early if many events accepted before that time were stored after it, such as
- * when the database was rebuilt from Kafka.
- *
- * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
- */
+/** Implements `EventLog.offsetsSince`. */
 export async function offsetsSince(
   db: Database,
   topic: string,
-  { time, skew, to }: SinceOptions,
+  { time, to }: SinceQuery,
   signal?: AbortSignal,
 ): Promise<LogOffsets> {
   const timestamp = (millis: number): Buffer => encodeTimestamptz(BigInt(Math.floor(millis)) * 1_000n);
@@ -83,7 +71,7 @@ export async function offsetsSince(
         topic,
         encodeArray("int4", [...to.keys()]),
         encodeArray("int8", [...to.values()]),
-        timestamp(time - skew),
+        timestamp(time - SKEW_MS),
       ],
     },
     signal,
@@ -122,30 +110,11 @@ export async function offsetsSince(
   return offsets;
 }
 
-/** Options of {@link offsetsOfNewest}. */
-export interface NewestOptions {
-  /** Undefined matches all events. */
-  readonly filter: Filter | undefined;
-  /** The value of `now` in the filter, in milliseconds since 1970. */
-  readonly now: number;
-  /** How many events to find. */
-  readonly count: number;
-  /** The exclusive end of the search. */
-  readonly to: LogOffsets;
-  /** The limit on records searched in each partition. */
-  readonly lookBack: bigint;
-}
-
-/**
- * Finds the offsets at which the newest `count` matching events start (fewer, if there are not enough). Events are
- * ranked by accept time, but never as older than an earlier event in the same partition.
- *
- * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
- */
+/** Implements `EventLog.offsetsOfNewest`. */
 export async function offsetsOfNewest(
   db: Database,
   topic: string,
-  { filter, now, count, to, lookBack }: NewestOptions,
+  { filter, now, count, to, lookBack }: NewestQuery,
   signal?: AbortSignal,
 ): Promise<LogOffsets> {
   const parameters = createParameters();

@@ -1,12 +1,12 @@
 import type pg from "pg";
 
+import { type SearchQuery } from "#core/store/search.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
 import { createParameters } from "../../db/parameters.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { type RollupFilter, rollupFilter } from "./filter.ts";
 import { hoursBetween, matchedRollups, newestHour, wholeHours } from "./matches.ts";
-import { type SearchQuery } from "../search/planner/plan.ts";
 import { storeStatistics } from "../search/planner/statistics.ts";
 import { timeRangeOf } from "../search/planner/time-range.ts";
 

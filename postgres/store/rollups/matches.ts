@@ -1,5 +1,6 @@
 import { type TimeBounds } from "#core/filter/time-bounds.ts";
 import { floorMicros } from "#core/encoding/timestamp.ts";
+import { type SearchQuery } from "#core/store/search.ts";
 
 import { encodeTimestamptz } from "../../db/binary-format.ts";
 import { estimateRows } from "../search/planner/estimates.ts";
@@ -7,7 +8,6 @@ import { compileFilter } from "../filter/compile.ts";
 import { type Parameters } from "../../db/parameters.ts";
 import { countedRows, type KINDS, MAX_TAIL, dailyRollups, hourlyRollups } from "./counts.ts";
 import { type RollupFilter, rollupFilter } from "./filter.ts";
-import { type SearchQuery } from "../search/planner/plan.ts";
 import { type StoreStatistics } from "../search/planner/statistics.ts";
 import { timeRangeOf } from "../search/planner/time-range.ts";
 import { requiredValue } from "../search/planner/time-blocks.ts";

@@ -1,41 +1,9 @@
+import { type Bucket, type Overview, type OverviewQuery, type TopValues } from "#core/store/search.ts";
 import { encodeTimestamptz } from "../../db/binary-format.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { countedRows, KINDS, MAX_TAIL, dailyRollups, hourlyRollups } from "./counts.ts";
-import { type Bucket, type Histogram } from "../search/summaries.ts";
-
-/** The input of {@link readOverview}. */
-export interface OverviewQuery {
-  /** The start of the first hour and the end of the last, in hours since 1970. */
-  readonly firstHour: number;
-  readonly endHour: number;
-  /** The interval length in hours. Intervals start at multiples of it since 1970. */
-  readonly intervalHours: number;
-  /** The maximum number of types, and of sources, to return. */
-  readonly values: number;
-}
-
-/** The most frequent values. */
-export interface TopValues {
-  /** Most frequent first. */
-  readonly values: readonly { readonly value: string; readonly count: number }[];
-  /** Events counted under no value, listed or not, because their hour had too many distinct values. */
-  readonly untracked: number;
-}
-
-/** The event counts of a range. */
-export interface Overview {
-  /** Covers the whole range. The first and last buckets may extend beyond it. */
-  readonly histogram: Histogram;
-  readonly types: TopValues;
-  readonly sources: TopValues;
-  /**
-   * Events stored more than this many milliseconds ago are counted. 0 means all are; undefined means the rollups never
-   * caught up.
-   */
-  readonly stalenessMs: number | undefined;
-}
 
 const RANGE = {
   kinds: ["all", "type", "source"],

@@ -1,6 +1,6 @@
+import { type SearchQuery } from "#core/store/search.ts";
 import { type Parameters } from "../../db/parameters.ts";
 import { matchedRollups, rollupFilterIfFaster } from "../rollups/matches.ts";
-import { type SearchQuery } from "./planner/plan.ts";
 import { selectSome } from "./sql.ts";
 import { type StoreStatistics } from "./planner/statistics.ts";
 

@@ -1,5 +1,6 @@
 import { type Field } from "#core/filter/tree.ts";
 import { withoutField } from "#core/filter/without-field.ts";
+import { type Facet, type FacetField, type FacetRequest, type SearchQuery } from "#core/store/search.ts";
 
 import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
@@ -8,31 +9,16 @@ import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { type Counts, findInGroupsIfFaster, mostFrequent, tally } from "./row-groups/search.ts";
 import { matchedRollups, rollupFilterIfFaster, type RollupQuery } from "../rollups/matches.ts";
-import { estimateEvents, type SearchQuery } from "./planner/plan.ts";
+import { estimateEvents } from "./planner/plan.ts";
 import { selectAll, selectNewest } from "./sql.ts";
 import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
 
-/** A field that can have a facet, named as in a filter. */
-export type FacetField = "type" | "source" | "subject" | "severity" | "tags" | `ext.${string}`;
-
 /** The input of {@link facetEvents}. */
-export interface FacetQuery extends SearchQuery {
-  readonly fields: readonly FacetField[];
+export interface FacetQuery extends SearchQuery, FacetRequest {
   /** Up to this many matches are all counted. */
   readonly candidates: number;
   /** With more matches, only this many of the newest are counted. At most `candidates`. */
   readonly sample: number;
-  /** The maximum number of values per field. */
-  readonly values: number;
-}
-
-/** A field's most frequent values. */
-export interface Facet {
-  readonly field: FacetField;
-  /** Most frequent first, with ties ordered by value. A severity is the first OpenTelemetry number of its range. */
-  readonly values: readonly { readonly value: string; readonly count: number }[];
-  /** Whether only the newest matches were counted because there are too many. */
-  readonly capped: boolean;
 }
 
 /**

@@ -1,16 +1,9 @@
 import { timeBounds, type TimeBounds } from "#core/filter/time-bounds.ts";
 import { type Filter } from "#core/filter/tree.ts";
+import { type Covered, type EventOrder, type SearchQuery } from "#core/store/search.ts";
 
 import { type Database } from "../../db/pool.ts";
-import { type EventOrder, type SearchQuery } from "./planner/plan.ts";
 import { type Budget, cursorAt, findSliceEnd, tryWithin, WHOLE_QUERY_SHARE } from "./slices.ts";
-
-/** A summary and the events that it covers. */
-export interface CoveredSummary<T> {
-  readonly value: T;
-  /** Undefined if the summary is complete. Otherwise it covers exactly the matches within these bounds. */
-  readonly bounds: TimeBounds | undefined;
-}
 
 /** The range of factors by which an attempt may cover more events than the one before. */
 const MIN_GROWTH = 1.5;
@@ -30,7 +23,7 @@ export async function summarizeWithin<T>(
   budget: Budget,
   summarize: (query: SearchQuery, signal: AbortSignal | undefined) => Promise<T>,
   signal?: AbortSignal,
-): Promise<CoveredSummary<T>> {
+): Promise<Covered<T>> {
   const deadline = performance.now() + budget.ms;
   const whole = await tryWithin(budget.ms * WHOLE_QUERY_SHARE, signal, async (limited) => ({
     value: await summarize({ filter, now }, limited),
@@ -40,7 +33,7 @@ export async function summarizeWithin<T>(
   // The planner rounds the filter's bounds to milliseconds, which could include a whole slice of events outside them.
   const start = filter && timeBounds(filter, now)[order === "time" ? "from" : "before"];
   const after = start === undefined ? undefined : cursorAt(start);
-  const summarizeFirst = async (rows: number, limited?: AbortSignal): Promise<CoveredSummary<T>> => {
+  const summarizeFirst = async (rows: number, limited?: AbortSignal): Promise<Covered<T>> => {
     const end = await findSliceEnd(db, { filter, now, order, after }, rows, budget, limited);
     const bounds = end && (order === "time" ? { before: end.occurredAt + 1n } : { from: end.occurredAt });
     return {

@@ -1,44 +1,21 @@
-import { occurredAt } from "#core/event-time.ts";
-import { type StoredEvent } from "#core/event.ts";
-import { idTerm } from "#core/search/terms.ts";
+import { type EventSummary, type StoredEvent } from "#core/event.ts";
+import { type Continuation, cursorOf, type Page } from "#core/store/search.ts";
 
-import { encodeTimestamptz } from "../../db/binary-format.ts";
 import {
   EVENT_COLUMNS,
   type EventRow,
-  type EventSummary,
   SUMMARY_COLUMNS,
   type SummaryRow,
   toStoredEvent,
   toSummary,
 } from "../event-row.ts";
-import { INCOMPLETE } from "../filter/text.ts";
 import { createParameters } from "../../db/parameters.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
-import { type Cursor, type PageQuery, planSearch } from "./planner/plan.ts";
-import { type Budget, readSlices, type ScanQuery, type Slice, type SliceResult } from "./slices.ts";
+import { type PageQuery, planSearch } from "./planner/plan.ts";
+import { type Budget, readSlices, type SlicedQuery, type Slice, type SliceResult } from "./slices.ts";
 import { orderBy, selectEvents, selectStatement } from "./sql.ts";
 import { storeStatistics } from "./planner/statistics.ts";
-
-export { type Cursor, type EventOrder, type SearchQuery } from "./planner/plan.ts";
-
-/** The input of {@link getEvent}. */
-export interface EventKey {
-  readonly source: string;
-  readonly id: string;
-  /** Microseconds since 1970. Distinguishes events with the same source and id. */
-  readonly time?: bigint | undefined;
-}
-
-/** The result of {@link getEvent}. */
-export interface FoundEvent {
-  readonly event: StoredEvent;
-  /** The payload size in bytes; 0 if it is empty or absent. */
-  readonly dataSize: number;
-  /** The times of up to 100 other events with the same source and id, in microseconds since 1970, oldest first. */
-  readonly otherTimes: readonly bigint[];
-}
 
 /**
  * The `settings` to pass to `createDatabase` for searching. Weir's planner chooses the scans, and these make PostgreSQL
@@ -72,21 +49,6 @@ export async function searchEvents(
   return rows.map(toSummary);
 }
 
-/** Where a search or export continues. */
-export interface Continuation {
-  readonly after: Cursor;
-  readonly sliceRows: number | undefined;
-  /** Whether `after` is how far a scan has come, rather than the last event of a full page or batch. */
-  readonly isPartial: boolean;
-}
-
-/** Consecutive matches. */
-export interface Page<Event> {
-  readonly events: readonly Event[];
-  /** Undefined if there are no more matches. */
-  readonly next: Continuation | undefined;
-}
-
 /**
  * Returns up to `size` matches and where to continue. If the budget runs out, the page has fewer events, perhaps none,
  * but always continues past the query's cursor.
@@ -95,7 +57,7 @@ export interface Page<Event> {
  */
 export async function searchPage(
   db: Database,
-  query: ScanQuery & { readonly size: number },
+  query: SlicedQuery & { readonly size: number },
   budget: Budget | undefined,
   signal?: AbortSignal,
 ): Promise<Page<EventSummary>> {
@@ -119,13 +81,7 @@ function continuationOf(
   events: readonly (EventSummary | StoredEvent)[],
 ): Continuation | undefined {
   const after = found.isFull ? cursorOf(events.at(-1)!) : through;
-  return after && { after, sliceRows, isPartial: !found.isFull };
-}
-
-/** An event's position in the sort order. */
-export function cursorOf(event: EventSummary | StoredEvent): Cursor {
-  const { partition, offset } = event.position;
-  return { occurredAt: occurredAt(event), partition, offset };
+  return after && { after, hint: sliceRows, isPartial: !found.isFull };
 }
 
 /** The limits of one export batch: events, and approximate payload bytes. */
@@ -141,14 +97,14 @@ const EXPORT_BYTES = 4 * 1024 * 1024;
  */
 export async function* exportEvents(
   db: Database,
-  query: ScanQuery,
+  query: SlicedQuery,
   budget?: Budget,
   signal?: AbortSignal,
 ): AsyncGenerator<Page<StoredEvent>, void, undefined> {
   const readSlice = (slice: Slice, limited: AbortSignal | undefined) => readBatch(db, slice, limited);
   let next: Continuation | undefined;
   do {
-    const rest = next ? { ...query, after: next.after, sliceRows: next.sliceRows } : query;
+    const rest = next ? { ...query, after: next.after, hint: next.hint } : query;
     for await (const result of readSlices(db, rest, budget, readSlice, signal)) {
       const { events } = result.found;
       next = continuationOf(result, events);
@@ -168,48 +124,4 @@ async function readBatch(db: Database, slice: Slice, signal: AbortSignal | undef
   const rows = await read<EventRow & { readonly total: string }>(db, parameters.statement(text), signal);
   const isFull = rows.length === EXPORT_ROWS || Number(rows.at(-1)?.total ?? 0) >= EXPORT_BYTES;
   return { events: rows.map(toStoredEvent), isFull };
-}
-
-const BY_KEY = `from events.event where source = $1 and id = $2 and occurred_at = $3::timestamptz`;
-// The id's term finds its rows, except those with incomplete terms.
-const BY_NAME = `from events.event where source = $1 and id = $2 and (terms @> $3::int4[] or ${INCOMPLETE})`;
-
-/**
- * Returns one event with its payload, or undefined if there is none. If several events share the source and id, returns
- * the one with the given time, or without a time the first accepted (by accept time, then position).
- *
- * @throws QueryTimeoutError as {@link searchEvents} does.
- */
-export async function getEvent(
-  db: Database,
-  { source, id, time }: EventKey,
-  signal?: AbortSignal,
-): Promise<FoundEvent | undefined> {
-  const [row] = await read<EventRow>(
-    db,
-    time === undefined
-      ? {
-          name: "search.get",
-          text: `select ${EVENT_COLUMNS} ${BY_NAME} order by receive_time, partition, "offset" limit 1`,
-          values: [source, id, [idTerm(id)]],
-        }
-      : {
-          name: "search.get-at",
-          text: `select ${EVENT_COLUMNS} ${BY_KEY}`,
-          values: [source, id, encodeTimestamptz(time)],
-        },
-    signal,
-  );
-  if (row === undefined) return undefined;
-  const event = toStoredEvent(row);
-  const others = await read<{ readonly micros: string }>(
-    db,
-    {
-      name: "search.other-times",
-      text: `select (extract(epoch from occurred_at) * 1000000)::bigint as micros from (select * ${BY_NAME} and occurred_at <> $4::timestamptz offset 0) as event order by occurred_at limit 100`,
-      values: [source, id, [idTerm(id)], encodeTimestamptz(occurredAt(event))],
-    },
-    signal,
-  );
-  return { event, dataSize: row.data_size, otherTimes: others.map(({ micros }) => BigInt(micros)) };
 }

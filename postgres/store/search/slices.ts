@@ -1,9 +1,10 @@
+import { type Cursor } from "#core/store/search.ts";
 import { QueryTimeoutError } from "../../db/errors.ts";
 import { createParameters } from "../../db/parameters.ts";
 import { type Database } from "../../db/pool.ts";
 import { read } from "../../db/read.ts";
 import { estimateRows } from "./planner/estimates.ts";
-import { type Cursor, type PageQuery, rangeOf } from "./planner/plan.ts";
+import { type PageQuery, rangeOf } from "./planner/plan.ts";
 import { type StoreStatistics, storeStatistics } from "./planner/statistics.ts";
 import { between, type TimeRange } from "./planner/time-range.ts";
 import { advanceBy } from "./planner/timeline.ts";
@@ -22,9 +23,9 @@ export interface Budget {
 }
 
 /** A query that may continue an earlier scan. */
-export interface ScanQuery extends Omit<PageQuery, "limit" | "through" | "isOrderedScan"> {
+export interface SlicedQuery extends Omit<PageQuery, "limit" | "through" | "isOrderedScan"> {
   /** The number of events in the next slice. If undefined, the query is first tried as one statement. */
-  readonly sliceRows?: number | undefined;
+  readonly hint?: number | undefined;
 }
 
 /** The query for one slice. */
@@ -35,7 +36,7 @@ export interface SliceResult<T> {
   readonly found: T;
   /** The end of the slice; undefined if it extends to the end of the query. */
   readonly through: Cursor | undefined;
-  /** The `sliceRows` to continue with. */
+  /** The size of the next slice, if the scan should go on in slices. */
   readonly sliceRows: number | undefined;
 }
 
@@ -44,7 +45,7 @@ export const WHOLE_QUERY_SHARE = 1 / 2;
 /** The share of the budget that one slice should take. */
 const SLICE_SHARE = 1 / 4;
 const MAX_GROWTH = 8;
-/** Page tokens hold the slice size in 32 bits. */
+/** The slice size is the `hint` of a continuation. */
 const MAX_SLICE_ROWS = 2 ** 32 - 1;
 /** If even a small slice exceeds the statement timeout, as with very large payloads, it is divided by this. */
 const TIMEOUT_DIVISOR = 32;
@@ -65,20 +66,20 @@ const SHORT_RANGE_MS = 30_000;
  */
 export async function* readSlices<T extends { readonly isFull: boolean }>(
   db: Database,
-  query: ScanQuery,
+  query: SlicedQuery,
   budget: Budget | undefined,
   readSlice: (slice: Slice, signal: AbortSignal | undefined) => Promise<T>,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<SliceResult<T>, void, undefined> {
   const startedAt = performance.now();
-  if (budget === undefined || query.sliceRows === undefined) {
+  if (budget === undefined || query.hint === undefined) {
     const ms = budget === undefined ? Infinity : budget.ms * WHOLE_QUERY_SHARE;
     const found = await tryWithin(ms, signal, (limited) => readSlice(query, limited));
     if (found !== undefined) yield { found, through: undefined, sliceRows: undefined };
     if (found !== undefined || budget === undefined) return;
   }
   const { ms, minRows } = budget;
-  let [after, rows] = [query.after, query.sliceRows ?? minRows];
+  let [after, rows] = [query.after, query.hint ?? minRows];
   // A call ends only after a slice has been read, so that it has a new position and a slice size that works.
   for (;;) {
     const sliceStartedAt = performance.now();

@@ -1,6 +1,7 @@
 import type pg from "pg";
 
 import { type Filter } from "#core/filter/tree.ts";
+import { type EventOrder, type SearchQuery } from "#core/store/search.ts";
 
 import { encodeTimestamptz } from "../../db/binary-format.ts";
 import { compileFilter } from "../filter/compile.ts";
@@ -8,9 +9,7 @@ import { PAGE_INDEX_PREDICATE, compilePageIndexConditions } from "./planner/page
 import { createParameters, type Parameters } from "../../db/parameters.ts";
 import {
   estimateEvents,
-  type EventOrder,
   needsPayload,
-  type SearchQuery,
   type PageQuery,
   MAX_SORTED,
   type SearchPlan,

@@ -1,3 +1,4 @@
+import { type Histogram, MAX_BUCKETS, type SearchQuery } from "#core/store/search.ts";
 import { compileCount } from "./count.ts";
 import { SEVERITY_RANGE } from "../event-row.ts";
 import { createParameters } from "../../db/parameters.ts";
@@ -6,7 +7,6 @@ import { read } from "../../db/read.ts";
 import { histogramFromRollups, type HistogramRow } from "../rollups/histogram.ts";
 import { rollupFilterIfFaster } from "../rollups/matches.ts";
 import { countMatches, findInGroupsIfFaster } from "./row-groups/search.ts";
-import { type SearchQuery } from "./planner/plan.ts";
 import { selectAll } from "./sql.ts";
 import { storeStatistics } from "./planner/statistics.ts";
 
@@ -35,25 +35,6 @@ export async function countEvents(
   return row!.count;
 }
 
-/** Event counts over time. */
-export interface Histogram {
-  /** The length of an interval in seconds. */
-  readonly interval: number;
-  /** Contiguous and oldest first; at most {@link MAX_BUCKETS}. */
-  readonly buckets: readonly Bucket[];
-}
-
-/** One interval of a histogram. */
-export interface Bucket {
-  /** Microseconds since 1970; a multiple of the interval. */
-  readonly start: bigint;
-  readonly count: number;
-  /** Keyed by the first OpenTelemetry severity number of each range; undefined for events without a severity. */
-  readonly bySeverity: ReadonlyMap<number | undefined, number>;
-}
-
-/** The maximum number of buckets in a histogram. */
-export const MAX_BUCKETS = 120;
 const DAY = 86_400;
 /** The interval lengths in seconds. After 30 days they double. */
 const INTERVALS: readonly number[] = [

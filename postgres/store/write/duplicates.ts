@@ -1,19 +1,11 @@
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
+import { type Duplicate } from "#core/store/writer.ts";
 
 import { encodeArray } from "../../db/binary-format.ts";
 import { extensionsJson, chunkBySize } from "./event-values.ts";
 import { type Tx } from "../../db/tx.ts";
-
-/** An event whose key (source, id, occurred_at) was already stored. */
-export interface Duplicate {
-  readonly event: StoredEvent;
-  /** The stored row came from this same record on the same log, so this is a redelivery. */
-  readonly isSamePosition: boolean;
-  /** The payload or an attribute differs from the stored row. Always false for a redelivery. */
-  readonly differs: boolean;
-}
 
 const KEYS = `unnest($1::text[], $2::text[], $3::timestamptz[]) with ordinality as offered (source, id, occurred_at, ordinal)`;
 const JOIN = `join events.event as stored using (source, id, occurred_at)`;

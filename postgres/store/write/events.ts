@@ -1,26 +1,46 @@
 import { type StoredEvent } from "#core/event.ts";
+import { type EventBatch, type Written } from "#core/store/writer.ts";
 
 import { COPY_EVENTS, encodeColumns, encodeRows, INSERT_EVENTS } from "./event-columns.ts";
 import { chunkBySize } from "./event-values.ts";
 import { isUniqueViolation } from "../../db/errors.ts";
-import { classifyDuplicates, type Duplicate } from "./duplicates.ts";
+import { classifyDuplicates } from "./duplicates.ts";
+import { findTimelessRetries } from "./timeless.ts";
 import { type Tx } from "../../db/tx.ts";
 
-/** The outcome of an insert. Each event is in exactly one of the lists, in the order given. */
-export interface Inserted {
-  readonly written: readonly StoredEvent[];
-  /** Events whose key was already stored, or appeared earlier in the same list. */
-  readonly repeated: readonly Duplicate[];
+/** Implements `EventWriter.write`. The rows commit with the transaction, or not at all. */
+export async function writeEvents(
+  batches: readonly EventBatch[],
+): Promise<(tx: Tx) => Promise<readonly Written[]>> {
+  const events = batches.flatMap((batch) => batch.events);
+  const encoded = encodeEvents(events);
+  return async (tx) => {
+    const retries = await findTimelessRetries(tx, events);
+    const offered = retries.size === 0 ? events : events.filter((event) => !retries.has(event));
+    const inserted = await insertNewEvents(tx, offered, offered === events ? encoded : encodeEvents(offered));
+    if (inserted.length === events.length)
+      return batches.map((batch) => ({ written: batch.events, repeated: [] }));
+    const unclaimed = new Set(inserted);
+    const results: Written[] = [];
+    for (const batch of batches) {
+      const { written = [], existing = [] } = Object.groupBy(batch.events, (event) =>
+        unclaimed.delete(event) ? "written" : "existing",
+      );
+      const keyed = existing.map((event) => retries.get(event) ?? event);
+      results.push({ written, repeated: await classifyDuplicates(tx, keyed, batch.logSince) });
+    }
+    return results;
+  };
 }
 
 /** Events encoded before their transaction starts, so that encoding does not hold a connection or locks. */
-export interface EncodedEvents {
+interface EncodedEvents {
   /** The COPY data of the first chunk. Further chunks are rare, and are encoded on demand to save memory. */
   readonly first: Buffer;
 }
 
 /** See {@link EncodedEvents}. */
-export function encodeEvents(events: readonly StoredEvent[]): EncodedEvents {
+function encodeEvents(events: readonly StoredEvent[]): EncodedEvents {
   const [first = []] = chunkBySize(events);
   return { first: encodeRows(first) };
 }
@@ -30,7 +50,7 @@ export function encodeEvents(events: readonly StoredEvent[]): EncodedEvents {
  * are new and COPY succeeds. If a key exists, the COPY is rolled back and the slower INSERT ... ON CONFLICT runs instead; see
  * docs/decisions/persist-speed.md.
  */
-export async function insertNewEvents(
+async function insertNewEvents(
   tx: Tx,
   events: readonly StoredEvent[],
   encoded: EncodedEvents,
@@ -52,7 +72,7 @@ export async function insertNewEvents(
 }
 
 /** The events that {@link insertNewEvents} left out of its result, in the order given. */
-export function notInserted(
+function notInserted(
   events: readonly StoredEvent[],
   inserted: readonly StoredEvent[],
 ): readonly StoredEvent[] {
@@ -61,7 +81,7 @@ export function notInserted(
 }
 
 /** Inserts events without touching a checkpoint, and reports which of them were already stored. */
-export async function insertEvents(tx: Tx, events: readonly StoredEvent[]): Promise<Inserted> {
+export async function insertEvents(tx: Tx, events: readonly StoredEvent[]): Promise<Written> {
   const written = await insertNewEvents(tx, events, encodeEvents(events));
   return { written, repeated: await classifyDuplicates(tx, notInserted(events, written), "-infinity") };
 }

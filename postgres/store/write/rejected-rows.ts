@@ -6,6 +6,13 @@ import { classify } from "../../db/errors.ts";
 import { type Database } from "../../db/pool.ts";
 import { transaction, type Tx } from "../../db/tx.ts";
 
+/** Implements `EventWriter.rejectionOf`. */
+export function rejectionOf(error: unknown): string | undefined {
+  return error instanceof Error && classify(error) === "data"
+    ? `PostgreSQL rejected it: ${error.message}`
+    : undefined;
+}
+
 /**
  * Finds the events that PostgreSQL rejects with a data error, by trial inserts that are rolled back. When a COPY error
  * names the failing row, the search jumps to it; otherwise it bisects. The signal is checked between statements.
@@ -16,8 +23,8 @@ export async function findRejected(
   db: Database,
   events: readonly StoredEvent[],
   signal: AbortSignal,
-): Promise<ReadonlyMap<StoredEvent, Error>> {
-  const rejected = new Map<StoredEvent, Error>();
+): Promise<ReadonlyMap<StoredEvent, string>> {
+  const rejected = new Map<StoredEvent, string>();
   await transaction(db, async (tx) => {
     await tx.query({ text: "savepoint nothing" });
     // Each trial is twice as long as the current streak of accepted events: short if most are rejected, long if few
@@ -34,7 +41,7 @@ export async function findRejected(
       if (error === undefined) size = 2 * streak;
       else if (chunk.length > 1) size = row === undefined ? chunk.length >> 1 : 1;
       else {
-        rejected.set(chunk[0]!, error);
+        rejected.set(chunk[0]!, rejectionOf(error)!);
         next += 1;
         size = Math.max(1, 2 * streak);
         streak = 0;

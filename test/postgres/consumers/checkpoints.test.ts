@@ -8,12 +8,14 @@ import {
   moveCheckpoints,
 } from "#postgres/consumers/checkpoints.ts";
 import { type Claim, OtherGroupError, REJECTED_LOG, setLogId, takeOver } from "#postgres/persist/claims.ts";
-import { type Batch, skipRange, persistBatch } from "#postgres/persist/commit.ts";
+import { type Batch, skipRange } from "#postgres/persist/commit.ts";
 import { accountFor, type OffsetAccounting, readConsumedPartitions } from "#postgres/accounting/log-audit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
+import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();
 const LOG = { logStart: 0n, topicId: "log" };
@@ -51,7 +53,7 @@ const clear = ({ group }: Claim) => transaction(suite.db, (tx) => clearCheckpoin
 async function audit({ group, topic }: Claim, from = 0n): Promise<Partial<OffsetAccounting>> {
   const passed = (await readConsumedPartitions(suite.db, { group, topic })).get(0)!;
   const range = { group, topic, partition: 0, from, to: passed.highWater, logSince: passed.logSince };
-  const accounts = await accountFor(suite.db, range, AbortSignal.timeout(60_000));
+  const accounts = await accountFor(suite.db, createEventStore(suite.db), range, AbortSignal.timeout(60_000));
   expect(accounts).toMatchObject({ unaccountedRanges: [], contradictedRanges: [] });
   return { stored: accounts.stored, skipped: accounts.skipped };
 }
@@ -232,7 +234,7 @@ test.each([
   const claim = await join(previous);
   const batch = { events: eventsOf(claim, from, 60), deadLetters: [], skips: [], nextOffset: 60n };
   // Use the batch writer, as workers do: a small batch of new records may share a transaction.
-  await createBatchWriter(suite.db).persist(claim, batch);
+  await createBatchWriter(suite.db, createEventStore(suite.db)).persist(claim, batch);
   expect(await audit(claim)).toEqual({ stored: 60n, skipped: 0n });
   expect(await skips(claim)).toEqual([{ kind: "RESTART", from: 60, to: 100 }]);
 });

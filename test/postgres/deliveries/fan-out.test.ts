@@ -11,7 +11,7 @@ import { listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
 import { CLOSED_CIRCUIT } from "#core/deliveries/circuit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch, skipRange } from "#postgres/persist/commit.ts";
+import { skipRange } from "#postgres/persist/commit.ts";
 import { ensurePartitions } from "#postgres/store/partitions/partitions.ts";
 import { retirePartitions } from "#postgres/store/partitions/retention.ts";
 import {
@@ -21,8 +21,10 @@ import {
   type SubscriptionValues,
   updateSubscription,
 } from "#postgres/subscriptions/store.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { createProxy, openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
+import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();
 const NEVER = new AbortController().signal;
@@ -64,7 +66,7 @@ async function setUp() {
 }
 
 const rowsOf = async (subscription: number) =>
-  (await listDeliveries(suite.db, { subscription, limit: 100 })).toReversed();
+  (await listDeliveries(suite.db, createEventStore(suite.db), { subscription, limit: 100 })).toReversed();
 const eventIdsOf = async (subscription: number) => (await rowsOf(subscription)).map(({ eventId }) => eventId);
 const blockedSessions = async () =>
   (
@@ -79,7 +81,7 @@ describe("fan-out", () => {
     await store(event("before", 0));
     const key = await subscribe();
     await store(event("alone", 1), event("other", 2, { source: "/other" }));
-    await createBatchWriter(suite.db).persist(claim, batch(event("shared", 3)));
+    await createBatchWriter(suite.db, createEventStore(suite.db)).persist(claim, batch(event("shared", 3)));
     expect(await eventIdsOf(key)).toEqual(["alone", "shared"]);
   });
 

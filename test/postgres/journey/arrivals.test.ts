@@ -1,13 +1,15 @@
 import { expect, test } from "vitest";
 
 import { transaction } from "#postgres/db/tx.ts";
-import { arrivalsOf, arrivalsStatement } from "#postgres/journey/arrivals.ts";
+import { arrivalsOf } from "#postgres/journey/arrivals.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
 import { mergeTerms } from "#postgres/store/search/term-index.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { plansOf } from "../plans.ts";
+import { recordStatements } from "../../support/recorded-statements.ts";
 
 const suite = useDatabase();
 const NOW = Date.now();
@@ -32,7 +34,10 @@ test("looks up several names at once without reading the other events of their s
   const byName = ["id15", "none", "bad2", "bad3"].map((id) => ({ source: "/a", id, time: undefined }));
   const awaited = [...byName, { source: "/a", id: "id0", time: BigInt(NOW) * 1_000n }];
   const stored = { stage: "stored", deliveries: [], truncated: false };
-  expect(await arrivalsOf(db, "g", awaited, AbortSignal.timeout(60_000))).toEqual([
+  const recorded = recordStatements(db);
+  expect(
+    await arrivalsOf(recorded, createEventStore(recorded), "g", awaited, AbortSignal.timeout(60_000)),
+  ).toEqual([
     stored,
     undefined,
     { stage: "dead_lettered", deadLetter: "deadLetters/g:events:1:2" },
@@ -41,7 +46,7 @@ test("looks up several names at once without reading the other events of their s
     stored,
   ]);
 
-  const nodes = await plansOf(db, [arrivalsStatement("g", awaited)]);
+  const nodes = await plansOf(db, recorded.statements);
   const used = nodes.filter((node) => node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0) > 0);
   expect(used.map((node) => node["Index Name"])).toContainEqual(expect.stringMatching(/_terms_/));
   for (const node of used)

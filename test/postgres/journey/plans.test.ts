@@ -1,7 +1,7 @@
 import { beforeAll, expect, test } from "vitest";
 
 import { type LogPosition } from "#core/event.ts";
-import { idTerm } from "#core/search/terms.ts";
+import { type EventLookup } from "#core/store/lookup.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import {
   countUnread,
@@ -15,9 +15,11 @@ import { type Database } from "#postgres/db/pool.ts";
 import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
 import { mergeTerms } from "#postgres/store/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 import { plansOf } from "../plans.ts";
+import { recordStatements } from "../../support/recorded-statements.ts";
 
 // Checks which indexes the journey queries use, on tables large enough to matter. One name has 5,000 duplicates.
 
@@ -57,11 +59,8 @@ beforeAll(async () => {
 
 const AT = [["events"], [3], [15]];
 const CASES: Readonly<Record<StatementName, readonly [values: readonly unknown[], index: RegExp]>> = {
-  named: [["/a", "id15", [idTerm("id15")]], /^event_(\d{4}_\d{2}|default)_terms_blocks_of_idx$/],
-  keyed: [["/a", "id0", new Date(NOW)], /^event_\d{4}_\d{2}_pkey$/],
   duplicates: [["/a", "often"], /^duplicate_event_idx$/],
   deadLetters: [["/a", "bad15"], /^dead_letter_event_idx$/],
-  storedAt: [AT, /^event_(\d{4}_\d{2}|default)_partition_offset_idx$/],
   duplicatesAt: [AT, /^duplicate_pkey$/],
   deadLettersAt: [[...AT, "g"], /^dead_letter_pkey$/],
   replaysOf: [[...AT, "g"], /^replay_letter_idx$/],
@@ -71,7 +70,35 @@ const CASES: Readonly<Record<StatementName, readonly [values: readonly unknown[]
 };
 
 test.each(Object.entries(CASES))("%s reads only a range of its index", async (name, [values, index]) => {
-  const nodes = await plansOf(db, [{ name, text: STATEMENTS[name as StatementName], values: [...values] }]);
+  expectIndexRange(
+    await plansOf(db, [{ name, text: STATEMENTS[name as StatementName], values: [...values] }]),
+    index,
+  );
+});
+
+test.each<[string, (store: EventLookup) => Promise<unknown>, RegExp]>([
+  [
+    "name",
+    (store) => store.findByName({ source: "/a", id: "id15" }, MAX_ROWS),
+    /^event_(\d{4}_\d{2}|default)_terms_blocks_of_idx$/,
+  ],
+  [
+    "name and time",
+    (store) => store.findByName({ source: "/a", id: "id0", time: BigInt(NOW) * 1_000n }, 1),
+    /^event_\d{4}_\d{2}_pkey$/,
+  ],
+  [
+    "position",
+    (store) => store.findAt([{ topic: "events", partition: 3, offset: 15n }], MAX_ROWS),
+    /^event_(\d{4}_\d{2}|default)_partition_offset_idx$/,
+  ],
+])("an event's lookup by %s reads only a range of its index", async (_, lookUp, index) => {
+  const recorded = recordStatements(db);
+  await lookUp(createEventStore(recorded));
+  expectIndexRange(await plansOf(db, recorded.statements), index);
+});
+
+function expectIndexRange(nodes: Awaited<ReturnType<typeof plansOf>>, index: RegExp): void {
   // Any index is fine for an empty monthly partition.
   const indexes = nodes
     .filter((node) => node["Actual Rows"] + (node["Rows Removed by Filter"] ?? 0) > 0)
@@ -80,11 +107,16 @@ test.each(Object.entries(CASES))("%s reads only a range of its index", async (na
   for (const each of indexes) expect(each).toMatch(index);
   expect(nodes.map((node) => node["Node Type"])).not.toContain("Seq Scan");
   for (const node of nodes) expect(node["Actual Rows"] * node["Actual Loops"]).toBeLessThanOrEqual(1_000);
-});
+}
 
 test("returns the first hundred of thousands of duplicates and sets truncated", async () => {
   const signal = AbortSignal.timeout(60_000);
-  const facts = await factsByName(db, { source: "/a", id: "often", time: undefined }, signal);
+  const facts = await factsByName(
+    db,
+    createEventStore(db),
+    { source: "/a", id: "often", time: undefined },
+    signal,
+  );
   expect(facts.duplicates.map(({ position }) => position.offset)).toEqual(
     Array.from({ length: MAX_ROWS }, (_, index) => BigInt(index + 1)),
   );
@@ -101,7 +133,7 @@ test("looks up a hundred positions in one call", async () => {
     partition: index % 12,
     offset: BigInt(index),
   }));
-  const facts = await factsByPosition(db, "g", positions, AbortSignal.timeout(60_000));
+  const facts = await factsByPosition(db, createEventStore(db), "g", positions, AbortSignal.timeout(60_000));
   expect(facts.stored).toHaveLength(MAX_ROWS);
   expect(facts.deadLetters).toHaveLength(MAX_ROWS - 1);
   expect(facts.duplicates).toHaveLength(MAX_ROWS - 1);

@@ -2,10 +2,11 @@ import { randomUUID } from "node:crypto";
 import { expect, test } from "vitest";
 
 import { takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch } from "#postgres/persist/commit.ts";
-import { outcomesOf } from "#postgres/store/log/outcomes.ts";
+import { outcomesOf } from "#postgres/log/outcomes.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
+import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();
 
@@ -23,7 +24,11 @@ test("an identical duplicate counts as stored, and a different one as a conflict
   );
   await persistBatch(suite.db, claim, { events, deadLetters: [], skips: [], nextOffset: 3n });
   const positions = events.map(({ position }) => position);
-  expect(await outcomesOf(suite.db, { group, topic }, positions)).toEqual(["stored", "stored", "conflict"]);
+  expect(await outcomesOf(suite.db, createEventStore(suite.db), { group, topic }, positions)).toEqual([
+    "stored",
+    "stored",
+    "conflict",
+  ]);
 });
 
 test("outcomes come from the rows of the current log only", async () => {
@@ -53,6 +58,7 @@ test("outcomes come from the rows of the current log only", async () => {
   const outcomes = () =>
     outcomesOf(
       suite.db,
+      createEventStore(suite.db),
       { group, topic },
       [0n, 1n, 2n, 3n].map((offset) => ({ partition: 0, offset })),
     );

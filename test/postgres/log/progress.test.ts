@@ -4,6 +4,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { createProgressHints, PROGRESS_CHANNEL } from "#postgres/log/progress-hints.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { silentLogger } from "../../support/logger.ts";
 import { createProxy, openDatabase, useDatabase, withoutProbeTimeout } from "../fixture.ts";
@@ -30,7 +31,14 @@ async function moveTo(topic: string, partition: number, offset: number): Promise
 function watch(topic: string, { pollMs = MINUTE_MS, url = suite.url } = {}) {
   const end = new AbortController();
   const log = { ...silentLogger, info: vi.fn<typeof silentLogger.info>() };
-  const progress: Progress = createProgress({ database: suite.db, url, group: GROUP, topic, pollMs, log });
+  const progress: Progress = createProgress({
+    store: createEventStore(suite.db),
+    url,
+    group: GROUP,
+    topic,
+    pollMs,
+    log,
+  });
   const running = progress.run(end.signal);
   cleanUp.push(async () => {
     end.abort();

@@ -3,11 +3,13 @@ import { expect, test } from "vitest";
 
 import { insertDeadLetters, type DeadLetteredRecord } from "#postgres/persist/accounting.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { skipRange, persistBatch } from "#postgres/persist/commit.ts";
+import { skipRange } from "#postgres/persist/commit.ts";
 import { accountFor } from "#postgres/accounting/log-audit.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
+import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();
 
@@ -170,7 +172,12 @@ test("a dead letter inside a skip contradicts it only if the skip is NO_RECORD",
   // As reconciliation indexes dead letters whose batches were never committed.
   const letters = [5n, 15n, 25n].map((offset) => letterOf(claim, offset));
   await transaction(suite.db, (tx) => insertDeadLetters(tx, claim.group, letters));
-  const accounts = await accountFor(suite.db, { ...claim, from: 0n, to: 30n }, AbortSignal.timeout(60_000));
+  const accounts = await accountFor(
+    suite.db,
+    createEventStore(suite.db),
+    { ...claim, from: 0n, to: 30n },
+    AbortSignal.timeout(60_000),
+  );
   expect(accounts).toMatchObject({
     deadLetters: 3n,
     skipped: 30n,

@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
 import { type Batch, type PersistResult } from "#postgres/persist/commit.ts";
 import { createBatchWriter } from "#postgres/persist/batch-writer.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { sketchEvent, useDatabase } from "../fixture.ts";
 
@@ -64,7 +65,7 @@ async function checkpointsOf({ topic }: Claim): Promise<readonly (number | null)
 
 test("small batches from several partitions share one transaction", async () => {
   const claims = await takePartitions(4);
-  const writer = createBatchWriter(suite.db);
+  const writer = createBatchWriter(suite.db, createEventStore(suite.db));
   const results = await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim))));
   expect(results).toEqual(claims.map(() => stored(2)));
   expect(await rowsOf(claims[0]!)).toEqual({ transactions: 1, partitions: [0, 1, 2, 3], rows: 8 });
@@ -73,7 +74,7 @@ test("small batches from several partitions share one transaction", async () => 
 
 test("a large batch gets its own transaction", async () => {
   const claims = await takePartitions(3);
-  const writer = createBatchWriter(suite.db);
+  const writer = createBatchWriter(suite.db, createEventStore(suite.db));
   await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim, 300))));
   expect(await rowsOf(claims[0]!)).toEqual({ transactions: 3, partitions: [0, 1, 2], rows: 900 });
 });
@@ -81,7 +82,7 @@ test("a large batch gets its own transaction", async () => {
 test("a partition that was taken over is fenced, and the others are stored", async () => {
   const claims = await takePartitions(3);
   await takeOver(suite.db, { ...claims[1]!, owner: "b" });
-  const writer = createBatchWriter(suite.db);
+  const writer = createBatchWriter(suite.db, createEventStore(suite.db));
   const results = await Promise.all(claims.map((claim) => writer.persist(claim, batchOf(claim))));
   expect(results).toEqual([stored(2), { outcome: "fenced" }, stored(2)]);
   expect(await checkpointsOf(claims[0]!)).toEqual([2, null, 2]);
@@ -89,7 +90,7 @@ test("a partition that was taken over is fenced, and the others are stored", asy
 
 test("an event that appears twice in one transaction is stored once and recorded once as a duplicate", async () => {
   const claims = await takePartitions(2);
-  const writer = createBatchWriter(suite.db);
+  const writer = createBatchWriter(suite.db, createEventStore(suite.db));
   const results = await Promise.all(
     claims.map(({ topic, ...claim }) => {
       const event = sketchEvent({ topic, partition: claim.partition, offset: 0n, id: topic, time: TIME });
@@ -110,7 +111,7 @@ test("a lock on one partition does not block the others", async () => {
       text: "select from consumer.checkpoint where topic = $1 and partition = 1 for update",
       values: [claims[0]!.topic],
     });
-    const writer = createBatchWriter(suite.db);
+    const writer = createBatchWriter(suite.db, createEventStore(suite.db));
     const results = claims.map((claim) => writer.persist(claim, batchOf(claim)));
     expect(await Promise.all([results[0], results[2]])).toEqual([stored(2), stored(2)]);
     expect(await checkpointsOf(claims[0]!)).toEqual([2, null, 2]);
@@ -134,7 +135,7 @@ test("a shared transaction appears in the trace of each of its batches", async (
       end: (error?: string) => void ended.push(error),
     };
   };
-  const writer = createBatchWriter({ ...suite.db, startSpan });
+  const writer = createBatchWriter({ ...suite.db, startSpan }, createEventStore(suite.db));
   await Promise.all(
     claims.map((claim) => within.run(claim.partition, () => writer.persist(claim, batchOf(claim)))),
   );

@@ -3,12 +3,13 @@ import pg from "pg";
 import { expect, test, vi } from "vitest";
 
 import { type Claim, OtherGroupError, takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch, type PersistResult, type StoredCounts } from "#postgres/persist/commit.ts";
+import { type PersistResult, type StoredCounts } from "#postgres/persist/commit.ts";
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { classify } from "#postgres/db/errors.ts";
 import { CommitUnknownError, transaction } from "#postgres/db/tx.ts";
 
 import { createProxy, openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
+import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();
 

@@ -6,15 +6,17 @@ import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
 import { dataTerms, INCOMPLETE_TERM, termsOf, wordTerms } from "#core/search/terms.ts";
 import { parseTimestamp } from "#core/encoding/timestamp.ts";
-import { type Inserted, insertEvents } from "#postgres/store/write/events.ts";
+import { type Written } from "#core/store/writer.ts";
+import { insertEvents } from "#postgres/store/write/events.ts";
 import { classify } from "#postgres/db/errors.ts";
-import { getEvent, searchEvents } from "#postgres/store/search/search.ts";
+import { searchEvents } from "#postgres/store/search/search.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
+import { getEvent } from "#postgres/store/lookup.ts";
 
 import { type EventSketch, sketchEvent, useDatabase } from "../fixture.ts";
 
 const suite = useDatabase();
-const offer = (...events: StoredEvent[]): Promise<Inserted> =>
+const offer = (...events: StoredEvent[]): Promise<Written> =>
   transaction(suite.db, (tx) => insertEvents(tx, events));
 const insert = async (...events: StoredEvent[]): Promise<readonly StoredEvent[]> =>
   (await offer(...events)).written;
@@ -174,7 +176,7 @@ test("the row of an event without a time is keyed by its accept time", async () 
   expect(await insert(record)).toEqual([record]);
   expect(await insert(record, other)).toEqual([other]);
   const found = await getEvent(suite.db, { source: "/test", id: "timeless" });
-  expect(found).toEqual({ event: record, dataSize: 0, otherTimes: [1_796_000_000_124_000n] });
+  expect(found).toEqual({ event: record, otherTimes: [1_796_000_000_124_000n] });
 });
 
 test.each([
@@ -203,7 +205,7 @@ test("an event without a monthly partition goes to the default one, and without 
 test("large payloads are split over several statements in one transaction", async () => {
   const data = randomBytes(1024 * 1024);
   const events = Array.from({ length: 20 }, (_, index) => sketchEvent({ offset: BigInt(index), data }));
-  const offerAll = async (): Promise<{ inserted: Inserted; names: string[]; largest: number }> => {
+  const offerAll = async (): Promise<{ inserted: Written; names: string[]; largest: number }> => {
     const statements: { name: string; size: number }[] = [];
     const inserted = await transaction(suite.db, (tx) => insertEvents(measured(tx, statements), events));
     const largest = Math.max(...statements.map(({ size }) => size));
@@ -288,7 +290,6 @@ test("any event round-trips exactly, through both search and lookup", async () =
         const found = await getEvent(suite.db, { source, id, time: occurredAt(each) });
         expect(found).toEqual({
           event: each,
-          dataSize: each.event.data?.bytes.byteLength ?? 0,
           otherTimes: [],
         });
         expect([...found!.event.event.extensions]).toEqual([...each.event.extensions]);

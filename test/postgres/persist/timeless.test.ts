@@ -4,15 +4,16 @@ import { expect, test } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch, type PersistResult } from "#postgres/persist/commit.ts";
+import { type PersistResult } from "#postgres/persist/commit.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import { findTimelessRetries } from "#postgres/store/write/timeless.ts";
 import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
 import { deleteTimelessKeys, retirePartitions } from "#postgres/store/partitions/retention.ts";
-import { getEvent } from "#postgres/store/search/search.ts";
+import { getEvent } from "#postgres/store/lookup.ts";
 
 import { type EventSketch, sketchEvent, useDatabase } from "../fixture.ts";
 import { holdBack } from "../hold-back.ts";
+import { persistBatch } from "../../support/persist.ts";
 
 const suite = useDatabase();
 const JANUARY = Date.parse("2020-01-31T23:59:59.999Z");

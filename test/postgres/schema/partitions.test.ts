@@ -11,8 +11,8 @@ import {
   ensureMonthlyPartition,
   ensurePartitions,
 } from "#postgres/store/partitions/partitions.ts";
-import { getEvent } from "#postgres/store/search/search.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { getEvent } from "#postgres/store/lookup.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../fixture.ts";
 

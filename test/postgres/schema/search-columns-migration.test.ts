@@ -12,7 +12,7 @@ import {
 import { INCOMPLETE_TERM, termsOf } from "#core/search/terms.ts";
 import { encodeUtf8 } from "#core/encoding/utf8.ts";
 import { migrate } from "#postgres/schema/migrate.ts";
-import { getEvent } from "#postgres/store/search/search.ts";
+import { getEvent } from "#postgres/store/lookup.ts";
 
 import { createEmptyDatabase } from "../../support/database.ts";
 import { silentLogger } from "../../support/logger.ts";

@@ -5,7 +5,6 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest"
 import { Severity } from "#gen/weir/v1/event_pb.ts";
 import { type GetOverviewResponse } from "#gen/weir/v1/overview_pb.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { MAX_VALUES, rollUp } from "#postgres/store/rollups/roll-up.ts";
 import { MAX_TAIL } from "#postgres/store/rollups/counts.ts";
@@ -13,6 +12,7 @@ import { MAX_TAIL } from "#postgres/store/rollups/counts.ts";
 import { type EventSketch, openDatabase, sketchEvent } from "../../postgres/fixture.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 import { type Clients, createClients, PROTOCOLS, rejectionOf } from "../clients.ts";
+import { persistBatch } from "../../support/persist.ts";
 
 const HOUR_MS = 3_600_000;
 /** The end of the current hour. */

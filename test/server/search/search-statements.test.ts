@@ -8,6 +8,7 @@ import { insertEvents } from "#postgres/store/write/events.ts";
 import { type Database, type DatabaseOptions } from "#postgres/db/pool.ts";
 import { SEARCH_SETTINGS } from "#postgres/store/search/search.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { createErrorMapper } from "../../../server/rpc/error-mapper.ts";
 import { createSearchService } from "../../../server/search/service.ts";
@@ -82,10 +83,11 @@ async function serve(
         router.service(
           SearchService,
           createSearchService({
-            budget: { ms: 60_000, minRows: 1_000 },
+            budgetMs: 60_000,
             outboxes: { search: () => Promise.resolve({ entries: [], unavailable: [] }) },
             database,
-            exportDatabase: database,
+            store: createEventStore(database),
+            exportStore: createEventStore(database),
             schema: { behind: undefined },
             semaphore: createSemaphore({ concurrency: 8, queue: 64, waitMs: 5_000, ...options.limits }),
             exportSemaphore: createSemaphore({ concurrency: 1, queue: 0, waitMs: 0 }),

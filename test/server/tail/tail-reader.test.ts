@@ -1,6 +1,7 @@
 import { expect, test, vi } from "vitest";
 
 import { type Follower } from "#postgres/log/progress.ts";
+import { createEventStore } from "#postgres/store/index.ts";
 
 import { createTailReader } from "../../../server/tail/reader.ts";
 import { createProxy, openDatabase, useDatabase } from "../../postgres/fixture.ts";
@@ -16,7 +17,7 @@ test("logs repeated read failures once, and logs the recovery", async () => {
   const keep = (message: string): void => void lines.push(message);
   let notify: Follower | undefined;
   const reader = createTailReader({
-    database,
+    store: createEventStore(database),
     progress: {
       follow(follower) {
         notify = follower;

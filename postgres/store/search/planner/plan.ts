@@ -1,5 +1,6 @@
 import { costOf } from "#core/filter/cost.ts";
 import { type Filter } from "#core/filter/tree.ts";
+import { type Cursor, type EventOrder, type SearchQuery } from "#core/store/search.ts";
 
 import { estimateRows, selectiveTerms } from "./estimates.ts";
 import { logRange, type LogRange } from "./log-range.ts";
@@ -27,25 +28,6 @@ import { blockKinds, requiredValue } from "./time-blocks.ts";
 // The estimates come from statistics.ts, through timeline.ts and estimates.ts. Three kinds of condition get special
 // handling: partition and offset (log-range.ts), receive_time (skew.ts), and conditions without terms that an event's
 // source or structure decides (prefilter.ts, shape.ts).
-
-/** Newest or oldest first. Ties are ordered by (partition, offset) in the same direction. */
-export type EventOrder = "time desc" | "time";
-
-/** An event's position in the search order: its `occurredAt` and its log position. */
-export interface Cursor {
-  /** Microseconds since 1970. */
-  readonly occurredAt: bigint;
-  readonly partition: number;
-  readonly offset: bigint;
-}
-
-/** Selects events. */
-export interface SearchQuery {
-  /** undefined matches every event. */
-  readonly filter: Filter | undefined;
-  /** The value of `now` in the filter, in milliseconds since 1970. */
-  readonly now: number;
-}
 
 /** Selects one page of events. */
 export interface PageQuery extends SearchQuery {

@@ -3,13 +3,13 @@ import { afterEach, expect } from "vitest";
 import { type StoredEvent } from "#core/event.ts";
 import { moveCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch } from "#postgres/persist/commit.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { rollUp } from "#postgres/store/rollups/roll-up.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import { createTestDatabase } from "../../../support/database.ts";
 import { type EventSketch, openDatabase, sketchEvent } from "../../fixture.ts";
+import { persistBatch } from "../../../support/persist.ts";
 
 /** A database for one test. */
 export interface RollupDatabase {

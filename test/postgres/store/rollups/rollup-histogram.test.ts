@@ -2,7 +2,6 @@ import { beforeAll, describe, expect, test } from "vitest";
 
 import { filterOf } from "#core/testing/event-sketch.ts";
 import { type Claim, takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch } from "#postgres/persist/commit.ts";
 import { compileFilter } from "#postgres/store/filter/compile.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
 import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
@@ -15,6 +14,7 @@ import {
 } from "#postgres/store/rollups/histogram.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../../fixture.ts";
+import { persistBatch } from "../../../support/persist.ts";
 
 const suite = useDatabase();
 const DAY = 86_400;

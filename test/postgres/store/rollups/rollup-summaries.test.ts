@@ -3,16 +3,17 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { withoutField } from "#core/filter/without-field.ts";
 import { type Field } from "#core/filter/tree.ts";
 import { filterOf } from "#core/testing/event-sketch.ts";
+import { type FacetField } from "#core/store/search.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
-import { persistBatch } from "#postgres/persist/commit.ts";
 import { SEVERITY_RANGE } from "#postgres/store/event-row.ts";
-import { type FacetField, facetEvents } from "#postgres/store/search/facets.ts";
+import { facetEvents } from "#postgres/store/search/facets.ts";
 import { compileFilter } from "#postgres/store/filter/compile.ts";
 import { createParameters } from "#postgres/db/parameters.ts";
 import { rollUp } from "#postgres/store/rollups/roll-up.ts";
 import { countEvents } from "#postgres/store/search/summaries.ts";
 
 import { sketchEvent, useDatabase } from "../../fixture.ts";
+import { persistBatch } from "../../../support/persist.ts";
 
 // Facets and totals over several days with many events come from the hourly rollups.
 

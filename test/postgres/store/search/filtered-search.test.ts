@@ -8,20 +8,15 @@ import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { type Field, type Filter } from "#core/filter/tree.ts";
 import { withoutField } from "#core/filter/without-field.ts";
+import { type FacetField, type Cursor, type EventOrder, MAX_BUCKETS } from "#core/store/search.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
-import { type FacetField, facetEvents } from "#postgres/store/search/facets.ts";
+import { facetEvents } from "#postgres/store/search/facets.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import {
-  type Cursor,
-  type EventOrder,
-  exportEvents,
-  SEARCH_SETTINGS,
-  searchEvents,
-} from "#postgres/store/search/search.ts";
+import { exportEvents, SEARCH_SETTINGS, searchEvents } from "#postgres/store/search/search.ts";
 import { selectStatement } from "#postgres/store/search/sql.ts";
 import { type Window } from "#postgres/store/search/planner/windows.ts";
 import { prefiltersOf } from "#postgres/store/search/planner/prefilter.ts";
-import { countEvents, histogramEvents, MAX_BUCKETS } from "#postgres/store/search/summaries.ts";
+import { countEvents, histogramEvents } from "#postgres/store/search/summaries.ts";
 import { requiredTerms } from "#postgres/store/search/planner/required-terms.ts";
 import { blockKinds } from "#postgres/store/search/planner/time-blocks.ts";
 import { transaction } from "#postgres/db/tx.ts";

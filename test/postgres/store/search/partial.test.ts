@@ -9,22 +9,19 @@ import { createEvaluator } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { type Filter } from "#core/filter/tree.ts";
-import { QueryTimeoutError } from "#postgres/db/errors.ts";
-import { type Database } from "#postgres/db/pool.ts";
-import { transaction } from "#postgres/db/tx.ts";
-import { insertEvents } from "#postgres/store/write/events.ts";
-import { summarizeWithin } from "#postgres/store/search/partial-summary.ts";
 import {
   type Continuation,
   type Cursor,
   cursorOf,
   type EventOrder,
-  exportEvents,
-  SEARCH_SETTINGS,
-  searchEvents,
   type SearchQuery,
-  searchPage,
-} from "#postgres/store/search/search.ts";
+} from "#core/store/search.ts";
+import { QueryTimeoutError } from "#postgres/db/errors.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { transaction } from "#postgres/db/tx.ts";
+import { insertEvents } from "#postgres/store/write/events.ts";
+import { summarizeWithin } from "#postgres/store/search/partial-summary.ts";
+import { exportEvents, SEARCH_SETTINGS, searchEvents, searchPage } from "#postgres/store/search/search.ts";
 import { type Budget, findSliceEnd, readSlices, type Slice } from "#postgres/store/search/slices.ts";
 import { countEvents } from "#postgres/store/search/summaries.ts";
 
@@ -97,7 +94,7 @@ const budgets: fc.Arbitrary<Budget> = fc.record({
 
 /** Follows a search to its end, and checks that every call makes progress. */
 async function follow(
-  query: SearchQuery & { readonly order: EventOrder; readonly size: number; readonly sliceRows?: number },
+  query: SearchQuery & { readonly order: EventOrder; readonly size: number; readonly hint?: number },
   budget: Budget,
 ): Promise<{ readonly offsets: readonly bigint[]; readonly calls: number }> {
   const offsets: bigint[] = [];
@@ -128,8 +125,8 @@ test("following partial pages gives exactly the evaluator's matches, in either o
 test("slices of any size, counted or estimated, give the evaluator's matches", async () => {
   const sliceSizes = fc.constantFrom(1, 30, 101, 150, 250, 2 ** 32 - 1);
   await fc.assert(
-    fc.asyncProperty(someFilters, orders, sliceSizes, async (filter, order, sliceRows) => {
-      const query = { filter, now: NOW, order, size: 500, sliceRows };
+    fc.asyncProperty(someFilters, orders, sliceSizes, async (filter, order, hint) => {
+      const query = { filter, now: NOW, order, size: 500, hint };
       const { offsets } = await follow(query, { ms: 60_000, minRows: 1 });
       expect(offsets).toEqual(offsetsOf(matching(filter, order)));
     }),

@@ -1,21 +1,17 @@
 import { beforeAll, expect, test } from "vitest";
 
 import { parseFilter } from "#core/filter/parse.ts";
-import { type FacetField, facetEvents } from "#postgres/store/search/facets.ts";
+import { type FacetField, type SearchQuery } from "#core/store/search.ts";
+import { facetEvents } from "#postgres/store/search/facets.ts";
 import { takeOver } from "#postgres/persist/claims.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import {
-  exportEvents,
-  getEvent,
-  type SearchQuery,
-  SEARCH_SETTINGS,
-  searchEvents,
-} from "#postgres/store/search/search.ts";
+import { exportEvents, SEARCH_SETTINGS, searchEvents } from "#postgres/store/search/search.ts";
 import { rollUp } from "#postgres/store/rollups/roll-up.ts";
 import { countEvents, histogramEvents } from "#postgres/store/search/summaries.ts";
 import { mergeTerms } from "#postgres/store/search/term-index.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { getEvent } from "#postgres/store/lookup.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
 import { openDatabase, sketchEvent } from "../../fixture.ts";

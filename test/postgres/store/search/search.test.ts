@@ -4,10 +4,12 @@ import { expect, test } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
+import { type Cursor, type EventOrder } from "#core/store/search.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import { QueryTimeoutError } from "#postgres/db/errors.ts";
-import { type Cursor, type EventOrder, getEvent, searchEvents } from "#postgres/store/search/search.ts";
+import { searchEvents } from "#postgres/store/search/search.ts";
 import { transaction } from "#postgres/db/tx.ts";
+import { getEvent } from "#postgres/store/lookup.ts";
 
 import { openDatabase, sketchEvent, useDatabase } from "../../fixture.ts";
 
@@ -107,9 +109,9 @@ test("of events with the same source and id, the first accepted is returned, wit
   ];
   await insert([late, early, tied]);
   const first = await getEvent(suite.db, { source: "/named", id: "x" });
-  expect(first).toEqual({ event: early, dataSize: 0, otherTimes: [occurredAt(late), occurredAt(tied)] });
+  expect(first).toEqual({ event: early, otherTimes: [occurredAt(late), occurredAt(tied)] });
   const other = await getEvent(suite.db, { source: "/named", id: "x", time: occurredAt(late) });
-  expect(other).toEqual({ event: late, dataSize: 0, otherTimes: [occurredAt(tied), occurredAt(early)] });
+  expect(other).toEqual({ event: late, otherTimes: [occurredAt(tied), occurredAt(early)] });
 });
 
 test("only the oldest 100 other times are listed", async () => {

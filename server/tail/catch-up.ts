@@ -1,16 +1,13 @@
 import { type LogOffsets } from "#core/tail/cursor.ts";
-import { type LogFloor, logFloor } from "#postgres/store/log/floor.ts";
-import { logProgress } from "#postgres/store/log/positions.ts";
-import { readLog } from "#postgres/store/log/reader.ts";
-import { type Database } from "#postgres/db/pool.ts";
+import { type EventLog, type LogFloor } from "#core/store/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Semaphore } from "../semaphore.ts";
 import { atMost, furthest, hasReached } from "./offsets.ts";
 import { createChunk, type Chunk } from "./chunk.ts";
 
-/** Dependencies of {@link createTailStore}. */
-export interface TailStoreOptions {
-  readonly database: Database;
+/** Dependencies of {@link createCatchUp}. */
+export interface CatchUpOptions {
+  readonly store: EventLog;
   /** The consumer group that stores the topic. */
   readonly group: string;
   readonly topic: string;
@@ -30,7 +27,7 @@ export type CatchUpRead =
   | { readonly outcome: "busy" };
 
 /** Reads from the database for tails that are behind the ring. */
-export interface TailStore {
+export interface CatchUp {
   /**
    * Reads the next chunk from `from` towards `to`. The chunk is cached for this tail, so that the tail can continue in
    * it without holding it or reading it again.
@@ -51,8 +48,8 @@ const EVICT_AFTER_MS = 1_000;
 const FLOOR_MS = 5_000;
 
 /** Creates the catch-up reader, which limits both concurrent reads and the memory cached for all tails. */
-export function createTailStore(options: TailStoreOptions): TailStore {
-  const { database, group, topic, semaphore, telemetry } = options;
+export function createCatchUp(options: CatchUpOptions): CatchUp {
+  const { store, group, topic, semaphore, telemetry } = options;
   /** Least recently used first. */
   const cache = new Map<object, { readonly chunk: Chunk; readonly usedAt: number }>();
 
@@ -70,7 +67,7 @@ export function createTailStore(options: TailStoreOptions): TailStore {
     floor() {
       const now = performance.now();
       if (floor === undefined || now - floor.at > FLOOR_MS) {
-        const known = logFloor(database, topic);
+        const known = store.logFloor(topic);
         floor = { at: now, known };
         known.catch(() => (floor = undefined));
       }
@@ -85,18 +82,17 @@ export function createTailStore(options: TailStoreOptions): TailStore {
       }
       using permit = await semaphore.acquire(signal);
       if (permit === undefined) return { outcome: "busy" };
-      const stored = atMost(to, (await logProgress(database, { group, topic })).passed);
+      const stored = atMost(to, (await store.logProgress({ group, topic })).passed);
       if (hasReached(from, stored) && !hasReached(from, to)) return { outcome: "pending" };
       const canCache = makeRoom();
-      const read = await readLog(
-        database,
+      const read = await store.readLog(
         topic,
         { from, to: stored, bytes: canCache ? READ_BYTES : MESSAGE_BYTES },
         signal,
       );
       telemetry.count("weir.tail.reads", { by: "catch_up" });
       // Check after the read, to detect anything that retention removed before it.
-      const { offsets: first } = await logFloor(database, topic, signal);
+      const { offsets: first } = await store.logFloor(topic, signal);
       if (!hasReached(from, first)) return { outcome: "expired", oldest: furthest(from, first) };
       const chunk = createChunk(from, read);
       if (canCache && chunk.events.length > 0) cache.set(tail, { chunk, usedAt: performance.now() });

@@ -1,15 +1,9 @@
-import { type Filter } from "#core/filter/tree.ts";
 import { timeBounds } from "#core/filter/time-bounds.ts";
-import { requiredTerms } from "#postgres/store/search/index.ts";
+import { type SearchQuery } from "#core/store/search.ts";
+import { requiredTerms } from "./planner/required-terms.ts";
 
 /** Suggests how to narrow a filter whose query timed out. Only mentions what the filter lacks. */
-export function adviceFor({
-  filter,
-  now,
-}: {
-  readonly filter: Filter | undefined;
-  readonly now: number;
-}): string {
+export function adviceFor({ filter, now }: SearchQuery): string {
   const advice: string[] = [];
   if (
     filter === undefined ||

@@ -1,9 +1,10 @@
 import { type LogPosition } from "#core/event.ts";
+import { type EventLog } from "#core/store/log.ts";
 
-import { encodeArray } from "../../db/binary-format.ts";
-import { IS_IN_CURRENT_LOG, logStartTimes } from "../../log/resets.ts";
-import { type Database } from "../../db/pool.ts";
-import { read } from "../../db/read.ts";
+import { encodeArray } from "../db/binary-format.ts";
+import { logStartTimes } from "./resets.ts";
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
 
 /**
  * The outcome of a record that the checkpoint has passed:
@@ -17,34 +18,36 @@ export type RecordOutcome = "stored" | "conflict" | "dead_lettered" | "skipped";
 // The checkpoint alone proves nothing, because it may predate a recreation of the topic. So look for the record's row,
 // and ignore rows written before the current log started.
 const OUTCOMES = `
-select wanted.nth::int, coalesce(
-    (select 'stored' from events.event where topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and ${IS_IN_CURRENT_LOG} limit 1),
+select coalesce(
     (select case when differs then 'conflict' else 'stored' end from events.duplicate
       where topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
     (select 'dead_lettered' from consumer.dead_letter
       where group_id = $1 and topic = $2 and partition = wanted.partition and "offset" = wanted."offset" and recorded_at >= log.log_since),
     'skipped') as outcome
 from unnest($3::int4[], $4::int8[]) with ordinality as wanted (partition, "offset", nth)
-left join ${logStartTimes("$2")} as log on log_partition = wanted.partition`;
+left join ${logStartTimes("$2")} as log on log_partition = wanted.partition order by nth`;
 
 /**
- * Returns the outcome at each position, in order, with one statement. The group's checkpoint must have passed them all.
+ * Returns the outcome at each position, in order. The group's checkpoint must have passed them all.
  *
  * @throws QueryTimeoutError if the pool's statement timeout is exceeded.
  */
 export async function outcomesOf(
   db: Database,
+  store: EventLog,
   { group, topic }: { readonly group: string; readonly topic: string },
   positions: readonly Pick<LogPosition, "partition" | "offset">[],
 ): Promise<readonly RecordOutcome[]> {
-  const partitions = positions.map(({ partition }) => partition);
-  const offsets = positions.map(({ offset }) => offset);
-  const rows = await read<{ readonly nth: number; readonly outcome: RecordOutcome }>(db, {
+  const isStored = await store.areStored(topic, positions);
+  const others = positions.filter((_, index) => !isStored[index]);
+  if (others.length === 0) return positions.map(() => "stored");
+  const partitions = others.map(({ partition }) => partition);
+  const offsets = others.map(({ offset }) => offset);
+  const rows = await read<{ readonly outcome: RecordOutcome }>(db, {
     name: "outcomes.read",
     text: OUTCOMES,
     values: [group, topic, encodeArray("int4", partitions), encodeArray("int8", offsets)],
   });
-  const outcomes: RecordOutcome[] = positions.map(() => "skipped");
-  for (const { nth, outcome } of rows) outcomes[nth - 1] = outcome;
-  return outcomes;
+  let next = 0;
+  return isStored.map((each) => (each ? "stored" : rows[next++]!.outcome));
 }

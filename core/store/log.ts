@@ -1,0 +1,119 @@
+import { type LogPosition } from "../event.ts";
+import { type ExaminedEvent } from "../filter/examine.ts";
+import { type LogOffsets } from "../tail/cursor.ts";
+import { type SearchQuery } from "./search.ts";
+
+/**
+ * Reads events by their position in Kafka. If a topic was recreated, only the events of its current log count. Offsets
+ * must not exceed {@link LogProgress.passed}: beyond it there may be holes that are filled later.
+ */
+export interface EventLog {
+  /** Returns how far the log can be read. `group` is the consumer group that stores the topic. */
+  logProgress(source: { readonly group: string; readonly topic: string }): Promise<LogProgress>;
+  /** Returns how far retention has advanced. */
+  logFloor(topic: string, signal?: AbortSignal): Promise<LogFloor>;
+  /** Reads the first events between two sets of offsets; at least one if there are any. */
+  readLog(topic: string, query: LogQuery, signal?: AbortSignal): Promise<LogChunk>;
+  /**
+   * Finds, in each partition, the offset of the first event accepted at or after a time, or the end if there is none.
+   * The result is never too late. It can be too early if many events accepted before that time were stored after it,
+   * such as when the store was rebuilt from Kafka.
+   */
+  offsetsSince(topic: string, query: SinceQuery, signal?: AbortSignal): Promise<LogOffsets>;
+  /**
+   * Finds the offsets at which the newest `count` matches start (fewer, if there are not enough). Events are ranked by
+   * accept time, but never as older than an earlier event in the same partition.
+   */
+  offsetsOfNewest(topic: string, query: NewestQuery, signal?: AbortSignal): Promise<LogOffsets>;
+  /** Returns whether an event was stored from each position, in order. None is from a duplicate's. */
+  areStored(topic: string, positions: readonly Omit<LogPosition, "topic">[]): Promise<readonly boolean[]>;
+  /** Counts the events stored from a range, for the audit. The cost grows with the range. */
+  countStored(range: PartitionRange): Promise<StoredOffsets>;
+  /** Describes what retention has left of a topic. It does not depend on the current settings. */
+  retained(topic: string, signal?: AbortSignal): Promise<Retained>;
+}
+
+/** An offset range. `to` is exclusive. */
+export interface OffsetRange {
+  readonly from: bigint;
+  readonly to: bigint;
+}
+
+/** An offset range in one log of a partition. */
+export interface PartitionRange extends OffsetRange {
+  readonly topic: string;
+  readonly partition: number;
+  /** When reading of this log began, as the checkpoint has it. Anything stored earlier belongs to a previous log. */
+  readonly logSince: string;
+}
+
+/** The events that were stored from a range. */
+export interface StoredOffsets {
+  readonly count: bigint;
+  /** Their offsets, as the fewest ranges, in order. */
+  readonly ranges: readonly OffsetRange[];
+}
+
+/** The input of {@link EventLog.readLog}. */
+export interface LogQuery {
+  readonly from: LogOffsets;
+  readonly to: LogOffsets;
+  /** The read stops at about this size. Each event counts as its payload plus 1 KiB. */
+  readonly bytes: number;
+}
+
+/** The result of {@link EventLog.readLog}. */
+export interface LogChunk {
+  /** In offset order within each partition. Partitions are interleaved roughly by accept time. */
+  readonly events: readonly ExaminedEvent[];
+  /** The offsets to continue from. */
+  readonly next: LogOffsets;
+}
+
+/** The input of {@link EventLog.offsetsSince}. */
+export interface SinceQuery {
+  /** In milliseconds since 1970. */
+  readonly time: number;
+  /** The exclusive end of the search. */
+  readonly to: LogOffsets;
+}
+
+/** The input of {@link EventLog.offsetsOfNewest}. */
+export interface NewestQuery extends SearchQuery {
+  readonly count: number;
+  /** The exclusive end of the search. */
+  readonly to: LogOffsets;
+  /** The limit on records searched in each partition. */
+  readonly lookBack: bigint;
+}
+
+/** The result of {@link EventLog.retained}. */
+export interface Retained {
+  readonly hasRemovedEvents: boolean;
+  /** The earliest month that is kept, such as "2026-08", if it is known. */
+  readonly firstMonth: string | undefined;
+}
+
+/** A consumer group's progress in a topic. Partitions from which nothing was ever stored are omitted. */
+export interface LogProgress {
+  /** In each partition, every record below this offset is accounted for. */
+  readonly passed: LogOffsets;
+  /**
+   * When Weir started reading each partition's current log, in milliseconds since 1970. Earlier events at the same
+   * offsets came from a deleted topic. For the first log this is when the database was created, so that cursors from an
+   * earlier database are recognised.
+   */
+  readonly began: ReadonlyMap<number, number>;
+  /** The latest time in `began`, or the database's creation time if nothing is stored. */
+  readonly since: number;
+}
+
+/** How far retention has advanced in a topic. */
+export interface LogFloor {
+  /**
+   * For each partition, the offset from which no event has been removed. Partitions that have lost nothing are omitted.
+   */
+  readonly offsets: LogOffsets;
+  /** The accept time of the last removed event in milliseconds since 1970, or undefined if none was removed. */
+  readonly receiveTime: number | undefined;
+}

@@ -1,0 +1,162 @@
+import { occurredAt } from "../event-time.ts";
+import { type EventSummary, type StoredEvent } from "../event.ts";
+import { type TimeBounds } from "../filter/time-bounds.ts";
+import { type Filter } from "../filter/tree.ts";
+
+/** Finds and summarizes events by filter. The matches are exactly those of core's evaluator. */
+export interface EventSearch {
+  /**
+   * Returns up to `size` matches without payloads. If the budget runs out, the page has fewer events, perhaps none, but
+   * always continues past the query's cursor.
+   */
+  page(query: ScanQuery & { readonly size: number }, signal?: AbortSignal): Promise<Page<EventSummary>>;
+  /**
+   * Yields all matches with payloads, in batches of limited size, each read when the last has been consumed. With a
+   * budget, a slow scan reports its progress in batches that may be empty.
+   */
+  export(query: ScanQuery, signal?: AbortSignal): AsyncIterable<Page<StoredEvent>>;
+  /** Counts the matches, up to `limit`. */
+  count(query: OrderedQuery & { readonly limit: number }, signal?: AbortSignal): Promise<Covered<number>>;
+  /** Returns each field's most frequent values, ignoring the conditions on that field alone (`withoutField`). */
+  facets(query: OrderedQuery & FacetRequest, signal?: AbortSignal): Promise<Covered<readonly Facet[]>>;
+  /** Counts the matches by the shortest interval that fits {@link MAX_BUCKETS}; undefined if nothing matches. */
+  histogram(query: OrderedQuery, signal?: AbortSignal): Promise<Covered<Histogram | undefined>>;
+  /** Counts all events of whole hours. It is fast for any range. */
+  overview(query: OverviewQuery, signal?: AbortSignal): Promise<Overview>;
+  /** A sentence on how to make a query faster in this store, for when it has timed out. */
+  adviceFor(query: SearchQuery): string;
+}
+
+/** Selects events. */
+export interface SearchQuery {
+  /** Undefined matches every event. */
+  readonly filter: Filter | undefined;
+  /** The value of `now` in the filter, in milliseconds since 1970. */
+  readonly now: number;
+}
+
+/** Newest or oldest first. Ties are ordered by (partition, offset) in the same direction. */
+export type EventOrder = "time desc" | "time";
+
+/** Selects events in an order. */
+export interface OrderedQuery extends SearchQuery {
+  readonly order: EventOrder;
+  /** If set, a query that takes longer returns what it has for the first part of the order, instead of failing. */
+  readonly budgetMs?: number | undefined;
+}
+
+/** A position in the order. It need not be that of an event. */
+export interface Cursor {
+  readonly occurredAt: bigint;
+  readonly partition: number;
+  readonly offset: bigint;
+}
+
+/** An event's position in the order. */
+export function cursorOf(event: EventSummary | StoredEvent): Cursor {
+  const { partition, offset } = event.position;
+  return { occurredAt: occurredAt(event), partition, offset };
+}
+
+/** Selects the matches after a cursor. */
+export interface ScanQuery extends OrderedQuery, Pick<Continuation, "hint"> {
+  /** Undefined for the first page. */
+  readonly after: Cursor | undefined;
+}
+
+/** Where a search or export continues. */
+export interface Continuation {
+  readonly after: Cursor;
+  /**
+   * A number from 1 to 2³² − 1 that the store wants back with the cursor. It may affect how fast the next page is, and
+   * where a partial one ends, but never which events are found: it passes through clients.
+   */
+  readonly hint?: number | undefined;
+  /** Whether `after` is how far a scan has come, rather than the last event of a full page or batch. */
+  readonly isPartial: boolean;
+}
+
+/** Consecutive matches. */
+export interface Page<Event> {
+  readonly events: readonly Event[];
+  /** Undefined if there are no more matches. */
+  readonly next: Continuation | undefined;
+}
+
+/** A summary and the events that it covers. */
+export interface Covered<T> {
+  readonly value: T;
+  /** Undefined if the summary is complete. Otherwise it covers exactly the matches within these bounds. */
+  readonly bounds: TimeBounds | undefined;
+}
+
+/** A field that can have a facet, named as in a filter. */
+export type FacetField = "type" | "source" | "subject" | "severity" | "tags" | `ext.${string}`;
+
+/** The facets to compute. */
+export interface FacetRequest {
+  readonly fields: readonly FacetField[];
+  /** The maximum number of values per field. */
+  readonly values: number;
+}
+
+/** A field's most frequent values. */
+export interface Facet {
+  readonly field: FacetField;
+  /** Most frequent first, with ties ordered by value. A severity is the first OpenTelemetry number of its range. */
+  readonly values: readonly { readonly value: string; readonly count: number }[];
+  /** Whether only the newest matches were counted because there are too many. */
+  readonly capped: boolean;
+}
+
+/** The maximum number of buckets in a histogram. */
+export const MAX_BUCKETS = 120;
+
+/** Event counts over time. */
+export interface Histogram {
+  /** The length of an interval in seconds. */
+  readonly interval: number;
+  /** Contiguous and oldest first; at most {@link MAX_BUCKETS}. */
+  readonly buckets: readonly Bucket[];
+}
+
+/** One interval of a histogram. */
+export interface Bucket {
+  /** Microseconds since 1970; a multiple of the interval. */
+  readonly start: bigint;
+  readonly count: number;
+  /** Keyed by the first OpenTelemetry severity number of each range; undefined for events without a severity. */
+  readonly bySeverity: ReadonlyMap<number | undefined, number>;
+}
+
+/** The input of {@link EventSearch.overview}. */
+export interface OverviewQuery {
+  /** The start of the first hour and the end of the last, in hours since 1970. */
+  readonly firstHour: number;
+  readonly endHour: number;
+  /** The interval length in hours. Intervals start at multiples of it since 1970. */
+  readonly intervalHours: number;
+  /** The maximum number of types, and of sources, to return. */
+  readonly values: number;
+}
+
+/** The most frequent values. */
+export interface TopValues {
+  /** Most frequent first. */
+  readonly values: readonly { readonly value: string; readonly count: number }[];
+  /** Events counted under no value, listed or not, because their hour had too many distinct values. */
+  readonly untracked: number;
+}
+
+/** The event counts of a range. */
+export interface Overview {
+  /** Covers the whole range. The first and last buckets may extend beyond it. */
+  readonly histogram: Histogram;
+  readonly types: TopValues;
+  readonly sources: TopValues;
+  /**
+   * Events stored more than this many milliseconds ago are counted. 0 means all are; undefined means that it is
+   * not known.
+   */
+  readonly stalenessMs: number | undefined;
+}

@@ -1,0 +1,70 @@
+import { type StoredEvent } from "../event.ts";
+
+/**
+ * Stores events, and reads them back for deliveries. Each operation takes part in the caller's transaction. A store
+ * that is outside that database uses the transaction only for its own bookkeeping.
+ */
+export interface EventWriter<Tx> {
+  /**
+   * Stores the events whose source, id and time are new. An event without a time is new if no event without one has its
+   * source and id. Among equal events, the first one wins.
+   *
+   * The caller opens the transaction that advances the checkpoints only when this resolves, and then calls the result
+   * once for the outcome of each batch. If that transaction does not commit, the same events are new again next time.
+   */
+  write(batches: readonly EventBatch[]): Promise<(tx: Tx) => Promise<readonly Written[]>>;
+  /** If a write failed because of an event's content, a sentence that says why. Any other failure is retried. */
+  rejectionOf(error: unknown): string | undefined;
+  /** Finds the events that cannot be stored, each with its {@link rejectionOf}. Stores nothing. */
+  findRejected(
+    events: readonly StoredEvent[],
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<StoredEvent, string>>;
+  /** Returns these events with their payloads, in order. Undefined means that one is gone, never that a read failed. */
+  fetch(tx: Tx, keys: readonly FullKey[]): Promise<readonly (StoredEvent | undefined)[]>;
+  /** Lists up to `limit` events after a key and before a time, in the order of time, source and id. */
+  listKeys(tx: Tx, range: KeyRange, limit: number): Promise<readonly ListedKey[]>;
+}
+
+/** Events from one partition, in offset order. */
+export interface EventBatch {
+  readonly events: readonly StoredEvent[];
+  /** When reading of their log began, as the checkpoint has it. */
+  readonly logSince: string;
+}
+
+/** The outcome of a batch. Each event is in exactly one of the lists, in the order given. */
+export interface Written {
+  readonly written: readonly StoredEvent[];
+  readonly repeated: readonly Duplicate[];
+}
+
+/** An event that was already stored. */
+export interface Duplicate {
+  /** If it has no time, it has the accept time of the stored event, so that `occurredAt` names that one. */
+  readonly event: StoredEvent;
+  /** The stored event came from this same record on the same log, so this is a redelivery. */
+  readonly isSamePosition: boolean;
+  /** The payload or an attribute differs from the stored event. Always false for a redelivery. */
+  readonly differs: boolean;
+}
+
+/** Identifies one stored event. */
+export interface FullKey {
+  readonly occurredAt: bigint;
+  readonly source: string;
+  readonly eventId: string;
+}
+
+/** The input of {@link EventWriter.listKeys}. Both ends are exclusive. */
+export interface KeyRange {
+  readonly after: FullKey;
+  readonly before: bigint | undefined;
+}
+
+/** An event's key, with what is needed to plan its delivery. */
+export interface ListedKey extends FullKey {
+  readonly storedAt: bigint;
+  /** The payload size in bytes. */
+  readonly dataSize: number;
+}

@@ -1,0 +1,13 @@
+import { type LogPosition } from "#core/event.ts";
+
+import { encodeArray } from "../db/binary-format.ts";
+
+/** The topics, partitions and offsets of positions, as three array parameters. */
+export function encodePositions(positions: readonly LogPosition[]): Buffer[] {
+  const list = <K extends keyof LogPosition>(key: K) => positions.map((position) => position[key]);
+  return [
+    encodeArray("text", list("topic")),
+    encodeArray("int4", list("partition")),
+    encodeArray("int8", list("offset")),
+  ];
+}
