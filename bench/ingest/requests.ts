@@ -31,22 +31,25 @@ export interface RequestParts {
   readonly token: string;
   readonly contentType: string;
   readonly body: Uint8Array;
+  /** More header lines. */
+  readonly headers?: readonly string[];
 }
 
 /** Encodes an HTTP/1.1 request in base64, for the load generator. */
-export function requestBytes({ path, token, contentType, body }: RequestParts): string {
+export function requestBytes({ path, token, contentType, body, headers = [] }: RequestParts): string {
   const lines = [
     `POST ${path} HTTP/1.1`,
     "host: 127.0.0.1",
     `authorization: Bearer ${token}`,
     `content-type: ${contentType}`,
     `content-length: ${body.byteLength}`,
+    ...headers,
   ];
   return Buffer.concat([Buffer.from(`${lines.join("\r\n")}\r\n\r\n`), body]).toString("base64");
 }
 
 /** A Connect CreateEvent request in protobuf. */
-export function unaryRequest(token: string): string {
+export function unaryRequest(token: string, headers: readonly string[] = []): string {
   const [event] = sampleEvents(1);
   const body = toBinary(CreateEventRequestSchema, create(CreateEventRequestSchema, { event: event! }));
   return requestBytes({
@@ -54,6 +57,7 @@ export function unaryRequest(token: string): string {
     token,
     contentType: "application/proto",
     body,
+    headers,
   });
 }
 

@@ -77,6 +77,7 @@ const ROWS: Readonly<Record<string, (broker: BenchBroker, plan: Plan) => Promise
       target: 0.85,
       request: unaryRequest,
     }),
+  "fast-path": compareFastPath,
   publisher: comparePublisher,
   batch: measureBatches,
   processes: compareProcesses,
@@ -121,6 +122,26 @@ async function compareSingles(
     isMet: ratio.median >= target,
     notes:
       cpuRatio === undefined ? [] : [`by CPU  ${describeRatio(cpuRatio)} (independent of background load)`],
+  });
+}
+
+/** Any content-encoding, even `identity`, sends a call through connect-node. */
+async function compareFastPath(broker: BenchBroker, plan: Plan): Promise<void> {
+  await using weir = await startServer(broker);
+  const cpu = async (headers: readonly string[]): Promise<number | undefined> =>
+    (await load(weir, { request: unaryRequest(weir.token, headers), connections: CONNECTIONS }, plan))
+      .microsEach;
+  const rounds = [];
+  for (let round = 0; round < plan.rounds; round++)
+    rounds.push({ library: await cpu(["content-encoding: identity"]), fast: await cpu([]) });
+  const ratio = spreadOfAll(rounds.map(({ library, fast }) => library && fast && fast / library));
+  printRow({
+    what: "CreateEvent on the fast path; baseline: the same server through connect-node",
+    measured: describeCpu(rounds.map(({ fast }) => fast)),
+    baseline: describeCpu(rounds.map(({ library }) => library)),
+    ratio: ratio === undefined ? "CPU unknown" : describeRatio(ratio),
+    target: "≤ 90 %",
+    isMet: ratio !== undefined && ratio.median <= 0.9,
   });
 }
 
