@@ -1,3 +1,15 @@
+import { isSubscriptionId } from "./subscriptions/name.ts";
+
+const PULL_PREFIX = "deliveries.pull:";
+
+/** The scope `deliveries.pull`, limited to the subscription with this id. */
+export type PullScope = `${typeof PULL_PREFIX}${string}`;
+
+/** Whether a scope is `deliveries.pull:ID` with a valid subscription id. */
+export function isPullScope(scope: string): scope is PullScope {
+  return scope.startsWith(PULL_PREFIX) && isSubscriptionId(scope.slice(PULL_PREFIX.length));
+}
+
 /** Where a token keeps its scopes. */
 export interface ScopeClaims {
   /** Claim names, or dotted paths to nested claims, such as `realm_access.roles`. */

@@ -1,5 +1,7 @@
 import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
+
+import { isPullScope } from "#core/scope-claims.ts";
 import { join } from "node:path";
 import { SignJWT } from "jose";
 
@@ -23,7 +25,8 @@ export const ALL_SCOPES = [
 
 const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope SCOPES] [--sub NAME] [--ttl DURATION]
 
-  --scope  comma-separated scopes (${ALL_SCOPES.join(",")}); all of them by default
+  --scope  comma-separated scopes (${ALL_SCOPES.join(",")}); all of them by default.
+           deliveries.pull:ID allows pulling from one subscription only
   --sub    the subject; "dev" by default
   --ttl    the lifetime, such as 30m, 12h or 7d; 24h by default, at most 365d
 `;
@@ -77,10 +80,12 @@ async function main(): Promise<void> {
   });
   if (values.help) return void process.stdout.write(USAGE);
   const scopes = values.scope.split(/[\s,]+/).filter((scope) => scope !== "");
-  const unknown = scopes.filter((scope) => !(ALL_SCOPES as readonly string[]).includes(scope));
+  const unknown = scopes.filter(
+    (scope) => !(ALL_SCOPES as readonly string[]).includes(scope) && !isPullScope(scope),
+  );
   if (unknown.length > 0 || scopes.length === 0)
     throw new Error(
-      `--scope: ${unknown.join(", ") || "an empty value"} is not a scope. Choose from ${ALL_SCOPES.join(", ")}.`,
+      `--scope: ${unknown.join(", ") || "an empty value"} is not a scope. Choose from ${ALL_SCOPES.join(", ")}, deliveries.pull:ID.`,
     );
   // Weir rejects tokens without a subject, and "$USER" is empty in many containers.
   if (values.sub === "") throw new Error("--sub is empty. Give the name of a user or service.");

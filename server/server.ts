@@ -1,5 +1,6 @@
 import { type Service } from "#runtime/service.ts";
 import { createAuthorize } from "./auth/auth.ts";
+import { createJwtAuthenticate } from "./auth/jwt.ts";
 import { createTokenKeys } from "./auth/token-keys.ts";
 import { createServerContext, type ServerProcess } from "./context.ts";
 import { type Feature } from "./feature.ts";
@@ -23,7 +24,7 @@ export async function createServer(process: ServerProcess, features: readonly Fe
 
   // First, so that an unusable token key fails the start before any client is created.
   const keys = createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: log.scope("tokens") });
-  const authorize = createAuthorize({ ...jwt, keys });
+  const authorize = createAuthorize(createJwtAuthenticate({ ...jwt, keys }));
 
   const context = await createServerContext(process);
   const topics = createTopicSetup({

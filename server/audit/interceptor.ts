@@ -22,7 +22,7 @@ import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
 import { endEntry, startEntry } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
-import { principalKey } from "../auth/auth.ts";
+import { callerOf } from "../auth/auth.ts";
 import { causeOf, abortErrorOf } from "../http/deadlines.ts";
 import { reasonOf, toConnectError } from "../rpc/errors.ts";
 import { methodName } from "../rpc/call.ts";
@@ -96,7 +96,7 @@ function isAudited(method: DescMethod): boolean {
 function audit(method: DescMethod, handler: Handler, { database, log }: AuditOptions): Handler {
   return async (request, context) => {
     const entry = {
-      principal: context.values.get(principalKey),
+      principal: callerOf(context).principal,
       method: methodName(method),
       ...describe(method, request),
     };

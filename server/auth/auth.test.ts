@@ -1,11 +1,13 @@
 import { createHmac, generateKeyPairSync, type KeyObject } from "node:crypto";
-import { Code } from "@connectrpc/connect";
+import { Code, ConnectError } from "@connectrpc/connect";
 import { SignJWT, UnsecuredJWT } from "jose";
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { DEFAULT_SCOPE_CLAIMS } from "#core/scope-claims.ts";
 import { type JwtKeySource } from "#runtime/config.ts";
 import { type Logger } from "#runtime/log.ts";
-import { type Authorization, type Authorize, type AuthOptions, createAuthorize } from "./auth.ts";
+import { reasonOf } from "../rpc/errors.ts";
+import { type Authorize, type Caller, createAuthorize } from "./auth.ts";
+import { createJwtAuthenticate, type JwtOptions } from "./jwt.ts";
 import { createTokenKeys } from "./token-keys.ts";
 
 const NOW = Date.UTC(2026, 10, 30);
@@ -18,23 +20,25 @@ function pemOf(key: KeyObject): string {
   return key.export({ type: "spki", format: "pem" }) as string;
 }
 
-type Options = Partial<AuthOptions & { readonly key: JwtKeySource }>;
+type Options = Partial<JwtOptions & { readonly key: JwtKeySource }>;
 
 function authorizeWith({
   algorithm = "HS256",
   key: source = { kind: "secret", secret: SECRET },
   ...options
 }: Options = {}): Authorize {
-  return createAuthorize({
-    algorithm,
-    keys: createTokenKeys({ source, algorithm, log: {} as Logger }),
-    issuer: undefined,
-    audience: undefined,
-    scopeClaims: DEFAULT_SCOPE_CLAIMS,
-    leewayMs: 30_000,
-    now: () => NOW,
-    ...options,
-  });
+  return createAuthorize(
+    createJwtAuthenticate({
+      algorithm,
+      keys: createTokenKeys({ source, algorithm, log: {} as Logger }),
+      issuer: undefined,
+      audience: undefined,
+      scopeClaims: DEFAULT_SCOPE_CLAIMS,
+      leewayMs: 30_000,
+      now: () => NOW,
+      ...options,
+    }),
+  );
 }
 
 type Claims = Record<string, unknown>;
@@ -64,10 +68,12 @@ function without(claims: Claims, name: string): Claims {
   return Object.fromEntries(Object.entries(claims).filter(([each]) => each !== name));
 }
 
-function rejectionOf(authorization: Authorization): { code: string; reason: string; message: string } {
-  if (authorization.ok) throw new Error(`Accepted, as ${authorization.caller.principal}`);
-  const { code, reason, message } = authorization.failure;
-  return { code: Code[code], reason, message };
+async function rejectionOf(
+  authorization: Promise<Caller>,
+): Promise<{ code: string; reason: unknown; message: string }> {
+  const error: unknown = await authorization.catch((caught: unknown) => caught);
+  if (!(error instanceof ConnectError)) throw new Error(`Not rejected: ${JSON.stringify(error)}`);
+  return { code: Code[error.code], reason: reasonOf(error), message: error.rawMessage };
 }
 
 describe("a valid token", () => {
@@ -75,12 +81,9 @@ describe("a valid token", () => {
     const token = await sign(GOOD, algorithm);
     const authorization = await authorizeWith({ algorithm })(`Bearer ${token}`, "events.write");
     expect(authorization).toEqual({
-      ok: true,
-      caller: {
-        principal: "alice",
-        scopes: new Set(["events.write", "events.read"]),
-        expiresAt: NOW + 60_000 + 30_000,
-      },
+      principal: "alice",
+      scopes: new Set(["events.write", "events.read"]),
+      expiresAt: NOW + 60_000 + 30_000,
     });
   });
 
@@ -96,7 +99,7 @@ describe("a valid token", () => {
     const key = { kind: "publicKey", pem: pemOf(publicKey) } as const;
     const token = await sign(GOOD, algorithm, privateKey);
     const authorization = await authorizeWith({ algorithm, key })(`bearer  ${token}`, "events.read");
-    expect(authorization).toMatchObject({ ok: true, caller: { principal: "alice" } });
+    expect(authorization).toMatchObject({ principal: "alice" });
   });
 
   it.each([
@@ -107,7 +110,9 @@ describe("a valid token", () => {
   ])("is accepted if it %s", async (_, claims) => {
     const audience = "aud" in claims ? "weir" : undefined;
     const authorize = authorizeWith({ audience });
-    expect(await authorize(`Bearer ${await sign(claims)}`, "events.write")).toMatchObject({ ok: true });
+    expect(await authorize(`Bearer ${await sign(claims)}`, "events.write")).toMatchObject({
+      principal: "alice",
+    });
   });
 });
 
@@ -173,29 +178,26 @@ describe("an invalid token", () => {
     ["has another audience", () => sign({ ...GOOD, aud: "other" }), "TOKEN_INVALID", { audience: "weir" }],
     ["has no audience", () => sign(GOOD), "TOKEN_INVALID", { audience: "weir" }],
   ])("that %s is rejected", async (_, token, reason, options) => {
-    const authorization = await authorizeWith(options)(`Bearer ${await token()}`, "events.write");
-    expect(rejectionOf(authorization)).toMatchObject({ code: "Unauthenticated", reason });
+    const authorization = authorizeWith(options)(`Bearer ${await token()}`, "events.write");
+    expect(await rejectionOf(authorization)).toMatchObject({ code: "Unauthenticated", reason });
   });
 
   it("that was altered is rejected", async () => {
     const [head, , signature] = (await sign(GOOD)).split(".");
     const claims = Buffer.from(JSON.stringify({ ...GOOD, sub: "root" })).toString("base64url");
-    const authorization = await authorizeWith()(
-      `Bearer ${[head, claims, signature].join(".")}`,
-      "events.write",
-    );
-    expect(rejectionOf(authorization)).toMatchObject({ reason: "TOKEN_INVALID" });
+    const authorization = authorizeWith()(`Bearer ${[head, claims, signature].join(".")}`, "events.write");
+    expect(await rejectionOf(authorization)).toMatchObject({ reason: "TOKEN_INVALID" });
   });
 
   it.each([null, undefined, ""])("that is missing (%j) is TOKEN_MISSING", async (header) => {
-    const rejection = rejectionOf(await authorizeWith()(header, "events.write"));
+    const rejection = await rejectionOf(authorizeWith()(header, "events.write"));
     expect(rejection).toMatchObject({ code: "Unauthenticated", reason: "TOKEN_MISSING" });
   });
 
   it.each(["Basic YWxpY2U6c2VjcmV0", "Bearer", "Bearer a b"])(
     "in the header %j is rejected",
     async (header) => {
-      expect(rejectionOf(await authorizeWith()(header, "events.write"))).toMatchObject({
+      expect(await rejectionOf(authorizeWith()(header, "events.write"))).toMatchObject({
         reason: "TOKEN_INVALID",
       });
     },
@@ -203,7 +205,7 @@ describe("an invalid token", () => {
 
   it("is never echoed in the error", async () => {
     const token = await sign({ ...GOOD, sub: "" });
-    const { message } = rejectionOf(await authorizeWith()(`Bearer ${token}`, "events.write"));
+    const { message } = await rejectionOf(authorizeWith()(`Bearer ${token}`, "events.write"));
     expect(message).not.toContain(token.split(".")[1]);
   });
 });
@@ -218,22 +220,24 @@ describe("a scope", () => {
     ["admin.write", "admin.read", true],
     ["admin.read", "admin.write", false],
     ["admin.write", "events.read", false],
+    ["deliveries.pull:orders", "deliveries.pull", true],
+    ["deliveries.pull:orders", "subscriptions.read", false],
+    ["deliveries.pull: deliveries.pull:* deliveries.pull:Orders", "deliveries.pull", false],
+    ["events.read:orders", "events.read", false],
     ["", "events.read", false],
     [undefined, "events.read", false],
     [["events.read"], "events.read", true],
   ] as const)("%j for %s: %j", async (held, needed, ok) => {
     const token = await sign({ ...GOOD, scope: held });
-    const authorization = await authorizeWith()(`Bearer ${token}`, needed);
+    const authorization = authorizeWith()(`Bearer ${token}`, needed);
     const rejected = {
-      ok: false,
-      failure: {
-        code: Code.PermissionDenied,
-        reason: "SCOPE_MISSING",
-        message: `The token lacks the scope ${needed}, which this call needs.`,
-        metadata: { scope: needed },
-      },
+      code: "PermissionDenied",
+      reason: "SCOPE_MISSING",
+      message: `The token lacks the scope ${needed}, which this call needs.`,
     };
-    expect(authorization).toMatchObject(ok ? { ok } : rejected);
+    expect(await (ok ? authorization : rejectionOf(authorization))).toMatchObject(
+      ok ? { principal: "alice" } : rejected,
+    );
   });
 });
 
@@ -244,11 +248,11 @@ describe("a cached token", () => {
     let now = NOW;
     const authorize = authorizeWith({ now: () => now });
     const header = `Bearer ${await sign({ ...GOOD, exp: NOW / 1000 + 10 })}`;
-    expect(await authorize(header, "events.write")).toMatchObject({ ok: true });
+    expect(await authorize(header, "events.write")).toMatchObject({ principal: "alice" });
     now += 39_000;
-    expect(await authorize(header, "events.write")).toMatchObject({ ok: true });
+    expect(await authorize(header, "events.write")).toMatchObject({ principal: "alice" });
     now += 1_001;
-    expect(rejectionOf(await authorize(header, "events.write"))).toMatchObject({ reason: "TOKEN_EXPIRED" });
+    expect(await rejectionOf(authorize(header, "events.write"))).toMatchObject({ reason: "TOKEN_EXPIRED" });
   });
 
   it("is verified again after a minute, even if the wall clock was set back", async () => {
@@ -273,8 +277,8 @@ describe("a cached token", () => {
   it("keeps only its own scopes", async () => {
     const authorize = authorizeWith();
     const header = `Bearer ${await sign({ ...GOOD, scope: "events.read" })}`;
-    expect(await authorize(header, "events.read")).toMatchObject({ ok: true });
-    expect(rejectionOf(await authorize(header, "events.write"))).toMatchObject({ reason: "SCOPE_MISSING" });
+    expect(await authorize(header, "events.read")).toMatchObject({ principal: "alice" });
+    expect(await rejectionOf(authorize(header, "events.write"))).toMatchObject({ reason: "SCOPE_MISSING" });
   });
 });
 

@@ -1,12 +1,15 @@
-import { hash } from "node:crypto";
-import { Code, type ContextKey, createContextKey, type HandlerContext } from "@connectrpc/connect";
-import { errors, jwtVerify } from "jose";
-import { readScopes, type ScopeClaims } from "#core/scope-claims.ts";
+import {
+  Code,
+  type ConnectError,
+  type ContextKey,
+  createContextKey,
+  type HandlerContext,
+} from "@connectrpc/connect";
+import { type PullScope } from "#core/scope-claims.ts";
 import { type Failure, toConnectError } from "../rpc/errors.ts";
-import { includesScope, type Scope, SCOPES } from "./scopes.ts";
-import { KeysUnavailableError, type TokenKeys } from "./token-keys.ts";
+import { type Access, includesScope, mayCall, type Scope } from "./scopes.ts";
 
-/** The caller, as identified by a verified token. */
+/** Who makes a request. */
 export interface Caller {
   /** The token's subject. */
   readonly principal: string;
@@ -16,216 +19,51 @@ export interface Caller {
   readonly expiresAt: number;
 }
 
-/** The context key of the token's subject in an RPC call. The value is "" for open methods. */
-export const principalKey: ContextKey<string> = createContextKey("");
+/** The caller of a method or route that needs no token. */
+const ANONYMOUS: Caller = { principal: "", scopes: new Set(), expiresAt: Infinity };
 
-/** The context key of the token's scopes in an RPC call. */
-export const scopesKey: ContextKey<ReadonlySet<string>> = createContextKey<ReadonlySet<string>>(new Set());
+/** Identifies the caller by an Authorization header, or says why it cannot. Rejects only on internal errors. */
+export type Authenticate = (header: string | null | undefined) => Promise<Caller | Failure>;
+
+/** Returns the caller of a request, or rejects with the ConnectError to send back. */
+export type Authorize = (header: string | null | undefined, access: Access) => Promise<Caller>;
+
+/** Creates the check that every RPC and HTTP request passes before its body is read (invariant 1). */
+export function createAuthorize(authenticate: Authenticate): Authorize {
+  return async (header, access) => {
+    if (access === "open") return ANONYMOUS;
+    const caller = await authenticate(header);
+    if ("reason" in caller) throw toConnectError(caller);
+    if (!mayCall(caller.scopes, access)) throw scopeMissing(access);
+    return caller;
+  };
+}
+
+/** The context key of an RPC's caller. Handlers read it with {@link callerOf}. */
+export const callerKey: ContextKey<Caller> = createContextKey(ANONYMOUS);
+
+type Context = Pick<HandlerContext, "values">;
+
+/** The caller of an RPC. */
+export function callerOf({ values }: Context): Caller {
+  return values.get(callerKey);
+}
 
 /** Whether the caller has a scope besides the method's own. */
-export function hasScope({ values }: Pick<HandlerContext, "values">, scope: Scope): boolean {
-  return includesScope(values.get(scopesKey), scope);
+export function hasScope(context: Context, scope: Scope | PullScope): boolean {
+  return includesScope(callerOf(context).scopes, scope);
 }
 
 /** Throws SCOPE_MISSING unless the caller has a scope that the method needs besides its own. */
-export function requireScope(context: Pick<HandlerContext, "values">, scope: Scope): void {
-  if (!hasScope(context, scope)) throw toConnectError(scopeMissing(scope));
+export function requireScope(context: Context, scope: Scope | PullScope): void {
+  if (!hasScope(context, scope)) throw scopeMissing(scope);
 }
 
-/** The caller, or the reason for rejecting the request. */
-export type Authorization =
-  | { readonly ok: true; readonly caller: Caller }
-  | { readonly ok: false; readonly failure: Failure };
-
-/**
- * Verifies a request's Authorization header and checks its scope. Rejects only on internal errors. Never logs a token.
- */
-export type Authorize = (header: string | null | undefined, scope: Scope) => Promise<Authorization>;
-
-/** How tokens are verified. */
-export interface AuthOptions {
-  /** The only accepted signature algorithm. */
-  readonly algorithm: string;
-  readonly keys: TokenKeys;
-  /** The required `iss` and `aud` claims. undefined skips the check. */
-  readonly issuer: string | undefined;
-  readonly audience: string | undefined;
-  readonly scopeClaims: ScopeClaims;
-  /** The allowed clock skew, in milliseconds. */
-  readonly leewayMs: number;
-  /** The clock, in epoch milliseconds. For tests. */
-  readonly now?: () => number;
-}
-
-/** Enough for a token that lists several hundred groups. */
-export const MAX_TOKEN_BYTES: number = 32 * 1024;
-/** The principal is stored in a record header and in a database column. */
-const MAX_PRINCIPAL_BYTES = 256;
-
-/**
- * Verified tokens are cached, because checking a signature costs far more than a lookup. The TTL limits how long a
- * revoked key keeps working.
- */
-const MAX_CACHED = 10_000;
-const CACHE_TTL_MS = 60_000;
-
-/** Creates a token verifier that caches the tokens it has verified. */
-export function createAuthorize(options: AuthOptions): Authorize {
-  const now = options.now ?? Date.now;
-  const verify = createVerify(options, now);
-  const cache = new Map<string, { readonly caller: Caller; readonly since: number }>();
-
-  const authenticate = async (token: string): Promise<Caller | Failure> => {
-    const digest = hash("sha256", token, "base64");
-    const known = cache.get(digest);
-    // The TTL uses the monotonic clock, which cannot be set back.
-    if (
-      known !== undefined &&
-      known.caller.expiresAt > now() &&
-      performance.now() - known.since < CACHE_TTL_MS
-    )
-      return known.caller;
-    const verified = await verify(token);
-    if ("reason" in verified) return verified;
-    cache.delete(digest);
-    cache.set(digest, { caller: verified, since: performance.now() });
-    if (cache.size > MAX_CACHED) {
-      for (const oldest of cache.keys()) {
-        cache.delete(oldest);
-        break;
-      }
-    }
-    return verified;
-  };
-
-  return async (header, scope) => {
-    const token = bearerToken(header);
-    const caller = typeof token === "string" ? await authenticate(token) : token;
-    if ("reason" in caller) return { ok: false, failure: caller };
-    return includesScope(caller.scopes, scope)
-      ? { ok: true, caller }
-      : { ok: false, failure: scopeMissing(scope) };
-  };
-}
-
-function bearerToken(header: string | null | undefined): string | Failure {
-  if (header === null || header === undefined || header === "") {
-    return unauthenticated(
-      "TOKEN_MISSING",
-      "The request has no token. Send the header `Authorization: Bearer <token>`.",
-    );
-  }
-  if (Buffer.byteLength(header) > "Bearer ".length + MAX_TOKEN_BYTES) {
-    return unauthenticated(
-      "TOKEN_INVALID",
-      `The token is longer than ${MAX_TOKEN_BYTES} bytes. Have the issuer include fewer claims, such as groups.`,
-    );
-  }
-  const token = /^Bearer +([\w-]+\.[\w-]+\.[\w-]+) *$/i.exec(header)?.[1];
-  return (
-    token ??
-    unauthenticated(
-      "TOKEN_INVALID",
-      "The Authorization header must be `Bearer` followed by a signed JSON Web Token.",
-    )
-  );
-}
-
-function createVerify(options: AuthOptions, now: () => number): (token: string) => Promise<Caller | Failure> {
-  const { algorithm, keys, issuer, audience, scopeClaims, leewayMs } = options;
-  const checks = {
-    algorithms: [algorithm],
-    requiredClaims: ["exp", "sub"],
-    clockTolerance: leewayMs / 1000,
-    ...(issuer !== undefined && { issuer }),
-    ...(audience !== undefined && { audience }),
-  };
-  return async (token) => {
-    try {
-      const { payload } = await jwtVerify(token, keys.find, { ...checks, currentDate: new Date(now()) });
-      const { sub, exp } = payload as { sub?: unknown; exp: number };
-      // 1e400 is valid JSON and parses as Infinity.
-      if (!Number.isFinite(exp))
-        return unauthenticated("TOKEN_INVALID", "The token's exp must be a finite number.", { claim: "exp" });
-      if (
-        typeof sub !== "string" ||
-        !/^[^\p{Cc}\p{Cs}]+$/u.test(sub) ||
-        Buffer.byteLength(sub) > MAX_PRINCIPAL_BYTES
-      ) {
-        return unauthenticated(
-          "TOKEN_INVALID",
-          `The token's sub must be a string of 1 to ${MAX_PRINCIPAL_BYTES} bytes without control characters or lone surrogates.`,
-        );
-      }
-      const granted = readScopes(payload, scopeClaims);
-      // Other values are dropped, so that the cache does not hold every token's groups.
-      const scopes = new Set(SCOPES.filter((scope) => granted.includes(scope)));
-      return { principal: sub, scopes, expiresAt: exp * 1000 + leewayMs };
-    } catch (error) {
-      return failureOfVerification(error);
-    }
-  };
-}
-
-function failureOfVerification(error: unknown): Failure {
-  if (error instanceof KeysUnavailableError) {
-    return {
-      code: Code.Unavailable,
-      reason: "KEYS_UNAVAILABLE",
-      message: "Cannot verify the token, because the issuer's keys are unavailable. Retry later.",
-      retryAfterMs: 5_000,
-    };
-  }
-  if (error instanceof errors.JWTExpired)
-    return unauthenticated("TOKEN_EXPIRED", "The token has expired. Get a new one.");
-  if (error instanceof errors.JWTClaimValidationFailed) {
-    const problem =
-      error.reason === "missing"
-        ? "is missing"
-        : error.claim === "nbf"
-          ? "is in the future"
-          : "has an unexpected value";
-    return unauthenticated("TOKEN_INVALID", `The token's claim ${error.claim} ${problem}.`, {
-      claim: error.claim,
-    });
-  }
-  if (error instanceof errors.JOSEAlgNotAllowed) {
-    return unauthenticated(
-      "TOKEN_INVALID",
-      "The token is not signed with the algorithm that this server accepts.",
-    );
-  }
-  if (error instanceof errors.JWSSignatureVerificationFailed || error instanceof errors.JWKSNoMatchingKey) {
-    return unauthenticated(
-      "TOKEN_INVALID",
-      "The token's signature does not match any key of the configured issuer.",
-    );
-  }
-  if (error instanceof errors.JWKSMultipleMatchingKeys) {
-    return unauthenticated(
-      "TOKEN_INVALID",
-      "The issuer has several keys, so the token must have a kid header.",
-    );
-  }
-  if (error instanceof errors.JOSEError) {
-    return unauthenticated("TOKEN_INVALID", "The token is not a valid JSON Web Token.");
-  }
-  throw error;
-}
-
-function unauthenticated(
-  reason: "TOKEN_MISSING" | "TOKEN_INVALID" | "TOKEN_EXPIRED",
-  message: string,
-  metadata?: Record<string, string>,
-): Failure {
-  return { code: Code.Unauthenticated, reason, message, ...(metadata && { metadata }) };
-}
-
-function scopeMissing(scope: Scope): Failure {
-  return {
+function scopeMissing(scope: string): ConnectError {
+  return toConnectError({
     code: Code.PermissionDenied,
     reason: "SCOPE_MISSING",
     message: `The token lacks the scope ${scope}, which this call needs.`,
     metadata: { scope },
-  };
+  });
 }

@@ -1,4 +1,5 @@
 import { type DescMethod, getOption, hasOption } from "@bufbuild/protobuf";
+import { isPullScope, type PullScope } from "#core/scope-claims.ts";
 import { scope as scopeOption } from "#gen/weir/v1/options_pb.ts";
 
 /** Every scope that a token can carry. */
@@ -91,9 +92,23 @@ export function routeAccess<R extends ScopedRoute>(routes: Iterable<R>): Readonl
   return resolveAccess(listed, "add a scope to the route");
 }
 
-/** Whether a token's scopes include the needed one. admin.write implies admin.read. */
-export function includesScope(held: ReadonlySet<string>, needed: Scope): boolean {
-  return held.has(needed) || (INCLUDED_IN[needed] !== undefined && held.has(INCLUDED_IN[needed]));
+/** Whether a token's scopes include the needed one, itself or as part of a wider one. */
+export function includesScope(held: ReadonlySet<string>, needed: Scope | PullScope): boolean {
+  const wider = isPullScope(needed) ? "deliveries.pull" : INCLUDED_IN[needed];
+  return held.has(needed) || (wider !== undefined && held.has(wider));
+}
+
+/**
+ * Whether a token may call a method or route with this scope. The scope of one subscription admits it to the pull
+ * methods, which check the subscription once they have read the request.
+ */
+export function mayCall(held: ReadonlySet<string>, scope: Scope): boolean {
+  return includesScope(held, scope) || (scope === "deliveries.pull" && [...held].some(isPullScope));
+}
+
+/** Whether a value of a token's claim is one of Weir's scopes. */
+export function isKnownScope(value: string): boolean {
+  return SCOPES.some((scope) => scope === value) || isPullScope(value);
 }
 
 interface Listed<T> {

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it, vi } from "vitest";
 import { DEFAULT_SCOPE_CLAIMS } from "#core/scope-claims.ts";
 import { type Logger, type LogFields } from "#runtime/log.ts";
 import { type Probe } from "#runtime/service.ts";
-import { type Authorize, createAuthorize } from "./auth.ts";
+import { createJwtAuthenticate } from "./jwt.ts";
 import { createTokenKeys } from "./token-keys.ts";
 
 const MINUTE = 60_000;
@@ -85,7 +85,7 @@ function createClock(url: string): {
     } as Logger,
     now: () => now,
   });
-  const authorize: Authorize = createAuthorize({
+  const authenticate = createJwtAuthenticate({
     algorithm: "ES256",
     keys,
     issuer: undefined,
@@ -99,8 +99,8 @@ function createClock(url: string): {
     probe: () => keys.probe?.(),
     pass: (ms) => (now += ms),
     async authorize(signer) {
-      const authorization = await authorize(`Bearer ${await signer.token()}`, "events.read");
-      return authorization.ok ? authorization.caller.principal : authorization.failure.reason;
+      const result = await authenticate(`Bearer ${await signer.token()}`);
+      return "reason" in result ? result.reason : result.principal;
     },
   };
 }

@@ -10,7 +10,7 @@ import { type Admin } from "#kafka/ports.ts";
 import { listCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { beginRestart, readRestart, type Restart, type Seek } from "#postgres/consumers/restarts.ts";
-import { principalKey } from "../auth/auth.ts";
+import { callerOf } from "../auth/auth.ts";
 import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
 import { toMicros } from "../rpc/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
@@ -62,7 +62,7 @@ export function createRestartConsumer(
     }
     const { begun } = await options.doAndWait(group, wait, context, async () => {
       const { kind, seeks } = await plan();
-      const startedBy = context.values.get(principalKey);
+      const startedBy = callerOf(context).principal;
       const { owner, leaseMs } = runner;
       const started = await beginRestart(database, { group, kind, seeks, startedBy, owner, leaseMs });
       if ("refused" in started) throw commandRejected(group, started.refused);

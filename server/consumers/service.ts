@@ -8,7 +8,7 @@ import { type CommandResult, commandGroup, type GroupControl } from "#postgres/c
 import { type Database } from "#postgres/db/pool.ts";
 import { stopGroup } from "#postgres/consumers/restarts.ts";
 import { transaction } from "#postgres/db/tx.ts";
-import { principalKey } from "../auth/auth.ts";
+import { callerOf } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { createClearCheckpoints } from "./clear-checkpoints.ts";
 import { type SnapshotSources, takeSnapshot, type GroupRecord } from "./snapshot.ts";
@@ -65,7 +65,7 @@ export function createConsumerAdmin(options: ConsumerAdminOptions): ServiceImpl<
 
   const command = (what: Command) => async (request: ControlRequest, context: HandlerContext) => {
     const { group, wait } = readControlRequest(request);
-    const by = context.values.get(principalKey);
+    const by = callerOf(context).principal;
     let seen: GroupControl | undefined;
     const done = await doAndWait(group, wait, context, async () => {
       await requireKnownGroup(group);

@@ -25,7 +25,7 @@ import {
 } from "#postgres/dead-letters/redrives.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { auditKey } from "../audit/interceptor.ts";
-import { principalKey } from "../auth/auth.ts";
+import { callerOf } from "../auth/auth.ts";
 import { type Selection, readSelection, rejectViolations } from "./selection.ts";
 import { failureOf, toConnectError } from "../rpc/errors.ts";
 import { readPageSize } from "../rpc/page-size.ts";
@@ -86,7 +86,7 @@ export function createRedrives(options: RedriveOptions): Methods {
           filter: selection.canonical,
           reason: selection.value.reason,
           maxPerSecond,
-          startedBy: context.values.get(principalKey),
+          startedBy: callerOf(context).principal,
         });
         if (started.begun === undefined) throw alreadyOpen(started.open);
         audit(context, { redrive: redriveName(started.begun.id) });
@@ -175,7 +175,7 @@ async function countLetters(
     maxPerSecond,
     dryRun: true,
     counts: toCounts(counts),
-    startedBy: context.values.get(principalKey),
+    startedBy: callerOf(context).principal,
   };
   return { redrive, truncated: isTruncated };
 }

@@ -17,7 +17,7 @@ import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
 import { supersedeOthers } from "#postgres/dead-letters/resolution.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
-import { principalKey } from "../auth/auth.ts";
+import { callerOf } from "../auth/auth.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { abortable } from "../http/deadlines.ts";
 import { type PlanOptions, fetchDeadLetter, type Step } from "./replay-plan.ts";
@@ -58,7 +58,7 @@ export async function runPlan(
   context: HandlerContext,
 ): Promise<Run> {
   const note = context.values.get(auditKey);
-  const by = { principal: context.values.get(principalKey), cause: note?.entry ?? "" };
+  const by = { principal: callerOf(context).principal, cause: note?.entry ?? "" };
   const signal = AbortSignal.any([context.signal, runDeadline(context)]);
   const steps: StepMessage[] = [];
   let published = 0;

@@ -14,7 +14,7 @@ import {
 } from "#postgres/dead-letters/dead-letters.ts";
 import { databaseTime, dismissDeadLetters } from "#postgres/dead-letters/resolution.ts";
 import { auditKey } from "../audit/interceptor.ts";
-import { principalKey } from "../auth/auth.ts";
+import { callerOf } from "../auth/auth.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { fromMicros, toMicros } from "../rpc/mappers.ts";
 import { toDeadLetterMessage } from "./mappers.ts";
@@ -39,7 +39,7 @@ export function createResolve(options: Options) {
   ): Promise<MessageInitShape<typeof ResolveDeadLettersResponseSchema>> => {
     const { selection, names, snapshot } = readRequest(request);
     const dryRun = request.dryRun ?? true;
-    const by = { principal: context.values.get(principalKey), note: request.note };
+    const by = { principal: callerOf(context).principal, note: request.note };
     const audit = context.values.get(auditKey);
     const sample: IndexedDeadLetter[] = [];
     let resolved = 0;

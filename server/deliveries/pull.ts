@@ -9,6 +9,7 @@ import { extend, pull, type Pulled, type PullLease, settle } from "#postgres/del
 import { type LockedQueue } from "#postgres/deliveries/queue.ts";
 import { wakeQueues } from "#postgres/deliveries/wakeups.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
+import { requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/durations.ts";
 import { toConnectError, valueOf } from "../rpc/errors.ts";
@@ -110,17 +111,17 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
   async function withLeases(
     request: { readonly subscription: string; readonly ackIds: readonly string[] },
     violations: ViolationCollector,
-    { signal }: HandlerContext,
+    context: HandlerContext,
     work: (
       locked: LockedQueue,
       leases: readonly PullLease[],
       leaseMs: number,
     ) => Promise<readonly PullLease[]>,
   ): Promise<{ expiredAckIds: string[] }> {
-    const id = valueOf(parseSubscriptionName(request.subscription, "subscription"));
+    const id = allowedId(request.subscription, context);
     const leases = readAckIds(request.ackIds, violations);
     valueOf(violations.result(() => leases));
-    const { key, held } = await withPullQueue(id, signal, async (locked, { leaseMs }) => ({
+    const { key, held } = await withPullQueue(id, context.signal, async (locked, { leaseMs }) => ({
       key: locked.subscription.key,
       held: new Set((await work(locked, leases, leaseMs)).map(formatAckId)),
     }));
@@ -130,7 +131,7 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
 
   return {
     async pullDeliveries({ subscription, maxCount, wait }, context) {
-      const id = valueOf(parseSubscriptionName(subscription, "subscription"));
+      const id = allowedId(subscription, context);
       const violations = createViolationCollector();
       if (maxCount < 0)
         violations.add("max_count", "INVALID_REQUEST", `Use 1 to ${MAX_COUNT}, or 0 for ${DEFAULT_COUNT}.`);
@@ -169,6 +170,13 @@ export function createPullMethods(options: PullOptions): Pick<ServiceImpl<typeof
       );
     },
   };
+}
+
+/** The id in a subscription's name. Throws SCOPE_MISSING, whether or not it exists, if the token is for other ones. */
+function allowedId(name: string, context: HandlerContext): string {
+  const id = valueOf(parseSubscriptionName(name, "subscription"));
+  requireScope(context, `deliveries.pull:${id}`);
+  return id;
 }
 
 function formatAckId({ id, leasedAt }: PullLease): string {

@@ -3,7 +3,7 @@ import { decodeJwt, decodeProtectedHeader } from "jose";
 import { type Config } from "#runtime/config.ts";
 import { type Finding } from "#runtime/finding.ts";
 
-import { createAuthorize } from "../auth/auth.ts";
+import { createJwtAuthenticate } from "../auth/jwt.ts";
 import { SCOPES } from "../auth/scopes.ts";
 import { type TokenKeys } from "../auth/token-keys.ts";
 import { type Failure } from "../rpc/errors.ts";
@@ -26,29 +26,17 @@ export async function checkSampleToken(
     const remedy = 'Remove "Bearer" from WEIR_TOKEN, so that it holds only the token.';
     return { check, status: "problem", message: 'It starts with "Bearer".', remedy };
   }
-  const authorize = createAuthorize({ ...jwt, keys });
-  for (const scope of SCOPES) {
-    const result = await authorize(`Bearer ${token}`, scope);
-    if (result.ok) {
-      const { principal, scopes } = result.caller;
-      return {
-        check,
-        status: "ok",
-        message: `It is valid for ${principal}, with the scopes ${[...scopes].join(" ")}.`,
-      };
-    }
-    const { failure } = result;
-    if (failure.reason === "KEYS_UNAVAILABLE") {
-      const remedy = "Fix the problem with the token keys, and check again.";
-      return {
-        check,
-        status: "problem",
-        message: "It cannot be verified without the issuer's keys.",
-        remedy,
-      };
-    }
-    if (failure.reason !== "SCOPE_MISSING")
-      return { check, status: "problem", message: failure.message, remedy: remedyFor(failure, token, jwt) };
+  const result = await createJwtAuthenticate({ ...jwt, keys })(`Bearer ${token}`);
+  if ("reason" in result) {
+    if (result.reason !== "KEYS_UNAVAILABLE")
+      return { check, status: "problem", message: result.message, remedy: remedyFor(result, token, jwt) };
+    const remedy = "Fix the problem with the token keys, and check again.";
+    return { check, status: "problem", message: "It cannot be verified without the issuer's keys.", remedy };
+  }
+  const { principal, scopes } = result;
+  if (scopes.size > 0) {
+    const message = `It is valid for ${principal}, with the scopes ${[...scopes].join(" ")}.`;
+    return { check, status: "ok", message };
   }
   return {
     check,

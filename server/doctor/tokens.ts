@@ -5,7 +5,7 @@ import { isLoopbackHost } from "#runtime/http.ts";
 import { silentLogger } from "#runtime/log.ts";
 import { OperatorError } from "#runtime/service.ts";
 
-import { MAX_TOKEN_BYTES } from "../auth/auth.ts";
+import { MAX_TOKEN_BYTES } from "../auth/jwt.ts";
 import { createTokenKeys, type TokenKeys } from "../auth/token-keys.ts";
 import { checkSampleToken } from "./sample-token.ts";
 

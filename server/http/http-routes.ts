@@ -1,12 +1,12 @@
-import { codeToString } from "@connectrpc/connect/protocol-connect";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type TraceContext } from "#runtime/trace-context.ts";
 import { type Tracer } from "#runtime/tracing.ts";
-import { type Authorize } from "../auth/auth.ts";
+import { type Authorize, type Caller } from "../auth/auth.ts";
 import { type BodyBudget } from "./body-budget.ts";
+import { measureRequest } from "../rpc/call.ts";
 import { createCallDeadlines } from "../rpc/call-deadlines.ts";
 import { type ErrorMapper } from "../rpc/error-mapper.ts";
-import { toHttpResponse, methodNotAllowed, reasonOf, toConnectError } from "../rpc/errors.ts";
+import { toHttpResponse, methodNotAllowed } from "../rpc/errors.ts";
 import { type HttpResponse, type ServerRequest, type ServerResponse } from "./exchange.ts";
 import { writeResponse } from "./response.ts";
 import { type RequestSpan, startHttpSpan } from "./request-span.ts";
@@ -22,8 +22,7 @@ export interface HttpCall {
   readonly query: URLSearchParams;
   /** Complete and decompressed. Empty if the route reads no body. */
   readonly body: Uint8Array;
-  /** The subject of the token; "" on an open route. */
-  readonly principal: string;
+  readonly caller: Caller;
   /** Aborted at the deadline, when the client disconnects, or when the shutdown drain ends. */
   readonly signal: AbortSignal;
 }
@@ -90,7 +89,7 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
           routes.map((each) => each.method),
         );
       return await withDeadline(options.timeoutMs, response, async (signal) => {
-        const principal = needed === "open" ? "" : await principalOf(options.authorize, request, needed);
+        const caller = await options.authorize(request.headers.authorization, needed);
         const body =
           route.maxBodyBytes === undefined
             ? NO_BODY
@@ -102,7 +101,7 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
             return new URLSearchParams(query);
           },
           body,
-          principal,
+          caller,
           signal,
         });
       });
@@ -113,12 +112,6 @@ export function createHttpRoutes(options: HttpRoutesOptions): HttpRoutes {
 }
 
 const NO_BODY = new Uint8Array();
-
-async function principalOf(authorize: Authorize, request: ServerRequest, needed: Scope): Promise<string> {
-  const authorization = await authorize(request.headers.authorization, needed);
-  if (!authorization.ok) throw toConnectError(authorization.failure);
-  return authorization.caller.principal;
-}
 
 /** Omits HTTP/2 pseudo-headers, and substitutes the trace context of the request's span if it has one. */
 function headersOf(request: ServerRequest, trace: TraceContext | undefined): HttpCall["headers"] {
@@ -136,7 +129,7 @@ function headersOf(request: ServerRequest, trace: TraceContext | undefined): Htt
 }
 
 async function respond(
-  { mapError, telemetry }: HttpRoutesOptions,
+  options: HttpRoutesOptions,
   path: string,
   span: RequestSpan | undefined,
   request: ServerRequest,
@@ -147,19 +140,10 @@ async function respond(
   const settled = await work().then(
     (value) => ({ value, error: undefined }),
     (caught: unknown) => {
-      const error = mapError(caught, path);
-      const reason = reasonOf(error);
-      if (reason !== undefined && reason !== "CANCELLED")
-        telemetry.count("weir.request.refusals", { method: path, reason });
+      const error = options.mapError(caught, path);
       return { value: toHttpResponse(error), error };
     },
   );
-  const code = settled.error === undefined ? "ok" : codeToString(settled.error.code);
-  telemetry.record("weir.request.duration", { method: path, code }, (performance.now() - startedAt) / 1000);
-  span?.end({
-    code: settled.error?.code,
-    reason: settled.error && reasonOf(settled.error),
-    status: settled.value.status,
-  });
+  measureRequest(options, path, { startedAt, span }, settled.error, settled.value.status);
   await writeResponse(settled.value, request, response);
 }

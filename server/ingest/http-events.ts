@@ -86,7 +86,13 @@ function handshake(call: HttpCall): HttpResponse {
 /** Returns a function that adds the sender to the request's events. */
 function submissionsOf(call: HttpCall): (arrival: Arrival) => Submission {
   const trace = traceContextOf((name) => headerOf(call, name));
-  return ({ decoded, path }) => ({ decoded, path, principal: call.principal, trace, protocol: "http" });
+  return ({ decoded, path }) => ({
+    decoded,
+    path,
+    principal: call.caller.principal,
+    trace,
+    protocol: "http",
+  });
 }
 
 /** Joins repeated headers, as HTTP allows for list-valued ones. */

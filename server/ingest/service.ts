@@ -11,7 +11,7 @@ import {
   ValidateEventResponseSchema,
 } from "#gen/weir/v1/ingest_pb.ts";
 import { type Admission, type Admitted, type Submission } from "./admit.ts";
-import { principalKey } from "../auth/auth.ts";
+import { callerOf } from "../auth/auth.ts";
 import { throwIfInvalid, toConnectError } from "../rpc/errors.ts";
 import { type BatchLimits, batchSizeViolations, toBatchResponse } from "./event-results.ts";
 import { type FromBytes } from "../rpc/fast-path.ts";
@@ -148,10 +148,11 @@ export function createIngest({ admission, limits, stored, stopping }: IngestOpti
   };
 }
 
-function senderOf({ values, requestHeader }: HandlerContext): Omit<Submission, "decoded"> {
+function senderOf(context: HandlerContext): Omit<Submission, "decoded"> {
+  const { requestHeader } = context;
   return {
     path: requestPath,
-    principal: values.get(principalKey),
+    principal: callerOf(context).principal,
     trace: traceContextOf((name) => requestHeader.get(name)),
     protocol: "rpc",
   };

@@ -31,7 +31,7 @@ import {
 } from "#postgres/recoveries/store.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
 import { lockSubscription } from "#postgres/subscriptions/store.ts";
-import { principalKey, requireScope } from "../auth/auth.ts";
+import { callerOf, requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
@@ -56,8 +56,9 @@ export function createRecoveryMethods(
     throw toConnectError({ code: Code.NotFound, reason: "RECOVERY_NOT_FOUND", message });
   }
 
-  async function dryRun(id: string, range: RecoveryRange, { signal, timeoutMs, values }: HandlerContext) {
-    const endsAt = performance.now() + Math.min(MAX_DRY_RUN_MS, (timeoutMs() ?? Infinity) / 2);
+  async function dryRun(id: string, range: RecoveryRange, context: HandlerContext) {
+    const { signal } = context;
+    const endsAt = performance.now() + Math.min(MAX_DRY_RUN_MS, (context.timeoutMs() ?? Infinity) / 2);
     const subscription = found(await findSubscription(database, id, signal), id);
     const counts = { retried: 0n, created: 0n, mayRepeat: 0n };
     let cursor: PlanCursor | undefined = null;
@@ -71,7 +72,7 @@ export function createRecoveryMethods(
         counts[range.mode === "FAILED" ? "retried" : mayRepeat ? "mayRepeat" : "created"] += 1n;
       cursor = page.next;
     } while (cursor !== undefined && performance.now() < endsAt);
-    const startedBy = values.get(principalKey);
+    const startedBy = callerOf(context).principal;
     return {
       recovery: {
         ...toRangeFields(id, range),
@@ -84,9 +85,9 @@ export function createRecoveryMethods(
     };
   }
 
-  async function start(id: string, range: RecoveryRange, { values }: HandlerContext): Promise<Recovery> {
+  async function start(id: string, range: RecoveryRange, context: HandlerContext): Promise<Recovery> {
     const { recovery, isNew } = await transaction(database, async (tx) =>
-      startRecovery(found(await lockSubscription(tx, id), id), range, values.get(principalKey)),
+      startRecovery(found(await lockSubscription(tx, id), id), range, callerOf(context).principal),
     );
     const message = toRecoveryMessage(recovery);
     if (isNew) return message;

@@ -63,13 +63,23 @@ export interface MeasureOptions {
 
 /** Records the metrics of a finished call, ends its span, and logs an unexpected error. */
 export function measureCall(
-  { telemetry, mapError }: MeasureOptions,
+  options: MeasureOptions,
   method: DescMethod,
-  { startedAt, span }: Pick<Call, "startedAt" | "span">,
+  begun: Pick<Call, "startedAt" | "span">,
   outcome: unknown,
 ): void {
   const name = methodName(method);
-  const error = outcome === undefined ? undefined : mapError(outcome, name);
+  measureRequest(options, name, begun, outcome === undefined ? undefined : options.mapError(outcome, name));
+}
+
+/** Records the metrics of a finished RPC or HTTP request, and ends its span. Only an HTTP route has a `status`. */
+export function measureRequest(
+  { telemetry }: Pick<MeasureOptions, "telemetry">,
+  name: string,
+  { startedAt, span }: Pick<Call, "startedAt" | "span">,
+  error: ConnectError | undefined,
+  status?: number,
+): void {
   const reason = error && reasonOf(error);
   const code = error === undefined ? "ok" : codeToString(error.code);
   // Cancelling is not a rejection: clients end streams once they have what they need, as `buf curl` does with
@@ -77,5 +87,5 @@ export function measureCall(
   if (reason !== undefined && reason !== "CANCELLED")
     telemetry.count("weir.request.refusals", { method: name, reason });
   telemetry.record("weir.request.duration", { method: name, code }, (performance.now() - startedAt) / 1000);
-  span?.end({ code: error?.code, reason });
+  span?.end({ code: error?.code, reason, ...(status !== undefined && { status }) });
 }

@@ -15,12 +15,12 @@ import {
 } from "@connectrpc/connect";
 import { compressionNegotiate, createMethodSerializationLookup } from "@connectrpc/connect/protocol";
 import { codeToHttpStatus, contentTypeUnaryRegExp } from "@connectrpc/connect/protocol-connect";
-import { type Authorize, principalKey } from "../auth/auth.ts";
+import { type Authorize, type Caller, callerKey } from "../auth/auth.ts";
 import { type BodyBudget } from "../http/body-budget.ts";
 import { type WithDeadline } from "./call-deadlines.ts";
 import { COMPRESSIONS } from "./compressions.ts";
 import { asInputError } from "./error-mapper.ts";
-import { toHttpResponse, JSON_OPTIONS, toConnectError } from "./errors.ts";
+import { toHttpResponse, JSON_OPTIONS } from "./errors.ts";
 import { type HttpResponse, type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { writeResponse } from "../http/response.ts";
 import { checkMessage } from "./message-limits.ts";
@@ -149,12 +149,11 @@ async function call(
   call: Pick<ContextParts, "request" | "span" | "signal" | "timeoutMs">,
 ): Promise<HttpResponse> {
   const { request, signal } = call;
-  const authorization = await authorize(request.headers.authorization, scope);
-  if (!authorization.ok) throw toConnectError(authorization.failure);
+  const caller = await authorize(request.headers.authorization, scope);
   const body = await readBody(request, { maxBytes: readLimitBytes, bodies }, signal);
   const isBinary = request.headers["content-type"]?.toLowerCase() === "application/proto";
   checkMessage(body, !isBinary, method.input);
-  const context = createContext({ ...call, method, principal: authorization.caller.principal });
+  const context = createContext({ ...call, method, caller });
   const direct = isBinary ? fromBytes?.(body, context) : undefined;
   const output = (await (direct ?? impl(parse(serialization.getI(isBinary), body), context))) as Message;
   const reply = isMessage(output, method.output) ? output : create(method.output, output);
@@ -193,18 +192,11 @@ interface ContextParts {
   readonly span: RequestSpan | undefined;
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
-  readonly principal: string;
+  readonly caller: Caller;
 }
 
 /** Creates the handler's context. The headers and the URL are built lazily. */
-function createContext({
-  method,
-  request,
-  span,
-  signal,
-  timeoutMs,
-  principal,
-}: ContextParts): HandlerContext {
+function createContext({ method, request, span, signal, timeoutMs, caller }: ContextParts): HandlerContext {
   const until = performance.now() + timeoutMs;
   let requestHeader: Headers | undefined;
   return {
@@ -214,7 +206,7 @@ function createContext({
     timeoutMs: () => until - performance.now(),
     requestMethod: "POST",
     protocolName: "connect",
-    values: createContextValues().set(principalKey, principal),
+    values: createContextValues().set(callerKey, caller),
     get url() {
       const scheme = "encrypted" in request.socket ? "https" : "http";
       return `${scheme}://${hostOf(request.headers)}${request.url ?? ""}`;

@@ -7,13 +7,13 @@ import {
 } from "@connectrpc/connect";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { type Tracer } from "#runtime/tracing.ts";
-import { type Authorize, principalKey, scopesKey } from "../auth/auth.ts";
+import { type Authorize, callerKey } from "../auth/auth.ts";
 import { type BodyBudget, createBodyBudget } from "../http/body-budget.ts";
 import { createCallDeadlines } from "./call-deadlines.ts";
 import { COMPRESSIONS } from "./compressions.ts";
 import { abortable, type DeadlineLimits } from "../http/deadlines.ts";
 import { type ErrorMapper } from "./error-mapper.ts";
-import { JSON_OPTIONS, toConnectError } from "./errors.ts";
+import { JSON_OPTIONS } from "./errors.ts";
 import { type ServerRequest, type ServerResponse } from "../http/exchange.ts";
 import { checkQuery } from "./message-limits.ts";
 import { startRpcSpan } from "../http/request-span.ts";
@@ -95,21 +95,16 @@ export function createRpc(options: RpcOptions): Rpc {
     try {
       const needed = access.get(method);
       if (needed === undefined) throw new Error("The method was registered after startup");
-      let expiresAt = Infinity;
-      if (needed !== "open") {
-        const header = context.requestHeader.get("authorization");
-        const authorization = await abortable(options.authorize(header, needed), signal);
-        if (!authorization.ok) throw toConnectError(authorization.failure);
-        values.set(principalKey, authorization.caller.principal).set(scopesKey, authorization.caller.scopes);
-        expiresAt = authorization.caller.expiresAt;
-      }
+      const header = context.requestHeader.get("authorization");
+      const caller = await abortable(options.authorize(header, needed), signal);
+      values.set(callerKey, caller);
       if (context.requestMethod === "GET") {
         const { readLimitBytes } = needed === "open" ? openOptions : options;
         await checkQuery(context.url, method.input, readLimitBytes, call.held.hold);
       }
       if (method.methodKind === "unary") return;
       const drains = options.drains?.includes(method) === true;
-      (needed === "open" ? streams.open : streams.scoped).add(call, { expiresAt, drains });
+      (needed === "open" ? streams.open : streams.scoped).add(call, { expiresAt: caller.expiresAt, drains });
     } catch (error) {
       throw options.mapError(error, methodName(method));
     }

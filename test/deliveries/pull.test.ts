@@ -1,7 +1,10 @@
+import { getOption } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { DeliveryState, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
+import { DeliveryService, DeliveryState, type PulledDelivery } from "#gen/weir/v1/delivery_pb.ts";
+import { scope } from "#gen/weir/v1/options_pb.ts";
 
+import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { type DeliveryFixture, millis, startDeliveryFixture, type TestSubscription } from "./fixture.ts";
 
 let fixture: DeliveryFixture;
@@ -95,4 +98,26 @@ describe("a pull subscription", () => {
       failureReason: "SUBSCRIPTION_DELETED",
     });
   });
+});
+
+it("the scope deliveries.pull:ID allows the pull methods on that subscription, and nothing else", async () => {
+  const [own, other] = [await fixture.pull(), await fixture.pull()];
+  const token = await fixture.weir.token({ scope: own.name.replace("subscriptions/", "deliveries.pull:") });
+  const { deliveries } = createWeirClient({ baseUrl: fixture.weir.baseUrl, token });
+  const call = (method: string, subscription: string): Promise<unknown> =>
+    deliveries[method as "pullDeliveries"]({ subscription }).then(
+      () => "OK",
+      (error: unknown) => weirErrorOf(error)?.reason,
+    );
+  for (const method of DeliveryService.methods) {
+    const names = [own.name, other.name, `${own.name}-2`];
+    const results = await Promise.all(names.map((name) => call(method.localName, name)));
+    const onOwn = getOption(method, scope) === "deliveries.pull" ? "OK" : "SCOPE_MISSING";
+    expect([method.name, ...results]).toEqual([method.name, onOwn, "SCOPE_MISSING", "SCOPE_MISSING"]);
+  }
+
+  await own.publish("a");
+  const pulled = await deliveries.pullDeliveries({ subscription: own.name, wait: millis(25_000) });
+  await deliveries.ackDeliveries(leases(own, pulled.deliveries));
+  expect(await own.delivery("a")).toMatchObject({ state: DeliveryState.DELIVERED });
 });

@@ -3,7 +3,7 @@ import { afterAll, expect, test } from "vitest";
 
 import { loadConfig } from "#runtime/config.ts";
 
-import { createAuthorize } from "../../server/auth/auth.ts";
+import { createJwtAuthenticate } from "../../server/auth/jwt.ts";
 import { createTokenKeys } from "../../server/auth/token-keys.ts";
 import { type Issuer, startIssuer } from "../support/issuer.ts";
 import { silentLogger } from "../support/logger.ts";
@@ -14,7 +14,7 @@ afterAll(() => issuer[Symbol.asyncDispose]());
 function configure({ env }: Issuer, more: Readonly<Record<string, string>> = {}) {
   const { jwt } = loadConfig(["jwt"], { ...env, ...more });
   const keys = createTokenKeys({ source: jwt.key, algorithm: jwt.algorithm, log: silentLogger });
-  return { keys, authorize: createAuthorize({ ...jwt, keys }) };
+  return { keys, authenticate: createJwtAuthenticate({ ...jwt, keys }) };
 }
 
 const groups = Array.from({ length: 200 }, () => randomUUID());
@@ -42,11 +42,8 @@ test.each([
     { aud: undefined, scope: "weir/events.read other/admin.write admin.write" },
   ],
 ])("a token shaped like that of %s grants its scope and no other", async (_, env, claims) => {
-  const authorization = await configure(issuer, env).authorize(
-    `Bearer ${await issuer.token(claims)}`,
-    "events.read",
-  );
-  expect(authorization.ok && [...authorization.caller.scopes]).toEqual(["events.read"]);
+  const caller = await configure(issuer, env).authenticate(`Bearer ${await issuer.token(claims)}`);
+  expect("scopes" in caller && [...caller.scopes]).toEqual(["events.read"]);
 });
 
 test("discovers the keys of an issuer whose URL ends with a slash", async () => {
@@ -62,13 +59,10 @@ test.each([
 ])("accepts no token if the issuer's metadata has %j", async (metadata, reason) => {
   await using other = await startIssuer();
   other.metadata = metadata;
-  const { keys, authorize } = configure(other);
+  const { keys, authenticate } = configure(other);
   expect(await keys.probe?.()).toContain(reason);
-  const authorization = await authorize(
-    `Bearer ${await other.token({ scope: "events.read" })}`,
-    "events.read",
-  );
-  expect(authorization).toMatchObject({ failure: { reason: "KEYS_UNAVAILABLE" } });
+  const result = await authenticate(`Bearer ${await other.token({ scope: "events.read" })}`);
+  expect(result).toMatchObject({ reason: "KEYS_UNAVAILABLE" });
 });
 
 test("a configured key set takes precedence over discovery", () => {

@@ -6,6 +6,7 @@ import { type LogFields, type Logger } from "#runtime/log.ts";
 import { createTelemetry, type Telemetry } from "#runtime/telemetry.ts";
 import { type Tracer } from "#runtime/tracing.ts";
 import { createAuthorize } from "../../server/auth/auth.ts";
+import { createJwtAuthenticate } from "../../server/auth/jwt.ts";
 import { type BodyBudget, createBodyBudget } from "../../server/http/body-budget.ts";
 import { createCors } from "../../server/http/cors.ts";
 import { type DeadlineLimits } from "../../server/http/deadlines.ts";
@@ -66,14 +67,16 @@ export async function startRpcServer(options: RpcServerOptions): Promise<RpcServ
   const readLimitBytes = options.readLimitBytes ?? 1024 * 1024;
   const bodies = createBodyBudget(options.bodyMemoryBytes ?? 256 * 1024 * 1024);
   const shared = {
-    authorize: createAuthorize({
-      algorithm: "HS256",
-      keys: createTokenKeys({ source: { kind: "secret", secret: SECRET }, algorithm: "HS256", log }),
-      issuer: undefined,
-      audience: undefined,
-      scopeClaims: DEFAULT_SCOPE_CLAIMS,
-      leewayMs: 30_000,
-    }),
+    authorize: createAuthorize(
+      createJwtAuthenticate({
+        algorithm: "HS256",
+        keys: createTokenKeys({ source: { kind: "secret", secret: SECRET }, algorithm: "HS256", log }),
+        issuer: undefined,
+        audience: undefined,
+        scopeClaims: DEFAULT_SCOPE_CLAIMS,
+        leewayMs: 30_000,
+      }),
+    ),
     mapError: createErrorMapper(log, readLimitBytes),
     bodies,
     telemetry,

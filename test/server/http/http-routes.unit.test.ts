@@ -32,7 +32,7 @@ const echo: HttpRoute = {
   path: "/v1/echo",
   scope: "events.write",
   maxBodyBytes: LIMIT,
-  handle: ({ headers, query, body, principal }) =>
+  handle: ({ headers, query, body, caller: { principal } }) =>
     jsonResponse(200, { headers, query: [...query], body: Buffer.from(body).toString("latin1"), principal }),
 };
 

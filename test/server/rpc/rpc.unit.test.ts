@@ -10,7 +10,7 @@ import { ErrorInfoSchema, RetryInfoSchema } from "#gen/google/rpc/error_details_
 import { Health } from "#gen/health/v1/health_pb.ts";
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { SearchService } from "#gen/weir/v1/search_pb.ts";
-import { principalKey } from "../../../server/auth/auth.ts";
+import { callerOf } from "../../../server/auth/auth.ts";
 import { toConnectError } from "../../../server/rpc/errors.ts";
 import { shuttingDown } from "../../../server/http/serving.ts";
 import {
@@ -79,7 +79,7 @@ describe.each(PROTOCOLS)("%s", (protocol) => {
     const { url } = await start({
       routes: (router) =>
         router.service(SearchService, {
-          getEvent: (_, context) => ({ event: { name: context.values.get(principalKey) } }),
+          getEvent: (_, context) => ({ event: { name: callerOf(context).principal } }),
         }),
     });
     const client = createClient(SearchService, transportOf(protocol, url));

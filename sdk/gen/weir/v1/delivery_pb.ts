@@ -1415,6 +1415,8 @@ export const DeliveryService: GenService<{
    * Leases due deliveries of a pull subscription. Acknowledge each before its lease ends: an expired lease counts as a
    * failed attempt. A paused subscription returns none.
    *
+   * For this method and the three that follow, the scope deliveries.pull:ID is enough for subscriptions/ID.
+   *
    * Errors: FAILED_PRECONDITION (WRONG_DESTINATION) for a webhook; UNAVAILABLE (PULL_CAPACITY) if too many calls wait.
    *
    * @generated from rpc weir.v1.DeliveryService.PullDeliveries

@@ -1,0 +1,180 @@
+import { hash } from "node:crypto";
+import { Code } from "@connectrpc/connect";
+import { errors, jwtVerify } from "jose";
+import { readScopes, type ScopeClaims } from "#core/scope-claims.ts";
+import { type Failure } from "../rpc/errors.ts";
+import { type Authenticate, type Caller } from "./auth.ts";
+import { isKnownScope } from "./scopes.ts";
+import { KeysUnavailableError, type TokenKeys } from "./token-keys.ts";
+
+/** How tokens are verified. */
+export interface JwtOptions {
+  /** The only accepted signature algorithm. */
+  readonly algorithm: string;
+  readonly keys: TokenKeys;
+  /** The required `iss` and `aud` claims. undefined skips the check. */
+  readonly issuer: string | undefined;
+  readonly audience: string | undefined;
+  readonly scopeClaims: ScopeClaims;
+  /** The allowed clock skew, in milliseconds. */
+  readonly leewayMs: number;
+  /** The clock, in epoch milliseconds. For tests. */
+  readonly now?: () => number;
+}
+
+/** Enough for a token that lists several hundred groups. */
+export const MAX_TOKEN_BYTES: number = 32 * 1024;
+/** The principal is stored in a record header and in a database column. */
+const MAX_PRINCIPAL_BYTES = 256;
+
+/**
+ * Verified tokens are cached, because checking a signature costs far more than a lookup. The TTL limits how long a
+ * revoked key keeps working.
+ */
+const MAX_CACHED = 10_000;
+const CACHE_TTL_MS = 60_000;
+
+/** Creates a token verifier that caches the tokens it has verified. */
+export function createJwtAuthenticate(options: JwtOptions): Authenticate {
+  const now = options.now ?? Date.now;
+  const verify = createVerify(options, now);
+  const cache = new Map<string, { readonly caller: Caller; readonly since: number }>();
+
+  return async (header) => {
+    const token = bearerToken(header);
+    if (typeof token !== "string") return token;
+    const digest = hash("sha256", token, "base64");
+    const known = cache.get(digest);
+    // The TTL uses the monotonic clock, which cannot be set back.
+    if (
+      known !== undefined &&
+      known.caller.expiresAt > now() &&
+      performance.now() - known.since < CACHE_TTL_MS
+    )
+      return known.caller;
+    const verified = await verify(token);
+    if ("reason" in verified) return verified;
+    cache.delete(digest);
+    cache.set(digest, { caller: verified, since: performance.now() });
+    if (cache.size > MAX_CACHED) {
+      for (const oldest of cache.keys()) {
+        cache.delete(oldest);
+        break;
+      }
+    }
+    return verified;
+  };
+}
+
+function bearerToken(header: string | null | undefined): string | Failure {
+  if (header === null || header === undefined || header === "") {
+    return unauthenticated(
+      "TOKEN_MISSING",
+      "The request has no token. Send the header `Authorization: Bearer <token>`.",
+    );
+  }
+  if (Buffer.byteLength(header) > "Bearer ".length + MAX_TOKEN_BYTES) {
+    return unauthenticated(
+      "TOKEN_INVALID",
+      `The token is longer than ${MAX_TOKEN_BYTES} bytes. Have the issuer include fewer claims, such as groups.`,
+    );
+  }
+  const token = /^Bearer +([\w-]+\.[\w-]+\.[\w-]+) *$/i.exec(header)?.[1];
+  return (
+    token ??
+    unauthenticated(
+      "TOKEN_INVALID",
+      "The Authorization header must be `Bearer` followed by a signed JSON Web Token.",
+    )
+  );
+}
+
+function createVerify(options: JwtOptions, now: () => number): (token: string) => Promise<Caller | Failure> {
+  const { algorithm, keys, issuer, audience, scopeClaims, leewayMs } = options;
+  const checks = {
+    algorithms: [algorithm],
+    requiredClaims: ["exp", "sub"],
+    clockTolerance: leewayMs / 1000,
+    ...(issuer !== undefined && { issuer }),
+    ...(audience !== undefined && { audience }),
+  };
+  return async (token) => {
+    try {
+      const { payload } = await jwtVerify(token, keys.find, { ...checks, currentDate: new Date(now()) });
+      const { sub, exp } = payload as { sub?: unknown; exp: number };
+      // 1e400 is valid JSON and parses as Infinity.
+      if (!Number.isFinite(exp))
+        return unauthenticated("TOKEN_INVALID", "The token's exp must be a finite number.", { claim: "exp" });
+      if (
+        typeof sub !== "string" ||
+        !/^[^\p{Cc}\p{Cs}]+$/u.test(sub) ||
+        Buffer.byteLength(sub) > MAX_PRINCIPAL_BYTES
+      ) {
+        return unauthenticated(
+          "TOKEN_INVALID",
+          `The token's sub must be a string of 1 to ${MAX_PRINCIPAL_BYTES} bytes without control characters or lone surrogates.`,
+        );
+      }
+      const granted = readScopes(payload, scopeClaims);
+      // Other values are dropped, so that the cache does not hold every token's groups.
+      const scopes = new Set(granted.filter(isKnownScope));
+      return { principal: sub, scopes, expiresAt: exp * 1000 + leewayMs };
+    } catch (error) {
+      return failureOfVerification(error);
+    }
+  };
+}
+
+function failureOfVerification(error: unknown): Failure {
+  if (error instanceof KeysUnavailableError) {
+    return {
+      code: Code.Unavailable,
+      reason: "KEYS_UNAVAILABLE",
+      message: "Cannot verify the token, because the issuer's keys are unavailable. Retry later.",
+      retryAfterMs: 5_000,
+    };
+  }
+  if (error instanceof errors.JWTExpired)
+    return unauthenticated("TOKEN_EXPIRED", "The token has expired. Get a new one.");
+  if (error instanceof errors.JWTClaimValidationFailed) {
+    const problem =
+      error.reason === "missing"
+        ? "is missing"
+        : error.claim === "nbf"
+          ? "is in the future"
+          : "has an unexpected value";
+    return unauthenticated("TOKEN_INVALID", `The token's claim ${error.claim} ${problem}.`, {
+      claim: error.claim,
+    });
+  }
+  if (error instanceof errors.JOSEAlgNotAllowed) {
+    return unauthenticated(
+      "TOKEN_INVALID",
+      "The token is not signed with the algorithm that this server accepts.",
+    );
+  }
+  if (error instanceof errors.JWSSignatureVerificationFailed || error instanceof errors.JWKSNoMatchingKey) {
+    return unauthenticated(
+      "TOKEN_INVALID",
+      "The token's signature does not match any key of the configured issuer.",
+    );
+  }
+  if (error instanceof errors.JWKSMultipleMatchingKeys) {
+    return unauthenticated(
+      "TOKEN_INVALID",
+      "The issuer has several keys, so the token must have a kid header.",
+    );
+  }
+  if (error instanceof errors.JOSEError) {
+    return unauthenticated("TOKEN_INVALID", "The token is not a valid JSON Web Token.");
+  }
+  throw error;
+}
+
+function unauthenticated(
+  reason: "TOKEN_MISSING" | "TOKEN_INVALID" | "TOKEN_EXPIRED",
+  message: string,
+  metadata?: Record<string, string>,
+): Failure {
+  return { code: Code.Unauthenticated, reason, message, ...(metadata && { metadata }) };
+}
