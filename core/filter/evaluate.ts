@@ -100,11 +100,13 @@ function globEvaluator({ field, runs }: Glob): Evaluator {
   };
 }
 
-function textOf(
-  { stored: { event } }: ExaminedEvent,
+/** The value of a string field or an extension, if the event has it. */
+export function textOf(
+  { stored: { event, principal } }: Pick<ExaminedEvent, "stored">,
   field: StringField | ExtensionField,
 ): string | undefined {
-  return field.kind === "extension" ? event.extensions.get(field.name) : event[field.name];
+  if (field.kind === "extension") return event.extensions.get(field.name);
+  return field.name === "principal" ? principal || undefined : event[field.name];
 }
 
 function comparisonEvaluator({ field, op, value }: Comparison): Evaluator {

@@ -15,6 +15,7 @@ const FIELDS: Readonly<Record<string, Field>> = {
   tags: { kind: "tags" },
   dataschema: { kind: "string", name: "dataschema" },
   datacontenttype: { kind: "string", name: "datacontenttype" },
+  principal: { kind: "string", name: "principal" },
   partition: { kind: "position", name: "partition" },
   offset: { kind: "position", name: "offset" },
 };

@@ -63,7 +63,7 @@ const segment = fc.oneof(
 );
 const fields = {
   string: fc
-    .constantFrom("id", "source", "type", "subject", "dataschema", "datacontenttype")
+    .constantFrom("id", "source", "type", "subject", "dataschema", "datacontenttype", "principal")
     .map((name) => ({ kind: "string", name }) as const),
   extension: fc.stringMatching(/^[a-z0-9]{1,20}$/).map((name) => ({ kind: "extension", name }) as const),
   data: fc.array(segment, { minLength: 1, maxLength: 8 }).map((path) => ({ kind: "data", path }) as const),

@@ -89,10 +89,10 @@ export type Field =
   | PositionField
   | TagsField;
 
-/** A string attribute. */
+/** A string attribute, or the principal, which counts as missing if it is empty. */
 export interface StringField {
   readonly kind: "string";
-  readonly name: "id" | "source" | "type" | "subject" | "dataschema" | "datacontenttype";
+  readonly name: "id" | "source" | "type" | "subject" | "dataschema" | "datacontenttype" | "principal";
 }
 
 /** An extension attribute. It can be compared with a number if its text is a JSON number. */

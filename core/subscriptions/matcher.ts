@@ -1,4 +1,4 @@
-import { createEvaluator, type Evaluator } from "../filter/evaluate.ts";
+import { createEvaluator, type Evaluator, textOf } from "../filter/evaluate.ts";
 import { type ExaminedEvent } from "../filter/examine.ts";
 import { someAt } from "../filter/nodes.ts";
 import { type Field, type Filter } from "../filter/tree.ts";
@@ -82,14 +82,12 @@ function isByType(prefixes: readonly Prefix[]): boolean {
 }
 
 function textsOf(examined: ExaminedEvent, field: Field): readonly string[] {
-  const { event } = examined.stored;
   const texts: string[] = [];
   const collect = (value: unknown): false => {
     if (typeof value === "string") texts.push(value);
     return false;
   };
-  if (field.kind === "string") collect(event[field.name]);
-  else if (field.kind === "extension") collect(event.extensions.get(field.name));
+  if (field.kind === "string" || field.kind === "extension") collect(textOf(examined, field));
   else if (field.kind === "tags") examined.tags().forEach(collect);
   else if (field.kind === "data") someAt(examined.json() ?? null, field.path, 0, collect);
   return texts;

@@ -172,6 +172,7 @@ describe("an invalid token", () => {
     ["has a number as sub", () => forge(header, { ...GOOD, sub: 7 }, SECRET), "TOKEN_INVALID"],
     ["has a line break in its sub", () => sign({ ...GOOD, sub: "alice\nbob" }), "TOKEN_INVALID"],
     ["has a lone surrogate in its sub", () => sign({ ...GOOD, sub: "alice\ud800" }), "TOKEN_INVALID"],
+    ["has the sub of Weir's own events", () => sign({ ...GOOD, sub: "weir:system" }), "TOKEN_INVALID"],
     ["has a sub of 257 bytes", () => sign({ ...GOOD, sub: "é".repeat(128) + "x" }), "TOKEN_INVALID"],
     ["has another issuer", () => sign({ ...GOOD, iss: "other" }), "TOKEN_INVALID", { issuer: "weir" }],
     ["has no issuer", () => sign(GOOD), "TOKEN_INVALID", { issuer: "weir" }],

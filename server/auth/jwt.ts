@@ -1,6 +1,7 @@
 import { hash } from "node:crypto";
 import { Code } from "@connectrpc/connect";
 import { errors, jwtVerify } from "jose";
+import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { readScopes, type ScopeClaims } from "#core/scope-claims.ts";
 import { type Failure } from "../rpc/errors.ts";
 import { type Authenticate, type Caller } from "./auth.ts";
@@ -114,6 +115,10 @@ function createVerify(options: JwtOptions, now: () => number): (token: string) =
           "TOKEN_INVALID",
           `The token's sub must be a string of 1 to ${MAX_PRINCIPAL_BYTES} bytes without control characters or lone surrogates.`,
         );
+      }
+      if (sub === WEIR_PRINCIPAL) {
+        const message = `The sub ${WEIR_PRINCIPAL} is reserved for Weir's own events. Use another subject.`;
+        return unauthenticated("TOKEN_INVALID", message);
       }
       const granted = readScopes(payload, scopeClaims);
       // Other values are dropped, so that the cache does not hold every token's groups.

@@ -38,7 +38,7 @@ export interface Scenario {
 
 export interface ModelDelivery extends ModelEvent, DeliveryProgress {
   readonly position: bigint;
-  readonly stored: { readonly event: { readonly type: string } };
+  readonly stored: { readonly principal: string };
   /** Undefined once it has finished. */
   dueAt: number | undefined;
   endedAt?: number;
@@ -80,7 +80,7 @@ export function simulate({
     .map((event, index): ModelDelivery => ({
       ...event,
       position: BigInt(index + 1),
-      stored: { event: { type: "test" } },
+      stored: { principal: "alice" },
       state: "PENDING",
       attemptCount: 0,
       scheduleStart: 0,

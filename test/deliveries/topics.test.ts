@@ -108,13 +108,25 @@ it("delivers without Kafka, and publishes the changes in order once it is back",
   await expect.poll(notes, SLOWLY).toBeUndefined();
 }, 90_000);
 
-it("publishes a disabled subscription as an event that others can subscribe to", async () => {
+it("publishes a disabled subscription as an event that others can subscribe to, and tell from a forged one", async () => {
   await using receiver = await startReceiver(() => 410);
   const hook = await fixture.webhook({ url: receiver.url });
   const alerts = await fixture.pull(
     {},
-    { filter: `type = "weir.subscription.disabled" subject = "${hook.name}"` },
+    { filter: `type = "weir.subscription.disabled" subject = "${hook.name}" principal = "weir:system"` },
   );
+  const forged = { source: "/weir", type: "weir.subscription.disabled", subject: hook.name };
+  await hook.publish({ ...forged, id: "rpc", principal: "weir:system" });
+  const response = await fetch(`${fixture.weir.baseUrl}/v1/events`, {
+    method: "POST",
+    headers: {
+      authorization: `Bearer ${await fixture.weir.token()}`,
+      "content-type": "application/cloudevents+json",
+      "weir-principal": "weir:system",
+    },
+    body: JSON.stringify({ ...forged, specversion: "1.0", id: "http", time: new Date() }),
+  });
+  expect(response.ok).toBe(true);
   await hook.publish("1");
 
   const request = { subscription: alerts.name, wait: millis(20_000) };
@@ -126,6 +138,25 @@ it("publishes a disabled subscription as an event that others can subscribe to",
     subscription: hook.name,
     reason: expect.stringContaining("410"),
   });
+
+  const idsOf = async (sender: string): Promise<readonly string[]> => {
+    const filter = `type = "${forged.type}" subject = "${hook.name}" ${sender}`;
+    const { events } = await fixture.clients.search.searchEvents({ filter });
+    return events.map((event) => event.cloudEvent!.id).toSorted();
+  };
+  await expect.poll(() => idsOf('principal != "weir:system"')).toEqual(["http", "rpc"]);
+  expect(await idsOf('principal = "weir:system"')).toEqual([cloudEvent!.id]);
+  expect(await alerts.deliveries()).toHaveLength(1);
+});
+
+it("treats forged subscription events like any others, so their failures open a circuit", async () => {
+  await using receiver = await startReceiver(() => 500);
+  const hook = await fixture.webhook({ url: receiver.url });
+  await hook.publish(...Array.from("abcdefgh", (id) => ({ id, type: "weir.subscription.circuit_opened" })));
+  const filter = `type = "weir.subscription.circuit_opened" subject = "${hook.name}" principal = "weir:system"`;
+  await expect
+    .poll(async () => (await fixture.clients.search.searchEvents({ filter })).events)
+    .toHaveLength(1);
 });
 
 /** A loopback port that closes every connection. */

@@ -1,6 +1,6 @@
 import { type Circuit, type CircuitSettings, CLOSED_CIRCUIT, nextCircuit } from "#core/deliveries/circuit.ts";
 import { type Attempt, describeFailure } from "#core/deliveries/delivery.ts";
-import { SUBSCRIPTION_EVENT_PREFIX } from "#core/subscriptions/subscription.ts";
+import { isOwnEvent } from "#core/own-events.ts";
 import { type DueDelivery } from "#postgres/deliveries/due.ts";
 
 export interface HealthSettings extends CircuitSettings {
@@ -10,7 +10,7 @@ export interface HealthSettings extends CircuitSettings {
 
 /** A delivery, as it was before its attempt. */
 interface ObservedDelivery extends Pick<DueDelivery, "position" | "state"> {
-  readonly stored: { readonly event: { readonly type: string } };
+  readonly stored: { readonly principal: string };
 }
 
 /** What a webhook's responses say about its endpoint. */
@@ -45,7 +45,7 @@ export function createEndpointHealth(
         isFirst: delivery.state === "PENDING",
         retryAfterMs,
         // An opened circuit is an event. If delivering it could open another circuit, the two could feed each other.
-        mayOpen: !delivery.stored.event.type.startsWith(SUBSCRIPTION_EVENT_PREFIX),
+        mayOpen: !isOwnEvent(delivery.stored),
       };
       health.circuit = nextCircuit(health.circuit, input, settings, now);
       if (outcome === "SUCCEEDED") return;

@@ -1,5 +1,6 @@
 import { toSubscriptionEvent } from "#core/deliveries/change-events.ts";
 import { type SubscriptionEvent } from "#core/deliveries/change.ts";
+import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { encodeRecord } from "#kafka/record.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { dropOldNotices } from "#postgres/deliveries/publishing.ts";
@@ -54,7 +55,7 @@ function eventsTopic({ config: { topics }, producer }: WorkerContext): Destinati
       const accepted = {
         event,
         acceptTime: Date.now(),
-        principal: "",
+        principal: WEIR_PRINCIPAL,
         traceParent: undefined,
         traceState: undefined,
       };

@@ -15,7 +15,7 @@ const FIELDS: readonly Completion[] = [
   { label: "ext.", detail: "An extension attribute" },
   { label: "time", apply: "time >= ", detail: "When it happened" },
   { label: "receive_time", apply: "receive_time >= ", detail: "When Weir accepted it" },
-  ...["datacontenttype", "dataschema", "partition", "offset"].map((label) => ({
+  ...["datacontenttype", "dataschema", "principal", "partition", "offset"].map((label) => ({
     label,
     apply: `${label} = `,
     boost: -1,

@@ -77,7 +77,7 @@ function compileComparison(condition: Comparison, { parameters, now }: CompileOp
   switch (condition.field.kind) {
     case "string": {
       const { field, op, value } = condition as On<StringField>;
-      return compareText(field.name, op, value.text, parameters);
+      return compareText(stringColumn(field), op, value.text, parameters);
     }
     case "extension": {
       const { field, op, value } = condition as On<ExtensionField>;
@@ -113,6 +113,9 @@ function compileComparison(condition: Comparison, { parameters, now }: CompileOp
 /** The column of each time field. */
 const TIMES = { time: "occurred_at", receive_time: "receive_time" } as const;
 
+const stringColumn = ({ name }: StringField): string =>
+  name === "principal" ? "nullif(principal, '')" : name;
+
 const extensionText = ({ name }: ExtensionField, { bind }: Parameters): string =>
   `(extensions ->> ${bind(name, "text")}) collate "C"`;
 
@@ -123,13 +126,13 @@ function compileGlob(glob: Glob, parameters: Parameters): string {
   if (pattern === undefined) return NO_ROWS;
   const like = (text: string): string => `${text} like ${parameters.bind(pattern, "text")}`;
   if (field.kind === "tags") return `exists (select from unnest(tags) as tag where ${like("tag")})`;
-  return like(field.kind === "string" ? field.name : extensionText(field, parameters));
+  return like(field.kind === "string" ? stringColumn(field) : extensionText(field, parameters));
 }
 
 function compilePresence(field: Field, parameters: Parameters): string {
   switch (field.kind) {
     case "string":
-      return `${field.name} is not null`;
+      return `${stringColumn(field)} is not null`;
     case "extension":
       return `extensions ? ${parameters.bind(field.name, "text")}`;
     case "data":

@@ -10,6 +10,7 @@ import {
   ValidateEventResponseSchema,
 } from "#gen/weir/v1/ingest_pb.ts";
 
+import { callerOf } from "../../../server/auth/auth.ts";
 import { failureOf, toConnectError } from "../../../server/rpc/errors.ts";
 import { createToken, type RpcServer, startRpcServer } from "../../support/rpc-server.ts";
 
@@ -28,7 +29,7 @@ afterAll(() => server[Symbol.asyncDispose]());
 /** Handlers that echo their context, or fail in the way that the event's id selects. */
 function routes(router: ConnectRouter): void {
   router.service(IngestService, {
-    async createEvent({ event }, { requestHeader, requestMethod, url, protocolName, signal }) {
+    async createEvent({ event }, { requestHeader, values, requestMethod, url, protocolName, signal }) {
       switch (event?.id ?? "") {
         case "rejected":
           throw toConnectError({
@@ -44,7 +45,13 @@ function routes(router: ConnectRouter): void {
           return await new Promise(() => {});
         default:
       }
-      const reply = [requestMethod, new URL(url).pathname, protocolName, requestHeader.get("x-echo")];
+      const reply = [
+        requestMethod,
+        new URL(url).pathname,
+        protocolName,
+        requestHeader.get("x-echo"),
+        ...callerOf({ values }).scopes,
+      ];
       return { receipt: { name: reply.join(" "), partitionKey: "x".repeat(Number(event?.type || "0")) } };
     },
     validateEvent: () => create(ValidateEventResponseSchema, { valid: true }),
@@ -174,6 +181,6 @@ describe("the fast path responds exactly like connect-node to", () => {
   it("a handler that reads its context", async () => {
     const { body } = await post({}, false);
     const { receipt } = fromBinary(CreateEventResponseSchema, Buffer.from(body, "latin1"));
-    expect(receipt?.name).toBe(`POST ${PATH} connect this`);
+    expect(receipt?.name).toBe(`POST ${PATH} connect this events.write`);
   });
 });

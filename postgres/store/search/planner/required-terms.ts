@@ -103,6 +103,7 @@ function termsOfComparison({ field, op, value }: Comparison): RequiredTerms | un
           : extensionTerms(field.name, String(scalar)),
       );
     case "string":
+      if (field.name === "principal") return undefined;
       return requireAll(
         field.name === "id" ? [idTerm(String(scalar))] : attributeTerms(field.name, String(scalar)),
       );

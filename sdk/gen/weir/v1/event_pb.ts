@@ -124,7 +124,8 @@ export type Event = Message<"weir.v1.Event"> & {
   timeText: string;
 
   /**
-   * Who sent it: the subject of the token.
+   * Who sent it: the subject of the token, "outboxes/{id}" for a relayed event, or "weir:system" for Weir's own. Empty
+   * if the event was written directly to Kafka without one.
    *
    * @generated from field: string principal = 10;
    */

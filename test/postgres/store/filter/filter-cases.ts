@@ -148,7 +148,7 @@ export const storedEvents = (count: number): fc.Arbitrary<readonly StoredEvent[]
       all.map(([each, early], index) => ({
         event: each,
         acceptTime: NOW - early + (index % 3),
-        principal: "alice",
+        principal: each.subject ?? "",
         traceParent: undefined,
         traceState: undefined,
         position: { topic: "events", partition: index % 4, offset: BigInt(index) },
@@ -166,12 +166,18 @@ const path = fc.oneof(
   { weight: 1, arbitrary: fc.array(fc.constant<Segment>("a"), { minLength: 7, maxLength: 8 }) },
 );
 const dataField = path.map((segments) => ({ kind: "data" as const, path: segments }));
-const stringField = pick(["id", "source", "type", "subject", "dataschema", "datacontenttype"] as const).map(
-  (name) => ({
-    kind: "string" as const,
-    name,
-  }),
-);
+const stringField = pick([
+  "id",
+  "source",
+  "type",
+  "subject",
+  "dataschema",
+  "datacontenttype",
+  "principal",
+] as const).map((name) => ({
+  kind: "string" as const,
+  name,
+}));
 const extensionField = pick([...EXTENSIONS, "n", "absent"]).map((name) => ({
   kind: "extension" as const,
   name,

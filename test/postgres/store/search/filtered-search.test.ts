@@ -3,7 +3,7 @@ import { beforeAll, expect, test, vi } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
 import { type StoredEvent } from "#core/event.ts";
-import { createEvaluator } from "#core/filter/evaluate.ts";
+import { createEvaluator, textOf } from "#core/filter/evaluate.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";
 import { type Field, type Filter } from "#core/filter/tree.ts";
@@ -163,9 +163,7 @@ test("facets count the newest matches, ignoring the conditions on their own fiel
               ? [severity === undefined ? undefined : String(rangeOf(severity))]
               : chosen.kind === "tags"
                 ? new Set(event.tags())
-                : chosen.kind === "string"
-                  ? [event.stored.event[chosen.name]]
-                  : [event.stored.event.extensions.get(chosen.name)];
+                : [textOf(event, chosen)];
           for (const value of each) if (value !== undefined) counts.set(value, (counts.get(value) ?? 0) + 1);
         }
         const ranked = [...counts].toSorted(
