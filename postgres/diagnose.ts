@@ -220,7 +220,7 @@ async function checkRights(client: pg.Client): Promise<Result> {
     client,
     `select current_setting('transaction_read_only')::bool as "isReadOnly",
       has_database_privilege(current_database(), 'create')
-        and (has_database_privilege(current_database(), 'temporary') or ${hasTable("events", "row_group")}) as "canCreate",
+        and (has_database_privilege(current_database(), 'temporary') or ${hasTable("delivery", "subscription")}) as "canCreate",
       quote_ident(current_user) as role, quote_ident(current_database()) as database,
       (select quote_ident(min(tableowner)) from pg_tables
         where schemaname = any ('${SCHEMAS}') and not pg_has_role(tableowner, 'usage')) as owner`,

@@ -5,6 +5,7 @@ import { type Topic, topicTable } from "#kafka/admin/topics.ts";
 import { createDatabase, type Database, type DatabaseOptions, sharePool } from "#postgres/db/pool.ts";
 import { observePool, type ServerPool, serverPools } from "#postgres/db/pools.ts";
 import { createProgress, type Progress } from "#postgres/log/progress.ts";
+// oxlint-disable-next-line no-restricted-imports -- the one place where the server chooses its event store
 import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { type ProcessContext } from "#runtime/process.ts";

@@ -2,13 +2,15 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 
 import { type EventStore } from "#core/store/store.ts";
+import { type StoreMaintenance } from "#core/store/maintenance.ts";
 import { type KafkaClient, loadKafkaClient } from "#kafka/client.ts";
 import { type Admin, type Producer } from "#kafka/ports.ts";
 import { topicTable } from "#kafka/admin/topics.ts";
 import { createDatabase, type Database } from "#postgres/db/pool.ts";
 import { observePool, workerPools } from "#postgres/db/pools.ts";
 import { type Tx } from "#postgres/db/tx.ts";
-import { createEventStore } from "#postgres/store/index.ts";
+// oxlint-disable-next-line no-restricted-imports -- the one place where a worker chooses its event store
+import { createEventStore, createStoreMaintenance } from "#postgres/store/index.ts";
 import { type ProcessContext } from "#runtime/process.ts";
 
 /** The groups of settings that a worker reads. */
@@ -37,6 +39,7 @@ export interface WorkerContext extends WorkerProcess {
   readonly workerId: string;
   readonly db: Database;
   readonly store: EventStore<Tx>;
+  readonly maintenance: StoreMaintenance;
   readonly kafka: KafkaClient;
   readonly admin: Admin;
   /** The shared producer, created on first use. */
@@ -68,6 +71,14 @@ export async function createWorkerContext(context: WorkerProcess): Promise<Worke
         telemetry,
       }),
     ));
+  const maintenance = createStoreMaintenance({
+    db,
+    telemetry,
+    log,
+    facetExtensions: config.facets.extensions,
+    timeBehindMs: config.limits.timeBehindMs,
+    maxPartitions: config.maintenance.maxTablePartitions,
+  });
   const workerId = `${hostname()}/${process.pid}/${randomUUID().slice(0, 8)}`;
-  return { ...context, workerId, db, store: createEventStore(db), kafka, admin, producer };
+  return { ...context, workerId, db, store: createEventStore(db), maintenance, kafka, admin, producer };
 }

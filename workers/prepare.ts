@@ -28,7 +28,7 @@ export interface PrepareOptions {
 const RETRY_MS = 500;
 
 /**
- * Migrates the database, creates the current table partitions and creates missing topics. PostgreSQL and Kafka are
+ * Migrates the database, prepares the event store and creates missing topics. PostgreSQL and Kafka are
  * handled concurrently, and each is waited for. Safe to run again, and from several processes at once.
  *
  * Returns one error message for each service that failed.

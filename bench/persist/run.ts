@@ -11,7 +11,7 @@ import { WORKERS } from "#runtime/settings/workers.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
 import { silentLogger } from "../../test/support/logger.ts";
-import { createIndexTerms } from "../../workers/search/index-role.ts";
+import { createIndexTerms } from "#postgres/store/maintenance/merge-terms.ts";
 import { cpuSeconds } from "../support/process-usage.ts";
 import { bytesOf, describeGrowth, sizesOf } from "../support/growth.ts";
 import { createEvents, LOG_PARTITIONS } from "./events.ts";

@@ -20,7 +20,7 @@ import { choosePostgresLocation, type PostgresLocation } from "../../dev/databas
 import { POSTGRES_DATABASE, postgresUrl, startPostgres } from "../../dev/database/postgres.ts";
 import { freePort } from "../../dev/process/ports.ts";
 import { silentLogger } from "../../test/support/logger.ts";
-import { createIndexTerms } from "../../workers/search/index-role.ts";
+import { createIndexTerms } from "#postgres/store/maintenance/merge-terms.ts";
 import { runClient } from "../support/child-task.ts";
 import { cpuSeconds } from "../support/process-usage.ts";
 import { bytesOf, describeGrowth } from "../support/growth.ts";

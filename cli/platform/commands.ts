@@ -62,7 +62,7 @@ export const PLATFORM_COMMANDS: readonly CommandEntry[] = [
   scriptCommand(
     "partition",
     "Move months out of the default table partition",
-    "workers/partition.ts",
+    "postgres/store/maintenance/partition-command.ts",
     (command) =>
       command
         .description(

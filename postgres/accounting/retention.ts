@@ -1,3 +1,4 @@
+import { type RetentionPlan } from "#core/store/maintenance.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
@@ -95,4 +96,24 @@ export async function accountingDeletedUntil(
   const text = `select to_char(cutoff at time zone 'UTC', 'YYYY-MM-DD') as until from consumer.retention where topic = $1`;
   const [row] = await read<{ until: string }>(db, { text, values: [topic] }, signal);
   return row?.until;
+}
+
+/**
+ * Deletes the duplicates that were recorded before the cutoff and are no longer in Kafka. Returns how many it deleted.
+ */
+export async function deleteDuplicates(
+  db: Database,
+  { cutoff, loggedSince }: Pick<RetentionPlan, "cutoff" | "loggedSince">,
+  signal: AbortSignal,
+): Promise<number> {
+  const earlier = cutoff < loggedSince ? cutoff : loggedSince;
+  for (let removed = 0; ;) {
+    const { rowCount } = await db.pool.query({
+      text: `delete from events.duplicate where ctid = any(array(
+        select ctid from events.duplicate where recorded_at < $1 limit ${BATCH_SIZE}))`,
+      values: [earlier],
+    });
+    removed += rowCount ?? 0;
+    if ((rowCount ?? 0) < BATCH_SIZE || signal.aborted) return removed;
+  }
 }

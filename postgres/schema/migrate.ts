@@ -6,7 +6,8 @@ import pg from "pg";
 
 import { type Logger } from "#runtime/log.ts";
 
-import { ensurePartitions } from "../store/partitions/partitions.ts";
+// oxlint-disable-next-line no-restricted-imports -- the migrations create this store's tables
+import { setUpStore } from "../store/index.ts";
 import { UnsupportedDatabaseError } from "../db/errors.ts";
 import { createDatabase, type Database } from "../db/pool.ts";
 import { setUpSession } from "../db/session.ts";
@@ -15,9 +16,9 @@ import { setUpSession } from "../db/session.ts";
 export interface MigrateOptions {
   /** `postgres://user:password@host:port/database`, as a user who may create schemas. */
   readonly url: string;
-  /** Logs every migration applied and every partition created. */
+  /** Logs every migration applied and what the event store sets up. */
   readonly logger: Logger;
-  /** The time that determines which monthly partitions are created. Default: now. */
+  /** The time that the event store is prepared for. Default: now. */
   readonly now?: Date;
   /** The folder with the SQL files. Default: Weir's migrations/. */
   readonly folder?: string;
@@ -47,7 +48,7 @@ create table if not exists migration.applied (
 )`;
 
 /**
- * Applies the pending migrations, creates the current monthly partitions, and returns the names of the files applied.
+ * Applies the pending migrations, prepares the event store, and returns the names of the files applied.
  * Only one process migrates at a time.
  *
  * Files run in name order, each in its own transaction. A file whose first line is `-- no transaction` runs outside
@@ -77,7 +78,7 @@ export async function migrate(options: MigrateOptions): Promise<readonly string[
       await apply(client, migration);
       logger.info("Migration applied", { name: migration.name });
     }
-    await createPartitions(url, options.now ?? new Date(), logger);
+    await prepareStore(url, options.now ?? new Date(), logger);
     return pending.map(({ name }) => name);
   } finally {
     await client.end(); // also releases the advisory lock
@@ -116,7 +117,7 @@ export async function compareSchema(db: Pick<Database, "probes">): Promise<Schem
   };
 }
 
-async function createPartitions(url: string, now: Date, logger: Logger): Promise<void> {
+async function prepareStore(url: string, now: Date, logger: Logger): Promise<void> {
   await using db = createDatabase({
     url,
     poolSize: 1,
@@ -125,7 +126,7 @@ async function createPartitions(url: string, now: Date, logger: Logger): Promise
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
     logger,
   });
-  for (const name of await ensurePartitions(db, now)) logger.info("Partition created", { name });
+  await setUpStore(db, now, logger);
 }
 
 async function setUp(client: pg.Client, url: string): Promise<void> {

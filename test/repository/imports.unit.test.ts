@@ -238,6 +238,9 @@ describe("globals and other restrictions", () => {
     "kafka/reads-environment.ts": "export const x: unknown = process.env;\n",
     "runtime/config.ts": "export const x: unknown = process.env;\n",
     "server/imports-planner.ts": 'export * from "#postgres/store/search/planner/plan.ts";\n',
+    "workers/imports-store.ts": 'export * from "#postgres/store/index.ts";\n',
+    "postgres/journey/imports-rows.ts": 'export * from "../store/event-row.ts";\n',
+    "postgres/journey/imports-joins.ts": 'export * from "../store/joins.ts";\n',
     "server/prints.ts": 'console.log("x");\nexport {};\n',
   };
   let errors: readonly string[];
@@ -258,6 +261,8 @@ describe("globals and other restrictions", () => {
     ["sdk/buffers.ts", "TS2591"],
     ["kafka/reads-environment.ts", "no-process-env"],
     ["server/imports-planner.ts", "no-restricted-imports"],
+    ["workers/imports-store.ts", "no-restricted-imports"],
+    ["postgres/journey/imports-rows.ts", "no-restricted-imports"],
     ["server/prints.ts", "no-console"],
   ])("%s is rejected with %s", (file, rule) => {
     expect(errors).toContain(`${file} ${rule}`);
@@ -269,6 +274,10 @@ describe("globals and other restrictions", () => {
 
   it("the console may import the filter code of core", () => {
     expect(errors.filter((error) => error.startsWith("console/src/imports-filter.ts "))).toEqual([]);
+  });
+
+  it("other SQL may use the event store's joins", () => {
+    expect(errors).not.toContain("postgres/journey/imports-joins.ts no-restricted-imports");
   });
 
   it("only runtime/config.ts reads the environment", () => {

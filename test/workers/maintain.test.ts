@@ -8,7 +8,7 @@ import { createProxy, openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
 import { createTestDatabase } from "../support/database.ts";
 import { type Role } from "../../workers/role.ts";
-import { persistBatch } from "../support/persist.ts";
+import { persistBatch, storeMaintenance } from "../support/persist.ts";
 import { type Database } from "#postgres/db/pool.ts";
 
 const soon = { timeout: 30_000, interval: 25 };
@@ -22,7 +22,14 @@ interface Running extends AsyncDisposable {
 function maintain(db: Database, now: () => Date): Running {
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
-  const role = createMaintain({ db, telemetry, log, now, intervalMs: 50, rollUpMs: 50 });
+  const role = createMaintain({
+    db,
+    store: storeMaintenance(db, log, telemetry),
+    telemetry,
+    log,
+    now,
+    intervalMs: 50,
+  });
   const stopping = new AbortController();
   const running = role.run(stopping.signal);
   return {

@@ -39,7 +39,7 @@ test("prepares a new database and new topics, and changes nothing the second tim
   expect(said).toEqual(
     expect.arrayContaining([
       "Migration applied",
-      "Partition created",
+      "Table partition created",
       "Topic created",
       "Database is up to date",
     ]),

@@ -7,7 +7,7 @@ import { describe, expect, test } from "vitest";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import { ensureMonthlyPartition, ensurePartitions } from "#postgres/store/partitions/partitions.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { subtractAge, safeRetentionTime, retirePartitions } from "#postgres/store/partitions/retention.ts";
+import { safeRetentionTime, retirePartitions } from "#postgres/store/partitions/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
@@ -15,6 +15,8 @@ import { createMaintain, type Retention } from "../../workers/maintain/role.ts";
 import { createRecordingLogger, type RecordingLogger } from "../kafka/broker.ts";
 import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
 import { createTestDatabase } from "../support/database.ts";
+import { subtractAge } from "../../workers/maintain/age.ts";
+import { storeMaintenance } from "../support/persist.ts";
 
 const soon = { timeout: 30_000, interval: 25 };
 const NOW = new Date("2021-06-15T12:00:00Z");
@@ -29,7 +31,15 @@ interface Running extends AsyncDisposable {
 function maintain(db: Database, retention?: Retention, now: () => Date = () => NOW): Running {
   const log = createRecordingLogger();
   const telemetry = createTelemetry(log);
-  const role = createMaintain({ db, telemetry, log, retention, now, intervalMs: 25 });
+  const role = createMaintain({
+    db,
+    store: storeMaintenance(db, log, telemetry),
+    telemetry,
+    log,
+    retention,
+    now,
+    intervalMs: 25,
+  });
   const stopping = new AbortController();
   const running = role.run(stopping.signal);
   return {
@@ -262,7 +272,7 @@ test("npm run partition lists the months in the default partition, and moves a m
   const run = async (...args: readonly string[]): Promise<string> => {
     const { stdout, stderr } = await promisify(execFile)(
       process.execPath,
-      ["workers/partition.ts", ...args],
+      ["postgres/store/maintenance/partition-command.ts", ...args],
       {
         cwd: join(import.meta.dirname, "../.."),
         env: { PATH: process.env["PATH"], WEIR_DATABASE_URL: database.url },

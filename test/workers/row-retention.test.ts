@@ -11,6 +11,7 @@ import { runInProcess } from "../cli/command.ts";
 import { openBroker } from "../kafka/broker.ts";
 import { openDatabase } from "../postgres/fixture.ts";
 import { publish, sql, usePoisoned } from "../server/dead-letters/poison.ts";
+import { storeMaintenance } from "../support/persist.ts";
 
 const suite = usePoisoned(() => ({ env: { WEIR_WORKER_ROLES: "persist" } }));
 const soon = { timeout: 30_000, interval: 100 };
@@ -31,7 +32,15 @@ test("retention removes only expired rows that nothing needs, so the audit and t
   const topics = { events: weir.topic, deadLetters: weir.deadLetterTopic };
   async function retain(): Promise<void> {
     const age = { months: 0, days: 30 };
-    const tasks = rowRetentionTasks({ db, admin, telemetry, topics, accounting: age, auditLog: age });
+    const tasks = rowRetentionTasks({
+      db,
+      store: storeMaintenance(db),
+      admin,
+      telemetry,
+      topics,
+      accounting: age,
+      auditLog: age,
+    });
     for (const task of tasks) await task.run(new Date(), NEVER);
   }
 

@@ -1,7 +1,7 @@
+import { type Task } from "#core/store/maintenance.ts";
 import { countDeadLetters } from "#postgres/dead-letters/counts.ts";
 
 import { type WorkerContext } from "../context.ts";
-import { type Task } from "../maintain/role.ts";
 
 /** The task that keeps the gauge of unresolved dead letters up to date. */
 export function depthTask({ db, telemetry, resources, config }: WorkerContext): Task {

@@ -4,27 +4,26 @@ import { type WorkerContext } from "../context.ts";
 import { depthTask } from "../dead-letters/depth.ts";
 import { createReconcile } from "../dead-letters/reconcile.ts";
 import { type Role } from "../role.ts";
-import { historyPartitionsOf } from "./history.ts";
 import { createMaintain } from "./role.ts";
 import { rowRetentionTasks } from "./row-retention.ts";
 
-/** The maintain role: table partitions, retention, rollups and reconciliation of the dead-letter index. */
+/** The maintain role: the event store's upkeep, retention, and reconciliation of the dead-letter index. */
 export function maintainFeature(context: WorkerContext): Role {
-  const { config, telemetry, db, admin } = context;
+  const { config, telemetry, db, admin, maintenance: store } = context;
   const { retention: age, retentionDrop: drop } = config.maintenance;
   const [events, deadLetters] = topicTable(config.topics);
   const log = context.log.scope("maintain");
   return createMaintain({
     db,
+    store,
     telemetry,
     log,
-    facetExtensions: config.facets.extensions,
     retention: age && { age, drop, logMs: () => longestRetention(admin, events) },
-    sweep: historyPartitionsOf(context).sweep,
     tasks: [
       depthTask(context),
       ...rowRetentionTasks({
         db,
+        store,
         admin,
         telemetry,
         topics: config.topics,

@@ -1,15 +1,16 @@
+import { type StoreMaintenance, type Task } from "#core/store/maintenance.ts";
 import { type Admin } from "#kafka/ports.ts";
 import { deleteAccountingRows } from "#postgres/accounting/retention.ts";
 import { deleteEntries } from "#postgres/audit/entries.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { type Age, safeRetentionTime, subtractAge } from "#postgres/store/partitions/retention.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { type Task } from "./role.ts";
+import { type Age, subtractAge } from "./age.ts";
 
 /** Options for {@link rowRetentionTasks}. */
 export interface RowRetentionOptions {
   readonly db: Database;
+  readonly store: Pick<StoreMaintenance, "retentionTime">;
   readonly admin: Pick<Admin, "logRanges">;
   readonly telemetry: Telemetry;
   readonly topics: { readonly events: string; readonly deadLetters: string };
@@ -23,7 +24,7 @@ const DAY_MS = 86_400_000;
 
 /** The daily tasks that delete expired rows of dead letters, replays, skips and audit entries. */
 export function rowRetentionTasks(options: RowRetentionOptions): readonly Task[] {
-  const { db, admin, telemetry, topics } = options;
+  const { db, store, admin, telemetry, topics } = options;
   const startsOf = async (topic: string) => ({ topic, starts: await admin.logRanges(topic) });
   const task = (
     name: string,
@@ -36,8 +37,7 @@ export function rowRetentionTasks(options: RowRetentionOptions): readonly Task[]
           {
             name,
             everyMs: DAY_MS,
-            run: async (clock, signal) =>
-              remove(subtractAge(await safeRetentionTime(db, clock), age), signal),
+            run: async (clock, signal) => remove(subtractAge(await store.retentionTime(clock), age), signal),
           },
         ];
   return [

@@ -27,8 +27,8 @@ export interface BatchStoreOptions {
   readonly db: Database;
   readonly store: EventWriter<Tx>;
   readonly writeDeadLetter: DeadLetterWriter;
-  /** Creates table partitions for a batch's events before they are stored. */
-  readonly preparePartitions?: (events: readonly StoredEvent[]) => Promise<void>;
+  /** Makes room in the store for a batch's events before they are stored. */
+  readonly prepare?: (events: readonly StoredEvent[]) => Promise<void>;
   /** Notified whenever a checkpoint advances. */
   readonly hints: ProgressHints;
   readonly telemetry: Telemetry;
@@ -93,7 +93,7 @@ export function createBatchStore({
   db,
   store,
   writeDeadLetter,
-  preparePartitions,
+  prepare,
   hints,
   telemetry,
   log,
@@ -270,7 +270,7 @@ export function createBatchStore({
         }
       }
       const deadLetters = await deadLetterAll(claim, unreadable, signal);
-      await preparePartitions?.(items.map(({ event }) => event));
+      await prepare?.(items.map(({ event }) => event));
       const nextOffset = records[records.length - 1]!.offset + 1n;
       await storePart(claim, { items, deadLetters, skips: gapsOf(from, records), nextOffset }, signal);
       pending.delete(keyOf(claim));

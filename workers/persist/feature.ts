@@ -4,7 +4,6 @@ import { topicTable } from "#kafka/admin/topics.ts";
 import { traceHandler, traceProducer } from "#kafka/tracing.ts";
 
 import { type WorkerContext } from "../context.ts";
-import { historyPartitionsOf } from "../maintain/history.ts";
 import { type Role } from "../role.ts";
 import { createPersist } from "./persist.ts";
 import { createPersistRole } from "./role.ts";
@@ -25,7 +24,7 @@ export function persistFeature(context: WorkerContext): Role {
     }),
     group,
     owner: workerId,
-    preparePartitions: historyPartitionsOf(context).prepare,
+    prepare: (batch) => context.maintenance.prepare(batch),
     telemetry,
     log,
   });

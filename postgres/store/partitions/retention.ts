@@ -1,27 +1,9 @@
+import { type RetentionPlan } from "#core/store/maintenance.ts";
 import { isLockTimeout } from "../../db/errors.ts";
 import { raiseFloor } from "../log/floor.ts";
 import { IS_MONTHLY_PARTITION, MONTHLY_PARTITIONS } from "./partitions.ts";
 import { type Database } from "../../db/pool.ts";
 import { transaction, type Tx } from "../../db/tx.ts";
-
-/** A calendar duration. */
-export interface Age {
-  readonly months: number;
-  readonly days: number;
-}
-
-/** The parameters of a retention run. */
-export interface RetentionPlan {
-  /** Events that occurred before this time are removed. */
-  readonly cutoff: Date;
-  /**
-   * Events accepted or stored since this time may still be in Kafka. They must stay, or a rewind would store them
-   * again.
-   */
-  readonly loggedSince: Date;
-  /** Also drops the partitions that it detaches. */
-  readonly drop: boolean;
-}
 
 /** The outcome for a monthly partition that is older than the cutoff. */
 export type RetiredPartition = {
@@ -34,20 +16,7 @@ export type RetiredPartition = {
   | { readonly outcome: "failed"; readonly error: unknown }
 );
 
-/** Subtracts a calendar duration in UTC. A day that the target month lacks becomes that month's last day. */
-export function subtractAge(time: Date, { months, days }: Age): Date {
-  const [year, month, day] = [time.getUTCFullYear(), time.getUTCMonth() - months, time.getUTCDate()];
-  const lastDay = new Date(Date.UTC(year, month + 1, 0)).getUTCDate();
-  const at = new Date(time);
-  at.setUTCFullYear(year, month, Math.min(day, lastDay));
-  at.setUTCDate(at.getUTCDate() - days);
-  return at;
-}
-
-/**
- * Returns the time from which retention counts back: the earliest of the worker's clock, PostgreSQL's clock and the
- * newest event. Any of them can be wrong, and trusting one that is ahead would permanently remove live data.
- */
+/** Implements `StoreMaintenance.retentionTime`. */
 export async function safeRetentionTime(db: Database, clock: Date): Promise<Date> {
   const { rows } = await db.pool.query<{ time: Date }>({
     text: `select coalesce(max(occurred_at), least($1::timestamptz, now())) as time
@@ -150,26 +119,6 @@ export async function countDetached(db: Database): Promise<number> {
 }
 
 const DELETE_BATCH_SIZE = 10_000;
-
-/**
- * Deletes the duplicates that were recorded before the cutoff and are no longer in Kafka. Returns how many it deleted.
- */
-export async function deleteDuplicates(
-  db: Database,
-  { cutoff, loggedSince }: Pick<RetentionPlan, "cutoff" | "loggedSince">,
-  signal: AbortSignal,
-): Promise<number> {
-  const earlier = cutoff < loggedSince ? cutoff : loggedSince;
-  for (let removed = 0; ;) {
-    const { rowCount } = await db.pool.query({
-      text: `delete from events.duplicate where ctid = any(array(
-        select ctid from events.duplicate where recorded_at < $1 limit ${DELETE_BATCH_SIZE}))`,
-      values: [earlier],
-    });
-    removed += rowCount ?? 0;
-    if ((rowCount ?? 0) < DELETE_BATCH_SIZE || signal.aborted) return removed;
-  }
-}
 
 // The oldest partition bounds the keys that are checked. Below it, only rows in the default partition still need theirs.
 const DELETE_TIMELESS_KEYS = `

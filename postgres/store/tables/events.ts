@@ -1,5 +1,4 @@
 import {
-  boolean,
   customType,
   integer,
   jsonb,
@@ -50,24 +49,6 @@ export const events = schema.table(
     shape: int8().notNull().default(0n),
   },
   (table) => [primaryKey({ columns: [table.occurredAt, table.source, table.id] })],
-);
-
-/** Records whose event was already stored. */
-export const duplicates = schema.table(
-  "duplicate",
-  {
-    topic: text().notNull(),
-    partition: integer().notNull(),
-    offset: int8().notNull(),
-    occurredAt: timestampMicros("occurred_at").notNull(),
-    source: text().notNull(),
-    id: text().notNull(),
-    differs: boolean().notNull(),
-    recordedAt: timestampMicros("recorded_at")
-      .notNull()
-      .default(sql`now()`),
-  },
-  (table) => [primaryKey({ columns: [table.topic, table.partition, table.offset] })],
 );
 
 /** Where each event without a time is stored, so that its retries are recognised. */

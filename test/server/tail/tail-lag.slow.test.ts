@@ -5,9 +5,10 @@ import { Code } from "@connectrpc/connect";
 import { afterEach, describe, expect, test, vi } from "vitest";
 
 import { OnLag } from "#gen/weir/v1/tail_pb.ts";
-import { subtractAge, retirePartitions } from "#postgres/store/partitions/retention.ts";
+import { retirePartitions } from "#postgres/store/partitions/retention.ts";
 
 import { rejectionOf } from "../clients.ts";
+import { subtractAge } from "../../../workers/maintain/age.ts";
 import { openTail, positionOf, storedPosition, untilOffset, useTails } from "./tailing.ts";
 
 /** Uses the smallest allowed ring, which holds 256 events without data. */

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 
 import { clearCheckpoints } from "#postgres/consumers/checkpoints.ts";
 import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
-import { subtractAge, retirePartitions } from "#postgres/store/partitions/retention.ts";
+import { retirePartitions } from "#postgres/store/partitions/retention.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
 import {
@@ -15,6 +15,7 @@ import {
   type TailRequest,
   useTails,
 } from "./tailing.ts";
+import { subtractAge } from "../../../workers/maintain/age.ts";
 
 const suite = useTails();
 const DAY_MS = 86_400_000;

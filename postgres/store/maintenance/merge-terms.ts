@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Database } from "#postgres/db/pool.ts";
-import { analyzeNewPartitions } from "#postgres/store/partitions/partitions.ts";
-import { mergeTerms } from "#postgres/store/search/term-index.ts";
+import { type Job } from "#core/store/maintenance.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 
-import { type Role } from "../role.ts";
+import { type Database } from "../../db/pool.ts";
+import { analyzeNewPartitions } from "../partitions/partitions.ts";
+import { mergeTerms } from "../search/term-index.ts";
 
 /** The options of {@link createIndexTerms}. */
 export interface IndexTermsOptions {
@@ -32,18 +32,13 @@ const BUSY_BYTES = 256 * 1024;
  * may have it: one that finds the advisory lock taken skips the round. The role also analyzes new monthly partitions,
  * so that PostgreSQL uses their index.
  */
-export function createIndexTerms({ db, telemetry, log, intervalMs = 400 }: IndexTermsOptions): Role {
+export function createIndexTerms({ db, telemetry, log, intervalMs = 400 }: IndexTermsOptions): Job {
   let lastError: string | undefined = "the term index has not been merged yet";
   let pending: number | undefined;
   return {
-    name: "index",
-    ready: Promise.resolve(),
-    dependencies: ["postgresql"],
     get unhealthyReason() {
       return lastError;
     },
-    // Errors are retried, so the role never fails permanently.
-    failed: false,
     async run(signal) {
       using _pending = telemetry.observe("weir.store.terms.pending", () =>
         pending === undefined ? [] : [[{}, pending]],

@@ -1,10 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { type Database } from "#postgres/db/pool.ts";
-import { rollUp } from "#postgres/store/rollups/roll-up.ts";
-import { groupRows } from "#postgres/store/search/row-groups/build.ts";
+import { type Job } from "#core/store/maintenance.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
+
+import { type Database } from "../../db/pool.ts";
+import { rollUp } from "../rollups/roll-up.ts";
+import { groupRows } from "../search/row-groups/build.ts";
 
 /** The options of {@link createRollUp}. */
 export interface RollUpOptions {
@@ -20,14 +22,6 @@ export interface RollUpOptions {
   readonly intervalMs?: number | undefined;
 }
 
-/** Keeps rollups and row groups up to date while it runs. */
-export interface RollUp {
-  /** Why it is currently failing; undefined while it is healthy. */
-  readonly unhealthyReason: string | undefined;
-  /** Resolves after the signal is aborted and the current step has finished. */
-  run(signal: AbortSignal): Promise<void>;
-}
-
 /** The pause after a failed round, as a multiple of the interval. */
 const FAILED_PAUSE_FACTOR = 5;
 /**
@@ -40,7 +34,7 @@ const EARLY_ROLLUP_EVENTS = 4_000;
  * Rolls up and groups stored events step by step. With a backlog it works half of the time, leaving the rest to readers
  * and writers. Several processes may run it: one that finds the lock taken skips the round.
  */
-export function createRollUp(options: RollUpOptions): RollUp {
+export function createRollUp(options: RollUpOptions): Job {
   const { db, telemetry, log, facetExtensions: extensions = [], intervalMs = 2_000 } = options;
   const errors = new Map<string, string>([["rolling up events", "the first rollup has not finished yet"]]);
   let lag: number | undefined;

@@ -7,10 +7,10 @@ import { transaction } from "#postgres/db/tx.ts";
 import { wordTerms } from "#core/search/terms.ts";
 import { createTelemetry } from "#runtime/telemetry.ts";
 
-import { createIndexTerms } from "../../workers/search/index-role.ts";
-import { createRecordingLogger } from "../kafka/broker.ts";
-import { openDatabase, sketchEvent } from "../postgres/fixture.ts";
-import { createTestDatabase } from "../support/database.ts";
+import { createIndexTerms } from "#postgres/store/maintenance/merge-terms.ts";
+import { createRecordingLogger } from "../../../kafka/broker.ts";
+import { openDatabase, sketchEvent } from "../../fixture.ts";
+import { createTestDatabase } from "../../../support/database.ts";
 
 const soon = { timeout: 30_000, interval: 25 };
 

@@ -1,7 +1,8 @@
-import { createDatabase } from "#postgres/db/pool.ts";
-import { listDefaultPartitionMonths, ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts";
 import { loadConfig } from "#runtime/config.ts";
 import { createLogger } from "#runtime/log.ts";
+
+import { createDatabase } from "../../db/pool.ts";
+import { listDefaultPartitionMonths, ensureMonthlyPartition } from "../partitions/partitions.ts";
 
 /** Generous, because a single statement moves all rows of a month. */
 const STATEMENT_TIMEOUT_MS = 3_600_000;

@@ -1,14 +1,13 @@
 import { type StoredEvent } from "#core/event.ts";
-import { isQueryTimeout } from "#postgres/db/errors.ts";
-import { type Database } from "#postgres/db/pool.ts";
+import { type Logger } from "#runtime/log.ts";
+
+import { isQueryTimeout } from "../../db/errors.ts";
+import { type Database } from "../../db/pool.ts";
 import {
   createPartitionWithin,
   monthsWithoutTable,
   sampleDefaultPartition,
-} from "#postgres/store/partitions/partitions.ts";
-import { type Logger } from "#runtime/log.ts";
-
-import { type WorkerContext } from "../context.ts";
+} from "../partitions/partitions.ts";
 
 /** Options for {@link createHistoryPartitions}. */
 export interface HistoryOptions {
@@ -40,16 +39,6 @@ const TIMEOUTS = { lockTimeoutMs: 1_000, statementTimeoutMs: 3_000 };
 const [MIN_PAUSE_MS, MAX_PAUSE_MS] = [2_000, 60_000];
 /** The pause for a month that is over the partition limit, until retention may have made room. */
 const SKIP_MS = 3_600_000;
-
-/** {@link createHistoryPartitions} with a worker's settings. */
-export function historyPartitionsOf({ config, db, log }: WorkerContext): HistoryPartitions {
-  return createHistoryPartitions({
-    db,
-    log: log.scope("partitions"),
-    timeBehindMs: config.limits.timeBehindMs,
-    maxPartitions: config.maintenance.maxTablePartitions,
-  });
-}
 
 /** See {@link HistoryPartitions}. */
 export function createHistoryPartitions(options: HistoryOptions): HistoryPartitions {

@@ -5,9 +5,9 @@ import { transaction } from "#postgres/db/tx.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import { ensureMonthlyPartition, MONTHLY_PARTITIONS } from "#postgres/store/partitions/partitions.ts";
 
-import { createHistoryPartitions, type HistoryOptions } from "../../workers/maintain/history.ts";
-import { createRecordingLogger } from "../kafka/broker.ts";
-import { sketchEvent, useDatabase } from "../postgres/fixture.ts";
+import { createHistoryPartitions, type HistoryOptions } from "#postgres/store/maintenance/history.ts";
+import { createRecordingLogger } from "../../../kafka/broker.ts";
+import { sketchEvent, useDatabase } from "../../fixture.ts";
 
 const suite = useDatabase();
 const NOW = Date.parse("2021-06-15T12:00:00Z");

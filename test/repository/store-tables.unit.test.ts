@@ -1,0 +1,21 @@
+import { globSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, test } from "vitest";
+
+// The linter keeps other code from importing the event store's modules, but it cannot see into SQL.
+
+const root = join(import.meta.dirname, "../..");
+/** The store owns the schema `events`, except for the duplicates, which every store needs. */
+const STORE_TABLE = /\b(?:from|join|into|update|table|truncate|copy)\s+events\.(?!duplicate\b)\w+/gi;
+
+function tablesNamedIn(pattern: string, exclude: readonly string[] = []): readonly string[] {
+  return globSync(pattern, { cwd: root, exclude: ["**/*.test.ts", "**/node_modules", ...exclude] }).flatMap(
+    (file) =>
+      Array.from(readFileSync(join(root, file), "utf8").matchAll(STORE_TABLE), ([sql]) => `${file}: ${sql}`),
+  );
+}
+
+test("no SQL outside postgres/store/ uses the event store's tables", () => {
+  expect(tablesNamedIn("postgres/store/joins.ts")).not.toEqual([]);
+  expect(tablesNamedIn("{postgres,server,workers}/**/*.ts", ["postgres/store"])).toEqual([]);
+});
