@@ -1,22 +1,51 @@
 import { type LookupAddress } from "node:dns";
 import { lookup } from "node:dns/promises";
-import { isIP, type LookupFunction } from "node:net";
+import http from "node:http";
+import https from "node:https";
+import { type LookupFunction } from "node:net";
+import { type Duplex } from "node:stream";
+import { type SecureContext } from "node:tls";
 import { callbackify } from "node:util";
-import { buildConnector } from "undici";
 
-import { type AddressPolicy } from "./address-policy.ts";
+import { type AddressPolicy, hostOf } from "./address-policy.ts";
 
 /** Returns every address of a host name. */
 export type Resolver = (hostname: string) => Promise<readonly LookupAddress[]>;
 
+export interface ConnectorOptions {
+  readonly policy: AddressPolicy;
+  /** An egress proxy. It resolves host names itself, so it must enforce the address policy for them. */
+  readonly proxyUrl?: string | undefined;
+  readonly resolver?: Resolver | undefined;
+}
+
+/** The options of a request through a guarded agent. */
+export interface ConnectOptions extends http.RequestOptions {
+  /** The time limit of the request, which also ends a tunnel that the proxy never opens. */
+  readonly timeoutMs: number;
+}
+
+/** Creates a pool of connections for "http:" or "https:". */
+export type CreateAgent = (
+  protocol: string,
+  options: { readonly keepAlive: boolean; readonly secureContext?: SecureContext | undefined },
+) => http.Agent;
+
+/** Shorter than the 5 s after which many servers close an idle connection. */
+const IDLE_MS = 4_000;
+/** Enough for a webhook's highest max_in_flight. */
+const MAX_IDLE_CONNECTIONS = 1_000;
+
 /**
- * Creates connections only to addresses that the policy allows. The check runs inside the socket's own lookup, so the
- * address that was checked is the one that is connected to, whatever DNS answers next.
+ * The agents connect only to those addresses of a host name that the policy allows. The check runs inside the socket's
+ * own lookup, so the address that was checked is the one that is connected to, whatever DNS answers next. A socket does
+ * no lookup for an IP address, so check the URL first.
  */
-export function createGuardedConnector(
-  policy: AddressPolicy,
-  resolver: Resolver = (hostname) => lookup(hostname, { all: true }),
-): buildConnector.connector {
+export function createConnector({
+  policy,
+  proxyUrl,
+  resolver = (hostname) => lookup(hostname, { all: true }),
+}: ConnectorOptions): CreateAgent {
   const resolve = shareLookups(resolver);
   const allowedAddresses = callbackify(async (hostname: string, protocol: string) => {
     const found = await resolve(hostname);
@@ -25,22 +54,69 @@ export function createGuardedConnector(
     const reason = found[0] && policy.checkAddress(found[0].address, protocol);
     throw new Error(`${hostname} has no allowed address. ${reason ?? ""}`.trim());
   });
-  // With autoSelectFamily, a socket asks for all addresses and tries them in turn.
-  const guarded = (protocol: string): { autoSelectFamily: true; lookup: LookupFunction } => ({
-    autoSelectFamily: true,
-    lookup: (hostname, _, callback) => allowedAddresses(hostname, protocol, callback),
-  });
-  const http = buildConnector(guarded("http:"));
-  const https = buildConnector({ ...guarded("https:"), allowH2: false });
 
-  return (options, callback) => {
-    // A socket does no lookup for an IP address.
-    const reason = isIP(options.hostname)
-      ? policy.checkAddress(options.hostname, options.protocol)
-      : undefined;
-    if (reason !== undefined) queueMicrotask(() => callback(new Error(reason), null));
-    else (options.protocol === "https:" ? https : http)(options, callback);
+  return (protocol, own) => {
+    const guardedLookup: LookupFunction = (hostname, _, callback) =>
+      allowedAddresses(hostname, protocol, callback);
+    const agent = new (moduleFor(protocol).Agent)({
+      ...own,
+      timeout: IDLE_MS,
+      maxFreeSockets: MAX_IDLE_CONNECTIONS,
+      // With autoSelectFamily, a socket asks for all addresses and tries them in turn.
+      autoSelectFamily: true,
+      lookup: guardedLookup,
+    });
+    if (proxyUrl !== undefined) useProxy(agent, protocol, new URL(proxyUrl));
+    return agent;
   };
+}
+
+/** The Node.js module that speaks "http:" or "https:". */
+export function moduleFor(protocol: string): typeof http | typeof https {
+  return protocol === "https:" ? https : http;
+}
+
+function useProxy(agent: http.Agent, protocol: string, proxy: URL): void {
+  const startTls = agent.createConnection.bind(agent);
+  const connect = callbackify(async (options: ConnectOptions) => {
+    const socket = await openTunnel(proxy, options);
+    return protocol === "https:" ? startTls({ ...options, socket } as ConnectOptions)! : socket;
+  });
+  agent.createConnection = (options, callback) => {
+    connect(options as ConnectOptions, callback!);
+    return undefined;
+  };
+}
+
+function openTunnel(proxy: URL, { host, port, timeoutMs }: ConnectOptions): Promise<Duplex> {
+  const path = `${host!.includes(":") ? `[${host}]` : host}:${port}`;
+  const credentials = Buffer.from(decodeURIComponent(`${proxy.username}:${proxy.password}`));
+  const headers = {
+    host: path,
+    ...(proxy.username !== "" && { "proxy-authorization": `Basic ${credentials.toString("base64")}` }),
+  };
+  const { promise, resolve, reject } = Promise.withResolvers<Duplex>();
+  const request = moduleFor(proxy.protocol).request({
+    method: "CONNECT",
+    host: hostOf(proxy),
+    port: proxy.port,
+    // Otherwise the proxy's certificate would be checked against the Host header.
+    servername: /^[\d.]+$|:/.test(proxy.hostname) ? "" : proxy.hostname,
+    path,
+    headers,
+    agent: false,
+  });
+  const timer = setTimeout(() => request.destroy(), timeoutMs).unref();
+  request.on("connect", ({ statusCode }, socket) => {
+    if (statusCode === 200) return resolve(socket);
+    socket.destroy();
+    reject(new Error(`The egress proxy refused the connection with status ${statusCode}.`));
+  });
+  request.on("error", ({ message, code }: NodeJS.ErrnoException) =>
+    reject(new Error(`The connection to the egress proxy failed: ${message || code}`)),
+  );
+  request.end();
+  return promise.finally(() => clearTimeout(timer));
 }
 
 /** The system resolver runs on a small thread pool, which the connections to one unresolvable host could otherwise fill. */

@@ -1,28 +1,37 @@
-import { Agent, type Dispatcher, ProxyAgent } from "undici";
+import { type Agent, type ClientRequest, type IncomingHttpHeaders, type IncomingMessage } from "node:http";
+import { type SecureContext } from "node:tls";
 
-import { type AddressPolicy } from "./address-policy.ts";
-import { createGuardedConnector, type Resolver } from "./connector.ts";
+import { hostOf } from "./address-policy.ts";
+import { type ConnectOptions, type ConnectorOptions, createConnector, moduleFor } from "./connector.ts";
+import { describeNetworkError, isClosedByPeer } from "./network-errors.ts";
 
 export interface HttpRequest {
   readonly method: "POST" | "OPTIONS";
   readonly url: string;
   /** Names and values, alternating. */
-  readonly headers: string[];
-  readonly body?: Uint8Array;
+  readonly headers: readonly string[];
+  readonly body?: Uint8Array | undefined;
   /** The limit for the whole exchange, from the DNS lookup to the end of the response. */
   readonly timeoutMs: number;
+  /** The authorities to trust and the certificate to present. Only requests with the same object share connections. */
+  readonly secureContext?: SecureContext | undefined;
+  /** How much of the response body to read. Default 4 KiB. */
+  readonly previewBytes?: number;
 }
 
 /** What came back. It has a status, or else an error. */
 export interface HttpResult {
   readonly status?: number;
-  readonly headers?: Readonly<Record<string, string | string[] | undefined>>;
+  readonly headers?: Readonly<IncomingHttpHeaders>;
   /** The start of the response body. */
   readonly preview?: string;
   readonly error?: string;
 }
 
-/** An HTTP client that reaches only allowed addresses, follows no redirect and never retries. */
+/**
+ * An HTTP client that reaches only allowed addresses and follows no redirect. It repeats a request in one case, on a new
+ * connection: if a reused connection closes before any response, as when the server had just given up on it.
+ */
 export interface HttpClient extends AsyncDisposable {
   /** Starts a request. */
   request(request: HttpRequest): Exchange;
@@ -35,89 +44,137 @@ export interface Exchange {
   readonly abort: (error: string) => void;
 }
 
-export interface HttpClientOptions {
-  readonly policy: AddressPolicy;
-  /** An egress proxy. It resolves host names itself, so it must enforce the address policy for them. */
-  readonly proxyUrl?: string | undefined;
-  readonly resolver?: Resolver | undefined;
-}
+export type HttpClientOptions = ConnectorOptions;
 
-const MAX_PREVIEW_BYTES = 4_096;
+export const USER_AGENT = "Weir";
+
+const PREVIEW_BYTES = 4_096;
+/** 64 KiB of headers, and room for the status line. */
+const MAX_HEAD_BYTES = 65 * 1_024;
 const MAX_CHECKED_URLS = 10_000;
 
-export function createHttpClient({ policy, proxyUrl, resolver }: HttpClientOptions): HttpClient {
-  // Our own timer covers the whole exchange.
-  const options = { headersTimeout: 0, bodyTimeout: 0, allowH2: false };
-  const agent =
-    proxyUrl === undefined
-      ? new Agent({ ...options, connect: createGuardedConnector(policy, resolver) })
-      : new ProxyAgent({ ...options, uri: proxyUrl, proxyTunnel: true });
+// This is built on node:http because undici fails on a "100 Continue" that it did not ask for.
+export function createHttpClient(options: HttpClientOptions): HttpClient {
+  const createAgent = createConnector(options);
+  const [plain, secure] = ["http:", "https:"].map((protocol) => createAgent(protocol, { keepAlive: true }));
+  // Such an agent needs no disposal: its connections close once they are idle.
+  const ownAgents = new WeakMap<SecureContext, Agent>();
   const targets = new Map<string, URL | string>();
+  const running = new Set<Exchange>();
 
   /** The parsed URL, or why it is not allowed. The policy may have changed since the URL was stored. */
   function check(url: string): URL | string {
     if (targets.size >= MAX_CHECKED_URLS) targets.clear();
-    const target = targets.get(url) ?? policy.checkUrl(url) ?? new URL(url);
+    const target = targets.get(url) ?? options.policy.checkUrl(url) ?? new URL(url);
     targets.set(url, target);
     return target;
   }
 
+  function pooledAgent(protocol: string, secureContext: SecureContext | undefined): Agent {
+    if (protocol === "http:") return plain!;
+    if (secureContext === undefined) return secure!;
+    const agent = ownAgents.get(secureContext) ?? createAgent(protocol, { keepAlive: true, secureContext });
+    ownAgents.set(secureContext, agent);
+    return agent;
+  }
+
   return {
     request(request) {
-      const target = check(request.url);
-      if (typeof target !== "string") return exchange(agent, target, request);
-      return { result: Promise.resolve({ error: target }), abort: () => {} };
+      const url = check(request.url);
+      if (typeof url === "string") return { result: Promise.resolve({ error: url }), abort: () => {} };
+      const { secureContext } = request;
+      const started = exchange(url, request, pooledAgent(url.protocol, secureContext), () =>
+        createAgent(url.protocol, { keepAlive: false, secureContext }),
+      );
+      running.add(started);
+      void started.result.then(() => running.delete(started));
+      return started;
     },
-    [Symbol.asyncDispose]: () => agent.destroy(),
+    [Symbol.asyncDispose]() {
+      for (const { abort } of running) abort("Weir is shutting down.");
+      for (const agent of [plain!, secure!]) agent.destroy();
+      return Promise.resolve();
+    },
   };
 }
 
-function exchange(agent: Dispatcher, url: URL, { method, headers, body, timeoutMs }: HttpRequest): Exchange {
+/** What an exchange ends with when its time is up. */
+export function timeoutError(timeoutMs: number): string {
+  return `No response within ${timeoutMs} ms.`;
+}
+
+function exchange(url: URL, request: HttpRequest, pooled: Agent, unpooled: () => Agent): Exchange {
+  const { timeoutMs, previewBytes = PREVIEW_BYTES } = request;
   const { promise: result, resolve } = Promise.withResolvers<HttpResult>();
   const chunks: Buffer[] = [];
   let size = 0;
-  let response: Pick<HttpResult, "status" | "headers"> | undefined;
-  let controller: Dispatcher.DispatchController | undefined;
+  let outgoing: ClientRequest | undefined;
+  let response: IncomingMessage | undefined;
   let isOver = false;
 
   // Once a status has arrived it decides the outcome, however the body ends.
   function end(error = ""): void {
+    if (isOver) return;
     isOver = true;
     clearTimeout(timer);
-    if (response === undefined) resolve({ error });
-    else
-      resolve({ ...response, preview: Buffer.concat(chunks, Math.min(size, MAX_PREVIEW_BYTES)).toString() });
+    if (!response?.complete || !outgoing!.writableFinished) outgoing?.destroy();
+    if (response === undefined) return resolve({ error });
+    const preview = size === 0 ? "" : Buffer.concat(chunks, Math.min(size, previewBytes)).toString();
+    resolve({ status: response.statusCode!, headers: response.headers, preview });
   }
-  function abort(error: string): void {
-    if (isOver) return;
-    end(error);
-    controller?.abort(new Error(error));
-  }
-  const timer = setTimeout(() => abort(`No response within ${timeoutMs} ms.`), timeoutMs);
 
-  agent.dispatch(
-    { origin: url.origin, path: url.pathname + url.search, method, headers, body: body ?? null },
-    {
-      onRequestStart(started) {
-        controller = started;
-        if (isOver) started.abort(new Error("The request was aborted while connecting."));
-      },
-      onResponseStart(_, status, responseHeaders) {
-        if (status >= 200) response = { status, headers: responseHeaders };
-      },
-      onResponseData(_, chunk) {
-        chunks.push(chunk);
-        size += chunk.length;
-        if (size > MAX_PREVIEW_BYTES) abort("The response is too long.");
-      },
-      onResponseEnd: () => end(),
-      onResponseError: (_, error) => end(describe(error)),
-    },
-  );
-  return { result, abort };
+  function read(incoming: IncomingMessage): void {
+    response = incoming;
+    incoming.on("close", end).on("data", (chunk: Buffer) => {
+      chunks.push(chunk);
+      size += chunk.length;
+      if (size > previewBytes) end();
+    });
+  }
+
+  function send(agent: Agent): void {
+    const current = moduleFor(url.protocol).request(optionsOf(url, request, agent), read);
+    outgoing = current;
+    let readBefore = 0;
+    current.on("socket", (socket) => (readBefore = socket.bytesRead));
+    current.on("upgrade", (_, socket) => {
+      socket.destroy();
+      end("The endpoint switched protocols instead of responding.");
+    });
+    current.on("error", (error) => {
+      const isStale =
+        current.reusedSocket && isClosedByPeer(error) && current.socket?.bytesRead === readBefore;
+      if (isStale && !isOver) send(unpooled());
+      else end(describeNetworkError(error));
+    });
+    current.end(request.body);
+  }
+
+  const timer = setTimeout(() => end(timeoutError(timeoutMs)), timeoutMs);
+  try {
+    send(pooled);
+  } catch (error) {
+    end(`The request cannot be sent: ${(error as Error).message}`);
+  }
+  return { result, abort: end };
 }
 
-/** A failure to connect to several addresses has no message of its own. */
-function describe(error: Error): string {
-  return error instanceof AggregateError ? (error.errors as Error[]).map(describe).join("; ") : error.message;
+function optionsOf(
+  url: URL,
+  { method, headers, body, timeoutMs }: HttpRequest,
+  agent: Agent,
+): ConnectOptions {
+  const options = {
+    agent,
+    method,
+    host: hostOf(url),
+    port: url.port,
+    path: url.pathname + url.search,
+    headers: ["host", url.host, "content-length", String(body?.byteLength ?? 0), ...headers],
+    maxHeaderSize: MAX_HEAD_BYTES,
+    timeoutMs,
+    // By default, a host's first address is given up after a fraction of a second, however long the timeout is.
+    autoSelectFamilyAttemptTimeout: Math.max(250, Math.ceil(timeoutMs / 8)),
+  };
+  return options;
 }

@@ -130,7 +130,7 @@ function residentMiB(pid: number): number | undefined {
   return Number(/VmRSS:\s*(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1_024;
 }
 
-/** Signs and posts with `dispatch`, undici's fastest interface and the one that Weir uses. */
+/** Signs and posts with `dispatch`, undici's fastest interface. */
 function createPost(pool: Pool, path: string): (job: Job) => Promise<void> {
   const sign = createSigner(generateSigningKey("hmac").secret);
   return ({ id, body: text }) =>

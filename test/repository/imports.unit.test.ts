@@ -57,7 +57,7 @@ const LIBRARIES: Readonly<Record<string, readonly Folder[]>> = {
   kafkajs: ["kafka"],
   "@platformatic/kafka": ["kafka"],
   pg: ["postgres", "cli"],
-  undici: ["webhooks"],
+  undici: [],
   "ipaddr.js": ["webhooks"],
   "drizzle-orm": ["postgres"],
   "drizzle-orm/pg-core": ["postgres"],

@@ -7,10 +7,10 @@ export interface TestCertificate {
 }
 
 /**
- * Creates a self-signed certificate for localhost and 127.0.0.1, valid for an hour (RFC 5280). Node has no API for
+ * Creates a self-signed certificate for localhost and 127.0.0.1, by default valid for an hour (RFC 5280). Node has no API for
  * this.
  */
-export function createCertificate(): TestCertificate {
+export function createCertificate(validForMs = 3_600_000): TestCertificate {
   const { publicKey, privateKey } = generateKeyPairSync("ec", { namedCurve: "prime256v1" });
   const algorithm = sequence(oid("2a8648ce3d040302")); // ecdsa-with-SHA256
   const name = sequence(set(sequence(oid("550403"), tlv(0x0c, Buffer.from("localhost")))));
@@ -21,7 +21,7 @@ export function createCertificate(): TestCertificate {
     tlv(0x02, Buffer.concat([Buffer.from([1]), randomBytes(8)])),
     algorithm,
     name,
-    sequence(time(now - 60_000), time(now + 3_600_000)),
+    sequence(time(now - 60_000), time(now + validForMs)),
     name,
     publicKey.export({ type: "spki", format: "der" }),
     tlv(
