@@ -46,6 +46,18 @@ export function readJsonObject(
   return readDocument(text, OPEN_OBJECT, members, (start) => membersEnd(text, start, members, limit));
 }
 
+/** Parses a JSON array into its elements, as `readJsonObject` does for members. */
+export function readJsonArray(text: string): JsonResult<JsonValue> {
+  const elements: JsonValue[] = [];
+  return readDocument(text, OPEN_ARRAY, elements, (start) =>
+    itemsEnd(text, start, CLOSE_ARRAY, (at) => {
+      const end = valueEnd(text, at);
+      elements.push({ kind: kindAt(text, at), start: at, end });
+      return end;
+    }),
+  );
+}
+
 /**
  * Returns the members of an object, or of an array's first element, that precede the first syntax error.
  *

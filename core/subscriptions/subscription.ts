@@ -17,12 +17,20 @@ export interface RetryPolicy {
   readonly allStatuses?: boolean | undefined;
 }
 
+/** The values of WebhookFormat in proto/weir/v1/subscription.proto, in its order from 1. */
+export const WEBHOOK_FORMATS = ["structured", "binary", "thin", "json", "template"] as const;
+
 export interface WebhookDestination {
   readonly kind: "webhook";
+  /** Only the origin if the URL is secret. */
   readonly url: string;
+  /** Set if the URL is among the subscription's encrypted secrets. It is random, and changes with the URL. */
+  readonly secretUrlId?: string | undefined;
   /** The values are among the subscription's encrypted secrets. */
   readonly headerNames: readonly string[];
-  readonly format: "structured" | "binary" | "thin";
+  readonly format: (typeof WEBHOOK_FORMATS)[number];
+  /** Set if the format is "template". */
+  readonly template?: string | undefined;
   readonly signature: "hmac" | "ed25519";
   /** The current Ed25519 verification key. */
   readonly publicKey?: string | undefined;
@@ -32,6 +40,23 @@ export interface WebhookDestination {
   readonly handshake: boolean;
   /** The rate that the endpoint granted in the handshake. */
   readonly allowedPerMinute?: number | undefined;
+  readonly oauth?: WebhookOAuth | undefined;
+  readonly tls?: WebhookTls | undefined;
+  /** The credentials that were erased because an origin changed. Never empty. While it is set, nothing is sent. */
+  readonly missingCredentials?: readonly string[] | undefined;
+}
+
+/** The client secret is among the subscription's encrypted secrets. */
+export interface WebhookOAuth {
+  readonly tokenUrl: string;
+  readonly clientId: string;
+  readonly scope: string;
+}
+
+/** Certificates in PEM. The client's key is among the subscription's encrypted secrets. */
+export interface WebhookTls {
+  readonly ca?: string | undefined;
+  readonly clientCertificate?: string | undefined;
 }
 
 export interface PullDestination {
@@ -53,8 +78,24 @@ export interface Subscription extends SubscriptionSpec {
   /** Incremented by every change. */
   readonly revision: number;
   readonly state: SubscriptionState;
-  /** A webhook's signing keys and header values, encrypted. */
+  /** A webhook's signing keys and credentials, encrypted. */
   readonly secrets: Uint8Array | null;
+}
+
+/** Whether two versions of a webhook have the same URL, secret or not. */
+export function isSameUrl(a: WebhookDestination, b: WebhookDestination): boolean {
+  return a.url === b.url && a.secretUrlId === b.secretUrlId;
+}
+
+/**
+ * Whether a webhook uses something that Weir 0.2 does not know. Such a webhook is stored so that a process of that
+ * version can neither send nor change it, since it would use another body or leave out a credential.
+ */
+export function needsVersion2(webhook: WebhookDestination): boolean {
+  const { format, secretUrlId, oauth, tls, missingCredentials } = webhook;
+  return (
+    format === "json" || format === "template" || Boolean(secretUrlId ?? oauth ?? tls ?? missingCredentials)
+  );
 }
 
 const [SECOND, MINUTE, HOUR] = [1_000, 60_000, 3_600_000];

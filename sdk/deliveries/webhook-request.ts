@@ -1,9 +1,16 @@
-import { encodeHttpBinary } from "../../core/cloudevents/http-binary.ts";
-import { encodeStructuredJson, STRUCTURED_JSON } from "../../core/cloudevents/structured-json.ts";
+import { timestampMs } from "@bufbuild/protobuf/wkt";
 import { parseTimestamp } from "../../core/encoding/timestamp.ts";
+import { type Result } from "../../core/reason.ts";
+import { WEBHOOK_FORMATS } from "../../core/subscriptions/subscription.ts";
+import { createEncoder } from "../../core/subscriptions/webhook-content.ts";
 import { decodeMessage } from "../cloudevents/json-event.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
-import { WebhookFormat } from "../gen/weir/v1/subscription_pb.ts";
+import { type WebhookFormat } from "../gen/weir/v1/subscription_pb.ts";
+
+// `weir listen` follows a webhook's rules with these. They are not exports of the package.
+export { classifyResponse } from "../../core/deliveries/http-outcome.ts";
+export { checkCustomHeader } from "../../core/subscriptions/custom-headers.ts";
+export { checkSigningSecret } from "../../core/subscriptions/signing-secret.ts";
 
 /** The content of a webhook request, before it is signed. */
 export interface WebhookRequest {
@@ -11,15 +18,37 @@ export interface WebhookRequest {
   readonly body: Uint8Array;
 }
 
-/** Encodes a stored event as Weir does for a webhook, with the producer's exact payload bytes and time. */
-export function encodeWebhook({ cloudEvent, timeText }: Event, format: WebhookFormat): WebhookRequest {
-  const event = { ...decodeMessage(cloudEvent!), time: parseTimestamp(timeText) };
-  if (format === WebhookFormat.BINARY) {
-    const { headers, body } = encodeHttpBinary(event);
+/**
+ * Encodes a stored event as Weir does for a webhook, with the producer's exact payload bytes and time.
+ *
+ * Throws a TypeError if the template is invalid or its output is too large.
+ *
+ * @param template for WebhookFormat.TEMPLATE.
+ */
+export function encodeWebhook(event: Event, format: WebhookFormat, template?: string): WebhookRequest {
+  return createWebhookEncoder(format, template)(event);
+}
+
+/** Like {@link encodeWebhook}, but checks the template once and at once. */
+export function createWebhookEncoder(
+  format: WebhookFormat,
+  template?: string,
+): (event: Event) => WebhookRequest {
+  const encode = valueOf(createEncoder({ format: WEBHOOK_FORMATS[format - 1] ?? "structured", template }));
+  return ({ cloudEvent, timeText, receiveTime, position, principal }) => {
+    const { headers, body } = valueOf(
+      encode({
+        event: { ...decodeMessage(cloudEvent!), time: parseTimestamp(timeText) },
+        principal,
+        ...(receiveTime && { acceptTime: timestampMs(receiveTime) }),
+        ...(position && { position }),
+      }),
+    );
     return { headers: Object.fromEntries(headers), body };
-  }
-  return {
-    headers: { "content-type": STRUCTURED_JSON },
-    body: encodeStructuredJson(format === WebhookFormat.THIN ? { ...event, data: undefined } : event),
   };
+}
+
+function valueOf<T>(result: Result<T>): T {
+  if (result.ok) return result.value;
+  throw new TypeError(result.violations.map(({ description }) => description).join(" "));
 }

@@ -1,0 +1,74 @@
+import { isJsonValue, readJsonArray, readJsonObject } from "../encoding/json.ts";
+import { decodeUtf8 } from "../encoding/utf8.ts";
+import { type CloudEvent, type StoredEvent } from "../event.ts";
+import { type Field, type Segment } from "../filter/tree.ts";
+import { declaredForm } from "../search/searchable.ts";
+import { SEVERITY_NAMES, severityOf } from "../search/severity.ts";
+import { tagsOf } from "../search/tags.ts";
+
+/** An event to send to a webhook. A test event or an example was never stored, so it has only `event`. */
+export type OutgoingEvent = Pick<StoredEvent, "event"> & Partial<StoredEvent>;
+
+/** A value in a payload, as the producer wrote it. Its children are read when a path first leads through it. */
+interface Node {
+  readonly json: string;
+  children?: ReadonlyMap<Segment, Node>;
+}
+
+/** Returns a function that gives a field of the event as JSON text: "null" if the event does not have it. */
+export function readFields({
+  event,
+  acceptTime,
+  position,
+  principal,
+}: OutgoingEvent): (field: Field) => string {
+  let payload: Node | undefined;
+  return (field) => {
+    switch (field.kind) {
+      case "string":
+        return toJson(field.name === "principal" ? principal || undefined : event[field.name]);
+      case "extension":
+        return toJson(event.extensions.get(field.name));
+      case "time":
+        if (field.name === "time") return toJson(event.time?.text);
+        return toJson(acceptTime === undefined ? undefined : new Date(acceptTime));
+      case "severity":
+        return toJson(SEVERITY_NAMES[Math.ceil((severityOf(event) ?? 0) / 4) - 1]);
+      case "tags":
+        return toJson(tagsOf(event));
+      case "position":
+        return String(position?.[field.name] ?? null);
+      case "data":
+        payload ??= { json: payloadJson(event) };
+        return field.path.reduce<Node | undefined>(childOf, payload)?.json ?? "null";
+    }
+  };
+}
+
+function toJson(value: unknown): string {
+  return JSON.stringify(value ?? null);
+}
+
+function payloadJson(event: CloudEvent): string {
+  const form = declaredForm(event);
+  const text = form === undefined ? undefined : decodeUtf8(event.data!.bytes);
+  if (text === undefined || form === "text") return toJson(text);
+  const trimmed = text.trim();
+  return isJsonValue(trimmed) ? trimmed : "null";
+}
+
+function childOf(node: Node | undefined, segment: Segment): Node | undefined {
+  if (node === undefined) return undefined;
+  node.children ??= childrenOf(node.json);
+  return node.children.get(segment);
+}
+
+/** Of members with the same name the last one counts, as in a filter. */
+function childrenOf(json: string): ReadonlyMap<Segment, Node> {
+  const items = json.startsWith("[") ? readJsonArray(json) : readJsonObject(json);
+  const children = new Map<Segment, Node>();
+  if (!items.ok) return children;
+  for (const [index, item] of items.value.entries())
+    children.set("name" in item ? (item.name as string) : index, { json: json.slice(item.start, item.end) });
+  return children;
+}
