@@ -90,6 +90,11 @@ export function hostOf(url: URL): string {
   return url.hostname.replace(/^\[(.*)\]$/, "$1");
 }
 
+/** The scheme, host and port of a URL, or "" if it is not one. */
+export function originOf(url: string): string {
+  return URL.parse(url)?.origin ?? "";
+}
+
 function isIn(address: Address, networks: readonly Network[]): boolean {
   return networks.some((network) => network[0].kind() === address.kind() && address.match(network));
 }

@@ -1,12 +1,12 @@
-import { encodeHttpBinary } from "#core/cloudevents/http-binary.ts";
-import { encodeStructuredJson, STRUCTURED_JSON } from "#core/cloudevents/structured-json.ts";
 import { type Attempt } from "#core/deliveries/delivery.ts";
 import { classifyResponse } from "#core/deliveries/http-outcome.ts";
-import { type AcceptedEvent, type CloudEvent } from "#core/event.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
+import { createEncoder } from "#core/subscriptions/webhook-content.ts";
 
 import { type HttpClient } from "./http-client.ts";
 import { type WebhookSecrets } from "./keyring.ts";
+import { requesterFor } from "./requester.ts";
 import { createSigner } from "./signing.ts";
 
 export interface EndpointOptions {
@@ -31,11 +31,8 @@ export interface Sending {
   abort(error: string): void;
 }
 
-/** Signs an event and posts it, once. */
-export type Endpoint = (
-  webhookId: string,
-  event: Pick<AcceptedEvent, "event"> & Partial<Pick<AcceptedEvent, "traceParent">>,
-) => Sending;
+/** Signs an event and posts it, as one attempt. */
+export type Endpoint = (webhookId: string, event: OutgoingEvent) => Sending;
 
 export function createEndpoint({
   client,
@@ -44,22 +41,21 @@ export function createEndpoint({
   retryStatuses,
   origin,
 }: EndpointOptions): Endpoint {
-  const { url, timeoutMs, format, handshake } = destination;
+  const encoder = createEncoder(destination);
+  const request = requesterFor(client, destination, secrets);
   const keys = secrets.keys.map(({ secret, expiresAt = Infinity }) => ({
     sign: createSigner(secret),
     expiresAt,
   }));
-  const fixedHeaders = Object.entries({
-    "user-agent": "Weir",
-    ...(handshake && { "webhook-request-origin": origin }),
-    ...secrets.headers,
-  }).flat();
 
-  return (id, { event, traceParent }) => {
+  return (id, event) => {
     const now = Date.now();
     const started = performance.now();
     const timestamp = Math.floor(now / 1_000);
-    const { headers, body } = encode(event, format);
+    const content = encoder.ok ? encoder.value(event) : encoder;
+    if (!content.ok) return notSent(now, content.violations[0].description);
+    const { body } = content.value;
+    const headers = content.value.headers.flat();
     const signatures = keys
       .filter(({ expiresAt }) => expiresAt > now)
       .map(({ sign }) => sign(id, timestamp, body));
@@ -71,15 +67,15 @@ export function createEndpoint({
       "webhook-signature",
       signatures.join(" "),
     );
-    if (traceParent !== undefined) headers.push("traceparent", traceParent);
-    headers.push(...fixedHeaders);
+    if (event.traceParent !== undefined) headers.push("traceparent", event.traceParent);
+    if (destination.handshake) headers.push("webhook-request-origin", origin);
 
-    const { result, abort } = client.request({ method: "POST", url, headers, body, timeoutMs });
+    const { result, abort } = request({ method: "POST", headers, body });
     const sent = result.then(({ status, headers: responseHeaders, preview, error }): Sent => {
-      const retryAfter = [responseHeaders?.["retry-after"]].flat()[0];
+      const retryAfter = responseHeaders?.["retry-after"];
       const { outcome, retryAfterMs } = classifyResponse({ status, retryAfter }, retryStatuses, Date.now());
       const isRedirect = status !== undefined && status >= 300 && status < 400;
-      const location = isRedirect ? [responseHeaders?.["location"]].flat()[0] : undefined;
+      const location = isRedirect ? responseHeaders?.location : undefined;
       const [time, durationMs] = [BigInt(now) * 1_000n, performance.now() - started];
       return {
         attempt: { time, durationMs, outcome, httpStatus: status, responsePreview: preview, location, error },
@@ -90,16 +86,8 @@ export function createEndpoint({
   };
 }
 
-function encode(
-  event: CloudEvent,
-  format: WebhookDestination["format"],
-): { headers: string[]; body: Uint8Array } {
-  if (format === "binary") {
-    const { headers, body } = encodeHttpBinary(event);
-    return { headers: headers.flat(), body };
-  }
-  return {
-    headers: ["content-type", STRUCTURED_JSON],
-    body: encodeStructuredJson(format === "thin" ? { ...event, data: undefined } : event),
-  };
+/** The event cannot be encoded, and a retry would not change that. */
+function notSent(now: number, error: string): Sending {
+  const attempt = { time: BigInt(now) * 1_000n, durationMs: 0, outcome: "REJECTED", error } as const;
+  return { sent: Promise.resolve({ attempt }), abort: () => {} };
 }

@@ -1,28 +1,13 @@
-import { type HttpClient } from "./http-client.ts";
+import { type Requester } from "./requester.ts";
 
 /** The endpoint's reply to the handshake. */
 export type Consent =
   | { readonly isGranted: true; readonly allowedPerMinute: number | undefined }
   | { readonly isGranted: false; readonly reason: string };
 
-export interface HandshakeRequest {
-  readonly url: string;
-  readonly origin: string;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly timeoutMs: number;
-}
-
 /** Asks an endpoint for consent, as in section 4 of the CloudEvents webhook specification. A status alone is not consent. */
-export async function requestConsent(
-  client: HttpClient,
-  { url, origin, headers: custom, timeoutMs }: HandshakeRequest,
-): Promise<Consent> {
-  const headers = Object.entries({
-    "user-agent": "Weir",
-    ...custom,
-    "webhook-request-origin": origin,
-  }).flat();
-  const response = await client.request({ method: "OPTIONS", url, headers, timeoutMs }).result;
+export async function requestConsent(request: Requester, origin: string): Promise<Consent> {
+  const response = await request({ method: "OPTIONS", headers: ["webhook-request-origin", origin] }).result;
   if (response.error !== undefined) return { isGranted: false, reason: response.error };
   const header = (name: string): string | undefined =>
     response.headers?.[name]?.toString().trim().toLowerCase();

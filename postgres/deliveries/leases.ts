@@ -7,6 +7,7 @@ import { type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { deliveryWorkers } from "../schema/tables/deliveries.ts";
+import { toDestination } from "../subscriptions/destination.ts";
 import { micros, type QueuePosition } from "./position.ts";
 
 // A worker leases a whole webhook subscription, so its in-flight count, rate and circuit are local to that worker. These
@@ -36,7 +37,8 @@ export function leaseParameters(leases: readonly QueueLease[]): [number[], bigin
   return [leases.map(({ id }) => id), leases.map(({ epoch }) => epoch)];
 }
 
-const IS_ACTIVE_WEBHOOK = `deleted_at is null and state = 'ACTIVE' and destination ->> 'kind' <> 'pull'`;
+const IS_ACTIVE_WEBHOOK = `deleted_at is null and state = 'ACTIVE' and destination ->> 'kind' <> 'pull'
+  and destination -> 'missingCredentials' is null`;
 
 // $1 is the worker, $2 the length of a lease, and $3 the worker's time, by which holds are measured. A lease that
 // outlasts a fresh one was written before the clock went back, so it counts as expired.
@@ -160,7 +162,11 @@ export async function reloadQueues(
 }
 
 function toState({ circuit, lane, ...subscription }: StateRow): DispatchState {
-  return { subscription, circuit, lane };
+  return {
+    subscription: { ...subscription, destination: toDestination(subscription.destination) },
+    circuit,
+    lane,
+  };
 }
 
 const RENEW = `

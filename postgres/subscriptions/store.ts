@@ -1,4 +1,4 @@
-import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { isSameUrl, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
 
 import { and, count, eq, isNull, type PgUpdateSetSource, sql } from "../db/drizzle.ts";
 import { orm } from "../db/orm.ts";
@@ -79,7 +79,11 @@ export async function updateSubscription(
 ): Promise<SubscriptionRow> {
   const { destination, filter } = locked.subscription;
   const next = values.destination ?? destination;
-  if (destination.kind === "webhook" && next.kind === "webhook" && destination.url !== next.url)
+  if (
+    destination.kind === "webhook" &&
+    next.kind === "webhook" &&
+    (!isSameUrl(destination, next) || destination.missingCredentials !== undefined)
+  )
     await resetHealth(locked);
   if (values.filter !== undefined && values.filter !== filter) await changeList(locked.tx);
   return write(locked, values);

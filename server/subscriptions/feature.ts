@@ -2,6 +2,7 @@ import { SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { createWebhooks } from "#webhooks/index.ts";
 import { type ServerContext } from "../context.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
+import { createSampleFinder } from "./sample-events.ts";
 import { createSubscriptionService } from "./service.ts";
 import { createWebhookSetup } from "./webhook-setup.ts";
 
@@ -11,6 +12,7 @@ export function subscriptionsFeature({
   resources,
   adminDatabase,
   adminLimiter,
+  storeOn,
 }: ServerContext): FeatureParts {
   const webhooks = resources.use(createWebhooks(config.webhooks));
   const service = createSubscriptionService({
@@ -18,6 +20,7 @@ export function subscriptionsFeature({
     withPermit: adminLimiter,
     policy: webhooks.policy,
     setup: createWebhookSetup(webhooks),
+    findSample: createSampleFinder(adminDatabase, storeOn(adminDatabase), adminLimiter),
   });
   return { rpcServices: [rpcService(SubscriptionService, ["postgresql"], service)] };
 }

@@ -19,9 +19,11 @@ const FORMATS: Readonly<Record<WebhookDestination["format"], WebhookFormat>> = {
   structured: WebhookFormat.STRUCTURED,
   binary: WebhookFormat.BINARY,
   thin: WebhookFormat.THIN,
+  json: WebhookFormat.JSON,
+  template: WebhookFormat.TEMPLATE,
 };
 
-/** The fields of a subscription that a user writes. Header values are left empty. */
+/** The fields of a subscription that a user writes. Credentials are left empty. */
 export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription {
   const { description, filter, ordered, retry, destination } = spec;
   return create(SubscriptionSchema, {
@@ -49,6 +51,14 @@ export function toSpecMessage(id: string, spec: SubscriptionSpec): Subscription 
               maxInFlight: destination.maxInFlight,
               maxPerSecond: destination.maxPerSecond ?? 0,
               handshake: destination.handshake,
+              template: destination.template ?? "",
+              secretUrl: destination.secretUrlId !== undefined,
+              oauth: destination.oauth,
+              tls: destination.tls && {
+                ca: destination.tls.ca ?? "",
+                clientCertificate: destination.tls.clientCertificate ?? "",
+              },
+              missingCredentials: [...(destination.missingCredentials ?? [])],
             },
           },
   });

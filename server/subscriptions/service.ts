@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { formatSubscriptionName, isSubscriptionId, parseSubscriptionName } from "#core/subscriptions/name.ts";
-import { type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import { createViolationCollector } from "#core/violations.ts";
 import {
   type Subscription,
@@ -20,7 +20,8 @@ import {
   resumeSubscription,
   updateSubscription,
 } from "#postgres/subscriptions/store.ts";
-import { type AddressPolicy } from "#webhooks/address-policy.ts";
+import { type AddressPolicy, originOf } from "#webhooks/address-policy.ts";
+import { auditKey } from "../audit/interceptor.ts";
 import { requireScope } from "../auth/auth.ts";
 import { toAttemptMessage } from "../deliveries/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
@@ -30,8 +31,10 @@ import { fromMillis } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/page-size.ts";
 import { found } from "./errors.ts";
 import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
+import { createPreviewWebhook } from "./preview.ts";
+import { type FindSample } from "./sample-events.ts";
 import { applyUpdateMask } from "./update-mask.ts";
-import { readSpec } from "./validation.ts";
+import { checkSecret, type ReadSubscription, readSubscription } from "./validation.ts";
 import { type Prepared, type PrepareRequest, type WebhookSetup } from "./webhook-setup.ts";
 
 export interface SubscriptionServiceOptions {
@@ -39,6 +42,7 @@ export interface SubscriptionServiceOptions {
   readonly withPermit: AdminLimiter;
   readonly policy: AddressPolicy;
   readonly setup: WebhookSetup;
+  readonly findSample: FindSample;
 }
 
 const DAY_MS = 86_400_000;
@@ -49,7 +53,7 @@ const UPDATE_TRIES = 5;
 export function createSubscriptionService(
   options: SubscriptionServiceOptions,
 ): ServiceImpl<typeof SubscriptionService> {
-  const { database, withPermit, policy, setup } = options;
+  const { database, withPermit, policy, setup, findSample } = options;
 
   const find = async (id: string, { signal }: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(signal, () => findSubscription(database, id, signal)), id);
@@ -65,18 +69,18 @@ export function createSubscriptionService(
     });
 
   async function prepare(
-    { destination }: SubscriptionSpec,
-    message: Subscription,
-    request: Omit<PrepareRequest, "destination" | "headers">,
-    { signal }: HandlerContext,
+    { spec, webhook }: ReadSubscription,
+    request: Omit<PrepareRequest, "webhook">,
+    context: HandlerContext,
   ): Promise<Prepared> {
-    if (destination.kind === "pull") return { destination, secrets: null, secret: "" };
-    return setup.prepare({ ...request, destination, headers: headersIn(message) }, signal);
+    if (webhook === undefined) return { destination: spec.destination, secrets: null, secret: "" };
+    auditOrigins(context, webhook.destination, request.before?.destination);
+    return setup.prepare({ ...request, webhook }, context.signal);
   }
 
   return {
     async createSubscription(
-      { subscriptionId: id, subscription = create(SubscriptionSchema), validateOnly },
+      { subscriptionId: id, subscription = create(SubscriptionSchema), validateOnly, secret: given },
       context,
     ) {
       requireScope(context, "events.read");
@@ -86,13 +90,14 @@ export function createSubscriptionService(
           "Use 1 to 63 lower-case letters, digits and hyphens, with no hyphen at either end.";
         violations.add("subscription_id", "INVALID_NAME", description);
       }
-      const spec = readSpec(subscription, policy, violations);
+      const read = readSubscription(subscription, policy, violations);
+      const { spec } = read;
+      checkSecret(given, spec, violations);
       valueOf(violations.result(() => spec));
       if (await withPermit(context.signal, () => findSubscription(database, id))) throw alreadyExists(id);
       const { secret, ...stored } = await prepare(
-        spec,
-        subscription,
-        { id, skipHandshake: validateOnly },
+        read,
+        { id, secret: given, skipHandshake: validateOnly },
         context,
       );
       if (validateOnly) return { subscription: toSpecMessage(id, spec) };
@@ -136,16 +141,13 @@ export function createSubscriptionService(
           updateMask?.paths ?? [],
           violations,
         );
-        if (merged.destination.case === "webhook") {
-          const stored = new Map(Object.entries(setup.headersOf(current)));
-          const headers = Object.entries(headersIn(merged));
-          merged.destination.value.headers = Object.fromEntries(
-            headers.map(([name, value]) => [name, value || (stored.get(name.toLowerCase()) ?? "")]),
-          );
-        }
-        const spec = readSpec(merged, policy, violations, current.filter);
-        valueOf(violations.result(() => spec));
-        const { destination, secrets } = await prepare(spec, merged, { id, current }, context);
+        const before = current.destination.kind === "webhook" ? setup.open(current) : undefined;
+        const read = readSubscription(merged, policy, violations, {
+          filter: current.filter,
+          webhook: before,
+        });
+        const { spec } = valueOf(violations.result(() => read));
+        const { destination, secrets } = await prepare(read, { id, before }, context);
         const { result: isUpdated, subscription } = await change(id, context, async (locked) => {
           if (etagOf(locked.subscription) !== etagOf(current)) return false;
           await updateSubscription(locked, { ...spec, destination, secrets });
@@ -176,25 +178,28 @@ export function createSubscriptionService(
       return { subscription: (await change(idOf(name), context, resumeSubscription)).subscription };
     },
 
-    async rotateSecret({ name, overlap }, context) {
+    async rotateSecret({ name, overlap, secret: given }, context) {
       const violations = createViolationCollector();
       const overlapMs = readDuration(overlap, "overlap", { min: 0, max: 7 * DAY_MS }, violations) ?? DAY_MS;
       const id = idOf(name);
       valueOf(violations.result(() => overlapMs));
       const { result, subscription } = await change(id, context, async (locked) => {
-        const expiresAt = Date.now() + overlapMs;
-        const { secret, ...stored } = setup.rotate(locked.subscription, expiresAt);
+        checkSecret(given, locked.subscription, violations);
+        const expiresAt = valueOf(violations.result(() => Date.now() + overlapMs));
+        const { secret, ...stored } = setup.rotate(locked.subscription, given, expiresAt);
         await updateSubscription(locked, stored);
         return { secret, oldKeyExpireTime: fromMillis(expiresAt) };
       });
       return { ...result, subscription };
     },
 
-    async testSubscription({ name }, context) {
-      return {
-        attempt: toAttemptMessage(await setup.sendTest(await find(idOf(name), context), context.signal)),
-      };
+    async testSubscription({ name, ...request }, context) {
+      const subscription = await find(idOf(name), context);
+      const event = await findSample(request, name, context);
+      return { attempt: toAttemptMessage(await setup.sendTest(subscription, event, context.signal)) };
     },
+
+    previewWebhook: createPreviewWebhook(findSample),
   };
 }
 
@@ -202,8 +207,18 @@ function idOf(name: string): string {
   return valueOf(parseSubscriptionName(name));
 }
 
-function headersIn({ destination }: Subscription): Readonly<Record<string, string>> {
-  return destination.case === "webhook" ? destination.value.headers : {};
+/** The audit entry leaves out the request's URLs, which may be credentials, so this adds their origins. */
+function auditOrigins(
+  context: HandlerContext,
+  webhook: WebhookDestination,
+  before?: WebhookDestination,
+): void {
+  context.values.get(auditKey)!.outcome = {
+    origin: originOf(webhook.url),
+    previousOrigin: before && originOf(before.url),
+    tokenOrigin: webhook.oauth && originOf(webhook.oauth.tokenUrl),
+    missingCredentials: webhook.missingCredentials,
+  };
 }
 
 function tokenAfter(id: string): string {

@@ -18,6 +18,15 @@ const WRITABLE: readonly string[] = [
   "webhook.max_in_flight",
   "webhook.max_per_second",
   "webhook.handshake",
+  "webhook.template",
+  "webhook.secret_url",
+  "webhook.oauth.token_url",
+  "webhook.oauth.client_id",
+  "webhook.oauth.client_secret",
+  "webhook.oauth.scope",
+  "webhook.tls.ca",
+  "webhook.tls.client_certificate",
+  "webhook.tls.client_key",
   "pull.lease",
   "pull.coalesce",
 ];
@@ -53,9 +62,9 @@ export function applyUpdateMask(
   if (changes.destination.case === otherKind || mask.some((given) => given.split(".")[0] === otherKind))
     immutable(otherKind);
 
-  const merged = clone(SubscriptionSchema, current);
+  const [wanted, merged] = [clone(SubscriptionSchema, changes), clone(SubscriptionSchema, current)];
   for (const path of WRITABLE.filter((each) => !each.startsWith(otherKind))) {
-    const [source, field] = locate(changes, path);
+    const [source, field] = locate(wanted, path);
     const isSet = source.isSet(field);
     if (mask.length === 0 ? !isSet : !mask.some((given) => covers(given, path))) continue;
     // An unspecified signature means "as it is", because it cannot change anyway.
@@ -69,15 +78,20 @@ export function applyUpdateMask(
   return merged;
 }
 
-/** The message that holds the last field of a path, and that field. */
+/** The message that holds the last field of a path, and that field. Adds the messages on the way that are not set. */
 function locate(
   subscription: Subscription,
   path: string,
 ): [ReflectMessage, ReflectMessage["fields"][number]] {
-  const root = reflect(SubscriptionSchema, subscription);
-  const fieldOf = (message: ReflectMessage, name: string | undefined) =>
+  const fieldOf = (message: ReflectMessage, name: string) =>
     message.fields.find((field) => field.name === name)!;
-  const [first, second] = path.split(".");
-  const holder = second === undefined ? root : (root.get(fieldOf(root, first)) as ReflectMessage);
-  return [holder, fieldOf(holder, second ?? first)];
+  const names = path.split(".");
+  let holder = reflect(SubscriptionSchema, subscription);
+  for (const name of names.slice(0, -1)) {
+    const field = fieldOf(holder, name);
+    const inner = holder.get(field) as ReflectMessage;
+    holder.set(field, inner);
+    holder = inner;
+  }
+  return [holder, fieldOf(holder, names.at(-1)!)];
 }

@@ -1,57 +1,47 @@
 import { type Filter } from "#core/filter/tree.ts";
+import { checkSigningSecret } from "#core/subscriptions/signing-secret.ts";
 import {
   DEFAULT_RETRY_DELAYS_MS,
   type PullDestination,
   type RetryPolicy,
   type SubscriptionSpec,
-  type WebhookDestination,
 } from "#core/subscriptions/subscription.ts";
 import { type ViolationCollector } from "#core/violations.ts";
 import {
   type Pull,
   type RetryPolicy as RetryMessage,
-  Signature,
   type Subscription,
-  type Webhook,
-  WebhookFormat,
 } from "#gen/weir/v1/subscription_pb.ts";
 import { type AddressPolicy } from "#webhooks/address-policy.ts";
-import { checkCustomHeader } from "#webhooks/custom-headers.ts";
 import { type DurationRange, readDuration } from "../rpc/durations.ts";
 import { readFilter } from "../rpc/filter.ts";
+import { type PlainWebhook, readWebhook } from "./webhook-validation.ts";
 
 export const LEASE_RANGE: DurationRange = { min: 1_000, max: 3_600_000 };
 export const RETRY_DELAY_RANGE: DurationRange = { min: 0, max: 24 * 3_600_000 };
-const TIMEOUT_RANGE: DurationRange = { min: 100, max: 60_000 };
 const MAX_DESCRIPTION_BYTES = 1_024;
-const MAX_HEADERS = 20;
 const MAX_RETRIES = 100;
 
-const FORMATS: Readonly<Partial<Record<number, WebhookDestination["format"]>>> = {
-  [WebhookFormat.UNSPECIFIED]: "structured",
-  [WebhookFormat.STRUCTURED]: "structured",
-  [WebhookFormat.BINARY]: "binary",
-  [WebhookFormat.THIN]: "thin",
-};
-const SIGNATURES: Readonly<Partial<Record<number, WebhookDestination["signature"]>>> = {
-  [Signature.UNSPECIFIED]: "hmac",
-  [Signature.HMAC]: "hmac",
-  [Signature.ED25519]: "ed25519",
-};
-
 type Invalid = (field: string, description: string) => void;
+
+/** A checked subscription. */
+export interface ReadSubscription {
+  readonly spec: SubscriptionSpec;
+  /** Its destination with the credentials, unless it is a pull subscription. */
+  readonly webhook: PlainWebhook | undefined;
+}
 
 /**
  * Checks a subscription message and fills in the defaults. The result is meaningful only if no violation was added.
  *
- * @param storedFilter the filter before an update. It stays valid, even if it would be rejected as a new filter.
+ * @param before the subscription before an update. Its filter stays valid, even if it would be rejected as a new one.
  */
-export function readSpec(
+export function readSubscription(
   message: Subscription,
   policy: AddressPolicy,
   violations: ViolationCollector,
-  storedFilter?: string,
-): SubscriptionSpec {
+  before?: { readonly filter: string; readonly webhook: PlainWebhook | undefined },
+): ReadSubscription {
   const invalid: Invalid = (field, description) =>
     violations.add(`subscription.${field}`, "INVALID_REQUEST", description);
   const { description, filter, ordered, retry, destination } = message;
@@ -61,18 +51,27 @@ export function readSpec(
     !description.isWellFormed()
   )
     invalid("description", `Must be text of at most ${MAX_DESCRIPTION_BYTES} bytes.`);
-  if (filter !== storedFilter) checkFilter(filter, violations);
+  if (filter !== before?.filter) checkFilter(filter, violations);
   if (destination.case === undefined) invalid("destination", 'Set either "webhook" or "pull".');
-  return {
-    description,
-    filter,
-    ordered,
-    retry: readRetry(retry, invalid, violations),
-    destination:
-      destination.case === "webhook"
-        ? readWebhook(destination.value, policy, invalid, violations)
-        : readPull(destination.value, violations),
-  };
+  const common = { description, filter, ordered, retry: readRetry(retry, invalid, violations) };
+  if (destination.case !== "webhook")
+    return { spec: { ...common, destination: readPull(destination.value, violations) }, webhook: undefined };
+  const webhook = readWebhook(destination.value, policy, violations, before?.webhook);
+  return { spec: { ...common, destination: webhook.destination }, webhook };
+}
+
+/** Checks the `secret` field of a request, which may be empty. */
+export function checkSecret(
+  secret: string,
+  { destination }: Pick<SubscriptionSpec, "destination">,
+  violations: ViolationCollector,
+): void {
+  if (secret === "") return;
+  const isHmac = destination.kind === "webhook" && destination.signature === "hmac";
+  const problem = isHmac
+    ? checkSigningSecret(secret)
+    : "Only a webhook that is signed with HMAC has a secret.";
+  if (problem !== undefined) violations.add("secret", "INVALID_REQUEST", problem);
 }
 
 function checkFilter(text: string, violations: ViolationCollector): void {
@@ -116,49 +115,6 @@ function readRetry(
     delaysMs: delays.length > 0 ? delaysMs : DEFAULT_RETRY_DELAYS_MS,
     statuses: [...new Set(retryStatuses)],
     allStatuses: retryAllStatuses,
-  };
-}
-
-function readWebhook(
-  message: Webhook,
-  policy: AddressPolicy,
-  invalid: Invalid,
-  violations: ViolationCollector,
-): WebhookDestination {
-  const { url, headers, maxInFlight, maxPerSecond, handshake } = message;
-  const urlProblem = policy.checkUrl(url);
-  if (urlProblem !== undefined) invalid("webhook.url", urlProblem);
-
-  const headerNames = Object.keys(headers);
-  if (headerNames.length > MAX_HEADERS)
-    invalid("webhook.headers", `At most ${MAX_HEADERS} headers are allowed.`);
-  if (new Set(headerNames.map((name) => name.toLowerCase())).size < headerNames.length)
-    invalid("webhook.headers", "Two header names differ only in case. Keep one.");
-  for (const [name, value] of Object.entries(headers)) {
-    const problem = checkCustomHeader(name, value);
-    // A bad name is often a whole header line, with its secret.
-    if (problem !== undefined)
-      invalid(/^[\w-]{1,40}$/.test(name) ? `webhook.headers.${name}` : "webhook.headers", problem);
-  }
-
-  const [format, signature] = [FORMATS[message.format], SIGNATURES[message.signature]];
-  if (format === undefined) invalid("webhook.format", "Must be structured, binary or thin.");
-  if (signature === undefined) invalid("webhook.signature", "Must be HMAC or Ed25519.");
-  if (maxInFlight < 0 || maxInFlight > 1_000)
-    invalid("webhook.max_in_flight", "Must be from 1 to 1,000, or 0 for 50.");
-  if (maxPerSecond < 0 || maxPerSecond > 100_000)
-    invalid("webhook.max_per_second", "Must be from 1 to 100,000, or 0 for no limit.");
-  return {
-    kind: "webhook",
-    url,
-    headerNames,
-    format: format ?? "structured",
-    signature: signature ?? "hmac",
-    timeoutMs:
-      readDuration(message.timeout, "subscription.webhook.timeout", TIMEOUT_RANGE, violations) ?? 15_000,
-    maxInFlight: maxInFlight || 50,
-    maxPerSecond: maxPerSecond || undefined,
-    handshake,
   };
 }
 

@@ -1,21 +1,21 @@
 import { randomUUID } from "node:crypto";
+import { Code } from "@connectrpc/connect";
 import { type Attempt } from "#core/deliveries/delivery.ts";
 import { retriedStatuses } from "#core/deliveries/http-outcome.ts";
-import { parseTimestamp } from "#core/encoding/timestamp.ts";
-import { type CloudEvent } from "#core/event.ts";
-import { formatSubscriptionName } from "#core/subscriptions/name.ts";
-import { SUBSCRIPTION_EVENT_PREFIX, type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import { isSameUrl, needsVersion2, type WebhookDestination } from "#core/subscriptions/subscription.ts";
+import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
 import { type SubscriptionRow } from "#postgres/deliveries/queue.ts";
 import { type SubscriptionValues } from "#postgres/subscriptions/store.ts";
 import { createEndpoint } from "#webhooks/endpoint.ts";
 import { requestConsent } from "#webhooks/handshake.ts";
 import { type Webhooks } from "#webhooks/index.ts";
 import { SecretKeyError, type WebhookSecrets } from "#webhooks/keyring.ts";
+import { requesterFor } from "#webhooks/requester.ts";
 import { generateSigningKey, webhookId } from "#webhooks/signing.ts";
 import { toConnectError } from "../rpc/errors.ts";
 import { createSemaphore } from "../semaphore.ts";
-import { Code } from "@connectrpc/connect";
 import { failedPrecondition, wrongDestination } from "./errors.ts";
+import { type PlainWebhook } from "./webhook-validation.ts";
 
 /** The stored parts of a webhook, and the secret to show once. */
 export interface Prepared extends Pick<SubscriptionValues, "destination" | "secrets"> {
@@ -23,23 +23,29 @@ export interface Prepared extends Pick<SubscriptionValues, "destination" | "secr
   readonly secret: string;
 }
 
+/** A stored webhook, decrypted. */
+export interface OpenedWebhook extends PlainWebhook {
+  readonly keys: WebhookSecrets["keys"];
+}
+
 export interface PrepareRequest {
   readonly id: string;
-  readonly destination: WebhookDestination;
-  readonly headers: Readonly<Record<string, string>>;
-  /** The subscription before an update. Its keys are kept, and so is its consent if the URL is the same. */
-  readonly current?: SubscriptionRow;
+  readonly webhook: PlainWebhook;
+  /** The webhook before an update. Its keys are kept, and so is its consent if the URL is the same. */
+  readonly before?: OpenedWebhook | undefined;
+  /** The HMAC secret of a new webhook, or "" for a random key. */
+  readonly secret?: string;
   readonly skipHandshake?: boolean;
 }
 
 /** The parts of SubscriptionService that handle secrets or contact an endpoint. */
 export interface WebhookSetup {
+  /** Throws WRONG_DESTINATION for a pull subscription. */
+  open(subscription: SubscriptionRow): OpenedWebhook;
   prepare(request: PrepareRequest, signal: AbortSignal): Promise<Prepared>;
-  /** The stored header values, by lower-case name. */
-  headersOf(subscription: SubscriptionRow): Readonly<Record<string, string>>;
-  /** Adds a new signing key. The older ones expire by `oldKeysExpireAt`, in milliseconds since 1970. */
-  rotate(subscription: SubscriptionRow, oldKeysExpireAt: number): Prepared;
-  sendTest(subscription: SubscriptionRow, signal: AbortSignal): Promise<Attempt>;
+  /** Adds a signing key: `secret`, or a random one. The older ones expire by `oldKeysExpireAt`, in milliseconds since 1970. */
+  rotate(subscription: SubscriptionRow, secret: string, oldKeysExpireAt: number): Prepared;
+  sendTest(subscription: SubscriptionRow, event: OutgoingEvent, signal: AbortSignal): Promise<Attempt>;
 }
 
 /** Every key adds a signature to each request. */
@@ -56,73 +62,74 @@ export function createWebhookSetup({ client, keyring, origin }: Webhooks): Webho
     throw toConnectError({ code: Code.Unavailable, reason: "ADMIN_CAPACITY", message, retryAfterMs: 1_000 });
   }
 
-  function open({ id, destination, secrets }: SubscriptionRow): {
-    destination: WebhookDestination;
-    secrets: WebhookSecrets;
-  } {
+  function open({ id, destination, secrets }: SubscriptionRow): OpenedWebhook {
     if (destination.kind !== "webhook") throw wrongDestination(id, "webhook");
-    return { destination, secrets: withKeyring(() => keyring.decrypt(secrets!, id)) };
+    const { keys, ...credentials } = withKeyring(() => keyring.decrypt(secrets!, id));
+    return { destination, credentials, keys };
   }
 
-  function seal(
-    id: string,
-    destination: WebhookDestination,
-    secrets: WebhookSecrets,
-  ): Omit<Prepared, "secret"> {
-    return { destination, secrets: withKeyring(() => keyring.encrypt(secrets, id)) };
+  function seal(id: string, { destination, credentials, keys }: OpenedWebhook): Prepared {
+    const secrets = { ...credentials, keys, isVersion2: needsVersion2(destination) };
+    return { destination, secrets: withKeyring(() => keyring.encrypt(secrets, id)), secret: "" };
   }
 
   function withNewKey(
     id: string,
-    destination: WebhookDestination,
-    { keys, headers }: WebhookSecrets,
+    { destination, credentials, keys }: OpenedWebhook,
+    given: string,
   ): Prepared {
-    const { secret, publicKey } = generateSigningKey(destination.signature);
-    const sealed = seal(id, { ...destination, publicKey }, { headers, keys: [{ secret }, ...keys] });
+    const { secret, publicKey } =
+      given === "" ? generateSigningKey(destination.signature) : { secret: given };
+    const others = keys.filter((key) => key.secret !== secret);
+    const sealed = seal(id, {
+      destination: { ...destination, publicKey },
+      credentials,
+      keys: [{ secret }, ...others],
+    });
     return { ...sealed, secret: publicKey === undefined ? secret : "" };
   }
 
+  /** Returns the rate that the endpoint grants. */
+  async function consentOf(
+    { webhook: { destination, credentials }, before }: PrepareRequest,
+    signal: AbortSignal,
+  ): Promise<number | undefined> {
+    if (before && hasHandshake(before.destination) && isSameUrl(before.destination, destination))
+      return before.destination.allowedPerMinute;
+    const request = requesterFor(client, destination, credentials);
+    const consent = await limited(signal, () => requestConsent(request, origin));
+    if (consent.isGranted) return consent.allowedPerMinute;
+    throw failedPrecondition(
+      "HANDSHAKE_FAILED",
+      `The endpoint did not consent to the webhook handshake. ${consent.reason}`,
+    );
+  }
+
   return {
-    async prepare({ id, destination, current, skipHandshake, ...request }, signal) {
-      const headers = Object.fromEntries(
-        Object.entries(request.headers).map(([name, value]) => [name.toLowerCase(), value]),
-      );
-      const before = current && open(current);
+    open,
+
+    async prepare(request, signal) {
+      const { id, webhook, before, secret = "", skipHandshake = false } = request;
       const prepared =
         before === undefined
-          ? withNewKey(id, destination, { keys: [], headers })
-          : {
-              ...seal(
-                id,
-                { ...destination, publicKey: before.destination.publicKey },
-                { ...before.secrets, headers },
-              ),
-              secret: "",
-            };
-      if (!destination.handshake || skipHandshake === true) return prepared;
-
-      const consent =
-        before?.destination.handshake && before.destination.url === destination.url
-          ? ({ isGranted: true, allowedPerMinute: before.destination.allowedPerMinute } as const)
-          : await limited(signal, () => requestConsent(client, { ...destination, origin, headers }));
-      if (!consent.isGranted)
-        throw failedPrecondition(
-          "HANDSHAKE_FAILED",
-          `The endpoint did not consent to the webhook handshake. ${consent.reason}`,
-        );
-      const { allowedPerMinute } = consent;
+          ? withNewKey(id, { ...webhook, keys: [] }, secret)
+          : seal(id, {
+              destination: { ...webhook.destination, publicKey: before.destination.publicKey },
+              credentials: webhook.credentials,
+              keys: before.keys,
+            });
+      if (skipHandshake || !hasHandshake(webhook.destination)) return prepared;
+      const allowedPerMinute = await consentOf(request, signal);
       return {
         ...prepared,
         destination: { ...(prepared.destination as WebhookDestination), allowedPerMinute },
       };
     },
 
-    headersOf: (subscription) => open(subscription).secrets.headers,
-
-    rotate(subscription, oldKeysExpireAt) {
-      const { destination, secrets } = open(subscription);
+    rotate(subscription, given, oldKeysExpireAt) {
+      const webhook = open(subscription);
       const now = Date.now();
-      const keys = secrets.keys
+      const keys = webhook.keys
         .map(({ secret, expiresAt = Infinity }) => ({
           secret,
           expiresAt: Math.min(expiresAt, oldKeysExpireAt),
@@ -133,22 +140,34 @@ export function createWebhookSetup({ client, keyring, origin }: Webhooks): Webho
           "TOO_MANY_SECRETS",
           `${MAX_SIGNING_KEYS} keys are already signing. Wait for one to expire, or rotate with an overlap of 0.`,
         );
-      return withNewKey(subscription.id, destination, { ...secrets, keys });
+      return withNewKey(subscription.id, { ...webhook, keys }, given);
     },
 
-    async sendTest(subscription, signal) {
+    async sendTest(subscription, event, signal) {
+      const { destination, credentials, keys } = open(subscription);
+      if (destination.missingCredentials !== undefined)
+        throw failedPrecondition(
+          "CREDENTIALS_MISSING",
+          `The webhook's origin changed. Enter these credentials again, or remove them: ${destination.missingCredentials.join(", ")}.`,
+        );
       const post = createEndpoint({
-        ...open(subscription),
+        destination,
+        secrets: { ...credentials, keys },
         client,
         origin,
         retryStatuses: retriedStatuses(subscription.retry),
       });
-      const event = testEvent(subscription.id);
-      const id = webhookId(subscription.uid, event.source, event.id, 0n);
-      const { attempt } = await limited(signal, () => post(id, { event }).sent);
+      // Not the id of the event's delivery, which a receiver would skip as a repeat, now or when it arrives.
+      const id = webhookId(subscription.uid, "", randomUUID(), 0n);
+      const { attempt } = await limited(signal, () => post(id, event).sent);
       return { ...attempt, probe: false };
     },
   };
+}
+
+/** An endpoint may need credentials to consent, so the handshake waits for the update that enters them. */
+function hasHandshake({ handshake, missingCredentials }: WebhookDestination): boolean {
+  return handshake && missingCredentials === undefined;
 }
 
 function withKeyring<T>(work: () => T): T {
@@ -157,19 +176,4 @@ function withKeyring<T>(work: () => T): T {
   } catch (error) {
     throw error instanceof SecretKeyError ? failedPrecondition("SECRET_KEY_MISSING", error.message) : error;
   }
-}
-
-function testEvent(subscriptionId: string): CloudEvent {
-  const subject = formatSubscriptionName(subscriptionId);
-  return {
-    id: randomUUID(),
-    source: "/weir",
-    type: `${SUBSCRIPTION_EVENT_PREFIX}test`,
-    subject,
-    time: parseTimestamp(new Date().toISOString()),
-    datacontenttype: "application/json",
-    dataschema: undefined,
-    extensions: new Map(),
-    data: { bytes: Buffer.from(JSON.stringify({ subscription: subject })), protoType: undefined },
-  };
 }

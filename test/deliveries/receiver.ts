@@ -36,7 +36,7 @@ export async function startReceiver(respond: Respond = () => 200): Promise<Recei
     void buffer(request)
       .then(async (body) => {
         const { method = "", url: path = "", headers } = request;
-        const eventId = String(headers["ce-id"] ?? (body.length > 0 ? JSON.parse(String(body)).id : ""));
+        const eventId = String(headers["ce-id"] ?? (body.at(0) === 0x7b ? JSON.parse(String(body)).id : ""));
         const received = { method, path, headers, body, eventId };
         requests.push(received);
         const status = await receiver.respond(received, response);

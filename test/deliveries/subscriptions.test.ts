@@ -123,7 +123,7 @@ describe("creating a subscription", () => {
       filter: "time > now-1h",
       retry: { delays: [millis(-1_000)], retryStatuses: [410] },
       ...webhook({
-        url: "https://10.0.0.1/",
+        url: "https://[::1]/",
         headers: { Host: "a", "X-A": "b\r\nc" },
         timeout: millis(61_000),
         maxInFlight: -1,
@@ -180,22 +180,21 @@ describe("creating a subscription", () => {
 });
 
 describe("updating a subscription", () => {
-  it("sends the next attempt to the new URL, with the header values that were left empty", async () => {
-    await using broken = await startReceiver(() => 500);
-    await using working = await startReceiver();
+  it("sends the next attempt to the new path, with the header values that were left empty", async () => {
+    await using receiver = await startReceiver(({ path }) => (path === "/hook" ? 500 : 200));
     const hook = await fixture.webhook(
-      { url: broken.url, headers: { "X-Key": "kept" } },
+      { url: receiver.url, headers: { "X-Key": "kept" } },
       { retry: { delays: [millis(3_600_000)] } },
     );
     await hook.publish("a");
     const { name } = await hook.until("a", "RETRYING");
 
     const subscription = (await api().getSubscription({ name: hook.name })).subscription!;
-    Object.assign(subscription.destination.value!, { url: working.url });
+    Object.assign(subscription.destination.value!, { url: `${receiver.url}/v2` });
     await api().updateSubscription({ subscription, updateMask: { paths: ["*"] } });
     await fixture.clients.deliveries.retryDelivery({ name });
     await hook.until("a", "DELIVERED");
-    expect(working.requests).toMatchObject([{ headers: { "x-key": "kept" } }]);
+    expect(receiver.requests[1]).toMatchObject({ path: "/hook/v2", headers: { "x-key": "kept" } });
     expect(await errorOf(api().updateSubscription({ subscription }))).toMatchObject({
       reason: "ETAG_MISMATCH",
     });

@@ -17,6 +17,7 @@ import {
 } from "../../db/drizzle.ts";
 import { bytea, int8, timestampMicros } from "../../db/columns.ts";
 import { leaseColumns } from "../../db/lease.ts";
+import { destinationColumn } from "../../subscriptions/destination.ts";
 
 // migrations/0038_subscriptions.sql describes the columns.
 
@@ -35,7 +36,7 @@ export const subscriptions = schema.table("subscription", {
   filter: text().notNull(),
   ordered: boolean().notNull(),
   retry: jsonb().$type<SubscriptionSpec["retry"]>().notNull(),
-  destination: jsonb().$type<SubscriptionSpec["destination"]>().notNull(),
+  destination: destinationColumn().notNull(),
   secrets: bytea(),
   state: text().$type<SubscriptionState>().notNull().default("ACTIVE"),
   disabledReason: text("disabled_reason"),

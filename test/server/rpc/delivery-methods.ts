@@ -54,6 +54,10 @@ export const DELIVERY_METHODS: Readonly<Record<string, MethodCase>> = {
     { secret: expect.stringMatching(/^whsec_/) as string },
   ],
   "weir.v1.SubscriptionService/TestSubscription": [{ name: HOOK }, { attempt: { httpStatus: 200 } }],
+  "weir.v1.SubscriptionService/PreviewWebhook": [
+    { webhook: { format: "WEBHOOK_FORMAT_TEMPLATE", template: '"${type}"' } },
+    { body: '"weir.subscription.test"' },
+  ],
   "weir.v1.DeliveryService/ListDeliveries": [
     { parent: "subscriptions/-" },
     { deliveries: [{ name: DELIVERY }] },

@@ -1,0 +1,22 @@
+import { needsVersion2, type SubscriptionSpec } from "#core/subscriptions/subscription.ts";
+
+import { customType } from "../db/drizzle.ts";
+
+type Destination = SubscriptionSpec["destination"];
+
+/** Weir 0.2 takes only the kind "webhook" for a webhook, so it leaves those of this kind alone. */
+const VERSION_2 = "webhook-v2";
+
+/** Converts the parsed JSON of the column `delivery.subscription.destination`. */
+export function toDestination(json: unknown): Destination {
+  const stored = json as { readonly kind: string };
+  return (stored.kind === VERSION_2 ? { ...stored, kind: "webhook" } : stored) as Destination;
+}
+
+/** The type of that column. In SQL, a webhook is a destination whose kind is not 'pull'. */
+export const destinationColumn = customType<{ data: Destination; driverData: unknown }>({
+  dataType: () => "jsonb",
+  toDriver: (value) =>
+    JSON.stringify(value.kind === "webhook" && needsVersion2(value) ? { ...value, kind: VERSION_2 } : value),
+  fromDriver: toDestination,
+});

@@ -1,0 +1,39 @@
+import { create } from "@bufbuild/protobuf";
+import { type ServiceImpl } from "@connectrpc/connect";
+import { formatSubscriptionName } from "#core/subscriptions/name.ts";
+import { createEncoder } from "#core/subscriptions/webhook-content.ts";
+import { createViolationCollector } from "#core/violations.ts";
+import { type SubscriptionService, WebhookSchema } from "#gen/weir/v1/subscription_pb.ts";
+import { USER_AGENT } from "#webhooks/http-client.ts";
+import { valueOf } from "../rpc/errors.ts";
+import { type FindSample } from "./sample-events.ts";
+import { checkWith, readFormat } from "./webhook-validation.ts";
+
+const SIGNATURE_HEADERS = ["webhook-id", "webhook-timestamp", "webhook-signature"];
+
+/** Implements PreviewWebhook. */
+export function createPreviewWebhook(
+  findSample: FindSample,
+): ServiceImpl<typeof SubscriptionService>["previewWebhook"] {
+  return async ({ webhook = create(WebhookSchema), ...request }, context) => {
+    const violations = createViolationCollector();
+    const format = readFormat(webhook, checkWith(violations, "webhook"));
+    const encode = valueOf(createEncoder(valueOf(violations.result(() => format))));
+    const sample = await findSample(request, formatSubscriptionName("example"), context);
+    const { headers, body } = valueOf(encode(sample));
+    const hidden = [
+      ...SIGNATURE_HEADERS,
+      ...Object.keys(webhook.headers),
+      ...(webhook.oauth?.tokenUrl ? ["authorization"] : []),
+    ];
+    return {
+      headers: {
+        ...Object.fromEntries(headers),
+        "user-agent": USER_AGENT,
+        ...(sample.traceParent !== undefined && { traceparent: sample.traceParent }),
+        ...Object.fromEntries(hidden.map((name) => [name.toLowerCase(), ""])),
+      },
+      body: Buffer.from(body).toString(),
+    };
+  };
+}

@@ -1,0 +1,77 @@
+import { randomUUID } from "node:crypto";
+import { Code, type HandlerContext } from "@connectrpc/connect";
+import { parseTimestamp } from "#core/encoding/timestamp.ts";
+import { parseEventName } from "#core/event-name.ts";
+import { formatEventTypeName, parseEventTypeName } from "#core/event-types/name.ts";
+import { type EventLookup } from "#core/store/lookup.ts";
+import { SUBSCRIPTION_EVENT_PREFIX } from "#core/subscriptions/subscription.ts";
+import { type OutgoingEvent } from "#core/subscriptions/template-fields.ts";
+import { quote } from "#core/violations.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { findDescription } from "#postgres/event-types/descriptions.ts";
+import { requireScope } from "../auth/auth.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
+
+/**
+ * Returns the event that a test or preview asks for: a stored one, a type's example, or else the test event.
+ *
+ * @param subscription the name that the test event has as its subject.
+ */
+export type FindSample = (
+  request: { readonly event: string; readonly eventType: string },
+  subscription: string,
+  context: HandlerContext,
+) => Promise<OutgoingEvent>;
+
+export function createSampleFinder(
+  database: Database,
+  store: EventLookup,
+  withPermit: AdminLimiter,
+): FindSample {
+  async function stored(name: string, signal: AbortSignal): Promise<OutgoingEvent> {
+    const key = parseEventName(name);
+    if (!key.ok) throwIfInvalid(key.violations.map((violation) => ({ ...violation, field: "event" })));
+    const isStorable = key.ok && !(key.value.source + key.value.id).includes("\0");
+    const found = isStorable && (await withPermit(signal, () => store.get(key.value, signal)));
+    if (found) return found.event;
+    const message = `Event ${quote(name)} was not found. If it was just accepted, it may not be stored yet.`;
+    throw toConnectError({ code: Code.NotFound, reason: "EVENT_NOT_FOUND", message });
+  }
+
+  async function example(given: string, signal: AbortSignal): Promise<OutgoingEvent> {
+    const name = given.startsWith("eventTypes/") ? given : formatEventTypeName(given);
+    const type = valueOf(parseEventTypeName(name, "event_type"));
+    const description = await withPermit(signal, () => findDescription(database, type, signal));
+    if (description?.example) return madeUp(type, description.example.trim());
+    const message = `The event type ${quote(type)} has no example. Add one, or name a stored event instead.`;
+    throw toConnectError({ code: Code.NotFound, reason: "EVENT_TYPE_NOT_FOUND", message });
+  }
+
+  return async ({ event, eventType }, subscription, context) => {
+    if (event === "" && eventType === "")
+      return madeUp(`${SUBSCRIPTION_EVENT_PREFIX}test`, JSON.stringify({ subscription }), subscription);
+    requireScope(context, "events.read");
+    if (event !== "" && eventType !== "") {
+      const description = "Give either event or event_type, not both.";
+      throwIfInvalid([{ field: "event_type", reason: "INVALID_REQUEST", description }]);
+    }
+    return event === "" ? example(eventType, context.signal) : stored(event, context.signal);
+  };
+}
+
+function madeUp(type: string, json: string, subject?: string): OutgoingEvent {
+  return {
+    event: {
+      id: randomUUID(),
+      source: "/weir",
+      type,
+      subject,
+      time: parseTimestamp(new Date().toISOString()),
+      datacontenttype: "application/json",
+      dataschema: undefined,
+      extensions: new Map(),
+      data: { bytes: Buffer.from(json), protoType: undefined },
+    },
+  };
+}

@@ -1,0 +1,202 @@
+import { randomUUID } from "node:crypto";
+import { checkCustomHeader } from "#core/subscriptions/custom-headers.ts";
+import {
+  WEBHOOK_FORMATS,
+  type WebhookDestination,
+  type WebhookOAuth,
+} from "#core/subscriptions/subscription.ts";
+import { createEncoder } from "#core/subscriptions/webhook-content.ts";
+import { type ViolationCollector } from "#core/violations.ts";
+import { Signature, type Webhook, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
+import { type AddressPolicy, originOf } from "#webhooks/address-policy.ts";
+import { checkCertificates, checkClientKey } from "#webhooks/certificates.ts";
+import { type WebhookCredentials } from "#webhooks/keyring.ts";
+import { type DurationRange, readDuration } from "../rpc/durations.ts";
+
+/** A webhook with its credentials in plain text. */
+export interface PlainWebhook {
+  readonly destination: WebhookDestination;
+  readonly credentials: WebhookCredentials;
+}
+
+/** Reports what is wrong with a field of the webhook, if anything is. */
+export type Check = (field: string, problem: string | undefined) => void;
+
+const TIMEOUT_RANGE: DurationRange = { min: 100, max: 60_000 };
+const MAX_HEADERS = 20;
+const MAX_OAUTH_LENGTH = 4_096;
+
+const SIGNATURES: Readonly<Partial<Record<number, WebhookDestination["signature"]>>> = {
+  [Signature.UNSPECIFIED]: "hmac",
+  [Signature.HMAC]: "hmac",
+  [Signature.ED25519]: "ed25519",
+};
+
+/** @param prefix the path of the webhook in its request. */
+export function checkWith(violations: ViolationCollector, prefix: string): Check {
+  return (field, problem) => {
+    if (problem !== undefined) violations.add(`${prefix}.${field}`, "INVALID_REQUEST", problem);
+  };
+}
+
+/**
+ * Checks a webhook message and fills in the defaults. The result is meaningful only if no violation was added.
+ *
+ * @param before the webhook before an update. A credential that the message leaves empty is taken from it if it would
+ * still go to the same origin, and is otherwise listed as missing.
+ */
+export function readWebhook(
+  message: Webhook,
+  policy: AddressPolicy,
+  violations: ViolationCollector,
+  before?: PlainWebhook,
+): PlainWebhook {
+  const check = checkWith(violations, "subscription.webhook");
+  const { url, secretUrlId } = readUrl(message, before, check);
+  check("url", policy.checkUrl(url));
+  const oauth = readOAuth(message, policy, check);
+  const tls = readTls(message, check);
+  if (tls !== undefined && ![url, oauth?.tokenUrl].some((each) => /^https:/i.test(each ?? "")))
+    check("tls", "Certificates need an https URL. Change the URL, or remove them.");
+  const { missing, ...credentials } = readCredentials(message, url, before, check);
+  if (credentials.clientKey !== undefined && checkCertificates(tls?.clientCertificate ?? "") === undefined)
+    check("tls.client_key", checkClientKey(credentials.clientKey, tls!.clientCertificate!));
+
+  const { maxInFlight, maxPerSecond, handshake } = message;
+  const signature = SIGNATURES[message.signature];
+  if (signature === undefined) check("signature", "Must be HMAC or Ed25519.");
+  if (maxInFlight < 0 || maxInFlight > 1_000) check("max_in_flight", "Must be from 1 to 1,000, or 0 for 50.");
+  if (maxPerSecond < 0 || maxPerSecond > 100_000)
+    check("max_per_second", "Must be from 1 to 100,000, or 0 for no limit.");
+  const timeoutMs = readDuration(message.timeout, "subscription.webhook.timeout", TIMEOUT_RANGE, violations);
+  return {
+    credentials: { ...credentials, url: message.secretUrl ? url : undefined },
+    destination: {
+      kind: "webhook",
+      url: message.secretUrl ? originOf(url) : url,
+      secretUrlId,
+      headerNames: Object.keys(message.headers),
+      ...readFormat(message, check, before?.destination.template),
+      signature: signature ?? "hmac",
+      timeoutMs: timeoutMs ?? 15_000,
+      maxInFlight: maxInFlight || 50,
+      maxPerSecond: maxPerSecond || undefined,
+      handshake,
+      oauth,
+      tls,
+      missingCredentials: missing.length > 0 ? missing : undefined,
+    },
+  };
+}
+
+/** @param storedTemplate the template before an update, which a change to another format drops. */
+export function readFormat(
+  { format: given, template }: Webhook,
+  check: Check,
+  storedTemplate?: string,
+): Pick<WebhookDestination, "format" | "template"> {
+  const format = WEBHOOK_FORMATS[(given || WebhookFormat.STRUCTURED) - 1];
+  if (format === undefined) check("format", `Must be one of: ${WEBHOOK_FORMATS.join(", ")}.`);
+  if (format !== "template") {
+    if (template !== "" && template !== storedTemplate)
+      check(
+        "template",
+        "A template needs the format WEBHOOK_FORMAT_TEMPLATE. Set that, or remove the template.",
+      );
+    return { format: format ?? "structured" };
+  }
+  const encoder = createEncoder({ format, template });
+  if (!encoder.ok) for (const { description } of encoder.violations) check("template", description);
+  return { format, template };
+}
+
+function readUrl(
+  message: Webhook,
+  before: PlainWebhook | undefined,
+  check: Check,
+): { url: string; secretUrlId: string | undefined } {
+  const stored = before?.credentials.url;
+  const url = stored !== undefined && message.url === originOf(stored) ? stored : message.url;
+  if (message.secretUrl)
+    return { url, secretUrlId: url === stored ? before!.destination.secretUrlId : randomUUID() };
+  if (url !== message.url) check("url", "The stored URL is secret. To make it visible, enter it again.");
+  return { url, secretUrlId: undefined };
+}
+
+function readOAuth(
+  { oauth, headers }: Webhook,
+  policy: AddressPolicy,
+  check: Check,
+): WebhookOAuth | undefined {
+  const { tokenUrl = "", clientId = "", clientSecret = "", scope = "" } = oauth ?? {};
+  if (tokenUrl + clientId + clientSecret + scope === "") return undefined;
+  check("oauth.token_url", policy.checkUrl(tokenUrl));
+  if (clientId === "") check("oauth.client_id", "Give the client id.");
+  for (const [field, value] of Object.entries({ client_id: clientId, client_secret: clientSecret, scope })) {
+    if (value.length > MAX_OAUTH_LENGTH || /[^ -~]/.test(value))
+      check(`oauth.${field}`, `Must be one line of at most ${MAX_OAUTH_LENGTH} printable ASCII characters.`);
+  }
+  if (Object.keys(headers).some((name) => name.toLowerCase() === "authorization"))
+    check("headers", "OAuth sets the Authorization header. Remove the header, or OAuth.");
+  return { tokenUrl, clientId, scope };
+}
+
+function readTls({ tls }: Webhook, check: Check): WebhookDestination["tls"] {
+  const { ca = "", clientCertificate = "", clientKey = "" } = tls ?? {};
+  if (ca + clientCertificate + clientKey === "") return undefined;
+  if (ca !== "") check("tls.ca", checkCertificates(ca));
+  if (clientCertificate + clientKey !== "")
+    check("tls.client_certificate", checkCertificates(clientCertificate));
+  return { ca: ca || undefined, clientCertificate: clientCertificate || undefined };
+}
+
+function readCredentials(
+  message: Webhook,
+  url: string,
+  before: PlainWebhook | undefined,
+  check: Check,
+): WebhookCredentials & { missing: string[] } {
+  const { oauth, tls } = message;
+  const old = before?.destination;
+  const kept = originOf(url) === originOf(old?.url ?? "") ? before?.credentials : undefined;
+  const missing: string[] = [];
+
+  /** @param existed whether the webhook had this credential, or was waiting for it. */
+  function required(field: string, value: string | undefined, existed: boolean): string | undefined {
+    if (value) return value;
+    if (existed) missing.push(field);
+    else check(field, "Give a value. There is no stored one to keep.");
+    return undefined;
+  }
+
+  const names = Object.keys(message.headers);
+  if (names.length > MAX_HEADERS) check("headers", `At most ${MAX_HEADERS} headers are allowed.`);
+  if (new Set(names.map((name) => name.toLowerCase())).size < names.length)
+    check("headers", "Two header names differ only in case. Keep one.");
+  const keptHeaders = new Map(Object.entries(kept?.headers ?? {}));
+  const headers = new Map<string, string>();
+  for (const [name, entered] of Object.entries(message.headers)) {
+    const key = name.toLowerCase();
+    const value = entered || (keptHeaders.get(key) ?? "");
+    if (value === "" && old?.headerNames.some((each) => each.toLowerCase() === key)) {
+      missing.push(`headers.${name}`);
+      continue;
+    }
+    // A bad name is often a whole header line, with its secret.
+    check(/^[\w-]{1,40}$/.test(name) ? `headers.${name}` : "headers", checkCustomHeader(name, value));
+    headers.set(key, value);
+  }
+
+  // The secret goes to the token URL, and the tokens that it buys go to the webhook's URL, so both must stay.
+  const isSameIssuer = originOf(oauth?.tokenUrl ?? "") === originOf(old?.oauth?.tokenUrl ?? "");
+  const secret = oauth?.clientSecret || (isSameIssuer ? kept?.clientSecret : undefined);
+  const key = tls?.clientKey || kept?.clientKey;
+  return {
+    headers: Object.fromEntries(headers),
+    clientSecret: oauth?.tokenUrl ? required("oauth.client_secret", secret, Boolean(old?.oauth)) : undefined,
+    clientKey: tls?.clientCertificate
+      ? required("tls.client_key", key, Boolean(old?.tls?.clientCertificate))
+      : undefined,
+    missing,
+  };
+}

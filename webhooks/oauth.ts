@@ -1,0 +1,146 @@
+import { type SecureContext } from "node:tls";
+
+import { type WebhookOAuth } from "#core/subscriptions/subscription.ts";
+
+import {
+  type Exchange,
+  type HttpClient,
+  type HttpRequest,
+  type HttpResult,
+  timeoutError,
+  USER_AGENT,
+} from "./http-client.ts";
+
+// The client credentials grant of OAuth 2.0: RFC 6749, section 4.4.
+
+export interface OAuthOptions extends WebhookOAuth {
+  readonly clientSecret: string;
+  /** For the token endpoint. */
+  readonly secureContext: SecureContext | undefined;
+  readonly timeoutMs: number;
+}
+
+interface Token {
+  readonly value: string;
+  /** When to stop using it, in milliseconds since 1970. */
+  readonly renewAt: number;
+}
+
+/** A token, or why there is none. */
+type Granted = Token | { readonly error: string };
+
+const MAX_TOKEN_RESPONSE_BYTES = 65_536;
+const MAX_RENEWAL_MARGIN_MS = 60_000;
+
+/**
+ * Returns a function that sends a request with an access token. All requests share one token. After a 401, a request is
+ * sent once more with a new one. Its timeout covers all of this.
+ */
+export function withOAuth(client: HttpClient, options: OAuthOptions): (request: HttpRequest) => Exchange {
+  let cached: Token | undefined;
+  let pending: Promise<Granted> | undefined;
+
+  async function renew(): Promise<Granted> {
+    const granted = await requestToken(client, options);
+    cached = "error" in granted ? undefined : granted;
+    pending = undefined;
+    return granted;
+  }
+
+  function tokenOtherThan(rejected: Token | undefined): Granted | Promise<Granted> {
+    if (pending !== undefined) return pending;
+    if (cached !== undefined && cached !== rejected && Date.now() < cached.renewAt) return cached;
+    pending = renew();
+    return pending;
+  }
+
+  return (request) => {
+    const { promise: result, resolve } = Promise.withResolvers<HttpResult>();
+    let sending: Exchange | undefined;
+    let isAborted = false;
+
+    function abort(error: string): void {
+      isAborted = true;
+      if (sending === undefined) resolve({ error });
+      else sending.abort(error);
+    }
+
+    async function send(rejected?: Token): Promise<void> {
+      const token = await tokenOtherThan(rejected);
+      if (isAborted) return;
+      if ("error" in token) return resolve({ error: `No OAuth token was obtained. ${token.error}` });
+      const headers = [...request.headers, "authorization", `Bearer ${token.value}`];
+      sending = client.request({ ...request, headers });
+      const response = await sending.result;
+      sending = undefined;
+      if (response.status !== 401 || rejected !== undefined || isAborted) return resolve(response);
+      return send(token);
+    }
+
+    const timer = setTimeout(() => {
+      const waitingFor = sending === undefined ? "No OAuth token was obtained. " : "";
+      abort(waitingFor + timeoutError(request.timeoutMs));
+    }, request.timeoutMs);
+    void send();
+    return { result: result.finally(() => clearTimeout(timer)), abort };
+  };
+}
+
+async function requestToken(client: HttpClient, options: OAuthOptions): Promise<Granted> {
+  const { tokenUrl: url, clientId, clientSecret, scope, secureContext, timeoutMs } = options;
+  const post = (
+    headers: readonly string[],
+    fields: Readonly<Record<string, string>>,
+  ): Promise<HttpResult> => {
+    const form = new URLSearchParams({
+      grant_type: "client_credentials",
+      ...(scope && { scope }),
+      ...fields,
+    });
+    return client.request({
+      method: "POST",
+      url,
+      headers: [...FORM_HEADERS, ...headers],
+      body: Buffer.from(form.toString()),
+      timeoutMs,
+      secureContext,
+      previewBytes: MAX_TOKEN_RESPONSE_BYTES,
+    }).result;
+  };
+  const askedAt = Date.now();
+  const basic = btoa(`${encodeURIComponent(clientId)}:${encodeURIComponent(clientSecret)}`);
+  let response = await post(["authorization", `Basic ${basic}`], {});
+  // The RFC requires servers to accept Basic, but some read the credentials only from the form.
+  if (response.status === 400 || response.status === 401)
+    response = await post([], { client_id: clientId, client_secret: clientSecret });
+  return readToken(response, askedAt);
+}
+
+const FORM_HEADERS = Object.entries({
+  "user-agent": USER_AGENT,
+  "content-type": "application/x-www-form-urlencoded",
+  accept: "application/json",
+}).flat();
+
+/** Of the response, an error repeats only the error code, because the rest could echo the client secret. */
+function readToken({ status, preview, error }: HttpResult, askedAt: number): Granted {
+  if (error !== undefined) return { error: `The request to the token URL failed: ${error}` };
+  const { access_token: value, expires_in: seconds, error: code } = parseObject(preview!);
+  if (status! >= 300) {
+    const detail = typeof code === "string" && /^(invalid|unauthorized|unsupported)_[a-z_]{1,20}$/.test(code);
+    return { error: `The token URL returned ${status}${detail ? ` (${code})` : ""}.` };
+  }
+  if (typeof value !== "string" || !/^[!-~]+$/.test(value))
+    return { error: "The token URL did not return JSON with an access_token." };
+  // Some servers send the number as a string. Without one, the token is used until the endpoint rejects it.
+  const lifeMs = Number(seconds) > 0 ? Number(seconds) * 1_000 : Infinity;
+  return { value, renewAt: askedAt + lifeMs - Math.min(lifeMs / 2, MAX_RENEWAL_MARGIN_MS) };
+}
+
+function parseObject(text: string): Readonly<Record<string, unknown>> {
+  try {
+    return Object(JSON.parse(text)) as Record<string, unknown>;
+  } catch {
+    return {};
+  }
+}

@@ -1,0 +1,94 @@
+import { hash } from "node:crypto";
+import { createSecureContext, getCACertificates, type SecureContext } from "node:tls";
+
+import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
+
+import { originOf } from "./address-policy.ts";
+import {
+  type Exchange,
+  type HttpClient,
+  type HttpRequest,
+  type HttpResult,
+  USER_AGENT,
+} from "./http-client.ts";
+import { type WebhookCredentials } from "./keyring.ts";
+import { withOAuth } from "./oauth.ts";
+
+/** Sends a request to one webhook's URL, with its credentials and within its timeout. */
+export type Requester = (request: Pick<HttpRequest, "method" | "headers" | "body">) => Exchange;
+
+/** As many as there can be subscriptions. */
+const MAX_KEPT = 5_000;
+
+/** By a hash of their settings, the least recently used first. */
+const keptByClient = new WeakMap<HttpClient, Map<string, Requester>>();
+
+/** Webhooks with the same settings get the same requester, so access tokens and TLS connections outlast the caller. */
+export function requesterFor(
+  client: HttpClient,
+  destination: WebhookDestination,
+  credentials: WebhookCredentials,
+): Requester {
+  const { url, timeoutMs, oauth, tls } = destination;
+  if (oauth === undefined && tls === undefined) return createRequester(client, destination, credentials);
+  const kept = keptByClient.get(client) ?? new Map<string, Requester>();
+  keptByClient.set(client, kept);
+  const key = hash("sha256", JSON.stringify([url, timeoutMs, oauth, tls, credentials]));
+  const requester = kept.get(key) ?? createRequester(client, destination, credentials);
+  kept.delete(key);
+  kept.set(key, requester);
+  if (kept.size > MAX_KEPT) kept.delete(kept.keys().next().value!);
+  return requester;
+}
+
+function createRequester(
+  client: HttpClient,
+  destination: WebhookDestination,
+  { headers: custom, url: secretUrl, clientSecret, clientKey }: WebhookCredentials,
+): Requester {
+  const { timeoutMs, oauth, tls } = destination;
+  const url = secretUrl ?? destination.url;
+  const fixedHeaders = Object.entries({ "user-agent": USER_AGENT, ...custom }).flat();
+  const secureContext =
+    tls && createSecureContext({ ca: tls.ca, cert: tls.clientCertificate, key: clientKey });
+  const send =
+    oauth === undefined
+      ? client.request.bind(client)
+      : withOAuth(client, {
+          ...oauth,
+          clientSecret: clientSecret!,
+          timeoutMs,
+          secureContext: originOf(oauth.tokenUrl) === originOf(url) ? secureContext : alsoTrusting(tls?.ca),
+        });
+
+  return ({ method, headers, body }) => {
+    const sending = send({
+      method,
+      url,
+      headers: [...headers, ...fixedHeaders],
+      body,
+      timeoutMs,
+      secureContext,
+    });
+    if (secretUrl === undefined) return sending;
+    return { ...sending, result: sending.result.then((result) => withoutUrl(result, new URL(secretUrl))) };
+  };
+}
+
+/** The client certificate is for the webhook's origin only, and a token endpoint elsewhere is often a public one. */
+function alsoTrusting(ca: string | undefined): SecureContext | undefined {
+  return ca === undefined ? undefined : createSecureContext({ ca: [ca, ...getCACertificates()] });
+}
+
+/** Error pages and redirects often repeat the URL that was requested. */
+function withoutUrl(result: HttpResult, { pathname, search }: URL): HttpResult {
+  if (result.preview === undefined) return result;
+  const secrets = [pathname.slice(1).replace(/\/$/, ""), search.slice(1)].filter((part) => part !== "");
+  const hide = (text: string): string => secrets.reduce((rest, part) => rest.replaceAll(part, "…"), text);
+  const location = result.headers?.location;
+  return {
+    ...result,
+    preview: hide(result.preview),
+    headers: { ...result.headers, location: location && hide(location) },
+  };
+}
