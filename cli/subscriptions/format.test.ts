@@ -4,7 +4,7 @@ import { CircuitState, type Subscription, SubscriptionState } from "../../sdk/de
 import { describeWait } from "./format.ts";
 
 const waitOf = (health: object): string =>
-  describeWait({ state: SubscriptionState.ACTIVE, health } as Subscription);
+  describeWait({ state: SubscriptionState.ACTIVE, destination: {}, health } as Subscription);
 
 test("a delivery waits while the circuit is open or the endpoint has asked for a pause", () => {
   const holdTime = { seconds: 60n, nanos: 0 };

@@ -1,3 +1,5 @@
+import { X509Certificate } from "node:crypto";
+
 import {
   CircuitState,
   Lane,
@@ -53,10 +55,12 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
 }
 
 /** What is wrong with a subscription apart from its state, in a few words each. */
-export function problemsOf({ health }: Subscription): string[] {
+export function problemsOf(subscription: Subscription): string[] {
+  const { health } = subscription;
   if (health === undefined) return [];
   const isOpen = health.circuit === CircuitState.OPEN || health.circuit === CircuitState.HALF_OPEN;
   return [
+    ...(missingCredentialsOf(subscription) ? ["credentials missing"] : []),
     ...(isOpen ? [`circuit ${nameOf(CircuitState, health.circuit)}`] : []),
     ...(!isOpen && health.failingSince ? ["failing"] : []),
     ...(!isOpen && health.holdTime ? ["throttled"] : []),
@@ -65,13 +69,28 @@ export function problemsOf({ health }: Subscription): string[] {
 }
 
 /** Why the subscription's deliveries are not being sent, as a sentence about one of them, or "" if they are. */
-export function describeWait({ name, state, health }: Subscription): string {
+export function describeWait(subscription: Subscription): string {
+  const { name, state, health } = subscription;
   const waits = "The delivery waits, because";
   if (state !== SubscriptionState.ACTIVE)
     return `${waits} its subscription is ${nameOf(SubscriptionState, state)}. To send it, run: weir subscriptions resume ${name}\n`;
+  if (missingCredentialsOf(subscription)) return describeMissingCredentials(subscription);
   const until = health?.holdTime === undefined ? "" : ` Nothing is sent before ${time(health.holdTime)}.`;
   if (health?.circuit === CircuitState.OPEN) return `${waits} its subscription's circuit is open.${until}\n`;
   return until === "" ? "" : `${waits} the endpoint sent Retry-After.${until}\n`;
+}
+
+/** What to do about credentials that a change of origin erased, or "" if there are none. */
+export function describeMissingCredentials(subscription: Subscription): string {
+  const missing = missingCredentialsOf(subscription);
+  return (
+    missing &&
+    `Deliveries wait, because the origin changed and credentials do not move with it. Enter these again, or remove them, with weir subscriptions update: ${missing}\n`
+  );
+}
+
+function missingCredentialsOf({ destination }: Subscription): string {
+  return destination.case === "webhook" ? destination.value.missingCredentials.join(", ") : "";
 }
 
 /** The number of unfinished deliveries. */
@@ -85,17 +104,31 @@ function destinationOf({ destination: { case: kind, value } }: Subscription): Fi
     return [["Pull", `lease ${formatDuration(value.lease)}${value.coalesce ? ", coalescing" : ""}`]];
   const rate = value.maxPerSecond > 0 ? `, ${formatCount(value.maxPerSecond)} per second` : "";
   return [
-    ["Webhook", value.url],
+    ["Webhook", value.secretUrl ? `${value.url}  (the rest of the URL is secret)` : value.url],
     ["Format", nameOf(WebhookFormat, value.format)],
+    ["Template", excerpt(value.template)],
     ["Signature", nameOf(Signature, value.signature)],
     ["Public key", value.publicKey],
     ["Headers", Object.keys(value.headers).join(", ")],
+    [
+      "OAuth",
+      value.oauth && `${value.oauth.clientId} at ${value.oauth.tokenUrl} ${value.oauth.scope}`.trim(),
+    ],
+    ["CA", value.tls?.ca && describeCertificate(value.tls.ca)],
+    ["Client certificate", value.tls?.clientCertificate && describeCertificate(value.tls.clientCertificate)],
+    ["Missing credentials", value.missingCredentials.join(", ")],
     [
       "Limits",
       `timeout ${formatDuration(value.timeout)}, ${formatCount(value.maxInFlight)} in flight${rate}`,
     ],
     ["Handshake", value.handshake && "yes"],
   ];
+}
+
+function describeCertificate(pem: string): string {
+  // A certificate may have its names only in an extension.
+  const { subject, subjectAltName, validToDate } = new X509Certificate(pem);
+  return `${excerpt(subject || (subjectAltName ?? ""))}, valid until ${validToDate.toISOString()}`;
 }
 
 /** Writes a run of equal delays once, as in "5s, 10h × 12". */

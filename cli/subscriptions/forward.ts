@@ -1,6 +1,8 @@
 import { createHmac, hash, randomBytes } from "node:crypto";
+import http, { type IncomingMessage } from "node:http";
+import https from "node:https";
 
-import { encodeWebhook, type WebhookFormat } from "../../sdk/deliveries.ts";
+import { checkSigningSecret, type WebhookRequest } from "../../sdk/deliveries/webhook-request.ts";
 import { type ConsumedDelivery } from "../../sdk/index.ts";
 import { networkErrorMessage } from "../command/failure.ts";
 import { UsageError } from "../command/usage-error.ts";
@@ -9,9 +11,12 @@ import { UsageError } from "../command/usage-error.ts";
 export interface Target {
   readonly url: URL;
   readonly secret: string;
-  readonly format: WebhookFormat;
+  /** Throws if a template's output is too large. */
+  readonly encode: (event: ConsumedDelivery["message"]) => WebhookRequest;
   readonly headers: ReadonlyMap<string, string>;
   readonly timeoutMs: number;
+  /** Accept any certificate. */
+  readonly skipVerify: boolean;
 }
 
 /** The result of one request. It has a status and a response, or else an error. */
@@ -26,6 +31,8 @@ export interface Forwarded {
 
 const SECRET_PREFIX = "whsec_";
 const MAX_RESPONSE_BYTES = 4_096;
+/** 64 KiB of headers, and room for the status line. */
+const MAX_HEAD_BYTES = 65 * 1_024;
 
 /** Parses --forward-to. The scheme defaults to http. */
 export function parseTargetUrl(text: string): URL {
@@ -41,62 +48,85 @@ export function parseTargetUrl(text: string): URL {
 /** Returns the given signing secret after checking it, or a new one. */
 export function signingSecret(given: string | undefined): string {
   if (given === undefined) return SECRET_PREFIX + randomBytes(32).toString("base64");
-  const key = keyOf(given);
-  if (given === SECRET_PREFIX + key.toString("base64") && key.length >= 24) return given;
-  throw new UsageError(
-    "--secret must be whsec_ followed by at least 24 bytes in base64. Leave it out to get one.",
-  );
+  const problem = checkSigningSecret(given);
+  if (problem !== undefined) throw new UsageError(`--secret: ${problem}`);
+  return given;
 }
 
-/** Signs an event as in Standard Webhooks 1.0 and posts it once. Redirects are not followed. Never rejects. */
+/**
+ * Signs an event as in Standard Webhooks 1.0 and posts it once. Redirects are not followed. Never rejects.
+ * `isSent` is false if the event could not be encoded.
+ */
 export async function forward(
   target: Target,
   delivery: ConsumedDelivery,
   stop: AbortSignal,
-): Promise<Forwarded> {
+): Promise<Forwarded & { readonly isSent: boolean }> {
   const started = performance.now();
   const webhookId = `msg_${hash("sha256", delivery.name, "hex").slice(0, 32)}`;
-  const ended = (): Forwarded => ({ webhookId, durationMs: Math.round(performance.now() - started) });
-  const { headers, body } = encodeWebhook(delivery.message, target.format);
-  const timestamp = String(Math.floor(Date.now() / 1_000));
-  const hmac = createHmac("sha256", keyOf(target.secret)).update(`${webhookId}.${timestamp}.`).update(body);
   const timeout = AbortSignal.timeout(target.timeoutMs);
+  let isSent = false;
+  const ended = () => ({ webhookId, durationMs: Math.round(performance.now() - started), isSent });
   try {
-    const response = await fetch(target.url, {
-      method: "POST",
-      headers: {
-        "user-agent": "Weir",
-        ...Object.fromEntries(target.headers),
-        ...headers,
-        "webhook-id": webhookId,
-        "webhook-timestamp": timestamp,
-        "webhook-signature": `v1,${hmac.digest("base64")}`,
-      },
-      body: Buffer.from(body),
-      redirect: "manual",
-      signal: AbortSignal.any([stop, timeout]),
-    });
+    const request = sign(target.encode(delivery.message), webhookId, target.secret);
+    isSent = true;
+    const response = await post(target, request, AbortSignal.any([stop, timeout]));
     const preview = await readStart(response);
-    return { ...ended(), status: response.status, response: preview };
+    return { ...ended(), status: response.statusCode!, response: preview };
   } catch (error) {
+    if (timeout.aborted) return { ...ended(), error: `No response within ${target.timeoutMs} ms.` };
+    const reason = networkErrorMessage(error as Error);
+    const isCertificate = /certificate|altnames/.test(reason) && !target.skipVerify;
     return {
       ...ended(),
-      error: timeout.aborted
-        ? `No response within ${target.timeoutMs} ms.`
-        : networkErrorMessage(error as Error),
+      error: isCertificate ? `Untrusted certificate; try --skip-verify: ${reason}` : reason,
     };
   }
 }
 
-function keyOf(secret: string): Buffer {
-  return Buffer.from(secret.slice(SECRET_PREFIX.length), "base64");
+function sign({ headers, body }: WebhookRequest, id: string, secret: string): WebhookRequest {
+  const timestamp = String(Math.floor(Date.now() / 1_000));
+  const key = Buffer.from(secret.slice(SECRET_PREFIX.length), "base64");
+  const hmac = createHmac("sha256", key).update(`${id}.${timestamp}.`).update(body).digest("base64");
+  return {
+    headers: {
+      ...headers,
+      "webhook-id": id,
+      "webhook-timestamp": timestamp,
+      "webhook-signature": `v1,${hmac}`,
+    },
+    body,
+  };
 }
 
-async function readStart({ body }: Response): Promise<string> {
+/** Not fetch, which adds headers of its own. A development server restarts often, so no connection is reused. */
+function post(
+  target: Target,
+  { headers, body }: WebhookRequest,
+  signal: AbortSignal,
+): Promise<IncomingMessage> {
+  const options = {
+    method: "POST",
+    headers: { "user-agent": "Weir", ...Object.fromEntries(target.headers), ...headers },
+    agent: false,
+    maxHeaderSize: MAX_HEAD_BYTES,
+    rejectUnauthorized: !target.skipVerify,
+    signal,
+  };
+  return new Promise((resolve, reject) => {
+    (target.url.protocol === "https:" ? https : http)
+      .request(target.url, options, resolve)
+      .on("error", reject)
+      .on("close", () => reject(new Error("The connection closed without a response.")))
+      .end(body);
+  });
+}
+
+async function readStart(response: IncomingMessage): Promise<string> {
   let start = Buffer.alloc(0);
   try {
-    for await (const chunk of body ?? []) {
-      start = Buffer.concat([start, chunk]);
+    for await (const chunk of response) {
+      start = Buffer.concat([start, chunk as Buffer]);
       if (start.length >= MAX_RESPONSE_BYTES) break;
     }
   } catch {

@@ -2,7 +2,12 @@ import { styleText } from "node:util";
 
 import { Option } from "commander";
 
-import { createWeirDeliveryClient, WebhookFormat } from "../../sdk/deliveries.ts";
+import { createWeirDeliveryClient } from "../../sdk/deliveries.ts";
+import {
+  checkCustomHeader,
+  classifyResponse,
+  createWebhookEncoder,
+} from "../../sdk/deliveries/webhook-request.ts";
 import { type ConsumeHandler, type PlainEvent } from "../../sdk/index.ts";
 import { duration, filterArgument, integer, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
@@ -10,43 +15,38 @@ import { connect, type ConnectionOptions } from "../command/connection.ts";
 import { connectionNotices } from "../command/connection-notices.ts";
 import { stopOnSignals } from "../command/stop.ts";
 import { UsageError } from "../command/usage-error.ts";
-import { choicesOf, excerpt, valueOf } from "../command/layout.ts";
+import { excerpt } from "../command/layout.ts";
 import { jsonLine } from "../command/json.ts";
 import { withoutControls } from "../output/control-characters.ts";
 import { openOutput, OutputError } from "../output/output.ts";
+import { addFormatOptions, type FormatOptions, readFormat } from "./body-format.ts";
+import { addSecretOptions, readSecret, type SecretOptions } from "./credentials.ts";
 import { forward, type Forwarded, parseTargetUrl, signingSecret, type Target } from "./forward.ts";
 import { type HeaderOptions, readHeaders } from "./headers.ts";
 import { createTemporarySubscription } from "./temporary.ts";
 
-interface Options extends ConnectionOptions, HeaderOptions {
+interface Options extends ConnectionOptions, HeaderOptions, FormatOptions, SecretOptions {
   readonly forwardTo: string;
-  readonly secret?: string;
-  readonly format: string;
+  readonly skipVerify?: true;
   readonly timeout: number;
   readonly concurrency: number;
   readonly json?: true;
 }
 
-/** fetch waits no longer than this for a response. */
 const MAX_TIMEOUT_MS = 300_000;
 
 /** Defines `weir listen`. */
 export function define(command: WeirCommand): void {
-  command
+  addFormatOptions(addSecretOptions(command))
     .description(
       "Post events to a local server as signed webhooks, until Ctrl-C. The server needs no public URL. A request that " +
-        "fails is retried after 1, 5 and 30 seconds.\n\n" +
+        "fails is retried after 1, 5 and 30 seconds, unless it gets a 4xx status that a webhook would not retry.\n\n" +
         "It uses a temporary pull subscription, which it deletes when it stops. If it is killed, a later weir listen " +
         "deletes the subscription once a delivery has waited for an hour.",
     )
     .addArgument(filterArgument('type = "com.acme.order.*"'))
     .requiredOption("--forward-to <url>", "where to post the events, such as localhost:3000/webhook")
-    .option("--secret <whsec_…>", "the signing secret (default: a new one, which is printed)")
-    .addOption(
-      new Option("--format <format>", "how events are encoded")
-        .choices(choicesOf(WebhookFormat))
-        .default("structured"),
-    )
+    .option("--skip-verify", "accept any certificate of an https server")
     .option("--header <name:value>", "send this header (repeatable)", repeated)
     .option(
       "--header-env <name=variable>",
@@ -79,13 +79,14 @@ async function listen(options: Options, filter = ""): Promise<number> {
   const signal = AbortSignal.any([stop.signal, output.closed]);
 
   const handler: ConsumeHandler = async (event, delivery) => {
-    const result = await forward(target, delivery, signal);
+    const { isSent, ...result } = await forward(target, delivery, signal);
     const { attempt } = delivery;
     const line = options.json
       ? jsonLine({ event: event.name, type: event.type, attempt, ...result })
       : describeResult(event, attempt, result);
     if (!signal.aborted) await output.write(line).catch((error: OutputError) => stop.abort(error));
-    if (!isSuccess(result)) throw new Error(result.error ?? `HTTP ${result.status}: ${result.response}`);
+    if (isSent && classifyResponse({ status: result.status }, [], 0).outcome === "RETRYABLE")
+      throw new Error(result.error ?? `HTTP ${result.status}: ${result.response}`);
   };
 
   {
@@ -109,16 +110,26 @@ async function targetOf(options: Options): Promise<Target> {
   if (timeoutMs < 1 || timeoutMs > MAX_TIMEOUT_MS) throw new UsageError("--timeout must be from 1ms to 5m.");
   const headers = await readHeaders(options);
   for (const [name, value] of headers) {
-    if (/[^ -~]/.test(value))
-      throw new UsageError(`The value of the header ${name} must be one line of printable ASCII.`);
+    const problem = checkCustomHeader(name, value);
+    if (problem !== undefined) throw new UsageError(`The header ${name} cannot be sent. ${problem}`);
   }
   return {
     url: parseTargetUrl(options.forwardTo),
-    secret: signingSecret(options.secret),
-    format: valueOf(WebhookFormat, options.format),
+    secret: signingSecret(readSecret(options)),
+    encode: await encoderOf(options),
     headers,
     timeoutMs,
+    skipVerify: options.skipVerify ?? false,
   };
+}
+
+async function encoderOf(options: FormatOptions): Promise<Target["encode"]> {
+  const { format, template } = await readFormat(options);
+  try {
+    return createWebhookEncoder(format, template);
+  } catch (error) {
+    throw new UsageError((error as Error).message);
+  }
 }
 
 function isSuccess({ status = 0 }: Forwarded): boolean {

@@ -1,17 +1,20 @@
 import { Option } from "commander";
 
-import {
-  Signature,
-  type Subscription,
-  WebhookFormat,
-  type WeirDeliveryClient,
-} from "../../sdk/deliveries.ts";
+import { Signature, type Subscription, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { duration, integer, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { fromMillis } from "../command/duration.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
+import { addFormatOptions, type FormatOptions, readFormat } from "./body-format.ts";
+import {
+  addCredentialOptions,
+  CREDENTIAL_PATHS,
+  type CredentialOptions,
+  readCredentials,
+} from "./credentials.ts";
 import { type HeaderOptions, readHeaders } from "./headers.ts";
+import { readVariable } from "./option-values.ts";
 
 // The options of `create` and `update`, and the request that they stand for.
 
@@ -19,8 +22,10 @@ type Request = Parameters<WeirDeliveryClient["subscriptions"]["createSubscriptio
 type SubscriptionInit = Exclude<NonNullable<Request["subscription"]>, Subscription>;
 
 /** Durations are in milliseconds. */
-export interface Settings extends HeaderOptions {
+export interface Settings extends HeaderOptions, FormatOptions, CredentialOptions {
   readonly webhook?: string;
+  readonly webhookEnv?: string;
+  readonly secretUrl?: boolean;
   readonly pull?: true;
   readonly filter?: string;
   readonly description?: string;
@@ -29,7 +34,6 @@ export interface Settings extends HeaderOptions {
   readonly retryStatuses?: readonly number[];
   readonly retryAllStatuses?: boolean;
   readonly removeHeader?: readonly string[];
-  readonly format?: string;
   readonly signature?: string;
   readonly timeout?: number;
   readonly maxInFlight?: number;
@@ -48,11 +52,16 @@ const PATHS: Readonly<Record<Exclude<keyof Settings, "pull">, string>> = {
   retryStatuses: "retry.retry_statuses",
   retryAllStatuses: "retry.retry_all_statuses",
   webhook: "webhook.url",
+  webhookEnv: "webhook.url",
+  secretUrl: "webhook.secret_url",
   header: "webhook.headers",
   headerEnv: "webhook.headers",
   headerFile: "webhook.headers",
   removeHeader: "webhook.headers",
   format: "webhook.format",
+  template: "webhook.template",
+  templateFile: "webhook.template",
+  ...CREDENTIAL_PATHS,
   signature: "webhook.signature",
   timeout: "webhook.timeout",
   maxInFlight: "webhook.max_in_flight",
@@ -64,8 +73,14 @@ const PATHS: Readonly<Record<Exclude<keyof Settings, "pull">, string>> = {
 
 /** Adds the options for the settings that can be changed later. */
 export function addSettings(command: WeirCommand): WeirCommand {
-  return command
+  command
     .option("--webhook <url>", "post each event to this URL")
+    .addOption(
+      new Option("--webhook-env <variable>", "post to the URL in an environment variable, and keep it secret")
+        .conflicts("webhook")
+        .implies({ secretUrl: true }),
+    )
+    .option("--secret-url", "the URL is a credential: encrypt it, and show only its origin")
     .option("--filter <filter>", "the events to deliver (see docs/filter.md; empty: all events)")
     .option("--description <text>", "a note for people")
     .option(
@@ -90,23 +105,22 @@ export function addSettings(command: WeirCommand): WeirCommand {
       repeated,
     )
     .option("--header-file <name=path>", "send a header with the content of a file (repeatable)", repeated)
-    .addOption(
-      new Option("--format <format>", "how a webhook is encoded (initially structured)").choices(
-        choicesOf(WebhookFormat),
-      ),
-    )
     .option("--timeout <duration>", "the time limit of each request (initially 15s)", duration)
     .option("--max-in-flight <n>", "the most concurrent requests (initially 50)", integer(1, 1_000))
     .option("--max-per-second <n>", "the most requests per second (0: unlimited)", integer(0, 100_000))
     .option("--handshake", "ask the endpoint for consent with an OPTIONS request")
     .option("--lease <duration>", "how long a pull client may hold a delivery (initially 30s)", duration);
+  return addCredentialOptions(addFormatOptions(command));
 }
 
 /** Adds the options for the settings that are fixed at creation. */
 export function addFixedSettings(command: WeirCommand): WeirCommand {
   return command
     .addOption(
-      new Option("--pull", "let clients pull the events, instead of posting them").conflicts("webhook"),
+      new Option("--pull", "let clients pull the events, instead of posting them").conflicts([
+        "webhook",
+        "webhookEnv",
+      ]),
     )
     .option("--ordered", "deliver the events of one partition key one at a time, in order")
     .addOption(
@@ -122,7 +136,9 @@ export function addFixedSettings(command: WeirCommand): WeirCommand {
 
 /** The fields that the given options set, as paths for an update mask. */
 export function pathsOf(settings: Settings): string[] {
-  return [...new Set(givenOptions(settings).map(([, path]) => path))];
+  const paths = new Set(givenOptions(settings).map(([, path]) => path));
+  if (paths.has("webhook.template")) paths.add("webhook.format");
+  return [...paths];
 }
 
 /**
@@ -153,11 +169,20 @@ export async function toSubscription(
     const value = { coalesce, ...(lease !== undefined && { lease: fromMillis(lease) }) };
     return { ...common, destination: { case: "pull", value } };
   }
-  const { webhook: url = "", timeout, maxInFlight = 0, maxPerSecond = 0, handshake = false } = settings;
+  const {
+    webhook = "",
+    webhookEnv,
+    timeout,
+    maxInFlight = 0,
+    maxPerSecond = 0,
+    handshake = false,
+  } = settings;
   const value = {
-    url,
+    url: webhookEnv === undefined ? webhook : readVariable(webhookEnv, "--webhook-env"),
+    secretUrl: settings.secretUrl ?? false,
     headers: await mergeHeaders(settings, storedHeaders),
-    format: valueOf(WebhookFormat, settings.format),
+    ...(await readFormat(settings)),
+    ...(await readCredentials(settings)),
     signature: valueOf(Signature, settings.signature),
     ...(timeout !== undefined && { timeout: fromMillis(timeout) }),
     maxInFlight,

@@ -15,7 +15,13 @@ import {
   subscriptionName,
   WRITE_SCOPE,
 } from "../deliveries/subcommand.ts";
-import { backlogOf, describeSubscription, describeSubscriptions } from "./format.ts";
+import { addCredentialRemovals, addSecretOptions, readSecret, type SecretOptions } from "./credentials.ts";
+import {
+  backlogOf,
+  describeMissingCredentials,
+  describeSubscription,
+  describeSubscriptions,
+} from "./format.ts";
 import { listSubscriptions } from "./list.ts";
 import { addFixedSettings, addSettings, pathsOf, type Settings, toSubscription } from "./settings.ts";
 
@@ -50,14 +56,17 @@ export function define(command: WeirCommand): void {
 
   handle(command.command("list").description("List all subscriptions (the default)"), READ_SCOPE, list);
   handle(
-    addFixedSettings(
-      addSettings(add("create", "Create a subscription to the events that are stored from now on")),
+    addSecretOptions(
+      addFixedSettings(
+        addSettings(add("create", "Create a subscription to the events that are stored from now on")),
+      ),
     ).option("--dry-run", "check the settings, and create nothing"),
     EXPOSE_SCOPES,
     create,
   );
   handle(
-    addSettings(add("update", "Change the given settings, and keep the others"))
+    addCredentialRemovals(addSettings(add("update", "Change the given settings, and keep the others")))
+      .option("--no-secret-url", "show the URL, which must be given again")
       .option("--no-retry-all-statuses", "retry only the 4xx statuses of --retry-statuses")
       .option("--no-handshake", "stop asking for consent")
       .option("--remove-header <name>", "stop sending this header (repeatable)", repeated),
@@ -71,7 +80,7 @@ export function define(command: WeirCommand): void {
     });
   }
   handle(
-    add("rotate-secret", "Replace a webhook's signing key").option(
+    addSecretOptions(add("rotate-secret", "Replace a webhook's signing key")).option(
       "--overlap <duration>",
       "how long the old key keeps signing too, from 0 to 7d (default: 24h)",
       duration,
@@ -79,9 +88,16 @@ export function define(command: WeirCommand): void {
     WRITE_SCOPE,
     rotateSecret,
   );
-  handle(add("test", "Send one signed test event to a webhook now"), WRITE_SCOPE, test, {
-    1: "the request failed, or there is no such webhook",
-  });
+  handle(
+    add("test", "Send one signed test event to a webhook now")
+      .option("--event <name>", "send this stored event instead (needs the scope events.read)")
+      .option("--event-type <type>", "send this event type's example instead (needs the scope events.read)"),
+    WRITE_SCOPE,
+    test,
+    {
+      1: "the request failed, or there is no such webhook",
+    },
+  );
   handle(
     add("delete", "Delete a subscription and cancel its unfinished deliveries").option(
       "--yes",
@@ -99,15 +115,16 @@ async function list({ client, print }: Context): Promise<void> {
 }
 
 async function create(
-  { client, options, print }: Context<Settings & { dryRun?: true }>,
+  { client, options, print }: Context<Settings & SecretOptions & { dryRun?: true }>,
   id: string,
 ): Promise<void> {
-  const { webhook, pull, dryRun = false } = options;
+  const { webhook = options.webhookEnv, pull, dryRun = false } = options;
   if (webhook === undefined && !pull) throw new UsageError("Give a destination: --webhook URL or --pull.");
   const response = await client.subscriptions.createSubscription(
     {
       subscriptionId: id.replace(/^subscriptions\//, ""),
       subscription: await toSubscription(options, pull ? "pull" : "webhook"),
+      secret: readSecret(options) ?? "",
       validateOnly: dryRun,
     },
     ENDPOINT_CALL,
@@ -130,14 +147,19 @@ async function update({ client, options, print }: Context<Settings>, id: string)
     ENDPOINT_CALL,
   );
   await print([subscription!], describeSubscription(subscription!));
+  process.stderr.write(describeMissingCredentials(subscription!));
 }
 
 async function rotateSecret(
-  { client, options, print }: Context<{ overlap?: number }>,
+  { client, options, print }: Context<SecretOptions & { overlap?: number }>,
   id: string,
 ): Promise<void> {
   const overlap = options.overlap === undefined ? undefined : fromMillis(options.overlap);
-  const response = await client.subscriptions.rotateSecret({ name: subscriptionName(id), overlap });
+  const response = await client.subscriptions.rotateSecret({
+    name: subscriptionName(id),
+    overlap,
+    secret: readSecret(options) ?? "",
+  });
   await print([response], describeSubscription(response.subscription!, response.secret));
   if (options.json) return;
   process.stderr.write(
@@ -147,9 +169,13 @@ async function rotateSecret(
   );
 }
 
-async function test({ client, print }: Context, id: string): Promise<number> {
+async function test(
+  { client, options, print }: Context<{ event?: string; eventType?: string }>,
+  id: string,
+): Promise<number> {
+  const { event = "", eventType = "" } = options;
   const { attempt } = await client.subscriptions.testSubscription(
-    { name: subscriptionName(id) },
+    { name: subscriptionName(id), event, eventType },
     ENDPOINT_CALL,
   );
   await print([attempt!], describeAttempts([attempt!]));

@@ -1,0 +1,31 @@
+import { createReadStream } from "node:fs";
+import { text } from "node:stream/consumers";
+
+import { UsageError } from "../command/usage-error.ts";
+
+// Messages never quote a value, a variable or a path, because a secret may have been given in its place.
+
+/** More than the longest value that Weir accepts, so that a cut-off file is always rejected. */
+const MAX_FILE_BYTES = 131_072;
+
+/** Returns the value of an environment variable, without surrounding space. @param owner what it is for. */
+export function readVariable(variable: string, owner: string): string {
+  const value = Object.hasOwn(process.env, variable) ? process.env[variable]! : "";
+  return notEmpty(value, `The environment variable of ${owner}`);
+}
+
+/** Returns the content of a file, without surrounding space. @param owner what it is for. */
+export async function readSmallFile(path: string, owner: string): Promise<string> {
+  const content = await text(createReadStream(path, { end: MAX_FILE_BYTES })).catch(
+    ({ code }: NodeJS.ErrnoException) => {
+      throw new UsageError(`Cannot read the file of ${owner} (${code}).`);
+    },
+  );
+  return notEmpty(content, `The file of ${owner}`);
+}
+
+/** Returns a value without surrounding space, or throws a UsageError if that leaves nothing. */
+export function notEmpty(value: string, what: string): string {
+  if (value.trim() === "") throw new UsageError(`${what} is missing or empty.`);
+  return value.trim();
+}
