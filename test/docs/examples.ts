@@ -100,7 +100,13 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "docs/webhooks.md": [
     ...runBy("test/cli/webhooks.test.ts", "new Webhook", "createPublicKey", "node receiver.mjs"),
-    { has: "subscriptions create", before: "weir subscriptions delete orders --yes", prints: /whsec_/ },
+    {
+      has: "create chat",
+      replace: { "https://hooks.slack.com": "http://127.0.0.1:1" },
+      after: "weir subscriptions delete chat --yes",
+      prints: /Format +template/,
+    },
+    { has: "create orders", before: "weir subscriptions delete orders --yes", prints: /whsec_/ },
     { has: "subscriptions test", prints: /\b20\d\b/ },
     {
       has: "weir listen",
