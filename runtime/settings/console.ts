@@ -6,7 +6,7 @@ export interface ConsoleConfig {
   readonly enabled: boolean;
   readonly oidcIssuer: string | undefined;
   readonly oidcClientId: string | undefined;
-  readonly oidcScope: string;
+  readonly oidcScope: string | undefined;
   readonly oidcAudience: string | undefined;
   readonly oidcOrigins: readonly string[] | undefined;
   readonly traceUrl: string | undefined;
@@ -38,10 +38,9 @@ export const CONSOLE: Group<ConsoleConfig> = {
     oidcScope: {
       name: "WEIR_CONSOLE_OIDC_SCOPE",
       schema: text,
-      default:
-        "openid events.read events.write admin.read admin.write subscriptions.read subscriptions.write",
       unit: "scopes, separated by spaces",
-      description: "The scopes that the console asks the provider for.",
+      description:
+        "The scopes that the console asks the provider for. Unset: openid and the read and write scopes of events, admin and subscriptions, or only openid if WEIR_JWT_SCOPE_CLAIMS has neither scope nor scp.",
     },
     oidcAudience: {
       name: "WEIR_CONSOLE_OIDC_AUDIENCE",

@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { Code } from "@connectrpc/connect";
-import { type ScopeClaims } from "#core/scope-claims.ts";
+import { DEFAULT_SCOPE_CLAIMS, type ScopeClaims } from "#core/scope-claims.ts";
 import { type ConsoleConfig } from "#runtime/settings/console.ts";
 import { type HttpResponse } from "../http/exchange.ts";
 import { type HttpCall, type HttpRoute } from "../http/http-routes.ts";
@@ -15,7 +15,8 @@ export function createConsoleRoutes(
   scopeClaims: ScopeClaims,
   files: ConsoleFiles,
 ): readonly HttpRoute[] {
-  const { oidcIssuer: issuer, oidcClientId: clientId, oidcScope: scope, oidcAudience: audience } = config;
+  const { oidcIssuer: issuer, oidcClientId: clientId, oidcAudience: audience } = config;
+  const scope = config.oidcScope ?? defaultScope(scopeClaims);
   const signIn = JSON.stringify({
     oidc: issuer === undefined ? null : { issuer, clientId, scope, audience: audience ?? null },
     scopeClaims,
@@ -72,6 +73,13 @@ export function createConsoleRoutes(
     { method: "GET", path: "/console", handle: redirect },
     { method: "GET", path: "/console/*", handle: serve },
   ];
+}
+
+/** If Weir's scopes are roles in another claim, the provider does not know them as scopes, and rejects a request for them. */
+function defaultScope({ names }: ScopeClaims): string {
+  return names.some((name) => DEFAULT_SCOPE_CLAIMS.names.includes(name))
+    ? "openid events.read events.write admin.read admin.write subscriptions.read subscriptions.write"
+    : "openid";
 }
 
 function respond(

@@ -7,6 +7,12 @@ import { text } from "node:stream/consumers";
 /** An OpenID Connect provider on loopback that signs in everybody, and enforces PKCE. */
 export interface Provider extends AsyncDisposable {
   readonly issuer: string;
+  /** The refresh tokens that have been issued and not revoked. */
+  readonly refreshTokens: Set<string>;
+  /** The ID tokens of the sessions that have not been ended. */
+  readonly sessions: Set<string>;
+  /** How it treats a sign-out: it can lack the endpoints, or fail to revoke. */
+  signOut: "offered" | "absent" | "failing";
 }
 
 /** Starts a provider whose access tokens come from `issueToken`. */
@@ -34,22 +40,47 @@ export async function startProvider(issueToken: () => Promise<string>): Promise<
         .digest("base64url");
       if (challenges.get(form.get("code") ?? "") !== proof) json(400, { error: "invalid_grant" });
       else {
-        const token = await issueToken();
-        json(200, { access_token: token, id_token: token, token_type: "Bearer", expires_in: 3600 });
+        const [token, refresh_token] = [await issueToken(), randomUUID()];
+        provider.sessions.add(token);
+        provider.refreshTokens.add(refresh_token);
+        json(200, {
+          access_token: token,
+          id_token: token,
+          token_type: "Bearer",
+          expires_in: 3600,
+          refresh_token,
+        });
       }
+    } else if (pathname === "/revoke") {
+      const token = new URLSearchParams(await text(request)).get("token") ?? "";
+      if (provider.signOut === "offered" && provider.refreshTokens.delete(token)) json(200, {});
+      else json(503, { error: "temporarily_unavailable" });
+    } else if (pathname === "/logout") {
+      provider.sessions.delete(searchParams.get("id_token_hint") ?? "");
+      response.writeHead(302, { location: String(searchParams.get("post_logout_redirect_uri")) }).end();
     } else {
-      json(200, { issuer, authorization_endpoint: `${issuer}/authorize`, token_endpoint: `${issuer}/token` });
+      const signOut = { revocation_endpoint: `${issuer}/revoke`, end_session_endpoint: `${issuer}/logout` };
+      json(200, {
+        issuer,
+        authorization_endpoint: `${issuer}/authorize`,
+        token_endpoint: `${issuer}/token`,
+        ...(provider.signOut !== "absent" && signOut),
+      });
     }
   }
 
   const server = createServer((request, response) => void handle(request, response));
   await once(server.listen(0, "127.0.0.1"), "listening");
   const issuer = `http://127.0.0.1:${String((server.address() as AddressInfo).port)}`;
-  return {
+  const provider: Provider = {
     issuer,
+    refreshTokens: new Set(),
+    sessions: new Set(),
+    signOut: "offered",
     async [Symbol.asyncDispose]() {
       server.closeAllConnections();
       await server[Symbol.asyncDispose]();
     },
   };
+  return provider;
 }

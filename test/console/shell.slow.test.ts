@@ -63,6 +63,25 @@ test("single sign-on returns to the page that was asked for", async () => {
   expect(page.url()).toBe(`${suite.weir.baseUrl}/console/events?filter=x1`);
 });
 
+test.each([
+  ["offered", { refreshTokens: 0, sessions: 0, warnings: 0 }],
+  ["absent", { refreshTokens: 1, sessions: 1, warnings: 0 }],
+  ["failing", { refreshTokens: 1, sessions: 0, warnings: 1 }],
+] as const)("signing out where the provider's sign-out is %s leaves %j", async (signOut, left) => {
+  const { issuer, refreshTokens, sessions } = Object.assign(provider!, { signOut });
+  refreshTokens.clear();
+  sessions.clear();
+  const page = await suite.open("events", { token: null, allowOrigin: issuer });
+  await page.getByRole("button", { name: "Continue with single sign-on" }).click();
+  await page.getByRole("button", { name: "Account and settings: olivia" }).click();
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await page.getByRole("button", { name: "Continue with single sign-on" }).waitFor();
+  await screenshot(page, `signed-out-${signOut}`);
+  const warnings = await page.getByText("your identity provider did not confirm it").count();
+  expect({ refreshTokens: refreshTokens.size, sessions: sessions.size, warnings }).toEqual(left);
+  expect(await page.evaluate("Object.keys(sessionStorage)")).toEqual([]);
+});
+
 test("an expired token asks to sign in again and loses nothing that was typed", async () => {
   const page = await suite.open("events", { allowOrigin: provider!.issuer });
   await page.getByText("Send your first event").waitFor();

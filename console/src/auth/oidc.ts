@@ -1,4 +1,4 @@
-import { UserManager, WebStorageStateStore } from "oidc-client-ts";
+import { OidcClient, UserManager, WebStorageStateStore } from "oidc-client-ts";
 
 import { CONSOLE_URL, type OidcConfig } from "../api/environment.ts";
 import { signIn } from "./session.ts";
@@ -49,4 +49,40 @@ export async function resumeOidc(config: OidcConfig): Promise<void> {
   history.replaceState(null, "", CONSOLE_URL);
   const page = (await users.signinCallback(callback))?.state;
   if (typeof page === "string" && page.startsWith(CONSOLE_URL.href)) history.replaceState(null, "", page);
+}
+
+/** What remains of a sign-in at the provider. Each step is skipped if the provider does not offer it. */
+export interface ProviderSession {
+  /** Revokes the refresh token (RFC 7009). */
+  revoke(): Promise<void>;
+  /** The provider's page that ends its session and returns to the console (RP-Initiated Logout). */
+  signOutUrl(): Promise<string | undefined>;
+}
+
+/** Stops renewing, and takes the provider's tokens out of storage. Returns undefined if this tab has none. */
+export async function takeProviderSession(config: OidcConfig): Promise<ProviderSession | undefined> {
+  const users = managerFor(config);
+  const user = await users.getUser();
+  if (user === null) return undefined;
+  await users.removeUser();
+  const { settings, metadataService } = users;
+  // The manager's own methods need the user in storage, and revoking through it signs in again.
+  const client = new OidcClient(settings, metadataService);
+  return {
+    async revoke() {
+      if (user.refresh_token && (await metadataService.getRevocationEndpoint()))
+        await client.revokeToken(user.refresh_token, "refresh_token");
+    },
+    async signOutUrl() {
+      if (!(await metadataService.getEndSessionEndpoint())) return undefined;
+      const { url } = await client.createSignoutRequest({
+        ...(user.id_token !== undefined && { id_token_hint: user.id_token }),
+        client_id: config.clientId,
+        post_logout_redirect_uri: CONSOLE_URL.href,
+        // Amazon Cognito's name for the same address.
+        extraQueryParams: { logout_uri: CONSOLE_URL.href },
+      });
+      return url;
+    },
+  };
 }

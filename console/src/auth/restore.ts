@@ -1,9 +1,11 @@
 import { config } from "../api/environment.ts";
 import { messageOf } from "../api/errors.ts";
 import { resumeSession, signIn, signInError } from "./session.ts";
+import { reportIncompleteSignOut } from "./sign-out.ts";
 
 /** Signs in from a link, from the provider's redirect or from this tab's storage. Never rejects. */
 export async function restoreSession(): Promise<void> {
+  reportIncompleteSignOut();
   takeTokenFromLink();
   addEventListener("hashchange", takeTokenFromLink);
   const { oidc, scopeClaims } = await config;

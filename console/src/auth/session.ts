@@ -66,12 +66,6 @@ export async function acceptedToken(): Promise<string> {
   return session.get()?.token ?? "";
 }
 
-/** Forgets all tokens and reloads, which also stops token renewal. */
-export function signOut(): void {
-  for (const key of Object.keys(sessionStorage)) if (key.startsWith("weir.")) sessionStorage.removeItem(key);
-  location.reload();
-}
-
 /** Explains why the token does not allow an action. Returns undefined if it does. */
 export function useMissingScope(scope: Scope | undefined): string | undefined {
   const scopes = useStore(session)?.scopes ?? [];

@@ -7,7 +7,8 @@ import { Button } from "../ui/button.tsx";
 import { Dialog } from "../ui/dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { TextField } from "../ui/fields.tsx";
-import { signIn, signInError, signOut } from "./session.ts";
+import { signIn, signInError } from "./session.ts";
+import { signOut } from "./sign-out.ts";
 
 /** The page for a visitor without a token. */
 export function SignInPage() {

@@ -2,7 +2,8 @@ import { ChevronsUpDown, CircleHelp, LogOut } from "lucide-react";
 import { useState } from "react";
 import { Link, useLocation } from "wouter";
 
-import { type Session, signOut } from "../auth/session.ts";
+import { type Session } from "../auth/session.ts";
+import { signOut } from "../auth/sign-out.ts";
 import { useKeys } from "../lib/keys.ts";
 import { theme, zone } from "../lib/preferences.ts";
 import { useStore } from "../lib/store.ts";

@@ -5,12 +5,12 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { buildConsole } from "../../../dev/launcher/console.ts";
 import { startWeir, type Weir } from "../../support/weir.ts";
 
+const OIDC = { WEIR_CONSOLE_OIDC_ISSUER: "https://login.example/realm", WEIR_CONSOLE_OIDC_CLIENT_ID: "weir" };
+
 let weir: Weir;
 beforeAll(async () => {
   await buildConsole();
-  weir = await startWeir({
-    env: { WEIR_CONSOLE_OIDC_ISSUER: "https://login.example/realm", WEIR_CONSOLE_OIDC_CLIENT_ID: "weir" },
-  });
+  weir = await startWeir({ env: OIDC });
 }, 180_000);
 afterAll(() => weir[Symbol.asyncDispose]());
 
@@ -42,7 +42,11 @@ describe("without a token, the server", () => {
 
   it("serves the sign-in configuration", async () => {
     expect(await (await open("/console/config.json")).json()).toMatchObject({
-      oidc: { issuer: "https://login.example/realm", clientId: "weir" },
+      oidc: {
+        issuer: "https://login.example/realm",
+        clientId: "weir",
+        scope: expect.stringMatching(/^openid events\.read /),
+      },
     });
   });
 
@@ -58,6 +62,13 @@ describe("without a token, the server", () => {
       expect(response.resume().statusCode).toBe(404);
     },
   );
+});
+
+it("asks the provider only for openid if Weir's scopes are roles, as in Keycloak", async () => {
+  const env = { ...OIDC, WEIR_JWT_SCOPE_CLAIMS: "resource_access.weir.roles" };
+  await using keycloak = await startWeir({ env, until: "listening" });
+  const config: unknown = await (await fetch(`${keycloak.baseUrl}/console/config.json`)).json();
+  expect(config).toMatchObject({ oidc: { scope: "openid" } });
 });
 
 it("WEIR_CONSOLE=false turns the console off", async () => {
