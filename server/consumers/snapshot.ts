@@ -79,11 +79,8 @@ export async function takeSnapshot(
   if (topic === undefined) return { ...known, log: undefined, unknown: "" };
   const limit = AbortSignal.timeout(KAFKA_TIMEOUT_MS);
   try {
-    const log = await abortable(
-      readKafkaState(sources, { group, topic, checkpoints }),
-      AbortSignal.any([signal, limit]),
-    );
-    return { ...known, log, unknown: "" };
+    const offsets = await abortable(readOffsets(sources, group, topic), AbortSignal.any([signal, limit]));
+    return { ...known, ...offsets, unknown: "" };
   } catch (error) {
     signal.throwIfAborted();
     if (!limit.aborted && !(error instanceof KafkaError)) throw error;
@@ -107,15 +104,18 @@ export function topicOf(
   return group === own.group ? own.topic : checkpoints.at(-1)?.topic;
 }
 
-async function readKafkaState(
-  { admin }: SnapshotSources,
-  { group, topic, checkpoints }: { group: string; topic: string; checkpoints: readonly Checkpoint[] },
-): Promise<GroupLog> {
-  const [ranges, committed, joined] = await Promise.all([
-    admin.logRanges(topic),
-    admin.committedOffsets(group, topic),
-    admin.groupMembers(group),
-  ]);
+/**
+ * Records reach the log's end, then the checkpoint, then the committed offset. Reading them in the opposite order keeps a
+ * batch that is stored meanwhile from making the divergence or the lag negative.
+ */
+async function readOffsets(
+  { admin, database }: SnapshotSources,
+  group: string,
+  topic: string,
+): Promise<Pick<GroupSnapshot, "checkpoints" | "log">> {
+  const committed = await admin.committedOffsets(group, topic);
+  const checkpoints = await listCheckpoints(database, group);
+  const [ranges, joined] = await Promise.all([admin.logRanges(topic), admin.groupMembers(group)]);
   const times = await Promise.all(
     Array.from(ranges, async ([partition, range]) => {
       const checkpoint = checkpoints.find((each) => each.topic === topic && each.partition === partition);
@@ -126,5 +126,8 @@ async function readKafkaState(
     }),
   );
   const isKnown = times.every((time) => time !== undefined);
-  return { ranges, committed, joined, oldest: isKnown ? Math.min(...times) : undefined };
+  return {
+    checkpoints,
+    log: { ranges, committed, joined, oldest: isKnown ? Math.min(...times) : undefined },
+  };
 }

@@ -1,0 +1,42 @@
+import { expect, test } from "vitest";
+
+import { takeSnapshot } from "../../../server/consumers/snapshot.ts";
+import { openCluster } from "./cluster.ts";
+
+test("a batch that is stored during a snapshot does not put the committed offset ahead of the checkpoint", async () => {
+  await using cluster = await openCluster(1);
+  const { bench } = cluster;
+  await using _worker = bench.work();
+  let published = 0n;
+  async function storeOne(): Promise<void> {
+    await cluster.publish(0, 1);
+    published += 1n;
+    await expect.poll(() => bench.committed(0), { timeout: 30_000 }).toBe(published);
+  }
+  await storeOne();
+
+  const { admin } = bench.broker;
+  const busy: typeof admin = {
+    ...admin,
+    async committedOffsets(group, topic) {
+      await storeOne();
+      const offsets = await admin.committedOffsets(group, topic);
+      await storeOne();
+      return offsets;
+    },
+  };
+  const sources = {
+    database: bench.db,
+    admin: busy,
+    group: bench.group,
+    topic: bench.events,
+    clientId: "weir",
+  };
+  // Kafka's part is left out if it takes longer than a few seconds.
+  const order = async (): Promise<unknown> => {
+    const { log, checkpoints } = await takeSnapshot(sources, bench.group, new AbortController().signal);
+    const offsets = [log?.committed.get(0), checkpoints[0]?.nextOffset, log?.ranges.get(0)?.end];
+    return offsets.map((offset) => offset && offset - published);
+  };
+  await expect.poll(order, { timeout: 60_000 }).toEqual([-1n, 0n, 0n]);
+}, 120_000);
