@@ -132,7 +132,9 @@ function unsupportedRequest(handler: UniversalHandler, request: ServerRequest, s
       return methodNotAllowed(request.method ?? "", handler.allowedMethods);
     case 415: {
       const given = request.headers["content-type"] ?? "";
-      const message = `The content-type "${given.slice(0, 64)}" is not one of ${CONTENT_TYPES.join(", ")}.`;
+      const message = /^application\/grpc-web-text/i.test(given)
+        ? "grpc-web-text is not supported. Use binary gRPC-Web (application/grpc-web) or Connect."
+        : `The content-type "${given.slice(0, 64)}" is not one of ${CONTENT_TYPES.join(", ")}.`;
       return toConnectError({ code: Code.InvalidArgument, reason: "UNSUPPORTED_MEDIA_TYPE", message });
     }
     case 505:

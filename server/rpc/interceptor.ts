@@ -36,7 +36,7 @@ export function createInterceptor(mapError: ErrorMapper): Interceptor {
 
 /** The messages of a streaming request. They are parsed while the handler runs, and parse errors are the client's. */
 async function* requestMessages({ method, header, message }: StreamRequest): StreamRequest["message"] {
-  // connect-node reports a wrong number of messages as UNIMPLEMENTED, which gRPC requires. Connect clients get a clearer error.
+  // connect-node reports a wrong number of messages as UNIMPLEMENTED, as the protocols require. Connect clients get a clearer message.
   const needsOne =
     method.methodKind === "server_streaming" && !/^application\/grpc/i.test(header.get("content-type") ?? "");
   let count = 0;
@@ -51,7 +51,7 @@ async function* requestMessages({ method, header, message }: StreamRequest): Str
   }
   if (needsOne && count !== 1) {
     throw toConnectError({
-      code: Code.InvalidArgument,
+      code: Code.Unimplemented,
       reason: "INVALID_REQUEST",
       message:
         "The body must be exactly one enveloped message: a zero byte, a four-byte length, and the message.",

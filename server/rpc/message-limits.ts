@@ -48,6 +48,7 @@ export function checkMessages(
   if (!framed && !json && coding === undefined && Number(header.get("content-length") ?? SMALL) < SMALL)
     return body;
   const check = async (bytes: Uint8Array, isCompressed: boolean): Promise<void> => {
+    if (isCompressed && coding === undefined) throw encodingMissing();
     const message =
       isCompressed && coding !== undefined ? await inflate(coding, bytes, readLimitBytes, hold) : bytes;
     checkMessage(message, json, input);
@@ -279,5 +280,15 @@ function tooManyParts(): Error {
     reason: "TOO_LARGE",
     message: `The message has more than ${String(MAX_PARTS)} fields, elements or values. The request was not processed.`,
     metadata: { limit: String(MAX_PARTS), unit: "parts" },
+  });
+}
+
+/** The client is at fault, but gRPC's compression specification prescribes INTERNAL, and Connect follows it. */
+function encodingMissing(): Error {
+  return toConnectError({
+    code: Code.Internal,
+    reason: "INVALID_REQUEST",
+    message:
+      "The message is flagged as compressed, but the request names no encoding. Clear the flag, or send grpc-encoding or connect-content-encoding.",
   });
 }

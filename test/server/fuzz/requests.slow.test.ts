@@ -39,8 +39,10 @@ beforeAll(async () => {
 });
 afterAll(() => weir[Symbol.asyncDispose]());
 
-/** The gRPC codes UNKNOWN, INTERNAL and DATA_LOSS. No client input may cause them. */
+/** The gRPC codes UNKNOWN, INTERNAL and DATA_LOSS. No client input may cause them, except for PRESCRIBED_INTERNAL. */
 const GRPC_SERVER_ERRORS = [2, 13, 15];
+/** gRPC requires INTERNAL for this mistake of the client. */
+const PRESCRIBED_INTERNAL = encodeURIComponent("flagged as compressed, but the request names no encoding");
 /** The legitimate 5xx responses and their reasons: unsupported features, limits, and deadlines that are too short. */
 const EXPECTED_5XX: Readonly<Record<number, RegExp>> = {
   501: /"(UNIMPLEMENTED|STAGE_UNSUPPORTED)"/,
@@ -52,7 +54,12 @@ const EXPECTED_5XX: Readonly<Record<number, RegExp>> = {
 /** What is wrong with a response, or undefined if nothing is. */
 function problemOf({ isValid }: Case, { status, grpcStatus, text }: Reply): string | undefined {
   if (text.includes('"INTERNAL"')) return "INTERNAL";
-  if (grpcStatus !== undefined && GRPC_SERVER_ERRORS.includes(grpcStatus)) return `grpc-status ${grpcStatus}`;
+  if (
+    grpcStatus !== undefined &&
+    GRPC_SERVER_ERRORS.includes(grpcStatus) &&
+    !text.includes(PRESCRIBED_INTERNAL)
+  )
+    return `grpc-status ${grpcStatus}`;
   if (status >= 500 && EXPECTED_5XX[status]?.test(text) !== true) return `status ${status}`;
   if (isValid && (status !== 200 || (grpcStatus ?? 0) !== 0))
     return `a valid event was rejected with ${status}`;

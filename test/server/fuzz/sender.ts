@@ -65,7 +65,7 @@ export function createSender(baseUrl: string): Sender {
     return {
       status: received[":status"] ?? 0,
       grpcStatus: grpcStatusOf({ ...received, ...trailers }, text),
-      text,
+      text: text + String({ ...received, ...trailers }["grpc-message"] ?? ""),
     };
   };
 

@@ -132,33 +132,36 @@ describe("the wire protocol", () => {
   it.each([
     ["/weir.v1.IngestService/ValidateEvent", "\x00\x00\x00\x00\x01\xff", "3"],
     ["/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", "\x00\x00\x00\x00\x01\xff", "3"],
-    ["/weir.v1.IngestService/ValidateEvent", "\x01\x00\x00\x00\x01\xff", "3"],
+    ["/weir.v1.IngestService/ValidateEvent", "\x01\x00\x00\x00\x01\xff", "13"],
     ["/weir.v1.IngestService/ValidateEvent", "\x00\x7f\xff\xff\xff", "8"],
     ["/weir.v1.IngestService/ValidateEvent", "", "12"],
-  ])("reports an invalid gRPC request to %s (%j) as a client error", async (method, bytes, status) => {
-    const { url, errors } = await start({
-      routes(router) {
-        routes(router);
-        addReflection(router);
-      },
-    });
-    const { headers } = await authorization();
-    const session = http2.connect(url);
-    stack.defer(() => session.destroy());
-    const head = {
-      ":method": "POST",
-      ":path": method,
-      "content-type": "application/grpc+proto",
-      te: "trailers",
-    };
-    const stream = session.request({ ...head, ...headers });
-    stream.resume();
-    stream.end(Buffer.from(bytes, "latin1"));
-    const [trailers] = (await once(stream, "trailers")) as [http2.IncomingHttpHeaders];
-    expect(trailers["grpc-status"]).toBe(status);
-    expect(trailers["grpc-status-details-bin"]).toBeDefined();
-    expect(errors).toEqual([]);
-  });
+  ])(
+    "reports an invalid gRPC request to %s (%j) with the status %s, and logs no error",
+    async (method, bytes, status) => {
+      const { url, errors } = await start({
+        routes(router) {
+          routes(router);
+          addReflection(router);
+        },
+      });
+      const { headers } = await authorization();
+      const session = http2.connect(url);
+      stack.defer(() => session.destroy());
+      const head = {
+        ":method": "POST",
+        ":path": method,
+        "content-type": "application/grpc+proto",
+        te: "trailers",
+      };
+      const stream = session.request({ ...head, ...headers });
+      stream.resume();
+      stream.end(Buffer.from(bytes, "latin1"));
+      const [trailers] = (await once(stream, "trailers")) as [http2.IncomingHttpHeaders];
+      expect(trailers["grpc-status"]).toBe(status);
+      expect(trailers["grpc-status-details-bin"]).toBeDefined();
+      expect(errors).toEqual([]);
+    },
+  );
 
   it("verifies the token before the body arrives", async () => {
     const { port } = await start({ routes });

@@ -161,12 +161,30 @@ describe("a server stream", () => {
   });
 
   test.each([
-    ["nothing", Buffer.alloc(0)],
-    ["half a message", envelope("abcdef").subarray(0, 8)],
-    ["two messages", Buffer.concat([request("good"), request("good")])],
-    ["a message wrongly flagged as compressed", envelope("", 1)],
-  ])("is rejected if its request is %s", async (_, body) => {
-    expect(await (await open({ body })).text()).toContain("INVALID_REQUEST");
+    ["nothing", "unimplemented", Buffer.alloc(0)],
+    ["half a message", "invalid_argument", envelope("abcdef").subarray(0, 8)],
+    ["two messages", "unimplemented", Buffer.concat([request("good"), request("good")])],
+    ["a message wrongly flagged as compressed", "internal", envelope("", 1)],
+  ])(
+    "is rejected if its request is %s, with the code %s that the protocol prescribes",
+    async (_, code, body) => {
+      expect(await read({ body })).toMatchObject({ code, end: expect.stringContaining("INVALID_REQUEST") });
+    },
+  );
+
+  test.each([
+    ["nothing", 12, Buffer.alloc(0)],
+    ["two messages", 12, Buffer.concat([request("good"), request("good")])],
+    ["a message wrongly flagged as compressed", 13, envelope("", 1)],
+  ])("is rejected over gRPC-Web if its request is %s, with the status %i", async (_, status, body) => {
+    const response = await open({ body, headers: { "content-type": "application/grpc-web" } });
+    expect(await response.text()).toContain(`grpc-status: ${status}\r`);
+  });
+
+  test("says that grpc-web-text is not supported", async () => {
+    const response = await open({ headers: { "content-type": "application/grpc-web-text" } });
+    expect(response.status).toBe(415);
+    expect(await response.text()).toContain("Use binary gRPC-Web");
   });
 
   test("holds a slot and releases it when the client disconnects", async () => {
