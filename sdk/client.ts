@@ -93,7 +93,7 @@ export interface WeirClient extends WeirDeliveryClient {
    * Yields matching events as plain objects as they are stored, and reconnects by itself. The loop throws a TypeError
    * for invalid options, and a TailError (from `@weir/sdk/tail`) if a retry would not help.
    */
-  tail<Data = unknown>(options?: TailOptions): PlainTail<Data>;
+  tail<Data = unknown>(options?: Omit<TailOptions, "withPreview">): PlainTail<Data>;
   /** Loads the services for operators: `(await weir.admin()).consumers.listConsumers({})`. */
   admin(): Promise<WeirAdminClient>;
   /** Accepts events: createEvent, batchCreateEvents, validateEvent. To send many events, use a publisher. */

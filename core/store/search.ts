@@ -10,6 +10,12 @@ export interface EventSearch {
    * always continues past the query's cursor.
    */
   page(query: ScanQuery & { readonly size: number }, signal?: AbortSignal): Promise<Page<EventSummary>>;
+  /** Returns the first `bytes` of each event's payload; undefined if it has none, or is no longer stored. */
+  payloadStarts(
+    events: readonly EventSummary[],
+    bytes: number,
+    signal?: AbortSignal,
+  ): Promise<readonly (Uint8Array | undefined)[]>;
   /**
    * Yields all matches with payloads, in batches of limited size, each read when the last has been consumed. With a
    * budget, a slow scan reports its progress in batches that may be empty.

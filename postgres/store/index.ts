@@ -15,6 +15,7 @@ import { readOverview } from "./rollups/overview.ts";
 import { adviceFor } from "./search/advice.ts";
 import { facetEvents } from "./search/facets.ts";
 import { summarizeWithin } from "./search/partial-summary.ts";
+import { payloadStarts } from "./search/payload-starts.ts";
 import { exportEvents, searchPage } from "./search/search.ts";
 import { countEvents, histogramEvents } from "./search/summaries.ts";
 import { writeEvents } from "./write/events.ts";
@@ -54,6 +55,7 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     });
   return {
     page: (query, signal) => searchPage(db, query, budgetOf(query), signal).catch(throwReadError),
+    payloadStarts: reading(payloadStarts),
     async *export(query, signal) {
       try {
         yield* exportEvents(db, query, budgetOf(query), signal);

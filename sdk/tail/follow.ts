@@ -34,6 +34,8 @@ export interface TailOptions {
   readonly last?: number | undefined;
   /** Whether to include each event's data. Default false. */
   readonly withData?: boolean | undefined;
+  /** Whether to set `dataPreview`, the start of a text payload, in event messages without data. Default false. */
+  readonly withPreview?: boolean | undefined;
   /** Aborting it ends the loop without an error. */
   readonly signal?: AbortSignal | undefined;
   /**
@@ -171,13 +173,14 @@ export function createTail(
 type TailRequest = MessageInitShape<typeof TailEventsRequestSchema>;
 
 function requestOf(options: TailOptions, heartbeatMs: number): TailRequest {
-  const { filter = "", fromTime, last, withData = false, onGap } = options;
+  const { filter = "", fromTime, last, withData = false, withPreview = false, onGap } = options;
   if (fromTime !== undefined && last !== undefined)
     throw new TypeError("Set either fromTime or last, not both");
   if (Number.isNaN(fromTime?.getTime())) throw new TypeError("fromTime is an invalid date");
   return {
     filter,
     withData,
+    withPreview,
     onLag: onGap === undefined ? OnLag.CATCH_UP : OnLag.SKIP,
     heartbeatInterval: durationFromMs(heartbeatMs),
     ...(fromTime && { start: { case: "fromTime", value: timestampFromDate(fromTime) } }),

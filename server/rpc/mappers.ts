@@ -7,6 +7,7 @@ import { formatEventName } from "#core/event-name.ts";
 import { createViolationCollector, reject } from "#core/violations.ts";
 import { lengthTag, readFields } from "#core/encoding/protobuf-reader.ts";
 import { severityOf } from "#core/search/severity.ts";
+import { previewOf } from "#core/search/preview.ts";
 import { decodeStructuredProtobuf } from "#core/cloudevents/structured-protobuf.ts";
 import { tagsOf } from "#core/search/tags.ts";
 import { floorMicros, isTimestampInRange } from "#core/encoding/timestamp.ts";
@@ -159,6 +160,12 @@ export function toEventMessage(stored: StoredView, json = false): Event {
     principal: stored.principal,
     dataTypeUrl: data?.protoType ?? "",
   };
+}
+
+/** Adds `data_preview` to an event message, if the start of its payload is text. */
+export function withPreview(message: Event, start: Uint8Array | undefined): Event {
+  const dataPreview = previewOf(start);
+  return dataPreview === undefined ? message : { ...message, dataPreview };
 }
 
 /** The range of an OpenTelemetry severity number. */

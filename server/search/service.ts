@@ -1,5 +1,6 @@
 import { Code, type ConnectError, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { parseEventName } from "#core/event-name.ts";
+import { PREVIEW_BYTES } from "#core/search/preview.ts";
 import { quote } from "#core/violations.ts";
 import { type Violation } from "#core/reason.ts";
 import { type EventKey } from "#core/store/lookup.ts";
@@ -24,7 +25,7 @@ import { type SearchQuery, readQuery } from "./query.ts";
 import { createReadRunner } from "./reads.ts";
 import { readSummaries, summarize, type SummaryKind } from "./summaries.ts";
 import { type Semaphore } from "../semaphore.ts";
-import { fromMicros, toEventMessage, toMicros, viewOf } from "../rpc/mappers.ts";
+import { fromMicros, toEventMessage, toMicros, viewOf, withPreview } from "../rpc/mappers.ts";
 
 /** Dependencies of SearchService. */
 export interface SearchServiceOptions {
@@ -67,13 +68,19 @@ export function createSearchService(options: SearchServiceOptions): ServiceImpl<
       const { signal } = work;
       const page = runRead(
         { method: "search", signal, advice: timeoutAdvice(store.adviceFor(query), request) },
-        () => store.page({ ...query, size, budgetMs }, signal),
+        async () => {
+          const found = await store.page({ ...query, size, budgetMs }, signal);
+          const starts = request.withPreview
+            ? await store.payloadStarts(found.events, PREVIEW_BYTES, signal)
+            : [];
+          return { ...found, starts };
+        },
       );
       // The page has already requested its permit, so its summaries cannot overtake it.
       const summarized = summarize(summaries, { ...query, budgetMs }, wanted, signal);
-      const { events, next } = await page;
+      const { events, next, starts } = await page;
       return {
-        events: events.map((event) => toEventMessage(event)),
+        events: events.map((event, index) => withPreview(toEventMessage(event), starts[index])),
         ...(next && query.continueAt(next)),
         ...(await summarized),
       };

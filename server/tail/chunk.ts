@@ -4,10 +4,10 @@ import { type ExaminedEvent } from "#core/filter/examine.ts";
 import { type LogOffsets } from "#core/tail/cursor.ts";
 import { type LogChunk } from "#core/store/log.ts";
 import { type Event, EventSchema } from "#gen/weir/v1/event_pb.ts";
-import { toEventMessage, viewOf } from "../rpc/mappers.ts";
+import { toEventMessage, viewOf, withPreview } from "../rpc/mappers.ts";
 
-/** How an event is sent: without its payload, with it, or with it in a JSON response. */
-export type Form = "summary" | "data" | "json";
+/** How an event is sent: without its payload, with a preview of it, with it, or with it in a JSON response. */
+export type Form = "summary" | "preview" | "data" | "json";
 
 /** A message with its protobuf size in bytes. */
 export interface SizedMessage {
@@ -100,8 +100,11 @@ function createTailEvent(examined: ExaminedEvent): TailEvent {
       let sized = forms.get(form);
       if (sized === undefined) {
         const view = viewOf(stored);
-        const { data: _, ...event } = view.event;
-        const message = toEventMessage(form === "summary" ? { ...view, event } : view, form === "json");
+        const { data, ...event } = view.event;
+        const message =
+          form === "data" || form === "json"
+            ? toEventMessage(view, form === "json")
+            : withPreview(toEventMessage({ ...view, event }), form === "preview" ? data?.bytes : undefined);
         sized = { message, size: toBinary(EventSchema, message).byteLength };
         forms.set(form, sized);
       }

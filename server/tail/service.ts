@@ -61,7 +61,8 @@ export function createTailService(options: TailServiceOptions): ServiceImpl<type
       try {
         const from = await findStart(parts, parsed.value, signal);
         yield { message: { case: "opened", value: { cursor: cursorOf(from) } } };
-        const form = !parsed.value.withData ? "summary" : wantsJson(context) ? "json" : "data";
+        const withoutData = request.withPreview ? "preview" : "summary";
+        const form = !parsed.value.withData ? withoutData : wantsJson(context) ? "json" : "data";
         yield* tailMessages(parts, { ...parsed.value, from, form }, signal);
       } catch (cause) {
         if (signal.aborted) throw abortErrorOf(signal);

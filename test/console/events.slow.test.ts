@@ -150,7 +150,7 @@ describe("the Events page", () => {
     await rows(page).first().click();
     await page.getByRole("button", { name: "currency" }).click();
     await page.getByRole("menuitem", { name: "Add as a column" }).click();
-    await rows(page).first().getByText("EUR").waitFor();
+    await rows(page).first().getByText("EUR", { exact: true }).waitFor();
     expect(param(page, "filter")).toBe("severity = ERROR");
   });
 
@@ -284,6 +284,23 @@ test("markup, script URLs and formulas stay text on both pages and in exports", 
   await panel(page, "Payload").getByText("<script>").first().waitFor();
   await panel(page, "Same subject").getByText("This event").waitFor();
   expect(await page.locator("main :is(img, script, [href^='javascript'])").count()).toBe(0);
+});
+
+test("the table previews payloads, in a search and live", async () => {
+  const source = "/previews";
+  const payloads = [{ note: HOSTILE_HTML }, "x".repeat(5_000), Uint8Array.of(0xff, 0, 1), undefined];
+  await store(
+    suite.weir,
+    payloads.map((data, index) => ({ id: String(index), source, subject: "one-key", data })),
+  );
+  const page = await openEvents({ filter: `source = "${source}"` });
+  const shown = async () => (await rows(page).locator("[data-column=payload]").allTextContents()).toSorted();
+  const expected = ["", "3 B, binary", `${"x".repeat(200)}…`, JSON.stringify(payloads[0])];
+  await expect.poll(shown).toEqual(expected);
+  await screenshot(page, "events-previews");
+  await page.getByRole("switch", { name: "Live" }).click();
+  await button(page, "Pause").waitFor();
+  await expect.poll(shown).toEqual(expected);
 });
 
 test("the live tail holds still while it is read, and misses nothing across a server restart", async () => {

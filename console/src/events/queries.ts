@@ -37,7 +37,7 @@ export function useEventPages(view: View) {
       const { events, nextPageToken, searchedTo } = await (paths.length > 0
         ? pageWithData({ ...request, pageToken }, signal)
         : search.searchEvents(
-            { ...request, pageToken, pageSize: PAGE_SIZE, summaries: [Summary.NONE] },
+            { ...request, pageToken, pageSize: PAGE_SIZE, summaries: [Summary.NONE], withPreview: true },
             { signal },
           ));
       return { rows: events.map(rowMaker(paths)), nextPageToken, searchedTo };

@@ -29,7 +29,7 @@ const SEVERITY_NAMES = new Map<Severity, string>(
     .map(([name, value]) => [value, name]),
 );
 
-/** The columns that need the payload. */
+/** The columns that need the whole payload. */
 export function dataColumns(columns: readonly string[]): string[] {
   return columns.filter((column) => /^data[.[]/.test(column));
 }
@@ -37,15 +37,17 @@ export function dataColumns(columns: readonly string[]): string[] {
 /** Returns a function that turns events into rows. Payload values are cut to `maxLength`. */
 export function rowMaker(columns: readonly string[], maxLength = 200): (event: Event) => EventRow {
   const paths = dataColumns(columns).map((column) => [column, pathOf(column)] as const);
+  // A slice would keep the whole string in memory, so it is cloned.
+  const shorten = (text: string): string =>
+    text.length > maxLength ? structuredClone(`${text.slice(0, maxLength)}…`) : text;
   return (event) => {
     const { cloudEvent, position } = event;
-    const payload =
-      paths.length > 0 && cloudEvent?.data.case === "textData" ? parseJson(cloudEvent.data.value) : undefined;
-    const data = new Map<string, string>();
+    const text = cloudEvent?.data.case === "textData" ? cloudEvent.data.value : undefined;
+    const payload = paths.length > 0 && text !== undefined ? parseJson(text) : undefined;
+    const data = new Map([["payload", shorten(text ?? event.dataPreview ?? "")]]);
     for (const [column, path] of paths) {
       if (payload === undefined || path === undefined) continue;
-      // A slice would keep the whole string in memory, so it is cloned.
-      data.set(column, structuredClone(valuesAt(payload, path).map(textOf).join(", ").slice(0, maxLength)));
+      data.set(column, shorten(valuesAt(payload, path).map(textOf).join(", ")));
     }
     if (cloudEvent) cloudEvent.data = { case: undefined };
     return { key: `${position?.partition}:${position?.offset}:${event.name}`, event, data };

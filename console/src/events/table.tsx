@@ -3,6 +3,7 @@ import { ArrowDown, ArrowUp } from "lucide-react";
 import { memo, type MouseEvent, type RefObject, useEffect } from "react";
 import { Link, useLocation } from "wouter";
 
+import { formatBytes } from "../lib/format.ts";
 import { useKeys } from "../lib/keys.ts";
 import { SeverityLabel } from "../ui/severity.tsx";
 import { Time } from "../ui/time.tsx";
@@ -16,6 +17,12 @@ const FIXED_WIDTHS = new Map([
   ["partition", 80],
   ["offset", 100],
   ["receive_time", 190],
+]);
+
+/** Relative widths of the other columns, where they are not 1. */
+const SHARES = new Map([
+  ["type", 2],
+  ["payload", 2],
 ]);
 
 /** The heading of a column. Payload paths and extensions are shown as they are written. */
@@ -87,7 +94,7 @@ export function EventTable({
 
   const tracks = columns.map((column) => {
     const width = FIXED_WIDTHS.get(column);
-    return width === undefined ? `minmax(0, ${column === "type" ? 1.7 : 1}fr)` : `${width}px`;
+    return width === undefined ? `minmax(0, ${SHARES.get(column) ?? 1}fr)` : `${width}px`;
   });
   const minWidth = columns.reduce((sum, column) => sum + (FIXED_WIDTHS.get(column) ?? 130), TIME_WIDTH);
   const style = { minWidth, "--tracks": tracks.join(" ") };
@@ -175,6 +182,10 @@ const Cells = memo(function Cells({
             {column === "severity" && <SeverityLabel severity={row.event.severity} />}
             {column === "receive_time" && <Time value={row.event.receiveTime} precise />}
             {column !== "severity" && column !== "receive_time" && text}
+            {column === "payload" &&
+              text === "" &&
+              row.event.dataSize > 0n &&
+              `${formatBytes(row.event.dataSize)}, binary`}
           </div>
         );
       })}

@@ -62,6 +62,7 @@ export async function followEvents({ filter, paths, signal, onUpdate }: TailOpti
     signal,
     last: INITIAL_EVENTS,
     withData: paths.length > 0,
+    withPreview: true,
     heartbeatMs: 5000,
     onGap: (gap) => addNote(describeGap(gap)),
     onOpen() {

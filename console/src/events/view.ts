@@ -15,7 +15,7 @@ export interface View {
 }
 
 /** The columns of a new view, after the time. */
-export const DEFAULT_COLUMNS: readonly string[] = ["severity", "type", "source", "subject"];
+export const DEFAULT_COLUMNS: readonly string[] = ["severity", "type", "source", "subject", "payload"];
 
 const MAX_COLUMNS = 20;
 

@@ -240,6 +240,29 @@ describe("GetEvent", () => {
     expect(found?.case === "protoData" ? found.value.typeUrl : undefined).toBe(data?.protoType);
   });
 
+  test("a search previews the start of each text payload, if it is asked to", async () => {
+    const cases = [
+      [bytes('{"a":\n1}'), '{"a":\n1}'],
+      [undefined, undefined],
+      [bytes(""), ""],
+      [bytes(`a${"😀".repeat(50_000)}`), `a${"😀".repeat(63)}`],
+      [new Uint8Array([0x61, 0xc3]), undefined],
+      [new Uint8Array([8, 1]), undefined],
+    ] as const;
+    await store(
+      ...cases.map(([data], index) => {
+        const stored = sketchEvent({ id: `e${index}`, offset: BigInt(index) });
+        return { ...stored, event: { ...stored.event, data: data && plain(data) } };
+      }),
+    );
+    const previews = async (withPreview: boolean) =>
+      (await clients.search.searchEvents({ orderBy: "time", withPreview })).events.map(
+        ({ dataPreview }) => dataPreview,
+      );
+    expect(await previews(true)).toEqual(cases.map(([, preview]) => preview));
+    expect(await previews(false)).toEqual(cases.map(() => undefined));
+  });
+
   test("returns a protobuf payload as binary data to a JSON client, even if it is valid text", async () => {
     const stored = withData({ bytes: bytes("\n\u0005hello"), protoType: "type.googleapis.com/a.B" });
     await store(stored);
