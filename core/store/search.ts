@@ -29,6 +29,11 @@ export interface EventSearch {
   histogram(query: OrderedQuery, signal?: AbortSignal): Promise<Covered<Histogram | undefined>>;
   /** Counts all events of whole hours. It is fast for any range. */
   overview(query: OverviewQuery, signal?: AbortSignal): Promise<Overview>;
+  /**
+   * Returns the first types of stored events in byte order, each with its number of recent events, which may be 0. It is
+   * fast for any number of events and types. It may lag as far as `overview` does.
+   */
+  listTypes(query: TypeQuery, signal?: AbortSignal): Promise<ReadonlyMap<string, number>>;
   /** A sentence on how to make a query faster in this store, for when it has timed out. */
   adviceFor(query: SearchQuery): string;
 }
@@ -165,4 +170,17 @@ export interface Overview {
    * not known.
    */
   readonly stalenessMs: number | undefined;
+}
+
+/** The input of {@link EventSearch.listTypes}. */
+export interface TypeQuery {
+  /** Only types after this one. */
+  readonly after: string;
+  /** Only types that contain this text, without regard to the case of ASCII letters. */
+  readonly containing: string;
+  /** If set, only these types. */
+  readonly among?: readonly string[] | undefined;
+  readonly limit: number;
+  /** Events from this time on are recent. It is midnight UTC, in microseconds since 1970. */
+  readonly since: bigint;
 }

@@ -12,6 +12,7 @@ import { offsetsOfNewest, offsetsSince } from "./log/seek.ts";
 import { areStored, countStored } from "./log/stored-offsets.ts";
 import { findAt, findByName, getEvent, timesOf } from "./lookup.ts";
 import { readOverview } from "./rollups/overview.ts";
+import { listTypes } from "./rollups/types.ts";
 import { adviceFor } from "./search/advice.ts";
 import { facetEvents } from "./search/facets.ts";
 import { summarizeWithin } from "./search/partial-summary.ts";
@@ -67,6 +68,7 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
     facets: summarizing((_, query, signal) => facetEvents(db, { ...query, ...FACET_LIMITS }, signal)),
     histogram: summarizing(histogramEvents),
     overview: reading(readOverview),
+    listTypes: reading(listTypes),
     adviceFor,
 
     get: reading(getEvent),

@@ -6,6 +6,12 @@ export const MAX_TAIL = 100_000;
 /** The values of events.rollup.kind: counts of all events, per type, and per source. */
 export const KINDS = { all: 0, type: 1, source: 2 } as const;
 
+/**
+ * The kind of the counts of untracked types, which have no severity. Only the list of types reads them, so that their
+ * number cannot slow down a summary.
+ */
+export const UNTRACKED_TYPE_KIND = 3;
+
 /** What to count. The times are SQL expressions of type timestamptz, such as `$1::timestamptz`. */
 export interface CountedRange {
   readonly kinds: readonly (keyof typeof KINDS)[];

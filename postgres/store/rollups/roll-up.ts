@@ -1,6 +1,7 @@
 import { countPending, ROWS_OF_RANGE, RANGES, lockPendingRanges, rangeValues } from "../log/segments.ts";
 import { type Database } from "../../db/pool.ts";
 import { transaction } from "../../db/tx.ts";
+import { KINDS, UNTRACKED_TYPE_KIND } from "./counts.ts";
 
 /** The result of one rollup step. */
 export interface RollUpResult {
@@ -49,14 +50,18 @@ with ${RANGES}, found as materialized (
     select count(distinct value) from events.rollup as existing where existing.kind = fresh.kind and existing.hour = fresh.hour and value <> ''
   ) as left_over
   from (select distinct kind, hour from named where not known) as fresh
-), tracked as (
-  select kind, hour, value
+), judged as (
+  select kind, hour, value, n, known or rank <= left_over as is_tracked
   from (select named.*, row_number() over (partition by kind, hour, known order by n desc, value) as rank from named) as ranked
-  left join room using (kind, hour) where known or rank <= left_over
+  left join room using (kind, hour)
+), tracked as (
+  select kind, hour, value from judged where is_tracked
 ), added as (
   insert into events.rollup as existing (kind, hour, value, severity, count)
   select kind, hour, coalesce(tracked.value, '') as kept, severity, sum(delta.n)
   from delta left join tracked using (kind, hour, value) group by kind, hour, kept, severity
+  union all
+  select ${UNTRACKED_TYPE_KIND}, hour, value, 0, n from judged where kind = ${KINDS.type} and not is_tracked
   on conflict (kind, hour, value, severity) do update set count = existing.count + excluded.count
 ), reached as (
   select era, bound, count(found."offset") as rows,
