@@ -13,6 +13,7 @@ export const COMMANDS: readonly CommandEntry[] = [
   ["tail", "Follow events as they are stored", () => import("./tail/tail.ts")],
   ["export", "Export stored events with their data", () => import("./search/export.ts")],
   ["where", "Show where an event is and how it got there", () => import("./journey/where.ts")],
+  ["types", "List event types, and manage their schemas", () => import("./event-types/types.ts")],
   [
     "subscriptions",
     "Manage webhook and pull subscriptions",

@@ -21,6 +21,7 @@ export const ALL_SCOPES = [
   "subscriptions.read",
   "subscriptions.write",
   "deliveries.pull",
+  "types.write",
 ] as const;
 
 const USAGE = `Usage: ${IS_CLONE ? "npm run token --" : "weir token"} [--scope SCOPES] [--sub NAME] [--ttl DURATION]

@@ -9,6 +9,7 @@ import { createProgress, type Progress } from "#postgres/log/progress.ts";
 import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
 import { type Tx } from "#postgres/db/tx.ts";
 import { type ProcessContext } from "#runtime/process.ts";
+import { createSchemaRunner, type SchemaRunner } from "./event-types/schema-runner.ts";
 import { createSchemaWatch, type SchemaWatch } from "./health/schema-watch.ts";
 import { shuttingDown } from "./http/serving.ts";
 import { openOutboxes, type Outboxes } from "./outbox/outboxes.ts";
@@ -63,6 +64,8 @@ export interface ServerContext extends ServerProcess {
   readonly outboxes: Outboxes;
   /** The concurrency limit that all admin services share. */
   readonly adminLimiter: AdminLimiter;
+  /** Runs the JSON Schemas of event types. */
+  readonly schemaRunner: SchemaRunner;
   readonly mapError: ErrorMapper;
   /** Aborted with a SHUTTING_DOWN error when the server begins to stop. */
   readonly streamsEnd: AbortSignal;
@@ -115,6 +118,7 @@ export async function createServerContext(process: ServerProcess): Promise<Serve
       createSemaphore({ concurrency: admin.concurrency, queue: admin.queue, waitMs: admin.queueWaitMs }),
       schema,
     ),
+    schemaRunner: resources.use(createSchemaRunner()),
     mapError: createErrorMapper(log.scope("request"), config.http.readLimitBytes),
     streamsEnd: streamsEnd.signal,
   };

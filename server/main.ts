@@ -9,6 +9,7 @@ import { SETTINGS } from "./context.ts";
 import { deadLettersFeature } from "./dead-letters/feature.ts";
 import { deliveriesFeature } from "./deliveries/feature.ts";
 import { deliveryMonitorFeature } from "./deliveries/monitor.ts";
+import { eventTypesFeature } from "./event-types/feature.ts";
 import { type Feature } from "./feature.ts";
 import { ingestFeature } from "./ingest/feature.ts";
 import { outboxFeature } from "./outbox/feature.ts";
@@ -21,6 +22,7 @@ const FEATURES: readonly Feature[] = [
   ingestFeature,
   searchFeature,
   tailFeature,
+  eventTypesFeature,
   accountingFeature,
   auditFeature,
   consumersFeature,

@@ -11,6 +11,7 @@ import { createTracer } from "#runtime/create-tracer.ts";
 
 import { createAdmission } from "../../server/ingest/admit.ts";
 import { createIngest } from "../../server/ingest/service.ts";
+import { createValidator } from "../../server/ingest/validate.ts";
 import { silentLogger } from "../../test/support/logger.ts";
 import { describeLoad } from "../support/report.ts";
 import { spreadOf } from "../support/statistics.ts";
@@ -114,6 +115,7 @@ async function startServer(
   });
   const { service } = createIngest({
     admission,
+    validate: createValidator(admission, async () => []),
     limits: LIMITS,
     // No call in this benchmark waits for a stage.
     stored: { wait: async (positions) => positions.map(() => undefined), waiting: 0 },

@@ -67,7 +67,10 @@ export async function saveDescription(
 }
 
 /** Deletes a description if it still has this etag, and returns whether it did. */
-export async function deleteDescription(db: Database, { type, etag }: Pick<TypeDescription, "type" | "etag">): Promise<boolean> {
+export async function deleteDescription(
+  db: Database,
+  { type, etag }: Pick<TypeDescription, "type" | "etag">,
+): Promise<boolean> {
   const rows = await orm(db.pool)
     .delete(eventTypes)
     .where(and(eq(eventTypes.type, type), eq(eventTypes.etag, etag)))

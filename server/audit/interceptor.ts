@@ -49,15 +49,15 @@ export interface AuditOptions {
   readonly log: Logger;
 }
 
-const AUDITED: readonly string[] = ["admin.write", "subscriptions.write"] satisfies Scope[];
+const AUDITED: readonly string[] = ["admin.write", "subscriptions.write", "types.write"] satisfies Scope[];
 const MAX_REQUEST_CHARACTERS = 64 * 1024;
 const SHOWN_CHARACTERS = 4 * 1024;
 
 type Handler = (request: Message, context: HandlerContext) => unknown;
 
 /**
- * Wraps a router so that every call with the scope admin.write or subscriptions.write gets an audit entry. The entry is written before the
- * handler runs and is updated with the result. If it cannot be written, the handler does not run. A request's `dry_run`
+ * Wraps a router so that every call with the scope admin.write, subscriptions.write or types.write gets an audit entry. The entry is
+ * written before the handler runs and is updated with the result. If it cannot be written, the handler does not run. A request's `dry_run`
  * field defaults to true. Fields marked `debug_redact` are left out.
  */
 export function auditWrites(router: ConnectRouter, options: AuditOptions): ConnectRouter {
@@ -159,11 +159,13 @@ interface CommonFields extends Message {
   readonly parent?: string;
   readonly subscription?: string | { readonly name: string };
   readonly subscriptionId?: string;
+  readonly eventType?: string | { readonly name: string };
   readonly dryRun?: boolean;
   readonly validateOnly?: boolean;
 }
 
-function resourceOf({ name, names, parent, subscription, subscriptionId }: CommonFields): string {
+function resourceOf({ name, names, parent, subscription, subscriptionId, eventType }: CommonFields): string {
+  if (typeof eventType === "object") return eventType.name;
   if (names?.length === 1) return names[0]!;
   if (subscriptionId !== undefined) return formatSubscriptionName(subscriptionId);
   return name ?? parent ?? (typeof subscription === "object" ? subscription.name : subscription) ?? "";

@@ -11,6 +11,7 @@ export const SCOPES = [
   "subscriptions.read",
   "subscriptions.write",
   "deliveries.pull",
+  "types.write",
 ] as const;
 
 /** One of SCOPES. */

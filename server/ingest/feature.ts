@@ -1,11 +1,13 @@
 import { IngestService } from "#gen/weir/v1/ingest_pb.ts";
 import { traceProducer } from "#kafka/tracing.ts";
 import { type ServerContext } from "../context.ts";
+import { createWarningFinder } from "../event-types/warnings.ts";
 import { type FeatureParts, rpcService } from "../feature.ts";
 import { createAdmission } from "./admit.ts";
 import { createEventRoutes } from "./http-events.ts";
 import { createStoredWatch } from "./receipts.ts";
 import { createIngest } from "./service.ts";
+import { createValidator } from "./validate.ts";
 
 /** Accepts events over RPC and plain HTTP and publishes them to Kafka. */
 export function ingestFeature(context: ServerContext): FeatureParts {
@@ -29,10 +31,11 @@ export function ingestFeature(context: ServerContext): FeatureParts {
     stopping: streamsEnd,
   });
   context.resources.use(telemetry.observe("weir.ingest.waiting", () => [[{}, stored.waiting]]));
-  const ingest = createIngest({ admission, limits, stored, stopping: streamsEnd });
+  const validate = createValidator(admission, createWarningFinder(context));
+  const ingest = createIngest({ admission, validate, limits, stored, stopping: streamsEnd });
   return {
     rpcServices: [rpcService(IngestService, ["kafka"], ingest.service)],
-    httpRoutes: createEventRoutes({ admission, limits, maxBodyBytes: config.http.readLimitBytes }),
+    httpRoutes: createEventRoutes({ admission, validate, limits, maxBodyBytes: config.http.readLimitBytes }),
     fastPath: { service: IngestService, fromBytes: ingest.fromBytes },
     drains: [IngestService.method.streamEvents],
   };

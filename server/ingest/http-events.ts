@@ -10,12 +10,13 @@ import { type BatchLimits, batchSizeViolations, toEventResult } from "./event-re
 import { type HttpResponse } from "../http/exchange.ts";
 import { jsonResponse } from "../http/response.ts";
 import { type HttpCall, type HttpRoute } from "../http/http-routes.ts";
-import { toValidation } from "./service.ts";
+import { type Validate } from "./validate.ts";
 import { receiptJson } from "./receipt-json.ts";
 
 /** Options of {@link createEventRoutes}. */
 export interface EventRoutesOptions {
   readonly admission: Admission;
+  readonly validate: Validate;
   readonly limits: BatchLimits;
   /** The body size limit. It is above the event and batch limits, because JSON is larger than protobuf. */
   readonly maxBodyBytes: number;
@@ -32,6 +33,7 @@ export interface EventRoutesOptions {
  */
 export function createEventRoutes({
   admission,
+  validate,
   limits,
   maxBodyBytes,
 }: EventRoutesOptions): readonly HttpRoute[] {
@@ -58,9 +60,8 @@ export function createEventRoutes({
     {
       ...shared,
       path: "/v1/events:validate",
-      handle(call) {
-        const { decoded, path } = decodeEvent(call);
-        const validation = toValidation(admission.check(decoded), path);
+      async handle(call) {
+        const validation = await validate(decodeEvent(call), call.signal);
         // Protobuf JSON omits false, but here it is the result.
         const { valid } = validation;
         return jsonResponse(200, { valid, ...toMessageJson(ValidateEventResponseSchema, validation) });

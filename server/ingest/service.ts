@@ -1,4 +1,4 @@
-import { create, type DescMethod } from "@bufbuild/protobuf";
+import { type DescMethod } from "@bufbuild/protobuf";
 import { type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
 import { type Decoded } from "#core/cloudevents/attributes.ts";
 import { type Violation } from "#core/reason.ts";
@@ -7,8 +7,6 @@ import {
   type BatchCreateEventsResponse,
   type CreateEventResponse,
   IngestService,
-  type ValidateEventResponse,
-  ValidateEventResponseSchema,
 } from "#gen/weir/v1/ingest_pb.ts";
 import { type Admission, type Admitted, type Submission } from "./admit.ts";
 import { callerOf } from "../auth/auth.ts";
@@ -19,6 +17,7 @@ import { messageSize } from "../rpc/message-size.ts";
 import { waitTime } from "./receipts.ts";
 import { type StageWatch } from "./stage-watch.ts";
 import { streamResponses } from "./stream-events.ts";
+import { type Validate } from "./validate.ts";
 import { traceContextOf } from "#runtime/trace-context.ts";
 import {
   fromCloudEventMessage,
@@ -31,6 +30,7 @@ import {
 /** Options of {@link createIngest}. */
 export interface IngestOptions {
   readonly admission: Admission;
+  readonly validate: Validate;
   readonly limits: BatchLimits;
   /** Waits until events are stored. */
   readonly stored: StageWatch<Reached>;
@@ -46,7 +46,7 @@ export interface Ingest {
 }
 
 /** Implements weir.v1.IngestService. */
-export function createIngest({ admission, limits, stored, stopping }: IngestOptions): Ingest {
+export function createIngest({ admission, validate, limits, stored, stopping }: IngestOptions): Ingest {
   /** Waits until all accepted events reach the stage that the call asked for, if any. */
   async function waitForStage(
     admitted: readonly Admitted[],
@@ -121,7 +121,8 @@ export function createIngest({ admission, limits, stored, stopping }: IngestOpti
       });
     },
 
-    validateEvent: ({ event }) => toValidation(admission.check(fromCloudEventMessage(event)), requestPath),
+    validateEvent: ({ event }, { signal }) =>
+      validate({ decoded: fromCloudEventMessage(event), path: requestPath }, signal),
   };
 
   return {
@@ -156,21 +157,6 @@ function senderOf(context: HandlerContext): Omit<Submission, "decoded"> {
     trace: traceContextOf((name) => requestHeader.get(name)),
     protocol: "rpc",
   };
-}
-
-/** The ValidateEvent response for these violations. */
-export function toValidation(
-  violations: readonly Violation[],
-  path: (field: string) => string,
-): ValidateEventResponse {
-  return create(ValidateEventResponseSchema, {
-    valid: violations.length === 0,
-    violations: violations.map(({ field, description, reason }) => ({
-      field: path(field),
-      description,
-      reason,
-    })),
-  });
 }
 
 /** Deliveries commit with the event's row, so a stored event is fanned out. */

@@ -19,9 +19,10 @@ const EVENT = {
   specVersion: "1.0",
   type: "com.example.tried",
   attributes: { time: { ceTimestamp: new Date().toISOString() } },
-  textData: "hello",
+  textData: "12345",
 };
 const NAME = "events/%2Fbuf-curl:1";
+const TYPE = `eventTypes/${EVENT.type}`;
 
 let weir: Weir;
 let token: string;
@@ -189,13 +190,22 @@ const METHODS: Readonly<Record<string, MethodCase>> = {
       ],
     },
   ],
+  "weir.v1.EventTypeService/UpdateEventType": [
+    { eventType: { name: TYPE, schema: "false" }, updateMask: "schema" },
+    { eventType: { type: EVENT.type, schema: "false" } },
+  ],
+  "weir.v1.EventTypeService/GetEventType": [{ name: TYPE }, { eventType: { name: TYPE, recentCount: "1" } }],
+  "weir.v1.EventTypeService/ListEventTypes": [{ query: "tried" }, { eventTypes: [{ name: TYPE }] }],
+  "weir.v1.EventTypeService/InferSchema": [{ name: TYPE }, { sampled: 1 }],
+  "weir.v1.EventTypeService/CheckEvents": [{ name: TYPE }, { checked: 1, invalid: 1 }],
+  "weir.v1.EventTypeService/DeleteEventType": [{ name: TYPE }, { eventType: { name: TYPE } }],
   "weir.v1.OverviewService/GetOverview": [
     {},
     { count: "1", sources: [{ value: "/buf-curl", count: "1" }], staleness: "0s" },
   ],
   "weir.v1.SearchService/GetEvent": [
     { name: NAME },
-    { event: { name: NAME, cloudEvent: { textData: "hello" } } },
+    { event: { name: NAME, cloudEvent: { textData: "12345" } } },
   ],
   "weir.v1.SearchService/GetEventJourney": [
     { name: NAME },
@@ -301,7 +311,7 @@ describe("buf curl", () => {
     const data = JSON.stringify({ filter: 'source = "/buf-curl"', orderBy: "time" });
     const output = await buf("-H", `authorization: Bearer ${token}`, "--data", data, url);
     expect(JSON.parse(output)).toMatchObject({
-      events: [{ name: NAME, cloudEvent: { textData: "hello" } }],
+      events: [{ name: NAME, cloudEvent: { textData: "12345" } }],
       nextPageToken: expect.stringMatching(/^[\w-]+$/) as string,
     });
   });
@@ -319,7 +329,7 @@ describe("buf curl", () => {
     await exited;
     expect(JSON.parse(`[${output.trim().replaceAll("}\n{", "},{")}]`)).toMatchObject([
       { opened: { cursor: expect.stringMatching(/^[\w-]+$/) as string } },
-      { batch: { events: [{ name: NAME, cloudEvent: { textData: "hello" } }] } },
+      { batch: { events: [{ name: NAME, cloudEvent: { textData: "12345" } }] } },
     ]);
   });
 

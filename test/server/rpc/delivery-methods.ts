@@ -69,7 +69,7 @@ export const DELIVERY_METHODS: Readonly<Record<string, MethodCase>> = {
   ],
   "weir.v1.DeliveryService/PullDeliveries": [
     { subscription: QUEUE },
-    { deliveries: [{ name: DELIVERY, event: { cloudEvent: { textData: "hello" } } }] },
+    { deliveries: [{ name: DELIVERY, event: { cloudEvent: { textData: "12345" } } }] },
   ],
   "weir.v1.DeliveryService/ExtendLeases": ENDED_LEASE,
   "weir.v1.DeliveryService/NackDeliveries": ENDED_LEASE,

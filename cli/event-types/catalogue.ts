@@ -1,0 +1,132 @@
+import { type EventType, formatEventTypeName, type WeirEventTypeClient } from "../../sdk/event-types.ts";
+import { weirErrorOf } from "../../sdk/index.ts";
+import { Code, hasCode } from "../command/failure.ts";
+import { excerpt } from "../command/layout.ts";
+import { type PlanOptions, readPages, runPlan, type SubcommandContext } from "../command/subcommand.ts";
+import { UsageError } from "../command/usage-error.ts";
+import { withoutControls } from "../output/control-characters.ts";
+import { plural } from "../output/progress.ts";
+import { type Definition, listChanges } from "./definition.ts";
+import { type DefinitionFile, readDefinitions, writeDefinitions } from "./folder.ts";
+
+/** What a subcommand of `weir types` runs with. */
+export type Context<Options = object> = SubcommandContext<WeirEventTypeClient, Options>;
+
+/** The option of `pull` and `push` that removes what only the other side has. */
+export interface PruneOptions {
+  readonly prune?: true;
+}
+
+const MAX_LISTED_CHANGES = 40;
+
+/** Returns every described type. */
+export async function listDescribed({ eventTypes }: WeirEventTypeClient): Promise<readonly EventType[]> {
+  const { items } = await readPages(Infinity, async (page) => {
+    const response = await eventTypes.listEventTypes({ ...page, describedOnly: true });
+    return [response.eventTypes, response.nextPageToken];
+  });
+  return items;
+}
+
+/** Writes the described types to a folder. */
+export async function pull({ client, options, print }: Context<PruneOptions>, folder: string): Promise<void> {
+  const described = await listDescribed(client);
+  const { written, others } = writeDefinitions(folder, described, options.prune === true);
+  const lines = [
+    ...written.map((path) => `Wrote ${path}`),
+    ...others.map((path) =>
+      options.prune ? `Deleted ${path}` : `Kept ${path}, which is not in the catalogue. --prune deletes it.`,
+    ),
+    described.length === 0
+      ? "No type is described yet. `weir types infer TYPE` proposes a file for one."
+      : `${plural(described.length, "described type")}, ${plural(written.length, "file")} written.`,
+  ];
+  await print(described, toText(lines));
+}
+
+/** Makes the catalogue agree with a folder, after Weir has validated every file and the user has seen the changes. */
+export async function push(context: Context<PlanOptions & PruneOptions>, folder: string): Promise<number> {
+  const { client, options, print } = context;
+  const files = readDefinitions([folder]);
+  const current = new Map((await listDescribed(client)).map((each) => [each.type, each]));
+  const changed = files.filter((file) => {
+    const before = current.get(file.type);
+    return before === undefined || listChanges(before, file).length > 0;
+  });
+  const types = new Set(files.map(({ type }) => type));
+  const others = [...current.values()].filter(({ type }) => !types.has(type));
+  const removed = options.prune ? others : [];
+
+  const update = async (
+    { path, ...definition }: DefinitionFile,
+    validateOnly: boolean,
+  ): Promise<EventType> => {
+    const { type } = definition;
+    const eventType = { ...definition, name: formatEventTypeName(type), etag: current.get(type)?.etag ?? "" };
+    const request = { eventType, updateMask: { paths: ["*"] }, validateOnly };
+    return (await inFile(path, client.eventTypes.updateEventType(request))).eventType!;
+  };
+  const planned: EventType[] = [];
+  for (const file of changed) planned.push(await update(file, true));
+
+  const isEmpty = changed.length + removed.length === 0;
+  const text = toText([
+    ...changed.flatMap((file) => describeChange(current.get(file.type), file)),
+    ...removed.map(({ type }) => `Remove the description of ${type}`),
+    ...(isEmpty ? ["Nothing to change."] : []),
+    ...(others.length > removed.length
+      ? [
+          `Keeping ${plural(others.length, "described type")} without a file. --prune removes their descriptions.`,
+        ]
+      : []),
+  ]);
+  const response = { $typeName: "weir.v1.ListEventTypesResponse", eventTypes: planned, nextPageToken: "" };
+  return runPlan(context, { response, text, isEmpty }, "push", async () => {
+    // Each step is reported as it is done, so that a failure shows how far the push came.
+    for (const file of changed) await print([await update(file, false)], toText([`Saved ${file.type}`]));
+    for (const { name, etag, type } of removed) {
+      const deleted = await client.eventTypes.deleteEventType({ name, etag });
+      await print([deleted], toText([`Removed the description of ${type}`]));
+    }
+  });
+}
+
+/** Waits for a call, and names the file in the error if Weir rejects what it has. */
+export async function inFile<T>(path: string, call: Promise<T>): Promise<T> {
+  try {
+    return await call;
+  } catch (cause) {
+    const error = weirErrorOf(cause);
+    const violations = error?.violations.filter(({ field }) => field !== "filter") ?? [];
+    if (!hasCode(error, Code.InvalidArgument) || violations.length === 0) throw cause;
+    const lines = violations.map(
+      ({ field, description }) => `  ${field.replace("event_type.", "")}: ${description}`,
+    );
+    throw new UsageError(toText([`${path} is not valid:`, ...lines]).trimEnd());
+  }
+}
+
+/** Joins lines that may have text from files and events, for a terminal. */
+export function toText(lines: readonly string[]): string {
+  return lines.map((line) => `${withoutControls(line)}\n`).join("");
+}
+
+function describeChange(before: Definition | undefined, after: Definition): readonly string[] {
+  const blank = {
+    type: after.type,
+    description: "",
+    schema: "",
+    example: "",
+    public: false,
+    deprecated: false,
+  };
+  const changes = listChanges(before ?? blank, after).filter(
+    (line) => before !== undefined || line.startsWith("+"),
+  );
+  const omitted = changes.length - MAX_LISTED_CHANGES;
+  return [
+    `${before === undefined ? "Describe" : "Change"} ${after.type}`,
+    ...changes.slice(0, MAX_LISTED_CHANGES).map((line) => `  ${excerpt(line)}`),
+    ...(omitted > 0 ? [`  and ${plural(omitted, "more line")}`] : []),
+  ];
+}

@@ -1,0 +1,85 @@
+import { type CheckEventsResponse, formatEventTypeName } from "../../sdk/event-types.ts";
+import { UsageError } from "../command/usage-error.ts";
+import { formatCount, plural } from "../output/progress.ts";
+import { type Context, inFile, toText } from "./catalogue.ts";
+import { isObject } from "./definition.ts";
+import { type DefinitionFile, readDefinitions, readText } from "./folder.ts";
+
+/** The options of `weir types check`. */
+export interface CheckOptions {
+  readonly type?: string;
+  readonly filter?: string;
+  readonly limit: number;
+}
+
+type Subject = Pick<DefinitionFile, "path" | "type" | "schema">;
+
+const MAX_EXAMPLES = 5;
+
+/** Checks stored events against the schemas in files. Resolves with 1 if any event does not match, and otherwise 0. */
+export async function check(context: Context<CheckOptions>, paths: readonly string[]): Promise<number> {
+  const { type } = context.options;
+  const subjects = type === undefined ? readDefinitions(paths) : paths.map((path) => readSchema(path, type));
+  if (subjects.every(({ schema }) => schema === ""))
+    throw new UsageError(`There is no schema to check in ${paths.join(", ")}.`);
+  let exitCode = 0;
+  for (const subject of subjects) {
+    if (subject.schema === "") {
+      await context.print([], toText([`${subject.type}: skipped, because it has no schema.`]));
+      continue;
+    }
+    const result = await inFile(subject.path, checkEvents(context, subject));
+    await context.print([result], describeResult(subject.type, result));
+    if (result.invalid > 0) exitCode = 1;
+  }
+  return exitCode;
+}
+
+function readSchema(path: string, type: string): Subject {
+  const schema = readText(path);
+  // As a schema, a type's file would be read as unknown keywords, which every event matches.
+  if (isDefinition(schema)) throw new UsageError(`${path} names its own type, so leave out --type.`);
+  return { path, type, schema };
+}
+
+function isDefinition(text: string): boolean {
+  try {
+    const file: unknown = JSON.parse(text);
+    return isObject(file) && "schema" in file;
+  } catch {
+    return false;
+  }
+}
+
+/** Adds up calls until the limit is reached or no event is left. */
+async function checkEvents(
+  { client, options }: Context<CheckOptions>,
+  { type, schema }: Subject,
+): Promise<CheckEventsResponse> {
+  const request = { name: formatEventTypeName(type), schema, filter: options.filter ?? "" };
+  let total = await client.eventTypes.checkEvents(request);
+  while (total.truncated && total.checked < options.limit) {
+    const next = await client.eventTypes.checkEvents({ ...request, pageToken: total.nextPageToken });
+    total = {
+      ...next,
+      checked: total.checked + next.checked,
+      invalid: total.invalid + next.invalid,
+      examples: total.examples.length < MAX_EXAMPLES ? [...total.examples, ...next.examples] : total.examples,
+    };
+  }
+  return total;
+}
+
+function describeResult(
+  type: string,
+  { checked, invalid, examples, truncated }: CheckEventsResponse,
+): string {
+  if (checked === 0) return toText([`${type}: no stored events to check.`]);
+  const events = `${truncated ? "the newest " : ""}${plural(checked, "event")}`;
+  return toText([
+    `${type}: checked ${events}, ${invalid === 0 ? "all valid" : `${formatCount(invalid)} invalid`}.`,
+    ...examples
+      .slice(0, MAX_EXAMPLES)
+      .flatMap(({ event, errors }) => [`  ${event}`, ...errors.map((error) => `    ${error}`)]),
+  ]);
+}

@@ -1,0 +1,95 @@
+import { type EventType } from "../../sdk/event-types.ts";
+
+/** The members of a definition that a user writes, in the order of a file. */
+export const FIELDS = ["description", "public", "deprecated", "schema", "example"] as const;
+
+/** What the catalogue or a file says about one event type. `schema` and `example` are JSON text, or empty. */
+export type Definition = Pick<EventType, "type" | (typeof FIELDS)[number]>;
+
+/** The JSON functions of Node.js that keep a number as it was written. */
+const EXACT_JSON = JSON as typeof JSON & {
+  rawJSON(text: string): unknown;
+  isRawJSON(value: unknown): boolean;
+};
+
+/** Like JSON.parse, but JSON.stringify writes each number again with all its digits. */
+export function parseExact(text: string): unknown {
+  return JSON.parse(text, (_, value: unknown, context?: { readonly source: string }) =>
+    typeof value === "number" && String(value) !== context!.source
+      ? EXACT_JSON.rawJSON(context!.source)
+      : value,
+  );
+}
+
+/** Whether a parsed JSON value is an object. */
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && !Array.isArray(value) && !EXACT_JSON.isRawJSON(value);
+}
+
+/** The text of a definition's file. */
+export function formatDefinition({ type, description, schema, example, ...flags }: Definition): string {
+  const file = {
+    type,
+    description,
+    public: flags.public,
+    deprecated: flags.deprecated,
+    ...(schema !== "" && { schema: parseExact(schema) }),
+    ...(example !== "" && { example: parseExact(example) }),
+  };
+  return `${JSON.stringify(file, null, 2)}\n`;
+}
+
+/** Reads the text of a definition's file. Throws an Error that says what is wrong with it. */
+export function parseDefinition(text: string): Definition {
+  const file = parseExact(text);
+  if (!isObject(file)) throw new Error("The file must hold a JSON object.");
+  const {
+    type,
+    description = "",
+    public: isPublic = false,
+    deprecated = false,
+    schema,
+    example,
+    ...rest
+  } = file;
+  const [unknown] = Object.keys(rest);
+  if (unknown !== undefined) {
+    const known = `A type's file has "type" and any of: ${FIELDS.join(", ")}.`;
+    throw new Error(
+      `Unknown member ${JSON.stringify(unknown)}. ${known} A JSON Schema belongs under "schema".`,
+    );
+  }
+  if (typeof type !== "string" || type === "") throw new Error('Set "type" to the event type.');
+  if (typeof description !== "string") throw new Error('"description" must be a string.');
+  if (typeof isPublic !== "boolean" || typeof deprecated !== "boolean")
+    throw new Error('"public" and "deprecated" must be true or false.');
+  if (schema !== undefined && typeof schema !== "boolean" && !isObject(schema))
+    throw new Error('"schema" must be a JSON Schema object.');
+  const textOf = (value: unknown): string => (value === undefined ? "" : JSON.stringify(value, null, 2));
+  return {
+    type,
+    description,
+    public: isPublic,
+    deprecated,
+    schema: textOf(schema),
+    example: textOf(example),
+  };
+}
+
+/** Lists what differs between two definitions, one line for each value. Layout and the order of members do not count. */
+export function listChanges(before: Definition, after: Definition): readonly string[] {
+  return [...compare("", parseExact(formatDefinition(before)), parseExact(formatDefinition(after)))];
+}
+
+function* compare(path: string, before: unknown, after: unknown): Generator<string> {
+  if (isObject(before) && isObject(after)) {
+    const [was, is] = [new Map(Object.entries(before)), new Map(Object.entries(after))];
+    for (const key of new Set([...was.keys(), ...is.keys()]))
+      yield* compare(path === "" ? key : `${path}.${key}`, was.get(key), is.get(key));
+    return;
+  }
+  const [was, is] = [JSON.stringify(before), JSON.stringify(after)];
+  if (was === is) return;
+  if (before !== undefined) yield `- ${path}: ${was}`;
+  if (after !== undefined) yield `+ ${path}: ${is}`;
+}

@@ -1,0 +1,156 @@
+import {
+  createWeirEventTypeClient,
+  type EventType,
+  formatEventTypeName,
+  toApiJson,
+} from "../../sdk/event-types.ts";
+import { integer } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { connect, type ConnectionOptions } from "../command/connection.ts";
+import { excerpt, table } from "../command/layout.ts";
+import { createHandle, EXIT_CODES, limitOption, readPages, withPlanOptions } from "../command/subcommand.ts";
+import { escapeControls } from "../output/control-characters.ts";
+import { openOutput } from "../output/output.ts";
+import { formatCount, plural } from "../output/progress.ts";
+import { generateAsyncApi } from "./asyncapi.ts";
+import { type Context, listDescribed, pull, push } from "./catalogue.ts";
+import { check, type CheckOptions } from "./check.ts";
+import { type Definition, formatDefinition } from "./definition.ts";
+import { readDefinitions, writeText } from "./folder.ts";
+
+interface DocumentOptions extends ConnectionOptions {
+  readonly from?: string;
+  readonly out?: string;
+  readonly public?: true;
+}
+
+const FOLDER = "event-types";
+const FOLDER_HELP = "the folder with a JSON file for each type";
+const READ_SCOPE = "the scope events.read";
+
+const handle = createHandle(createWeirEventTypeClient, toApiJson);
+
+/** Defines `weir types` and its subcommands. */
+export function define(command: WeirCommand): void {
+  command
+    .description(
+      "List event types, keep their schemas in files, and generate code from them. See docs/event-types.md.",
+    )
+    .defaultSubcommand("list")
+    .helpCommand(false)
+    .exitCodes(EXIT_CODES);
+  const add = (name: string, description: string): WeirCommand =>
+    command.command(name).description(description);
+
+  handle(
+    add("list", "List the types that are stored or described (the default)")
+      .argument("[text]", "only types that contain this text")
+      .addOption(limitOption()),
+    READ_SCOPE,
+    list,
+  );
+  handle(
+    add("infer", "Print a type's file with a schema that is inferred from its stored events").argument(
+      "<type>",
+      "the event type",
+    ),
+    READ_SCOPE,
+    infer,
+  );
+  handle(
+    add("pull", "Write the described types to a folder")
+      .argument("[folder]", FOLDER_HELP, FOLDER)
+      .option("--prune", "delete the files of types that are not described"),
+    READ_SCOPE,
+    pull,
+  );
+  handle(
+    withPlanOptions(
+      add("push", "Save a folder's types in the catalogue, after showing the changes")
+        .argument("[folder]", FOLDER_HELP, FOLDER)
+        .option("--prune", "remove the descriptions of types that have no file"),
+    ),
+    "the scopes events.read and types.write",
+    push,
+    { 1: "not confirmed, or a type changed in the meantime" },
+  );
+  handle(
+    add("check", "Check stored events against the schemas in files")
+      .argument("[paths...]", `files of types, or folders of them (default: ${FOLDER})`)
+      .option("--type <type>", "the event type, if the file is a plain JSON Schema")
+      .option("--filter <filter>", "only events that match, such as 'time > now-7d'")
+      .option("--limit <n>", "stop once at least this many events of a type are checked", integer(1), 10_000),
+    READ_SCOPE,
+    (context: Context<CheckOptions>, paths: string[]) => check(context, paths.length > 0 ? paths : [FOLDER]),
+    { 0: "every checked event matches", 1: "an event does not match, or a schema is too complex" },
+  );
+  withDocumentOptions(add("export", "Write the described types as an AsyncAPI 3 document"))
+    .option("--title <text>", "the document's title", "Events")
+    .option("--api-version <text>", "the document's version", "1.0.0")
+    .handler((options: DocumentOptions & { readonly title: string; readonly apiVersion: string }) =>
+      writeDocument(options, (types) =>
+        generateAsyncApi(types, { title: options.title, version: options.apiVersion }),
+      ),
+    );
+  withDocumentOptions(add("generate", "Write TypeScript types for createWeirClient<Events>()")).handler(
+    (options: DocumentOptions) =>
+      // Loaded here because its libraries would slow down the other subcommands.
+      writeDocument(options, async (types) => (await import("./typescript.ts")).generateTypeScript(types)),
+  );
+}
+
+async function list(
+  { client, options, print }: Context<{ readonly limit: number }>,
+  query = "",
+): Promise<void> {
+  const { items, hasMore } = await readPages(options.limit, async (page) => {
+    const { eventTypes, nextPageToken } = await client.eventTypes.listEventTypes({ query, ...page });
+    return [eventTypes, nextPageToken];
+  });
+  const rows = items.map((each) => [
+    each.type,
+    formatCount(Number(each.recentCount)),
+    labelsOf(each),
+    excerpt(each.description.split("\n")[0]!),
+  ]);
+  await print(items, table(["TYPE ", "LAST 7 DAYS", "LABELS ", "DESCRIPTION "], rows, "No event types."));
+  if (hasMore) process.stderr.write("There are more types. Raise --limit to see them.\n");
+}
+
+function labelsOf(type: EventType): string {
+  return (["schema", "public", "deprecated"] as const).filter((label) => type[label]).join(", ");
+}
+
+async function infer({ client, print }: Context, type: string): Promise<void> {
+  const name = formatEventTypeName(type);
+  const { eventType } = await client.eventTypes.getEventType({ name });
+  const response = await client.eventTypes.inferSchema({ name });
+  await print([response], escapeControls(formatDefinition({ ...eventType!, schema: response.schema })));
+  process.stderr.write(`Inferred from ${plural(response.sampled, "event")}. Nothing was saved.\n`);
+}
+
+function withDocumentOptions(command: WeirCommand): WeirCommand {
+  return command
+    .option("--from <folder>", "read the types from this folder, without contacting Weir")
+    .option("--out <file>", "write to this file (default: standard output)")
+    .option("--public", "only the public types")
+    .connectionOptions(READ_SCOPE)
+    .exitCodes({ 0: EXIT_CODES[0], 2: EXIT_CODES[2], 3: "the call failed, or the file cannot be written" });
+}
+
+async function writeDocument(
+  options: DocumentOptions,
+  generate: (definitions: readonly Definition[]) => string | Promise<string>,
+): Promise<number> {
+  const all: readonly Definition[] =
+    options.from === undefined
+      ? await listDescribed(connect(options, createWeirEventTypeClient).client)
+      : readDefinitions([options.from]);
+  const definitions = all.filter((each) => each.public || !options.public);
+  const text = escapeControls(await generate(definitions));
+  if (options.out === undefined) await openOutput().write(text);
+  else writeText(options.out, text);
+  const target = options.out === undefined ? "" : ` to ${options.out}`;
+  process.stderr.write(`Wrote ${plural(definitions.length, "type")}${target}.\n`);
+  return 0;
+}

@@ -1,0 +1,35 @@
+import { type JsonValue, type Message } from "@bufbuild/protobuf";
+import { type Client, createClient } from "@connectrpc/connect";
+import { EventTypeService } from "./gen/weir/v1/event_type_pb.ts";
+import { messageToJson } from "./rpc/json.ts";
+import { createTransport, type WeirClientOptions } from "./rpc/transport.ts";
+
+export { EventTypeService };
+export { formatEventTypeName } from "../core/event-types/name.ts";
+export { type CheckEventsResponse, type EventType, type InvalidEvent } from "./gen/weir/v1/event_type_pb.ts";
+export { type WeirClientOptions } from "./rpc/transport.ts";
+
+/** The catalogue of event types. `createWeirClient` has the same member, and loads it on first use. */
+export interface WeirEventTypeClient {
+  /** Lists and describes event types: listEventTypes, updateEventType, inferSchema, checkEvents and others. */
+  readonly eventTypes: Client<typeof EventTypeService>;
+}
+
+/**
+ * Creates a client for the catalogue of event types. The token needs the scope `events.read` to read it, and
+ * `types.write` to change it.
+ *
+ * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
+ * timeoutMs is NaN.
+ */
+export function createWeirEventTypeClient(options: WeirClientOptions): WeirEventTypeClient {
+  return { eventTypes: createClient(EventTypeService, createTransport(options)) };
+}
+
+/**
+ * Converts a message of EventTypeService to the JSON that the API uses, with default values included. Throws a TypeError
+ * for any other message.
+ */
+export function toApiJson(message: Message): JsonValue {
+  return messageToJson(message, [EventTypeService.file], "a message of EventTypeService");
+}

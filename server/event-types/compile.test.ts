@@ -1,0 +1,80 @@
+import { expect, test } from "vitest";
+
+import { compileSchema } from "./compile.ts";
+
+const DRAFT_07 = "http://json-schema.org/draft-07/schema#";
+
+function mismatches(schema: unknown, data: unknown): string[] {
+  return compileSchema(JSON.stringify(schema))(data).map(
+    ({ field, description }) => `${field}: ${description}`,
+  );
+}
+
+test("names each mismatch by its path in a filter, without the value", () => {
+  const item = { properties: { "a/b": { type: ["number", "null"] }, 0: { enum: ["x"] } } };
+  const schema = {
+    properties: { items: { items: item }, at: { format: "date-time" } },
+    required: ["constructor"],
+    additionalProperties: false,
+  };
+  expect(
+    mismatches(schema, { items: [{}, { "a/b": "secret", 0: "secret" }], at: "secret", more: 1 }),
+  ).toEqual([
+    "data.constructor: Is required.",
+    "data.more: Is not allowed.",
+    'data.items[1]."0": Must be one of ["x"].',
+    'data.items[1]."a/b": Must be number or null, not string.',
+    'data.at: Must match format "date-time".',
+  ]);
+  expect(
+    mismatches(
+      { items: false },
+      Array.from({ length: 50 }, () => 1),
+    ),
+  ).toHaveLength(10);
+});
+
+test.each<[object, unknown, unknown]>([
+  [{ multipleOf: 0.01 }, 19.99, 19.991],
+  [{ multipleOf: 0.01 }, -123_456_789_012.07, 1e-9],
+  [{ multipleOf: 3 }, 3e21, 1e21],
+  [
+    { uniqueItems: true },
+    [1, "1", [1], { a: 1 }],
+    [
+      { a: 1, b: 2 },
+      { b: 2, a: 1 },
+    ],
+  ],
+  [{ prefixItems: [{ type: "string" }] }, ["a"], [1]],
+  [{ $schema: DRAFT_07, items: [{ type: "string" }] }, ["a", 1], [1]],
+  [{ $defs: { a: { type: "string" } }, items: { $ref: "#/$defs/a" } }, ["a"], [1]],
+  [{ type: "array", items: { $ref: "#" } }, [[[]]], [[1]]],
+  [{ allOf: [{ pattern: "a" }, { pattern: "\\u00e9\\p{L}$" }] }, "caéß", "ca"],
+  // With backtracking, the second would never finish.
+  [{ pattern: "^(a+)+$" }, "aaa", `${"a".repeat(100)}!`],
+  [{ $async: true, type: "string" }, "a", 1],
+  [{ "x-owner": "billing", format: "unknown", type: "string" }, "a", 1],
+])("%j accepts %j and not %j", (schema, valid, invalid) => {
+  expect(mismatches(schema, valid)).toEqual([]);
+  expect(mismatches(schema, invalid)).not.toEqual([]);
+});
+
+test.each([
+  ["{", "not valid JSON"],
+  ["[]", "must be a JSON object"],
+  ['{"type": "text"}', '"#/type" in the schema must be'],
+  ['{"$schema": "http://json-schema.org/draft-04/schema#"}', "Set $schema"],
+  ['{"$ref": "https://schemas.invalid/order.json"}', "Weir fetches nothing"],
+  ['{"maximum": {"$data": "1/limit"}}', "must be number"],
+  ['{"pattern": "(?=a)"}', "lookaround"],
+  ['{"$ref": "#"}', "refers to itself"],
+])("rejects %s", (schema, message) => {
+  expect(() => compileSchema(schema)).toThrow(message);
+});
+
+test("a schema cannot see another's $id", () => {
+  compileSchema('{"$id": "urn:weir:a", "type": "string"}');
+  expect(mismatches({ $id: "urn:weir:a", type: "number" }, 1)).toEqual([]);
+  expect(() => compileSchema('{"$ref": "urn:weir:a"}')).toThrow("is not in the schema");
+});

@@ -1,0 +1,105 @@
+import { once } from "node:events";
+import { Worker } from "node:worker_threads";
+import { Code, type ConnectError } from "@connectrpc/connect";
+import { type CloudEvent } from "#core/event.ts";
+import { decodeUtf8 } from "#core/encoding/utf8.ts";
+import { type Result } from "#core/reason.ts";
+import { declaredForm } from "#core/search/searchable.ts";
+import { reject } from "#core/violations.ts";
+import { toConnectError } from "../rpc/errors.ts";
+import { createSemaphore } from "../semaphore.ts";
+import type { Mismatch } from "./compile.ts";
+import type { Jobs, Payload } from "./schema-thread.ts";
+
+/** The size limit of a schema, in bytes. */
+export const MAX_SCHEMA_BYTES: number = 512 * 1024;
+
+const THREADS = 2;
+const DEADLINE_MS = 3_000;
+const HEAP_MB = 256;
+const QUEUE = { queue: 100, waitMs: 5_000 };
+
+/**
+ * Runs schemas, which are untrusted, in worker threads. The threads start when they are first needed. The methods throw
+ * a ConnectError with SCHEMA_CAPACITY or SCHEMA_TOO_COMPLEX.
+ */
+export interface SchemaRunner extends AsyncDisposable {
+  /**
+   * Returns the mismatches of each of the first payloads: as many as take about 100 ms, and at least one if there are
+   * any. An invalid schema is a violation on the field "schema".
+   */
+  check(
+    schema: string,
+    payloads: readonly Payload[],
+    signal: AbortSignal,
+  ): Promise<Result<readonly (readonly Mismatch[])[]>>;
+  /** Infers a schema from those payloads that are JSON. */
+  infer(payloads: readonly Payload[], signal: AbortSignal): Promise<ReturnType<Jobs["infer"]>>;
+}
+
+/** The data of an event as the runner takes it. */
+export function payloadOf(event: CloudEvent): Payload {
+  return declaredForm(event) === "json" ? decodeUtf8(event.data!.bytes) : undefined;
+}
+
+/** Creates a runner. Dispose of it to stop its threads. */
+export function createSchemaRunner(): SchemaRunner {
+  const semaphore = createSemaphore({ concurrency: THREADS, ...QUEUE });
+  const idle: Worker[] = [];
+
+  async function run<Name extends keyof Jobs>(
+    signal: AbortSignal,
+    name: Name,
+    ...args: Parameters<Jobs[Name]>
+  ): Promise<ReturnType<Jobs[Name]>> {
+    using permit = await semaphore.acquire(signal);
+    if (permit === undefined) throw schemaCapacityReached();
+    const thread = idle.pop() ?? (await startThread());
+    const deadline = AbortSignal.timeout(DEADLINE_MS);
+    try {
+      thread.postMessage([name, args]);
+      const [result] = await once(thread, "message", { signal: deadline });
+      idle.push(thread);
+      return result as ReturnType<Jobs[Name]>;
+    } catch (error) {
+      await thread.terminate();
+      const { name: kind, code } = error as NodeJS.ErrnoException;
+      const isExhausted = deadline.aborted || kind === "RangeError" || code === "ERR_WORKER_OUT_OF_MEMORY";
+      throw isExhausted ? tooComplex() : error;
+    }
+  }
+
+  return {
+    async check(schema, payloads, signal) {
+      if (Buffer.byteLength(schema) > MAX_SCHEMA_BYTES)
+        return reject("schema", "INVALID_SCHEMA", `A schema can have at most ${MAX_SCHEMA_BYTES} bytes.`);
+      const value = await run(signal, "check", schema, payloads);
+      return typeof value === "string" ? reject("schema", "INVALID_SCHEMA", value) : { ok: true, value };
+    },
+    infer: (payloads, signal) => run(signal, "infer", payloads, MAX_SCHEMA_BYTES),
+    async [Symbol.asyncDispose]() {
+      await Promise.all(idle.splice(0).map((thread) => thread.terminate()));
+    },
+  };
+}
+
+async function startThread(): Promise<Worker> {
+  const thread = new Worker(new URL("./schema-thread.ts", import.meta.url), {
+    resourceLimits: { maxOldGenerationSizeMb: HEAP_MB },
+  });
+  // An error that comes after the deadline has no other listener, and would end the process.
+  thread.on("error", () => {}).unref();
+  await once(thread, "message");
+  return thread;
+}
+
+/** The error for a call that finds too many others running schemas or reading events for one. */
+export function schemaCapacityReached(): ConnectError {
+  const message = "Too many schema checks are running. Retry later.";
+  return toConnectError({ code: Code.Unavailable, reason: "SCHEMA_CAPACITY", message, retryAfterMs: 1_000 });
+}
+
+function tooComplex(): ConnectError {
+  const message = `The schema needs more than ${DEADLINE_MS / 1_000} seconds or ${HEAP_MB} MB for one payload, or the payload is nested too deeply. Simplify the schema.`;
+  return toConnectError({ code: Code.FailedPrecondition, reason: "SCHEMA_TOO_COMPLEX", message });
+}

@@ -1,0 +1,117 @@
+import { create } from "@bufbuild/protobuf";
+import { Code, type ConnectError, type ServiceImpl } from "@connectrpc/connect";
+import { formatEventTypeName, parseEventTypeName } from "#core/event-types/name.ts";
+import { type Violation } from "#core/reason.ts";
+import { quote } from "#core/violations.ts";
+import { EventTypeSchema, type EventTypeService } from "#gen/weir/v1/event_type_pb.ts";
+import { deleteDescription, findDescription, saveDescription } from "#postgres/event-types/descriptions.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
+import { readPageSize } from "../rpc/page-size.ts";
+import { readQuery } from "../search/query.ts";
+import { type Catalogue, getType, listTypes, lookUpType, toMessage } from "./catalogue.ts";
+import { checkEvents, samplePayloads } from "./scans.ts";
+import { type SchemaRunner } from "./schema-runner.ts";
+import { checkSchemaAndExample, readChanges } from "./update.ts";
+
+/** Dependencies of EventTypeService. */
+export interface EventTypeServiceOptions extends Catalogue {
+  readonly runner: SchemaRunner;
+  /** Limits the short statements on the catalogue. */
+  readonly withPermit: AdminLimiter;
+  /** Limits the calls that read many events. */
+  readonly withScanPermit: AdminLimiter;
+}
+
+/** An update without an etag starts again if the type changed while it was being checked. */
+const UPDATE_TRIES = 5;
+
+/** Implements weir.v1.EventTypeService. */
+export function createEventTypeService(
+  options: EventTypeServiceOptions,
+): ServiceImpl<typeof EventTypeService> {
+  const { database, store, runner, withPermit, withScanPermit } = options;
+  const get = (name: string, signal: AbortSignal) => {
+    const type = valueOf(parseEventTypeName(name));
+    return withPermit(signal, () => getType(options, type, signal));
+  };
+
+  return {
+    async listEventTypes({ query, pageSize, pageToken, describedOnly }, { signal }) {
+      const size = readPageSize(pageSize);
+      const after = Buffer.from(pageToken, "base64url").toString();
+      const violations: Violation[] = [...size.violations];
+      if (tokenAfter(after) !== pageToken || after.includes("\0")) {
+        const description = "Invalid page token. Pass the next_page_token of the previous page unchanged.";
+        violations.push({ field: "page_token", reason: "INVALID_PAGE_TOKEN", description });
+      }
+      if (query.includes("\0") || query.length > 1_024) {
+        const description = "Use at most 1,024 characters, without NUL.";
+        violations.push({ field: "query", reason: "INVALID_REQUEST", description });
+      }
+      throwIfInvalid(violations);
+      const page = { after, containing: query, size: size.value, describedOnly };
+      const { eventTypes, hasMore } = await withPermit(signal, () => listTypes(options, page, signal));
+      return { eventTypes, nextPageToken: hasMore ? tokenAfter(eventTypes.at(-1)!.type) : "" };
+    },
+
+    getEventType: async ({ name }, { signal }) => ({ eventType: await get(name, signal) }),
+
+    async updateEventType({ eventType = create(EventTypeSchema), updateMask, validateOnly }, { signal }) {
+      const type = valueOf(parseEventTypeName(eventType.name, "event_type.name"));
+      const changes = readChanges(eventType, updateMask?.paths ?? []);
+      for (let tries = 0; tries < UPDATE_TRIES; tries += 1) {
+        const { description, count } = await withPermit(signal, () => lookUpType(options, type, signal));
+        if (eventType.etag !== "" && eventType.etag !== description.etag) break;
+        const changed = { ...description, ...changes };
+        if ("schema" in changes || "example" in changes) await checkSchemaAndExample(runner, changed, signal);
+        const saved = validateOnly
+          ? changed
+          : await withPermit(signal, () => saveDescription(database, changed));
+        if (saved !== undefined) return { eventType: toMessage(saved, count) };
+      }
+      throw etagMismatch(type);
+    },
+
+    async deleteEventType({ name, etag }, { signal }) {
+      const eventType = await get(name, signal);
+      const isDone =
+        (etag === "" || etag === eventType.etag) &&
+        (eventType.etag === "" || (await withPermit(signal, () => deleteDescription(database, eventType))));
+      if (!isDone) throw etagMismatch(eventType.type);
+      return { eventType };
+    },
+
+    async inferSchema({ name }, { signal }) {
+      const { type } = await get(name, signal);
+      const inferred = await withScanPermit(signal, async () =>
+        runner.infer(await samplePayloads(store, type, signal), signal),
+      );
+      if (inferred.sampled > 0) return inferred;
+      const message = `Found no stored event of the type ${quote(type)} with JSON data. Publish one first.`;
+      throw toConnectError({ code: Code.FailedPrecondition, reason: "NO_JSON_EVENTS", message });
+    },
+
+    async checkEvents({ name, filter, pageToken, ...request }, { signal }) {
+      const type = valueOf(parseEventTypeName(name));
+      const query = valueOf(readQuery({ filter, pageToken, orderBy: "" }));
+      const schema =
+        request.schema || (await withPermit(signal, () => findDescription(database, type, signal)))?.schema;
+      if (!schema) {
+        const message = `The type ${quote(type)} has no schema. Give it one, or pass one in the request.`;
+        throw toConnectError({ code: Code.FailedPrecondition, reason: "SCHEMA_MISSING", message });
+      }
+      valueOf(await runner.check(schema, [], signal));
+      return withScanPermit(signal, () => checkEvents(store, runner, { type, query, schema }, signal));
+    },
+  };
+}
+
+function tokenAfter(type: string): string {
+  return Buffer.from(type).toString("base64url");
+}
+
+function etagMismatch(type: string): ConnectError {
+  const message = `${formatEventTypeName(type)} has changed since it was read. Read it again and repeat the change.`;
+  return toConnectError({ code: Code.Aborted, reason: "ETAG_MISMATCH", message });
+}

@@ -1,0 +1,58 @@
+import { isJsonValue } from "#core/encoding/json.ts";
+import { createViolationCollector, quote } from "#core/violations.ts";
+import { type EventType } from "#gen/weir/v1/event_type_pb.ts";
+import { type TypeDescription } from "#postgres/event-types/descriptions.ts";
+import { throwIfInvalid, valueOf } from "../rpc/errors.ts";
+import { MAX_SCHEMA_BYTES, type SchemaRunner } from "./schema-runner.ts";
+
+const WRITABLE = ["description", "schema", "example", "public", "deprecated"] as const;
+const MAX_BYTES = { description: 16 * 1024, schema: MAX_SCHEMA_BYTES, example: 256 * 1024 };
+
+/**
+ * Returns the fields of `changes` that the mask selects (AIP-134). An empty mask selects those that are set.
+ *
+ * @throws ConnectError listing every violation that can be found without running the schema.
+ */
+export function readChanges(changes: EventType, mask: readonly string[]): Partial<TypeDescription> {
+  const violations = createViolationCollector();
+  for (const path of mask.filter((given) => given !== "*" && !WRITABLE.some((field) => field === given)))
+    violations.add(
+      "update_mask",
+      "INVALID_REQUEST",
+      `${quote(path)} cannot be updated. Use: ${WRITABLE.join(", ")}.`,
+    );
+  const selected = WRITABLE.filter((field) =>
+    mask.length === 0 ? Boolean(changes[field]) : mask.includes(field) || mask.includes("*"),
+  );
+  for (const field of selected.filter((each) => each !== "public" && each !== "deprecated")) {
+    const text = changes[field];
+    const reason = field === "schema" ? "INVALID_SCHEMA" : "INVALID_REQUEST";
+    const add = (problem: string): void => violations.add(`event_type.${field}`, reason, problem);
+    if (Buffer.byteLength(text) > MAX_BYTES[field])
+      add(`The ${field} can have at most ${MAX_BYTES[field]} bytes.`);
+    else if (text.includes("\0")) add(`The ${field} cannot contain NUL.`);
+    else if (field === "example" && text !== "" && !isJsonValue(text)) add("The example is not valid JSON.");
+  }
+  return valueOf(
+    violations.result(() => Object.fromEntries(selected.map((field) => [field, changes[field]]))),
+  );
+}
+
+/** Throws a ConnectError unless the schema can be used and the example matches it. Either may be empty. */
+export async function checkSchemaAndExample(
+  runner: SchemaRunner,
+  { schema, example }: TypeDescription,
+  signal: AbortSignal,
+): Promise<void> {
+  if (schema === "") return;
+  const result = await runner.check(schema, example === "" ? [] : [example], signal);
+  throwIfInvalid(
+    result.ok
+      ? result.value.flat().map(({ field, description }) => ({
+          field: "event_type.example",
+          reason: "SCHEMA_MISMATCH",
+          description: `Does not match the schema at ${field}: ${description}`,
+        }))
+      : result.violations.map((violation) => ({ ...violation, field: "event_type.schema" })),
+  );
+}
