@@ -10,7 +10,7 @@ import { ALL_SCOPES, devSecret, signDevToken } from "../dev/token.ts";
 
 registerHooks({
   resolve(specifier, context, next) {
-    const match = /^@weir\/sdk(?:\/(\w+))?$/.exec(specifier);
+    const match = /^@weir\/sdk(?:\/([\w-]+))?$/.exec(specifier);
     if (match === null) return next(specifier, context);
     return next(new URL(`../sdk/${match[1] ?? "index"}.ts`, import.meta.url).href, context);
   },

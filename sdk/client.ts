@@ -10,7 +10,9 @@ import {
   toPlainEvent,
   toPlainReceipt,
 } from "./cloudevents/plain-event.ts";
+import type { TypedEvent } from "./cloudevents/typed-event.ts";
 import type { WeirDeliveryClient } from "./deliveries.ts";
+import type { WeirEventTypeClient } from "./event-types.ts";
 import { IngestService } from "./gen/weir/v1/ingest_pb.ts";
 import { type Event } from "./gen/weir/v1/event_pb.ts";
 import { SearchService, Summary } from "./gen/weir/v1/search_pb.ts";
@@ -59,10 +61,13 @@ const TAIL_KEYS = [
 ];
 
 /**
- * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for tails, subscriptions and
- * admin services is loaded on first use.
+ * Weir's services. Every RPC is a function: `weir.search.getEvent({ name })`. The code for tails, subscriptions,
+ * event types and admin services is loaded on first use.
+ *
+ * `Events` is the interface that `weir types generate` writes. With it, an event's `type` decides the type of its
+ * `data`. Without it, each method takes the type of the data as `Data`.
  */
-export interface WeirClient extends WeirDeliveryClient {
+export interface WeirClient<Events = unknown> extends WeirDeliveryClient<Events>, WeirEventTypeClient {
   /**
    * Publishes one event, filling in its id and time, and resolves once it is on the log. Concurrent calls share batches.
    * Transient failures are retried for 30 seconds, which never stores the event twice.
@@ -75,11 +80,11 @@ export interface WeirClient extends WeirDeliveryClient {
    * ```
    */
   publish<Data = unknown>(
-    event: NewEvent<Data>,
+    event: TypedEvent<Events, NewEvent<Data>>,
     options?: { readonly signal?: AbortSignal | undefined },
   ): Promise<PlainReceipt>;
   /** Returns a stored event with its data. An event is stored a moment after it is published; until then, this fails with EVENT_NOT_FOUND. */
-  get<Data = unknown>(name: string, options?: CallOptions): Promise<PlainEvent<Data>>;
+  get<Data = unknown>(name: string, options?: CallOptions): Promise<TypedEvent<Events, PlainEvent<Data>>>;
   /**
    * Yields all matching events as plain objects, newest first by default. The loop throws a TypeError for an unknown key.
    *
@@ -88,12 +93,17 @@ export interface WeirClient extends WeirDeliveryClient {
    * for await (const { data } of weir.list<Order>({ filter: "data.amount > 100", withData: true })) console.log(data);
    * ```
    */
-  list<Data = unknown>(query?: ListQuery, options?: CallOptions): AsyncIterable<PlainEvent<Data>>;
+  list<Data = unknown, HasData extends boolean = boolean>(
+    query?: ListQuery & { readonly withData?: HasData | undefined },
+    options?: CallOptions,
+  ): AsyncIterable<TypedEvent<Events, PlainEvent<Data>, HasData>>;
   /**
    * Yields matching events as plain objects as they are stored, and reconnects by itself. The loop throws a TypeError
    * for invalid options, and a TailError (from `@weir/sdk/tail`) if a retry would not help.
    */
-  tail<Data = unknown>(options?: Omit<TailOptions, "withPreview">): PlainTail<Data>;
+  tail<Data = unknown, HasData extends boolean = boolean>(
+    options?: Omit<TailOptions, "withPreview"> & { readonly withData?: HasData | undefined },
+  ): PlainTail<Data, TypedEvent<Events, PlainEvent<Data>, HasData>>;
   /** Loads the services for operators: `(await weir.admin()).consumers.listConsumers({})`. */
   admin(): Promise<WeirAdminClient>;
   /** Accepts events: createEvent, batchCreateEvents, validateEvent. To send many events, use a publisher. */
@@ -137,6 +147,7 @@ export interface WeirClient extends WeirDeliveryClient {
  * await weir.publish({ source: "/shop", type: "com.acme.order.placed", data: { amount: 120 } });
  * ```
  */
+export function createWeirClient<Events = unknown>(options: WeirClientOptions): WeirClient<Events>;
 export function createWeirClient(options: WeirClientOptions): WeirClient {
   const transport = createTransport(options);
   const ingest = createClient(IngestService, transport);
@@ -199,6 +210,9 @@ export function createWeirClient(options: WeirClientOptions): WeirClient {
     admin: loadOnce(async () => (await import("./admin.ts")).createWeirAdminClient(options)),
     subscriptions: lazyService(async () => (await delivery()).subscriptions),
     deliveries: lazyService(async () => (await delivery()).deliveries),
+    eventTypes: lazyService(
+      loadOnce(async () => (await import("./event-types.ts")).createWeirEventTypeClient(options).eventTypes),
+    ),
     consume: async (...args) => await (await delivery()).consume(...args),
   };
 }

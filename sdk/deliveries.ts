@@ -28,7 +28,7 @@ export {
 export { type WeirClientOptions } from "./rpc/transport.ts";
 
 /** Subscriptions and their deliveries. `createWeirClient` has the same members, and loads them on first use. */
-export interface WeirDeliveryClient {
+export interface WeirDeliveryClient<Events = unknown> {
   /** Manages subscriptions: createSubscription, pauseSubscription, rotateSecret, testSubscription and others. */
   readonly subscriptions: Client<typeof SubscriptionService>;
   /** Inspects and repairs deliveries: listDeliveries, getDelivery, retryDelivery, startRecovery and others. */
@@ -49,7 +49,7 @@ export interface WeirDeliveryClient {
    */
   consume<Data = unknown>(
     name: string,
-    handler: ConsumeHandler<Data>,
+    handler: ConsumeHandler<Data, Events>,
     options?: ConsumeOptions,
   ): Promise<void>;
 }
@@ -60,6 +60,9 @@ export interface WeirDeliveryClient {
  * Throws a TypeError if baseUrl is not an absolute http or https URL, the token is not a valid header value, or
  * timeoutMs is NaN.
  */
+export function createWeirDeliveryClient<Events = unknown>(
+  options: WeirClientOptions,
+): WeirDeliveryClient<Events>;
 export function createWeirDeliveryClient(options: WeirClientOptions): WeirDeliveryClient {
   const transport = createTransport(options);
   const deliveries = createClient(DeliveryService, transport);

@@ -20,6 +20,7 @@ export {
   type PlainReceipt,
   toPlainEvent,
 } from "./cloudevents/plain-event.ts";
+export type { TypedEvent } from "./cloudevents/typed-event.ts";
 export type { ConsumedDelivery, ConsumeHandler, ConsumeOptions } from "./deliveries/consume.ts";
 export { type PlainTail } from "./lazy.ts";
 export { type Violation, type WeirError, weirErrorOf } from "./rpc/error.ts";

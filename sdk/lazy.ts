@@ -4,7 +4,8 @@ import type { Tail } from "./tail/follow.ts";
 // Stand-ins for the parts of the client that are loaded on first use, so that a page downloads only what it calls.
 
 /** Like `Tail`, but it yields plain objects. */
-export interface PlainTail<Data = unknown> extends AsyncIterable<PlainEvent<Data>>, Pick<Tail, "cursor"> {}
+export interface PlainTail<Data = unknown, Event = PlainEvent<Data>>
+  extends AsyncIterable<Event>, Pick<Tail, "cursor"> {}
 
 type UnaryMethod = (...args: never[]) => Promise<unknown>;
 

@@ -1,6 +1,7 @@
 import { base64Encode } from "@bufbuild/protobuf/wire";
 import { context, isSpanContextValid, trace } from "@opentelemetry/api";
 import { attributeOf, cloudEvent, type CloudEventInit, dataOf } from "./cloudevents/cloud-event.ts";
+import type { TypedEvent } from "./cloudevents/typed-event.ts";
 import { runInTransaction, type Statement, type Transaction } from "./outbox-transaction.ts";
 
 export { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "../core/outbox/install-sql.ts";
@@ -22,7 +23,7 @@ const TEXT =
 /**
  * Records an event in the outbox as part of `tx`, and returns the event's name. Weir publishes it if and only if the
  * transaction commits. The payload is kept byte for byte, and the active OpenTelemetry span becomes the event's
- * `traceparent`.
+ * `traceparent`. With `Events`, which `weir types generate` writes, `type` and `data` must agree with it.
  *
  * `tx` is a transaction of pg, Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js. Rejects with a TypeError if it is
  * one of their pools, whose statement would commit on its own, and for the values that `cloudEvent` rejects.
@@ -36,6 +37,10 @@ const TEXT =
  * await weir.search.waitForEvent({ name, stage: Stage.STORED });
  * ```
  */
+export function recordEvent<Events = unknown>(
+  tx: Transaction,
+  event: NoInfer<TypedEvent<Events, OutboxEvent>>,
+): Promise<string>;
 export async function recordEvent(tx: Transaction, event: OutboxEvent): Promise<string> {
   const result = await runInTransaction(tx, recordEventStatement(event));
   // Some libraries return the rows themselves.
@@ -52,6 +57,9 @@ export async function recordEvent(tx: Transaction, event: OutboxEvent): Promise<
  * const [{ name }] = await tx.any(text, values);
  * ```
  */
+export function recordEventStatement<Events = unknown>(
+  event: NoInfer<TypedEvent<Events, OutboxEvent>>,
+): Statement;
 export function recordEventStatement(event: OutboxEvent): Statement {
   const { type, source, id, time, subject, datacontenttype } = event;
   for (const [name, value] of Object.entries({ type, source }))

@@ -1,5 +1,6 @@
 import { checkKeys } from "./check-keys.ts";
 import type { PlainEvent } from "./cloudevents/plain-event.ts";
+import type { TypedEvent } from "./cloudevents/typed-event.ts";
 import { readEvent, readTemplateOutput } from "./webhook/content.ts";
 import { type IncomingWebhook, readBody, readHeaders } from "./webhook/request.ts";
 import { checkSignature, importKey, readSigned } from "./webhook/signature.ts";
@@ -29,8 +30,8 @@ export interface VerifyTemplateOptions extends Omit<VerifyOptions, "format"> {
   readonly format: "template";
 }
 
-/** The event of a verified request. `Data` is the type that you expect of its JSON payload; it is not checked. */
-export interface WebhookEvent<Data = unknown> extends Omit<PlainEvent<Data>, "receiveTime"> {
+/** The event of a verified request. */
+export interface WebhookEvent extends Omit<PlainEvent, "receiveTime"> {
   /** The `webhook-id` header, which is the same in every repeat of a delivery. */
   readonly webhookId: string;
 }
@@ -42,20 +43,21 @@ export interface TemplateWebhook<Data = unknown> extends Pick<WebhookEvent, "web
 }
 
 /**
- * Verifies the signature and age of a webhook request, and returns its content as a plain object.
+ * Verifies the signature and age of a webhook request, and returns its content as a plain object. `Events` is the interface
+ * that `weir types generate` writes. With it, the event's `type` narrows its `data`.
  *
  * Rejects with a WebhookError if the request is not to be trusted. Rejects with a TypeError if the receiver is at fault:
  * an option is invalid, the body has already been parsed, or `format` is not the subscription's.
  *
  * @example
  * ```ts
- * const event = await verifyWebhook<Order>(request, { secret: process.env.WEBHOOK_SECRET! });
+ * const event = await verifyWebhook<Events>(request, { secret: process.env.WEBHOOK_SECRET! });
  * ```
  */
-export function verifyWebhook<Data = unknown>(
+export function verifyWebhook<Events = unknown>(
   request: IncomingWebhook,
   options: VerifyOptions,
-): Promise<WebhookEvent<Data>>;
+): Promise<TypedEvent<NoInfer<Events>, WebhookEvent>>;
 export function verifyWebhook<Data = unknown>(
   request: IncomingWebhook,
   options: VerifyTemplateOptions,

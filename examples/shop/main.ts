@@ -1,11 +1,12 @@
 import { type AddressInfo } from "node:net";
 import { createWeirClient } from "@weir/sdk";
+import { verifyWebhook, WebhookError } from "@weir/sdk/webhook";
 import pg from "pg";
-import { Webhook, WebhookVerificationError } from "standardwebhooks";
 import { z } from "zod";
 
+import type { Events } from "./events.ts";
 import { type Route, serve } from "./http.ts";
-import { createTables, newOrderSchema, type Order, placeOrder, shipOrder } from "./orders.ts";
+import { createTables, newOrderSchema, ORDER_PLACED, placeOrder, shipOrder } from "./orders.ts";
 import { subscribePull, subscribeWebhook } from "./subscriptions.ts";
 
 const env = z
@@ -17,7 +18,7 @@ const env = z
   })
   .parse(process.env);
 
-const weir = createWeirClient({ baseUrl: env.WEIR_URL, token: env.WEIR_TOKEN });
+const weir = createWeirClient<Events>({ baseUrl: env.WEIR_URL, token: env.WEIR_TOKEN });
 const pool = new pg.Pool({ connectionString: env.DATABASE_URL });
 pool.on("error", (error) => console.error(`A database connection was lost: ${error.message}`));
 await createTables(pool);
@@ -32,15 +33,16 @@ const postOrder: Route = async (body) => {
 };
 
 // 2. A partner: it receives each order as a webhook, and checks the signature before it trusts the body.
-let verifier: Webhook | undefined;
-const postWebhook: Route = (body, headers) => {
-  if (verifier === undefined) return [503, { error: "Starting. Retry later." }];
+let secret: string | undefined;
+const postWebhook: Route = async (body, headers) => {
+  if (secret === undefined) return [503, { error: "Starting. Retry later." }];
   try {
-    const { data: order } = verifier.verify(body, headers) as { data: Order };
-    console.log(`webhook  order ${order.id}: ${order.quantity} × ${order.item}, signature verified`);
+    const { type, data } = await verifyWebhook<Events>({ headers, body }, { secret });
+    if (type === ORDER_PLACED)
+      console.log(`webhook  order ${data.id}: ${data.quantity} × ${data.item}, signature verified`);
     return [200, {}];
   } catch (error) {
-    if (error instanceof WebhookVerificationError) return [401, { error: error.message }];
+    if (error instanceof WebhookError) return [401, { error: error.message }];
     throw error;
   }
 };
@@ -51,7 +53,7 @@ const routes = new Map([
 ]);
 const server = await serve(env.PORT, routes);
 const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-verifier = new Webhook(await subscribeWebhook(weir, "shop-partner", `${url}/webhook`));
+secret = await subscribeWebhook(weir, "shop-partner", `${url}/webhook`);
 await subscribePull(weir, "shop-shipping");
 
 const stopping = new AbortController();
@@ -68,10 +70,11 @@ await fetch(`${url}/orders`, {
 });
 
 // 3. The warehouse: it pulls each order as a job. Returning acknowledges the job, and throwing retries it.
-await weir.consume<Order>(
+await weir.consume(
   "shop-shipping",
-  async ({ data: order }) => {
-    if (await shipOrder(pool, order!.id)) console.log(`job      order ${order!.id} shipped`);
+  async ({ type, data }) => {
+    if (type === ORDER_PLACED && (await shipOrder(pool, data.id)))
+      console.log(`job      order ${data.id} shipped`);
   },
   { concurrency: 5, signal: stopping.signal },
 );

@@ -3,16 +3,12 @@ import { recordEvent } from "@weir/sdk/outbox";
 import type pg from "pg";
 import { z } from "zod";
 
+import type { Events } from "./events.ts";
+
 export const ORDER_PLACED = "com.example.shop.order.placed";
 
-export interface NewOrder {
-  readonly item: string;
-  readonly quantity: number;
-}
-
-export interface Order extends NewOrder {
-  readonly id: string;
-}
+type Order = Events[typeof ORDER_PLACED];
+type NewOrder = Omit<Order, "id">;
 
 export const newOrderSchema: z.ZodType<NewOrder> = z.object({
   item: z.string().regex(/^[\p{L}\p{N} -]{1,100}$/u, "must be 1 to 100 letters, digits, spaces or hyphens"),
@@ -34,12 +30,11 @@ export async function placeOrder(pool: pg.Pool, input: NewOrder): Promise<{ orde
   try {
     await tx.query("begin");
     await tx.query("insert into shop.orders values ($1, $2, $3)", [order.id, order.item, order.quantity]);
-    const event = await recordEvent(tx, {
+    const event = await recordEvent<Events>(tx, {
       type: ORDER_PLACED,
       source: "/shop",
       subject: `orders/${order.id}`,
-      datacontenttype: "application/json",
-      data: JSON.stringify(order),
+      data: order,
     });
     await tx.query("commit");
     tx.release();

@@ -1,12 +1,13 @@
 import { type WeirClient, weirErrorOf } from "@weir/sdk";
 
+import type { Events } from "./events.ts";
 import { ORDER_PLACED } from "./orders.ts";
 
 const filter = `type = "${ORDER_PLACED}"`;
 
 /** Subscribes a URL to new orders, and returns the secret that signs its requests. */
 export async function subscribeWebhook(
-  { subscriptions }: WeirClient,
+  { subscriptions }: WeirClient<Events>,
   id: string,
   url: string,
 ): Promise<string> {
@@ -26,7 +27,7 @@ export async function subscribeWebhook(
 }
 
 /** Creates a queue of new orders, unless it exists. */
-export async function subscribePull({ subscriptions }: WeirClient, id: string): Promise<void> {
+export async function subscribePull({ subscriptions }: WeirClient<Events>, id: string): Promise<void> {
   const subscription = { filter, destination: { case: "pull", value: {} } } as const;
   await subscriptions.createSubscription({ subscriptionId: id, subscription }).catch(ignoreExisting);
 }

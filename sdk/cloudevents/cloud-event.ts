@@ -4,6 +4,7 @@ import { timestampFromDate, TimestampSchema } from "@bufbuild/protobuf/wkt";
 import { isJsonMediaType } from "../../core/cloudevents/media-type.ts";
 import { parseTimestamp, timestampFrom } from "../../core/encoding/timestamp.ts";
 import { type CloudEvent, CloudEventSchema } from "../gen/io/cloudevents/v1/cloudevents_pb.ts";
+import type { TypedEvent } from "./typed-event.ts";
 
 /** The value of an extension attribute: text, a 32-bit integer, a boolean, a time (to the millisecond) or bytes. */
 export type ExtensionValue = string | number | boolean | Date | Uint8Array;
@@ -53,7 +54,7 @@ const STANDARD_ATTRIBUTES = [
 type Attribute = CloudEvent["attributes"][string]["attr"];
 
 /**
- * Builds the event message to pass to `ingest.createEvent`.
+ * Builds the event message to pass to `ingest.createEvent`. With `Events`, `type` and `data` must agree with it.
  *
  * Throws a TypeError that names the attribute if the message cannot carry a value: a time that is neither a valid Date
  * nor an RFC 3339 string, a number that is not a 32-bit integer, text with a lone surrogate, or an extension named
@@ -70,6 +71,7 @@ type Attribute = CloudEvent["attributes"][string]["attr"];
  * });
  * ```
  */
+export function cloudEvent<Events = unknown>(init: NoInfer<TypedEvent<Events, CloudEventInit>>): CloudEvent;
 export function cloudEvent(init: CloudEventInit): CloudEvent {
   const { data, datacontenttype } = encodePayload(init);
   const attributes: [name: string, value: { attr: Attribute }][] = [

@@ -2,6 +2,7 @@ import { durationFromMs, durationMs } from "@bufbuild/protobuf/wkt";
 import { type Client } from "@connectrpc/connect";
 import { checkKeys } from "../check-keys.ts";
 import { type PlainEvent, toPlainEvent } from "../cloudevents/plain-event.ts";
+import type { TypedEvent } from "../cloudevents/typed-event.ts";
 import { type DeliveryService, type PulledDelivery } from "../gen/weir/v1/delivery_pb.ts";
 import { type Event } from "../gen/weir/v1/event_pb.ts";
 import { type WeirError, weirErrorOf } from "../rpc/error.ts";
@@ -22,7 +23,10 @@ export interface ConsumedDelivery {
 }
 
 /** Processes one event. Returning acknowledges it. Throwing records a failed attempt, which Weir retries. */
-export type ConsumeHandler<Data = unknown> = (event: PlainEvent<Data>, delivery: ConsumedDelivery) => unknown;
+export type ConsumeHandler<Data = unknown, Events = unknown> = (
+  event: TypedEvent<Events, PlainEvent<Data>>,
+  delivery: ConsumedDelivery,
+) => unknown;
 
 /** Options of `consume`. */
 export interface ConsumeOptions {
