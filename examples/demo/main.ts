@@ -3,6 +3,7 @@ import { createServer } from "node:http";
 import { type AddressInfo } from "node:net";
 
 import { causeDeadLetters } from "./dead-letters.ts";
+import { EVENT_TYPES } from "./event-types.ts";
 
 // `npm start -- --demo` runs this beside `weir generate`, so that every page of the console has something to show.
 
@@ -21,7 +22,7 @@ await once(receiver.listen(0, "127.0.0.1"), "listening");
 const url = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}`;
 
 async function call(method: string, request: object): Promise<Response> {
-  return fetch(`${baseUrl}/weir.v1.SubscriptionService/${method}`, {
+  return fetch(`${baseUrl}/weir.v1.${method}`, {
     method: "POST",
     headers: { authorization: `Bearer ${token}`, "content-type": "application/json" },
     body: JSON.stringify(request),
@@ -30,14 +31,30 @@ async function call(method: string, request: object): Promise<Response> {
 
 /** The receiver's port changes with every start, so a subscription from an earlier start is updated. */
 async function subscribe(id: string, subscription: object): Promise<void> {
-  let response = await call("CreateSubscription", { subscriptionId: id, subscription });
+  let response = await call("SubscriptionService/CreateSubscription", { subscriptionId: id, subscription });
   if (response.status === 409)
-    response = await call("UpdateSubscription", {
+    response = await call("SubscriptionService/UpdateSubscription", {
       subscription: { ...subscription, name: `subscriptions/${id}` },
     });
   if (!response.ok) throw new Error(`The subscription ${id} could not be set up: ${await response.text()}`);
 }
 
+for (const [type, { schema, example, ...rest }] of Object.entries(EVENT_TYPES)) {
+  const name = `eventTypes/${type}`;
+  const current = (await (await call("EventTypeService/GetEventType", { name })).json()) as {
+    eventType?: { etag?: string };
+  };
+  // The user may have edited it since an earlier start.
+  if (current.eventType?.etag !== undefined) continue;
+  const eventType = {
+    name,
+    ...rest,
+    schema: JSON.stringify(schema, null, 2),
+    example: JSON.stringify(example, null, 2),
+  };
+  const response = await call("EventTypeService/UpdateEventType", { eventType });
+  if (!response.ok) throw new Error(`The type ${type} could not be described: ${await response.text()}`);
+}
 await subscribe("demo-analytics", {
   description: "Demo: a healthy endpoint",
   webhook: { url: `${url}/steady` },

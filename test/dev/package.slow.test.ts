@@ -73,6 +73,8 @@ describe("the package, installed from a tarball without install scripts", () => 
       await expectEventually(project, lineOf("WEIR_URL="), id);
       const env = { WEIR_URL: `http://127.0.0.1:${port}`, WEIR_TOKEN: await shell(project, `${WEIR} token`) };
       await expectEventually(project, `${WEIR} subscriptions list`, "demo-legacy-crm", env);
+      // The demo's schemas were checked in a worker thread, whose script has a path of its own.
+      expect(await shell(project, `${WEIR} types generate`, env)).toContain("interface ComAcmeOrderPlaced");
       const [script] = /assets\/[\w-]+\.js/.exec(await (await fetch(`${env.WEIR_URL}/console/`)).text())!;
       expect((await fetch(`${env.WEIR_URL}/console/${script}`)).status).toBe(200);
 
