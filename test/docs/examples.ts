@@ -88,6 +88,14 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "/ExportEvents",
     ),
   ],
+  "docs/event-types.md": [
+    { has: "types infer", after: "cat event-types/*", prints: /com\.acme\.invoice\.paid +1[^]*"required"/ },
+    { has: "types push", prints: /Saved com\.acme\.invoice\.paid[^]*0 files written/ },
+    { has: "types check", prints: /checked 1 event, all valid/ },
+    { has: "types generate", after: "cat events.ts", prints: /total: number/ },
+    ...runBy("test/event-types/typed-sdk.unit.test.ts", "createWeirClient<Events>"),
+    { has: "types export", after: "cat asyncapi.json", prints: /"asyncapi": "3\.0\.0"/ },
+  ],
   "docs/tail.md": [
     {
       has: "weir tail",

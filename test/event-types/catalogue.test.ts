@@ -1,0 +1,261 @@
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describe, expect, test } from "vitest";
+
+import { type EventType, formatEventTypeName as nameOf } from "../../sdk/event-types.ts";
+import { cloudEvent, createWeirClient, weirErrorOf } from "../../sdk/index.ts";
+import { sql } from "../server/dead-letters/poison.ts";
+import { store, useFixture } from "./fixture.ts";
+import { folderWith } from "./tools.ts";
+
+const suite = useFixture();
+const { types } = suite;
+const PRICED = {
+  type: "object",
+  properties: { price: { type: "number", multipleOf: 0.01 } },
+  required: ["price"],
+};
+const schema = JSON.stringify(PRICED);
+
+type Changes = Partial<Omit<EventType, "$typeName" | "$unknown">>;
+
+async function update(type: string, changes: Changes, ...paths: string[]): Promise<EventType> {
+  const request = { eventType: { name: nameOf(type), ...changes }, updateMask: { paths } };
+  return (await suite.client.eventTypes.updateEventType(request)).eventType!;
+}
+const get = async (type: string): Promise<EventType> =>
+  (await suite.client.eventTypes.getEventType({ name: nameOf(type) })).eventType!;
+const failure = (call: Promise<unknown>) => call.then(() => undefined, weirErrorOf);
+const validate = (type: string, data: object) =>
+  suite.client.ingest.validateEvent({
+    event: cloudEvent({ id: "1", source: "/", type, time: new Date(), data }),
+  });
+
+describe("the catalogue", () => {
+  test("pages through stored and described types together", async () => {
+    await store(suite.client, "List.a/é", [{}, {}]);
+    await store(suite.client, "list.b", [{}]);
+    await store(suite.client, "list.old", [{}], Date.now() - 9 * 86_400_000);
+    await update("list.b", { description: "Both" });
+    await update("list.c", { description: "No events" });
+    const list = async (request: object): Promise<string[]> => {
+      const page = await suite.client.eventTypes.listEventTypes({ query: "LIST.", pageSize: 1, ...request });
+      const lines = page.eventTypes.map((each) =>
+        `${each.name} ${each.recentCount} ${each.description}`.trim(),
+      );
+      const pageToken = page.nextPageToken;
+      return pageToken === "" ? lines : [...lines, ...(await list({ ...request, pageToken }))];
+    };
+    const described = ["eventTypes/list.b 1 Both", "eventTypes/list.c 0 No events"];
+    expect(await list({})).toEqual(["eventTypes/List.a%2F%C3%A9 2", ...described, "eventTypes/list.old 0"]);
+    expect(await list({ describedOnly: true })).toEqual(described);
+    expect(await list({ query: "list%" })).toEqual([]);
+    expect(await failure(list({ pageToken: "AA", query: "\0" }))).toMatchObject({ violations: [{}, {}] });
+  });
+
+  test("ends a page early if its schemas are large", async () => {
+    const large = JSON.stringify({ description: "x".repeat(500_000) });
+    for (const letter of "abcdefg") await update(`large.${letter}`, { schema: large });
+    const first = await suite.client.eventTypes.listEventTypes({ query: "large." });
+    const rest = await suite.client.eventTypes.listEventTypes({
+      query: "large.",
+      pageToken: first.nextPageToken,
+    });
+    expect([first.eventTypes.length, rest.eventTypes.length]).toEqual([6, 1]);
+    for (const letter of "abcdefg")
+      await suite.client.eventTypes.deleteEventType({ name: nameOf(`large.${letter}`) });
+  });
+
+  test("updates by mask and etag, deletes only the description, and audits both", async () => {
+    await store(suite.client, "edit", [{ price: 1 }]);
+    const example = '{"price": 19.99, "id": 9007199254740993}';
+    const first = await update("edit", { description: "One", schema, example });
+    expect(first).toMatchObject({ type: "edit", schema, example, public: false, recentCount: 1n });
+    expect(await update("edit", { public: true, etag: first.etag })).toMatchObject({
+      description: "One",
+      public: true,
+    });
+    expect(await update("edit", { deprecated: true }, "description")).toMatchObject({
+      description: "",
+      deprecated: false,
+    });
+    const stale = { name: first.name, etag: first.etag };
+    expect(await failure(update("edit", stale))).toMatchObject({ reason: "ETAG_MISMATCH" });
+    expect(await failure(suite.client.eventTypes.deleteEventType(stale))).toMatchObject({
+      reason: "ETAG_MISMATCH",
+    });
+
+    await suite.client.eventTypes.deleteEventType({ name: first.name });
+    expect(await get("edit")).toMatchObject({ schema: "", public: false, etag: "", recentCount: 1n });
+    expect(await failure(get("never"))).toMatchObject({ reason: "EVENT_TYPE_NOT_FOUND" });
+    const audited = "select result from admin.audit_entry where resource = 'eventTypes/edit'";
+    expect(await sql(suite.weir, audited)).toHaveLength(6);
+  });
+
+  test("keeps both of two concurrent changes to different fields", async () => {
+    await Promise.all([update("race", { schema }), update("race", { description: "Kept" })]);
+    expect(await get("race")).toMatchObject({ schema, description: "Kept" });
+  });
+
+  test.each<[Changes, string, string]>([
+    [{ example: '{"price": "1"}' }, "example", "SCHEMA_MISMATCH"],
+    [{ schema: '{"type": "array"}' }, "example", "SCHEMA_MISMATCH"],
+    [{ example: "{" }, "example", "INVALID_REQUEST"],
+    [{ schema: '{"type": 1}' }, "schema", "INVALID_SCHEMA"],
+    [{ description: "\0" }, "description", "INVALID_REQUEST"],
+    [{ name: "eventTypes/a/b" }, "name", "INVALID_NAME"],
+    [{ name: "eventTypes/%00" }, "name", "INVALID_NAME"],
+  ])("rejects the change %j", async (changes, field, reason) => {
+    const before = await update("strict", { schema, example: '{"price": 1}' });
+    expect(await failure(update("strict", changes))).toMatchObject({
+      violations: [{ field: `event_type.${field}`, reason }],
+    });
+    expect(await get("strict")).toEqual(before);
+  });
+
+  test("changing it needs types.write", async () => {
+    const token = await suite.weir.token({ scope: "events.read events.write admin.write" });
+    const { eventTypes } = createWeirClient({ baseUrl: suite.weir.baseUrl, token });
+    const call = eventTypes.updateEventType({ eventType: { name: "eventTypes/t" } });
+    expect(await failure(call)).toMatchObject({ reason: "SCOPE_MISSING" });
+  });
+});
+
+describe("schemas", () => {
+  test("a mismatch is a warning, and the event is stored", async () => {
+    const name = nameOf("warn");
+    expect(await failure(suite.client.eventTypes.checkEvents({ name }))).toMatchObject({
+      reason: "SCHEMA_MISSING",
+    });
+    await update("warn", { schema, deprecated: true });
+    expect(await failure(suite.client.eventTypes.inferSchema({ name }))).toMatchObject({
+      reason: "NO_JSON_EVENTS",
+    });
+    const warnings = [
+      { field: "event.type", reason: "EVENT_TYPE_DEPRECATED" },
+      { field: "data.price", reason: "SCHEMA_MISMATCH", description: "Must be number, not string." },
+    ];
+    expect(await validate("warn", { price: "1" })).toMatchObject({ valid: true, violations: [], warnings });
+    expect(await validate("undescribed", {})).toMatchObject({ valid: true, warnings: [] });
+    const response = await fetch(`${suite.weir.baseUrl}/v1/events:validate`, {
+      method: "POST",
+      headers: {
+        authorization: `Bearer ${await suite.weir.token()}`,
+        "content-type": "application/cloudevents+json",
+      },
+      body: JSON.stringify({
+        specversion: "1.0",
+        id: "1",
+        source: "/",
+        type: "warn",
+        time: new Date(),
+        data: {},
+      }),
+    });
+    expect(await response.json()).toMatchObject({
+      valid: true,
+      warnings: [{ field: "type" }, { field: "data.price" }],
+    });
+
+    const [, text, none] = await store(suite.client, "warn", [{ price: 1 }, "text", undefined]);
+    const errors = ["data: Is missing, or is not JSON."];
+    expect(await suite.client.eventTypes.checkEvents({ name })).toMatchObject({
+      checked: 3,
+      invalid: 2,
+      examples: [none, text].map((event) => ({ event, errors })),
+      truncated: false,
+    });
+    const filter = "data.price = 1 OR data.price = 2";
+    expect(await suite.client.eventTypes.checkEvents({ name, filter })).toMatchObject({
+      checked: 1,
+      invalid: 0,
+    });
+    expect(await suite.client.eventTypes.inferSchema({ name })).toMatchObject({ sampled: 1 });
+  });
+
+  test("a schema that never finishes is stopped, and holds up nothing else", async () => {
+    // Each level of the data doubles the work.
+    const twice = { items: { $ref: "#" } };
+    await update("slow", { schema: JSON.stringify({ allOf: [twice, twice] }) });
+    const deep = JSON.parse("[".repeat(60) + "]".repeat(60)) as object;
+    await store(suite.client, "slow", [deep]);
+    const validated = validate("slow", deep);
+    const checked = failure(suite.client.eventTypes.checkEvents({ name: nameOf("slow") }));
+    expect(await validated).toMatchObject({ valid: true, warnings: [{ reason: "SCHEMA_NOT_CHECKED" }] });
+    expect(await checked).toMatchObject({ reason: "SCHEMA_TOO_COMPLEX" });
+    expect(await validate("slow", [[]])).toMatchObject({ warnings: [] });
+  });
+});
+
+describe("weir types", () => {
+  test("pushes a folder after showing the changes, and pulls it back", async () => {
+    const file = `\ufeff{"type": "../Cli", "description": "a\\u001b[2J", "schema": ${schema}, "example": {"price": 1.10, "id": 9007199254740993}}`;
+    const folder = folderWith({ "shop/a.json": file, "b.json": { type: "../cli" } });
+    const unconfirmed = await types("push", folder);
+    expect(unconfirmed).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('Describe ../Cli\n  + description: "a\\u001b'),
+    });
+    expect(await failure(get("../Cli"))).toMatchObject({ reason: "EVENT_TYPE_NOT_FOUND" });
+    expect(await types("push", folder, "--yes")).toMatchObject({
+      code: 0,
+      stdout: "Saved ../Cli\nSaved ../cli\n",
+    });
+    expect((await get("../Cli")).example).toMatch(/1\.10,\s+"id": 9007199254740993/);
+    expect((await types("push", folder)).stdout).toContain("Nothing to change.");
+    expect((await types("list", "/cli")).stdout).toMatch(/^\.\.\/Cli +0 +schema +a\ufffd\[2J$/m);
+
+    await update("../cli", { public: true });
+    expect((await types("push", folder, "--dry-run")).stdout).toContain(
+      "Change ../cli\n  - public: true\n  + public: false\n",
+    );
+    await types("pull", folder);
+    expect(readFileSync(join(folder, "shop/a.json"), "utf8")).toBe(file);
+    expect(JSON.parse(readFileSync(join(folder, "b.json"), "utf8"))).toMatchObject({ public: true });
+    expect((await types("generate", "--public")).stdout.match(/^ {2}".*":/gm)).toEqual(['  "../cli":']);
+
+    const fresh = folderWith({ "stale.json": { type: "stale" } });
+    await types("pull", fresh, "--prune");
+    expect(readdirSync(fresh).filter((name) => /cli|stale/i.test(name))).toEqual([
+      "_._Cli.json",
+      "_._cli-2.json",
+    ]);
+    expect((await types("push", fresh, "--prune")).stdout).toBe("Nothing to change.\n");
+    writeFileSync(join(fresh, "_._cli-2.json"), '{"type": "renamed"}');
+    expect((await types("push", fresh, "--prune", "--yes")).stdout).toBe(
+      "Saved renamed\nRemoved the description of ../cli\n",
+    );
+  });
+
+  test.each([
+    [{ type: "z", schema: PRICED, example: {} }, "example: Does not match the schema at data.price"],
+    [{ type: "z", exmaple: {} }, 'Unknown member "exmaple"'],
+    [{ type: "z", public: "false" }, "must be true or false"],
+    [{ type: "first" }, "have the same type"],
+    ["{", "JSON"],
+  ])("pushes nothing if one file is %j", async (content, message) => {
+    const { code, stderr } = await types(
+      "push",
+      folderWith({ "a.json": { type: "first" }, "z.json": content }),
+      "--yes",
+    );
+    expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining(message) });
+    expect(stderr).toContain("z.json");
+    expect(await failure(get("first"))).toMatchObject({ reason: "EVENT_TYPE_NOT_FOUND" });
+  });
+
+  test("checks an inferred file, and fails once it is changed to break real events", async () => {
+    await store(suite.client, "ci", [{ price: 1 }, { price: 2.5 }]);
+    const { stdout: inferred } = await types("infer", "ci");
+    const folder = folderWith({ "ci.json": inferred });
+    expect(await types("check", folder)).toMatchObject({
+      code: 0,
+      stdout: "ci: checked 2 events, all valid.\n",
+    });
+    writeFileSync(join(folder, "ci.json"), inferred.replace('"number"', '"integer"'));
+    expect(await types("check", folder)).toMatchObject({ code: 1 });
+    expect(await types("check", folder, "--filter", "data.price = 1")).toMatchObject({ code: 0 });
+    expect(await types("check", join(folder, "ci.json"), "--type", "ci")).toMatchObject({ code: 2 });
+    expect(await types("check", folderWith())).toMatchObject({ code: 2 });
+  });
+});
