@@ -8,6 +8,7 @@ import { Suspense, useEffect } from "react";
 import { Link, useLocation } from "wouter";
 
 import { attributeOf, SearchService, Severity, weirErrorOf } from "#sdk/index.ts";
+import { TypeWarnings } from "../event-types/warnings.tsx";
 import { lastSearch } from "../events/view.ts";
 import { useKeys } from "../lib/keys.ts";
 import { href, useParams } from "../lib/url-state.ts";
@@ -70,6 +71,7 @@ export default function EventPage() {
       actions={actions}
     >
       <OtherTimes name={name} times={stored.data?.otherTimes ?? []} />
+      {event && <TypeWarnings event={event} />}
       <div className="event-layout">
         <div className="stack">
           {isMissing ? (

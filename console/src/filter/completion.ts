@@ -1,6 +1,8 @@
 import { type Completion, type CompletionContext, type CompletionResult } from "@codemirror/autocomplete";
 
 import { type Facet } from "#sdk/index.ts";
+import { type SchemaField } from "../event-types/fields.ts";
+import { suggestFields } from "../event-types/suggestions.ts";
 import { formatCompact } from "../lib/format.ts";
 import { quote } from "./conditions.ts";
 
@@ -30,13 +32,20 @@ const FIXED_VALUES = new Map([
   ["receive_time", TIMES],
 ]);
 
-/** Completes a field name, or after an operator one of the field's frequent values. */
-export function complete(context: CompletionContext, facets: readonly Facet[]): CompletionResult | null {
+/** Completes a field name, or after an operator one of the field's frequent values. Payload fields come from schemas. */
+export async function complete(
+  context: CompletionContext,
+  facets: readonly Facet[],
+): Promise<CompletionResult | null> {
   const before = context.state.sliceDoc(0, context.pos);
   const [, field, opening = "", typed = ""] =
-    /([\w.]+)\s*(?:!=|<=|>=|[=<>:])\s*("?)([^\s"()]*)$/.exec(before) ?? [];
+    /(\w[\w.[\]*-]*)\s*(?:!=|<=|>=|[=<>:])\s*("?)([^\s"()]*)$/.exec(before) ?? [];
+  const word = /\w[\w.[\]*-]*$/.exec(before)?.[0] ?? "";
+  const described = (field ?? word).startsWith("data.")
+    ? await suggestFields(context.state.doc.toString())
+    : [];
   if (field !== undefined) {
-    const options = valuesOf(field, facets).filter(({ label }) =>
+    const options = valuesOf(field, facets, described).filter(({ label }) =>
       label.toLowerCase().includes(typed.toLowerCase()),
     );
     const hasClosing = opening !== "" && context.state.sliceDoc(context.pos, context.pos + 1) === '"';
@@ -47,17 +56,17 @@ export function complete(context: CompletionContext, facets: readonly Facet[]): 
       filter: false,
     };
   }
-  const word = /[\w.]*$/.exec(before)?.[0] ?? "";
   const isInString = before.replaceAll(/\\.|"(?:[^"\\]|\\.)*"/g, "").includes('"');
   if (isInString || (word === "" && !context.explicit)) return null;
   const extensions = facets
     .filter((facet) => facet.field.startsWith("ext."))
     .map((facet) => ({ label: facet.field, apply: `${facet.field} = ` }));
-  return { from: context.pos - word.length, options: [...FIELDS, ...extensions] };
+  const paths = described.map(({ path, type, depth }) => ({ label: path, detail: type, boost: -depth }));
+  return { from: context.pos - word.length, options: paths.length > 0 ? paths : [...FIELDS, ...extensions] };
 }
 
-function valuesOf(field: string, facets: readonly Facet[]): Completion[] {
-  const fixed = FIXED_VALUES.get(field);
+function valuesOf(field: string, facets: readonly Facet[], described: readonly SchemaField[]): Completion[] {
+  const fixed = FIXED_VALUES.get(field) ?? described.find(({ path }) => path === field)?.values;
   if (fixed !== undefined) return fixed.map((label) => ({ label, apply: `${label} ` }));
   const values = facets.find((facet) => facet.field === field)?.values ?? [];
   return values.map(({ value, count }) => ({

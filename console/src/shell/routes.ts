@@ -6,6 +6,7 @@ import {
   ListFilter,
   type LucideIcon,
   MailWarning,
+  Shapes,
   Webhook,
 } from "lucide-react";
 import { type ComponentType, lazy } from "react";
@@ -40,6 +41,12 @@ export const ROUTES: readonly PageRoute[] = [
     link: { label: "Events", icon: ListFilter, group: "Explore" },
   },
   { path: "/event", page: lazy(() => import("../event/page.tsx")), scope: "events.read" },
+  {
+    path: "/event-types",
+    page: lazy(() => import("../event-types/page.tsx")),
+    scope: "events.read",
+    link: { label: "Event types", icon: Shapes, group: "Explore" },
+  },
   {
     path: "/dead-letters",
     page: lazy(() => import("../dead-letters/page.tsx")),
