@@ -52,15 +52,15 @@ export interface LocalPostgres extends LocalService {
 
 /**
  * Starts a PostgreSQL with all its data in the folder, which PostgreSQL's user must be able to access. `settings`
- * override the defaults, in which fsync is on.
+ * override the defaults, in which fsync is on. If the folder already has data, pass its password.
  */
 export async function startLocalPostgres(
   folder: string,
   settings: Readonly<Record<string, string>> = {},
+  password: string = randomBytes(16).toString("hex"),
 ): Promise<LocalPostgres> {
   const user = postgresOwner();
   const port = await freePort();
-  const password = randomBytes(16).toString("hex");
   const options = {
     binaries: await postgresBinaries(user, folder),
     dataDir: join(folder, "postgres"),

@@ -25,12 +25,6 @@ afterAll(() => weir[Symbol.asyncDispose]());
 const filter = NEEDLE_FILTER;
 const idsOf = (events: readonly Event[]): string[] => events.map(({ cloudEvent }) => cloudEvent!.id);
 
-async function toArray<T>(items: AsyncIterable<T>): Promise<T[]> {
-  const all: T[] = [];
-  for await (const item of items) all.push(item);
-  return all;
-}
-
 describe("allow_partial", () => {
   test("returns what each call found and how far it searched, until the result is complete", async () => {
     const pages = [];
@@ -80,7 +74,7 @@ describe("allow_partial", () => {
 
   test("makes an export report its progress, with tokens that resume it", async () => {
     const read = (pageToken: string) =>
-      toArray(client.search.exportEvents({ filter, pageToken, allowPartial: true }));
+      Array.fromAsync(client.search.exportEvents({ filter, pageToken, allowPartial: true }));
     const messages = await read("");
     expect(messages.map(({ events }) => events.length)).toEqual([1, 0, 1, 1]);
     expect(timestampMs(messages[1]!.searchedTo!)).toBe(timeOf(1_999));
@@ -103,7 +97,7 @@ describe("the SDK's iterators", () => {
   test("stop a scan when their signal is aborted", async () => {
     const stop = new AbortController();
     const events = client.events({ filter, onProgress: () => stop.abort() }, { signal: stop.signal });
-    await expect(toArray(events)).rejects.toThrow(/canceled/);
+    await expect(Array.fromAsync(events)).rejects.toThrow(/canceled/);
   });
 });
 
