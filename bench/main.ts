@@ -13,6 +13,7 @@ const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string
   pipeline: () => import("./pipeline/run.ts"),
   redrive: () => import("./dead-letters/run.ts"),
   search: () => import("./search/run.ts"),
+  store: () => import("./pipeline/store.ts"),
   tail: () => import("./tail/run.ts"),
   telemetry: () => import("./telemetry/run.ts"),
   timings: () => import("./timings/run.ts"),

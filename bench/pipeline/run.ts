@@ -58,7 +58,8 @@ export async function run(args: readonly string[]): Promise<void> {
   );
 }
 
-function createLoad(batches: number): Load {
+/** Creates the request bodies for this many measured batches. */
+export function createLoad(batches: number): Load {
   const all = WARM_UP_BATCHES + batches;
   // The last event is from now.
   const began = Date.now() - (all * BATCH_EVENTS * 1000) / EVENTS_PER_SECOND;

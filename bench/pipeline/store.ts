@@ -1,0 +1,77 @@
+import { parseArgs } from "node:util";
+
+import pg from "pg";
+
+import { type SearchEventsRequest, Summary } from "#gen/weir/v1/search_pb.ts";
+
+import { install, type Installation } from "../support/installation.ts";
+import { positive } from "../support/options.ts";
+import { percentile } from "../support/statistics.ts";
+import { compareVersions, VERSION_OPTIONS } from "../support/versions.ts";
+import { openBroker } from "../support/weir.ts";
+import { BATCH_EVENTS, measureStoring } from "./measure.ts";
+import { createLoad } from "./run.ts";
+
+// `npm run bench -- store`: stores events and then searches them over RPC, for this checkout and another commit in turns.
+
+const PAGE = { summaries: [Summary.NONE] };
+
+/** The nth request of each kind of search. */
+const SEARCHES: Readonly<
+  Record<string, (nth: number) => Partial<Pick<SearchEventsRequest, "filter" | "summaries">>>
+> = {
+  "newest page": () => PAGE,
+  "page by source": (nth) => ({ ...PAGE, filter: `source = "/acme/shops/${nth % 40}"` }),
+  "page by payload value": (nth) => ({ ...PAGE, filter: `data.customer.id = "c-${nth}"` }),
+  "page by two words": (nth) => ({ ...PAGE, filter: `fragile ${nth % 2 === 0 ? "hopper" : "turing"}` }),
+  "page with summaries": (nth) => ({ filter: `ext.tenant = t${nth % 20}` }),
+};
+
+/** Runs the benchmark with the command-line arguments that follow its name. */
+export async function run(args: readonly string[]): Promise<void> {
+  const { values } = parseArgs({
+    args: [...args],
+    options: {
+      ...VERSION_OPTIONS,
+      events: { type: "string", default: "100000" },
+      times: { type: "string", default: "300" },
+    },
+  });
+  const load = createLoad(Math.ceil(positive(values, "events") / BATCH_EVENTS));
+  await using broker = await openBroker();
+  const results = await compareVersions(
+    values,
+    ({ rate, latencies }: { readonly rate: number; readonly latencies: ReadonlyMap<string, number> }) => [
+      `${Math.round(rate).toLocaleString("en")} events/s stored`,
+      `p50 in ms: ${Array.from(latencies, ([what, ms]) => `${what} ${ms.toFixed(2)}`).join(", ")}`,
+    ],
+    async (version) => {
+      await using weir = await install(version, broker);
+      const { searchable: rate } = await measureStoring(weir, load);
+      return { rate, latencies: await measureSearches(weir, positive(values, "times")) };
+    },
+  );
+  results.print("sent to searchable", "events/s", { atLeast: 0.95 }, ({ rate }) => rate);
+  for (const what of Object.keys(SEARCHES))
+    results.print(`${what}, p50`, "ms", { atMost: 1.05 }, ({ latencies }) => latencies.get(what)!);
+}
+
+/** Returns the median latency of each kind of search, in milliseconds, with nothing else running. */
+async function measureSearches(weir: Installation, times: number): Promise<ReadonlyMap<string, number>> {
+  await weir.workers.stop();
+  // Otherwise the plans would depend on when autovacuum came by.
+  const client = new pg.Client(weir.databaseUrl);
+  await client.connect();
+  await client.query("vacuum (analyze) events.event");
+  await client.end();
+  const took = new Map(Object.keys(SEARCHES).map((what): [string, number[]] => [what, []]));
+  for (let nth = 0; nth < 2 * times; nth++) {
+    for (const [what, requestOf] of Object.entries(SEARCHES)) {
+      const began = performance.now();
+      await weir.clients.search.searchEvents(requestOf(nth));
+      // The first half warms up.
+      if (nth >= times) took.get(what)!.push(performance.now() - began);
+    }
+  }
+  return new Map(Array.from(took, ([what, all]) => [what, percentile(all, 0.5)]));
+}
