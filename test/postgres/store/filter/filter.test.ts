@@ -3,11 +3,9 @@ import { beforeAll, expect, test } from "vitest";
 
 import { type StoredEvent } from "#core/event.ts";
 import { createEvaluator } from "#core/filter/evaluate.ts";
-import { filterOf } from "#core/testing/event-sketch.ts";
 import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { INCOMPLETE_TERM } from "#core/search/terms.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
-import { compileFilter } from "#postgres/store/filter/compile.ts";
 import { createParameters, type Parameters } from "#postgres/db/parameters.ts";
 import {
   compileTermLookup,
@@ -16,8 +14,8 @@ import {
 } from "#postgres/store/search/planner/required-terms.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { filters, storedEvents } from "./filter-cases.ts";
-import { NOW } from "./filter-values.ts";
+import { filters, storedEvents } from "../../../store/filter-cases.ts";
+import { NOW } from "../../../store/filter-values.ts";
 import { useDatabase } from "../../fixture.ts";
 
 const suite = useDatabase();
@@ -49,50 +47,6 @@ async function selected(compile: (parameters: Parameters) => string): Promise<re
 function matching(matches: (event: ExaminedEvent) => boolean): readonly number[] {
   return stored.filter(({ examined }) => matches(examined)).map(({ offset }) => offset);
 }
-
-test("a filter's SQL selects exactly the events that the in-process evaluator matches", async () => {
-  let [some, all] = [0, 0];
-  await fc.assert(
-    fc.asyncProperty(filters, async (filter) => {
-      const matches = createEvaluator(filter);
-      const expected = matching((event) => matches(event, NOW));
-      const found = await selected((parameters) => compileFilter(filter, { parameters, now: NOW }));
-      expect(found).toEqual(expected);
-      if (expected.length > 0) some += 1;
-      if (expected.length === stored.length) all += 1;
-    }),
-    { numRuns: RUNS },
-  );
-  // The test would prove little if nearly all filters matched nothing, or everything.
-  expect(some).toBeGreaterThan(RUNS / 2);
-  expect(all).toBeLessThan(RUNS / 4);
-}, 120_000);
-
-test.each([
-  ["data.a", '{"a":7}'],
-  ["data.a", '{ "a"\r\n\t: \n70E-1\r\n\t }'],
-  ["data.a", '{"a":5.00000000000000000000000000001}'],
-  ["data.a", '{"x":"a","y":["a"],"z":{"a":"1:2,}"},"a":1,"a":7}'],
-  ["data.a", String.raw`{"\u0061":7}`],
-  ["data.a.a", '{"a":{"a":7}}'],
-  ["data.a[*].b", '{"a":[{"b":1},{"b":null},{"b":7}]}'],
-  ["data.a[1]", '{"a":[1,7]}'],
-  ['data.""', '{"x":"","":7}'],
-  ['data.","', '{"x":"y",",":7}'],
-  ['data.", "', '{"x":"y", ", ":7}'],
-  ['data.x.":{"', '{"x":{":{":7}}'],
-  [String.raw`data."\""`, String.raw`{"\"":7}`],
-])("the number at %s is compared in any notation: %j", async (path, payload) => {
-  const parameters = createParameters();
-  const [more, less] = ["> 5", "<= 0"].map((comparison) =>
-    compileFilter(filterOf(`${path} ${comparison}`)!, { parameters, now: NOW }),
-  );
-  const event = `select 'j' as data_form, ${parameters.bind(Buffer.from(payload), "bytea")} as data`;
-  const { rows } = await suite.db.pool.query(
-    parameters.statement(`select ${more} as more, ${less} as less from (${event}) as event`),
-  );
-  expect(rows).toEqual([{ more: true, less: false }]);
-});
 
 function fulfils(terms: ReadonlySet<number>, required: RequiredTerms): boolean {
   if (required.kind === "terms") return required.all.every((term) => terms.has(term));

@@ -2,65 +2,46 @@ import fc from "fast-check";
 import { beforeAll, expect, test, vi } from "vitest";
 
 import { occurredAt } from "#core/event-time.ts";
-import { type StoredEvent } from "#core/event.ts";
-import { createEvaluator, textOf } from "#core/filter/evaluate.ts";
-import { examine, type ExaminedEvent } from "#core/filter/examine.ts";
 import { parseFilter } from "#core/filter/parse.ts";
-import { type Field, type Filter } from "#core/filter/tree.ts";
+import { type Filter } from "#core/filter/tree.ts";
 import { withoutField } from "#core/filter/without-field.ts";
-import { type FacetField, type Cursor, type EventOrder, MAX_BUCKETS } from "#core/store/search.ts";
+import { cursorOf, type EventOrder } from "#core/store/search.ts";
 import { insertEvents } from "#postgres/store/write/events.ts";
 import { facetEvents } from "#postgres/store/search/facets.ts";
 import { type Database } from "#postgres/db/pool.ts";
-import { exportEvents, SEARCH_SETTINGS, searchEvents } from "#postgres/store/search/search.ts";
+import { SEARCH_SETTINGS, searchEvents } from "#postgres/store/search/search.ts";
 import { selectStatement } from "#postgres/store/search/sql.ts";
 import { type Window } from "#postgres/store/search/planner/windows.ts";
 import { prefiltersOf } from "#postgres/store/search/planner/prefilter.ts";
-import { countEvents, histogramEvents } from "#postgres/store/search/summaries.ts";
 import { requiredTerms } from "#postgres/store/search/planner/required-terms.ts";
 import { blockKinds } from "#postgres/store/search/planner/time-blocks.ts";
 import { transaction } from "#postgres/db/tx.ts";
 
-import { filters, storedEvents } from "../filter/filter-cases.ts";
-import { MOMENTS, NOW } from "../filter/filter-values.ts";
+import { filters, storedEvents } from "../../../store/filter-cases.ts";
+import { MOMENTS, NOW } from "../../../store/filter-values.ts";
 import { openDatabase, sketchEvent, useDatabase } from "../../fixture.ts";
+import {
+  createOracle,
+  FACET_FIELDS,
+  facetOf,
+  fieldOf,
+  offsetsOf,
+  type Oracle,
+} from "../../../store/fixture.ts";
 
 const suite = useDatabase();
 
-let examined: readonly ExaminedEvent[];
+let matching: Oracle;
 
 beforeAll(async () => {
   const [events = []] = fc.sample(storedEvents(200), 1);
   const { written } = await transaction(suite.db, (tx) => insertEvents(tx, events));
-  examined = written.map((each) => examine(each)).toSorted((a, b) => compare(a.stored, b.stored));
+  matching = createOracle(written);
   await suite.db.pool.query("analyze events.event");
 });
 
-function compare(a: StoredEvent, b: StoredEvent): number {
-  const [time, offset] = [occurredAt(a) - occurredAt(b), a.position.offset - b.position.offset];
-  return Number(time || BigInt(a.position.partition - b.position.partition) || offset);
-}
-
-/** The matching events, oldest first. */
-function matching(filter: Filter | undefined): readonly StoredEvent[] {
-  const matches = createEvaluator(filter);
-  return examined.filter((each) => matches(each, NOW)).map(({ stored }) => stored);
-}
-
-const offsetsOf = (events: readonly Pick<StoredEvent, "position">[]): readonly bigint[] =>
-  events.map(({ position }) => position.offset);
 const inOrder = <T>(events: readonly T[], order: EventOrder): readonly T[] =>
   order === "time" ? events : events.toReversed();
-const cursorOf = (event: StoredEvent): Cursor => ({ ...event.position, occurredAt: occurredAt(event) });
-
-const rangeOf = (severity: number): number => Math.floor((severity - 1) / 4) * 4 + 1;
-const fieldOf = (
-  field: FacetField,
-): Extract<Field, { kind: "string" | "extension" | "severity" | "tags" }> => {
-  if (field === "severity" || field === "tags") return { kind: field };
-  if (field === "type" || field === "source" || field === "subject") return { kind: "string", name: field };
-  return { kind: "extension", name: field.slice(4) };
-};
 
 const order = fc.constantFrom<EventOrder[]>("time", "time desc");
 const optionalFilter = fc.option(filters, { nil: undefined, freq: 10 });
@@ -75,16 +56,9 @@ test("a page has the matches after the cursor, in order, with any plan", async (
   const inputs = fc.tuple(optionalFilter, order, fc.integer({ min: 1, max: 60 }), fc.nat(300), cuts, scans);
   await fc.assert(
     fc.asyncProperty(inputs, async ([filter, by, limit, from, cut, chosenScans]) => {
-      const start = inOrder(examined, by)[from]?.stored;
-      const all = inOrder(matching(filter), by);
-      const expected = offsetsOf(
-        (start === undefined
-          ? all
-          : all.filter((each) => (by === "time" ? compare(each, start) : compare(start, each)) > 0)
-        ).slice(0, limit),
-      );
+      const start = matching(undefined, by)[from];
       const pageQuery = { filter, now: NOW, order: by, after: start && cursorOf(start), limit };
-      expect(offsetsOf(await searchEvents(suite.db, pageQuery))).toEqual(expected);
+      const expected = offsetsOf(matching(filter, by, pageQuery.after).slice(0, limit));
       // Arbitrary windows that no statistics would produce.
       const edges = inOrder([-Infinity, ...cut.toSorted((a, b) => a - b), Infinity], by);
       const lookup = filter && requiredTerms(filter);
@@ -115,36 +89,9 @@ test("a page has the matches after the cursor, in order, with any plan", async (
   );
 }, 120_000);
 
-test("an export has all matches after the cursor, with payloads", async () => {
-  await fc.assert(
-    fc.asyncProperty(optionalFilter, order, fc.nat(300), async (filter, by, from) => {
-      const start = inOrder(examined, by)[from]?.stored;
-      const all = inOrder(matching(filter), by);
-      const expected = all.filter(
-        (each) => start === undefined || (by === "time" ? compare(each, start) : compare(start, each)) > 0,
-      );
-      const found: StoredEvent[] = [];
-      const pageQuery = { filter, now: NOW, order: by, after: start && cursorOf(start) };
-      for await (const { events } of exportEvents(suite.db, pageQuery)) found.push(...events);
-      expect(found).toEqual(expected);
-    }),
-    { numRuns: 100 },
-  );
-}, 120_000);
-
-test("a count stops at its limit", async () => {
-  await fc.assert(
-    fc.asyncProperty(optionalFilter, fc.integer({ min: 1, max: 250 }), async (filter, limit) => {
-      const count = await countEvents(suite.db, { filter, now: NOW, limit });
-      expect(count).toBe(Math.min(limit, matching(filter).length));
-    }),
-    { numRuns: 300 },
-  );
-}, 120_000);
-
-test("facets count the newest matches, ignoring the conditions on their own field", async () => {
-  const fields = ["type", "source", "subject", "severity", "tags", "ext.tenant", "ext.n"] as const;
-  const candidates = fc.constantFrom(5, 50, 1_000);
+test("with too many matches, facets count a sample of the newest", async () => {
+  const fields = FACET_FIELDS;
+  const candidates = fc.constantFrom(5, 50);
   await fc.assert(
     fc.asyncProperty(optionalFilter, candidates, async (filter, max) => {
       const sample = Math.ceil(max / 3);
@@ -152,84 +99,14 @@ test("facets count the newest matches, ignoring the conditions on their own fiel
       const facets = await facetEvents(suite.db, query);
       expect(facets.map(({ field }) => field)).toEqual(fields);
       for (const { field, values, capped } of facets) {
-        const chosen = fieldOf(field);
-        const all = matching(withoutField(filter, chosen)).toReversed();
+        const all = matching(withoutField(filter, fieldOf(field)), "time desc");
         expect(capped).toBe(all.length > max);
-        const counts = new Map<string, number>();
-        for (const event of all.slice(0, capped ? sample : max).map((each) => examine(each))) {
-          const severity = event.severity();
-          const each =
-            chosen.kind === "severity"
-              ? [severity === undefined ? undefined : String(rangeOf(severity))]
-              : chosen.kind === "tags"
-                ? new Set(event.tags())
-                : [textOf(event, chosen)];
-          for (const value of each) if (value !== undefined) counts.set(value, (counts.get(value) ?? 0) + 1);
-        }
-        const ranked = [...counts].toSorted(
-          ([a, x], [b, y]) =>
-            y - x ||
-            (field === "severity" ? Number(a) - Number(b) : Buffer.compare(Buffer.from(a), Buffer.from(b))),
-        );
-        expect(values).toEqual(ranked.slice(0, 20).map(([value, count]) => ({ value, count })));
+        expect(values).toEqual(facetOf(all.slice(0, capped ? sample : max), field));
       }
     }),
-    { numRuns: 150 },
+    { numRuns: 100 },
   );
 }, 120_000);
-
-test("a histogram counts all matches in contiguous buckets of the shortest interval that fits", async () => {
-  await fc.assert(
-    fc.asyncProperty(optionalFilter, async (filter) => {
-      const all = matching(filter);
-      const histogram = await histogramEvents(suite.db, { filter, now: NOW });
-      expect(histogram === undefined).toBe(all.length === 0);
-      if (histogram === undefined) return;
-      const { interval, buckets } = histogram;
-      const startOf = (event: StoredEvent): number =>
-        Math.floor(Number(occurredAt(event) / 1_000_000n) / interval);
-      const [first, last] = [startOf(all[0]!), startOf(all.at(-1)!)];
-      expect(buckets.length).toBe(last - first + 1);
-      expect(buckets.length).toBeLessThanOrEqual(MAX_BUCKETS);
-      for (const [index, bucket] of buckets.entries()) {
-        expect(bucket.start).toBe(BigInt((first + index) * interval) * 1_000_000n);
-        const inside = all.filter((event) => startOf(event) === first + index);
-        expect(bucket.count).toBe(inside.length);
-        const counts = Map.groupBy(inside, (event) => {
-          const severity = examine(event).severity();
-          return severity === undefined ? undefined : rangeOf(severity);
-        });
-        expect(bucket.bySeverity).toEqual(
-          new Map([...counts].map(([range, events]) => [range, events.length])),
-        );
-      }
-    }),
-    { numRuns: 200 },
-  );
-}, 120_000);
-
-test.each([
-  [0, 1],
-  [119, 1],
-  [120, 5],
-  [599, 5],
-  [600, 15],
-  [3_600, 60],
-  [86_399, 900],
-  [86_400, 900],
-  [119 * 900, 900],
-  [120 * 900, 1_800],
-  [119 * 86_400, 86_400],
-  [120 * 86_400, 604_800],
-])("events %i s apart are counted in intervals of %i s", async (seconds, interval) => {
-  await suite.db.pool.query("truncate events.event");
-  const start = Date.parse("2026-01-01T00:00:00Z");
-  const events = [start, start + seconds * 1_000].map((time, index) =>
-    sketchEvent({ offset: BigInt(index), time: new Date(time).toISOString() }),
-  );
-  await transaction(suite.db, (tx) => insertEvents(tx, events));
-  expect((await histogramEvents(suite.db, { filter: undefined, now: 0 }))?.interval).toBe(interval);
-});
 
 test("a page takes one statement, plus three for statistics on a process's first search", async () => {
   await using db = openDatabase(suite.url, { settings: SEARCH_SETTINGS, readOnly: true });

@@ -16,8 +16,8 @@ import { countMatches, findInGroups, tally } from "#postgres/store/search/row-gr
 import { type ColumnName } from "#postgres/store/search/row-groups/filter.ts";
 
 import { recordStatements } from "../../../support/recorded-statements.ts";
-import { filters, storedEvents } from "../filter/filter-cases.ts";
-import { NOW } from "../filter/filter-values.ts";
+import { filters, storedEvents } from "../../../store/filter-cases.ts";
+import { NOW } from "../../../store/filter-values.ts";
 import { openDatabase, useDatabase } from "../../fixture.ts";
 import { claim, openRollupDatabase, restart, sketches, store } from "../rollups/fixture.ts";
 

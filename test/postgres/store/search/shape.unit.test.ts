@@ -11,8 +11,8 @@ import { MAX_TERMS_BYTES } from "#core/search/terms.ts";
 import { shapeOf, UNKNOWN_SHAPE } from "#postgres/store/search/planner/shape.ts";
 import { prefiltersOf } from "#postgres/store/search/planner/prefilter.ts";
 
-import { filters, storedEvents } from "../filter/filter-cases.ts";
-import { NOW } from "../filter/filter-values.ts";
+import { filters, storedEvents } from "../../../store/filter-cases.ts";
+import { NOW } from "../../../store/filter-values.ts";
 
 const shape = ({ event }: StoredEvent): bigint => shapeOf(event, searchablePayload(event));
 

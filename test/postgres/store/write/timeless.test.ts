@@ -11,9 +11,9 @@ import { ensureMonthlyPartition } from "#postgres/store/partitions/partitions.ts
 import { deleteTimelessKeys, retirePartitions } from "#postgres/store/partitions/retention.ts";
 import { getEvent } from "#postgres/store/lookup.ts";
 
-import { type EventSketch, sketchEvent, useDatabase } from "../fixture.ts";
-import { holdBack } from "../hold-back.ts";
-import { persistBatch } from "../../support/persist.ts";
+import { type EventSketch, sketchEvent, useDatabase } from "../../fixture.ts";
+import { holdBack } from "../../hold-back.ts";
+import { persistBatch } from "../../../support/persist.ts";
 
 const suite = useDatabase();
 const JANUARY = Date.parse("2020-01-31T23:59:59.999Z");
@@ -62,15 +62,6 @@ test("a retry is stored once, across Kafka partitions and months, and is recorde
   expect(
     await count("events.duplicate join events.event using (source, id, occurred_at) where id = 'retried'"),
   ).toBe(4);
-});
-
-test("another source, or a time, makes a different event", async () => {
-  const events = logOf(
-    { id: "shared", acceptTime: JANUARY },
-    { id: "shared", source: "/other" },
-    { id: "shared", time: new Date().toISOString() },
-  );
-  expect(await store(events)).toMatchObject({ written: 3 });
 });
 
 test("concurrent workers store each event once, whatever the order of their batches", async () => {

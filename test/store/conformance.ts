@@ -1,0 +1,24 @@
+import { describe } from "vitest";
+
+import { type StoreUnderTest } from "./fixture.ts";
+import { testLog } from "./log.ts";
+import { testLookups } from "./lookups.ts";
+import { testPages } from "./pages.ts";
+import { testRetention } from "./retention.ts";
+import { testSearches } from "./searches.ts";
+import { testWriting } from "./writing.ts";
+
+/** Defines the tests that every event store must pass. They run in order, and read `subject` only once they start. */
+export function testEventStore(subject: StoreUnderTest): void {
+  const parts = {
+    writing: testWriting,
+    lookups: testLookups,
+    pages: testPages,
+    searches: testSearches,
+    log: testLog,
+    retention: testRetention,
+  };
+  describe.each(Object.entries(parts))("%s", (_, defineTests) => {
+    defineTests(subject);
+  });
+}

@@ -1,0 +1,33 @@
+import { beforeAll } from "vitest";
+
+import { type Database } from "#postgres/db/pool.ts";
+import { createEventStore, SEARCH_SETTINGS } from "#postgres/store/index.ts";
+
+import { openDatabase, useDatabase } from "../postgres/fixture.ts";
+import { storeMaintenance } from "../support/persist.ts";
+import { testEventStore } from "./conformance.ts";
+
+const MIN_EVENTS = 70;
+
+const suite = useDatabase();
+let searching: Database;
+beforeAll(() => {
+  searching = openDatabase(suite.url, { settings: SEARCH_SETTINGS });
+  return () => searching[Symbol.asyncDispose]();
+});
+
+testEventStore({
+  get db() {
+    return suite.db;
+  },
+  get store() {
+    return createEventStore(searching, MIN_EVENTS);
+  },
+  minEvents: MIN_EVENTS,
+  get maintenance() {
+    return storeMaintenance(suite.db);
+  },
+  clear: async () =>
+    void (await suite.db.pool.query("delete from events.event; delete from events.timeless_key")),
+  optimize: async () => void (await suite.db.pool.query("analyze events.event")),
+});
