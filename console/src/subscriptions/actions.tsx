@@ -1,5 +1,4 @@
-import { useMutation } from "@tanstack/react-query";
-import { Ellipsis, History, KeyRound, Pause, Pencil, Play, Send, Trash2 } from "lucide-react";
+import { Ellipsis, History, KeyRound, Pause, Pencil, Play, Trash2 } from "lucide-react";
 import { useState } from "react";
 import { useLocation } from "wouter";
 
@@ -12,14 +11,12 @@ import { href } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { Details } from "../ui/details.tsx";
-import { Dialog } from "../ui/dialog.tsx";
-import { ErrorNotice } from "../ui/feedback.tsx";
 import { Menu, MenuItem } from "../ui/menu.tsx";
 import { toast } from "../ui/toast.tsx";
-import { AttemptView } from "./attempt.tsx";
 import { RecoverDialog } from "./recover-dialog.tsx";
 import { RotateDialog } from "./secret.tsx";
 import { destinationOf, formatBacklog } from "./status.tsx";
+import { TestButton } from "./test-button.tsx";
 
 const WRITE = "subscriptions.write";
 
@@ -78,33 +75,6 @@ export function SubscriptionActions({ subscription }: { readonly subscription: S
       {dialog === "recover" && <RecoverDialog name={name} onClose={close} />}
       {dialog === "rotate" && <RotateDialog name={name} onClose={close} />}
       {dialog === "delete" && <DeleteDialog name={name} onClose={close} />}
-    </>
-  );
-}
-
-function TestButton({ subscription }: { readonly subscription: Subscription }) {
-  const { mutate, reset, data, error, isPending } = useMutation({
-    // A webhook's timeout can be up to 60 s.
-    mutationFn: () => api.subscriptions.testSubscription({ name: subscription.name }, { timeoutMs: 70_000 }),
-  });
-  return (
-    <>
-      <Button icon={Send} scope={WRITE} busy={isPending} onClick={() => mutate()}>
-        Send test
-      </Button>
-      {(data ?? error) && (
-        <Dialog
-          wide
-          title="Test result"
-          description={destinationOf(subscription)}
-          onClose={reset}
-          footer={<Button onClick={reset}>Done</Button>}
-        >
-          {data?.attempt && <AttemptView attempt={data.attempt} />}
-          <ErrorNotice error={error} />
-          <p className="muted">The test event is signed like any other, but it is not stored or retried.</p>
-        </Dialog>
-      )}
     </>
   );
 }

@@ -21,7 +21,7 @@ import { SubscriptionActions } from "./actions.tsx";
 import { Deliveries, StateFilter } from "./deliveries.tsx";
 import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
-import { destinationOf, formatBacklog, StatusBadge } from "./status.tsx";
+import { destinationOf, formatBacklog, missingCredentialsOf, StatusBadge } from "./status.tsx";
 
 const TABS = [
   { value: "", label: "Deliveries" },
@@ -85,6 +85,15 @@ function Tabs({ name, current }: { readonly name: string; readonly current: Subs
 
 function Condition({ subscription }: { readonly subscription: Subscription }) {
   const { state, disabledReason, disableTime, health } = subscription;
+  const missing = missingCredentialsOf(subscription);
+  if (missing !== "") {
+    return (
+      <Notice tone="danger">
+        <strong>Deliveries wait, because credentials do not move to another origin.</strong> Edit the
+        subscription to enter these again or remove them: <code>{missing}</code>
+      </Notice>
+    );
+  }
   if (state === SubscriptionState.DISABLED) {
     return (
       <Notice tone="danger">

@@ -18,7 +18,7 @@ import { SubscriptionDetail } from "./detail.tsx";
 import { destinationOf, formatBacklog, StatusBadge } from "./status.tsx";
 
 // Only the form needs the filter parser.
-const SubscriptionForm = lazy(() => import("./form.tsx"));
+const SubscriptionForm = lazy(() => import("./form/form.tsx"));
 
 const COLUMNS: readonly Column<Subscription>[] = [
   {

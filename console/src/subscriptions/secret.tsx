@@ -8,7 +8,7 @@ import { ConfirmDialog } from "../ui/confirm-dialog.tsx";
 import { CodeBlock, Details } from "../ui/details.tsx";
 import { Dialog } from "../ui/dialog.tsx";
 import { Notice } from "../ui/feedback.tsx";
-import { Select } from "../ui/fields.tsx";
+import { Select, TextField } from "../ui/fields.tsx";
 import { toast } from "../ui/toast.tsx";
 import { destinationOf } from "./status.tsx";
 
@@ -40,6 +40,7 @@ export function SecretDialog({ secret, onDone }: { readonly secret: string; read
 /** Replaces a webhook's signing key, and shows the new secret. */
 export function RotateDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
   const [hours, setHours] = useState("24");
+  const [given, setGiven] = useState("");
   const [newSecret, setNewSecret] = useState<string>();
   if (newSecret !== undefined) return <SecretDialog secret={newSecret} onDone={onClose} />;
   return (
@@ -49,10 +50,16 @@ export function RotateDialog({ name, onClose }: { readonly name: string; readonl
       plan={() => api.subscriptions.getSubscription({ name })}
       phrase={idOf(name)}
       action="Rotate key"
-      run={() => api.subscriptions.rotateSecret({ name, overlap: durationFromMs(Number(hours) * 3_600_000) })}
+      run={() =>
+        api.subscriptions.rotateSecret({
+          name,
+          secret: given.trim(),
+          overlap: durationFromMs(Number(hours) * 3_600_000),
+        })
+      }
       onSuccess={({ secret }) => {
-        if (secret !== "") return setNewSecret(secret);
-        toast("Key rotated. The new public key is under Settings.");
+        if (secret !== "" && given.trim() === "") return setNewSecret(secret);
+        toast(secret === "" ? "Key rotated. The new public key is under Settings." : "Key rotated.");
         onClose();
       }}
       onClose={onClose}
@@ -66,6 +73,17 @@ export function RotateDialog({ name, onClose }: { readonly name: string; readonl
             value={hours}
             onChange={setHours}
           />
+          {subscription?.destination.case === "webhook" &&
+            subscription.destination.value.publicKey === "" && (
+              <TextField
+                mono
+                label="New secret"
+                placeholder="whsec_…"
+                hint="Leave it empty to have Weir create one."
+                value={given}
+                onChange={setGiven}
+              />
+            )}
           {hours === "0" && (
             <Notice tone="warning">The endpoint cannot verify requests until it has the new key.</Notice>
           )}

@@ -11,10 +11,10 @@ import { labelOf } from "../admin/values.tsx";
 import { formatCount } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { CopyButton } from "../ui/button.tsx";
-import { Details } from "../ui/details.tsx";
+import { CodeBlock, Details } from "../ui/details.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
-import { formatExact } from "./draft.ts";
+import { formatExact } from "./form/draft.ts";
 
 /** A subscription's settings, read-only. */
 export function Settings({ subscription }: { readonly subscription: Subscription }) {
@@ -69,12 +69,19 @@ function WebhookSettings({
 }) {
   const { url, format, signature, publicKey, headers, timeout, maxInFlight, maxPerSecond, handshake } =
     webhook;
+  const { template, oauth, tls } = webhook;
   return (
     <Panel title="Webhook">
       <Details
         items={[
-          ["Endpoint", <code>{url}</code>],
-          ["Format", labelOf(WebhookFormat, format)],
+          [
+            "Endpoint",
+            <>
+              <code>{url}</code> {webhook.secretUrl && <span className="muted">(the rest is secret)</span>}
+            </>,
+          ],
+          ["Format", format === WebhookFormat.JSON ? "JSON" : labelOf(WebhookFormat, format)],
+          ["Template", template && <CodeBlock label="Template" text={template} />],
           ["Signature", signature === Signature.ED25519 ? "Ed25519" : "HMAC-SHA256"],
           [
             "Public key",
@@ -85,6 +92,15 @@ function WebhookSettings({
             ),
           ],
           ["Headers", Object.keys(headers).join(", ")],
+          ["OAuth client", oauth && <code>{oauth.clientId}</code>],
+          ["Token URL", oauth && <code>{oauth.tokenUrl}</code>],
+          ["OAuth scopes", oauth?.scope],
+          [
+            "Certificates",
+            [tls?.ca && "Own authority", tls?.clientCertificate && "Client certificate"]
+              .filter(Boolean)
+              .join(", "),
+          ],
           ["Timeout", formatExact(timeout)],
           [
             "Limits",

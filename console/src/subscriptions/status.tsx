@@ -3,8 +3,10 @@ import { formatCount } from "../lib/format.ts";
 import { Badge, type Tone } from "../ui/feedback.tsx";
 
 /** A subscription's most pressing condition. The tone is "danger" if its endpoint is failing. */
-export function statusOf({ state, health }: Subscription): { label: string; tone: Tone } {
+export function statusOf(subscription: Subscription): { label: string; tone: Tone } {
+  const { state, health } = subscription;
   if (state === SubscriptionState.DISABLED) return { label: "Disabled", tone: "danger" };
+  if (missingCredentialsOf(subscription) !== "") return { label: "Needs credentials", tone: "danger" };
   if (state === SubscriptionState.PAUSED) return { label: "Paused", tone: "warning" };
   if (health?.circuit === CircuitState.OPEN) return { label: "Circuit open", tone: "danger" };
   if (health?.circuit === CircuitState.HALF_OPEN) return { label: "Recovering", tone: "warning" };
@@ -22,6 +24,11 @@ export function StatusBadge({ subscription }: { readonly subscription: Subscript
 /** The number of unfinished deliveries, with a plus sign if counting stopped at a limit. */
 export function formatBacklog({ health }: Subscription): string {
   return `${formatCount(health?.backlog ?? 0)}${health?.backlogCapped ? "+" : ""}`;
+}
+
+/** The credentials that a change of origin erased, or "" if there are none. */
+export function missingCredentialsOf({ destination }: Subscription): string {
+  return destination.case === "webhook" ? destination.value.missingCredentials.join(", ") : "";
 }
 
 /** Where a subscription's deliveries go. */

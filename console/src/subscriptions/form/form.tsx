@@ -1,4 +1,4 @@
-import "../admin/admin.css";
+import "../../admin/admin.css";
 
 import { useQuery } from "@connectrpc/connect-query";
 import { useMutation } from "@tanstack/react-query";
@@ -7,21 +7,22 @@ import { Link, useLocation } from "wouter";
 
 import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
 import { weirErrorOf } from "#sdk/index.ts";
-import { api } from "../admin/clients.ts";
-import { idOf } from "../admin/values.tsx";
-import { useMissingScope } from "../auth/session.ts";
-import { FilterBox } from "../filter/filter-box.tsx";
-import { href } from "../lib/url-state.ts";
-import { Button } from "../ui/button.tsx";
-import { ErrorNotice } from "../ui/feedback.tsx";
-import { Checkbox, Segmented, TextField } from "../ui/fields.tsx";
-import { Page } from "../ui/page.tsx";
-import { Loaded, Panel } from "../ui/panel.tsx";
-import { toast } from "../ui/toast.tsx";
-import { type FieldsProps, PullFields, WebhookFields } from "./destination-fields.tsx";
-import { type Draft, draftOf, readDraft } from "./draft.ts";
+import { api } from "../../admin/clients.ts";
+import { idOf } from "../../admin/values.tsx";
+import { useMissingScope } from "../../auth/session.ts";
+import { FilterBox } from "../../filter/filter-box.tsx";
+import { href } from "../../lib/url-state.ts";
+import { Button } from "../../ui/button.tsx";
+import { ErrorNotice } from "../../ui/feedback.tsx";
+import { Checkbox, Segmented, TextField } from "../../ui/fields.tsx";
+import { Page } from "../../ui/page.tsx";
+import { Loaded, Panel } from "../../ui/panel.tsx";
+import { toast } from "../../ui/toast.tsx";
+import { CredentialFields } from "./credential-fields.tsx";
+import { PullFields, WebhookFields } from "./destination-fields.tsx";
+import { type Draft, draftOf, type FieldsProps, readDraft } from "./draft.ts";
 import { Preview } from "./preview.tsx";
-import { SecretDialog } from "./secret.tsx";
+import { SecretDialog } from "../secret.tsx";
 
 const KINDS = [
   { value: "webhook", label: "Webhook" },
@@ -54,16 +55,18 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
   const [isChecked, setChecked] = useState(false);
   const [, navigate] = useLocation();
   const formId = useId();
-  const { subscription, problems } = readDraft(draft);
+  const { subscription, secret: existing, problems } = readDraft(draft);
   const back = href("/subscriptions", { name: original?.name });
   const open = (): void =>
     navigate(href("/subscriptions", { name: `subscriptions/${draft.id}` }), { replace: true });
   const save = useMutation({
     gcTime: 0,
     async mutationFn(): Promise<string> {
-      if (original === undefined)
-        return (await api.subscriptions.createSubscription({ subscriptionId: draft.id, subscription }))
-          .secret;
+      if (original === undefined) {
+        const request = { subscriptionId: draft.id, subscription, secret: existing };
+        const { secret } = await api.subscriptions.createSubscription(request);
+        return existing === "" ? secret : "";
+      }
       await api.subscriptions.updateSubscription({
         subscription: { ...subscription, name: original.name, etag: original.etag },
         updateMask: { paths: ["description", "filter", "retry", draft.kind] },
@@ -80,6 +83,7 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
   const fields: FieldsProps = {
     draft,
     isNew: original === undefined,
+    stored: original?.destination.case === "webhook" ? original.destination.value : undefined,
     change: (changes) => setDraft((current) => ({ ...current, ...changes })),
     errorAt: (path) =>
       (isChecked ? problems.get(path) : undefined) ??
@@ -140,9 +144,10 @@ function Form(props: { readonly initial: Draft; readonly original?: Subscription
           >
             {draft.kind === "webhook" ? <WebhookFields {...fields} /> : <PullFields {...fields} />}
           </Panel>
+          {draft.kind === "webhook" && <CredentialFields {...fields} />}
           <RetryFields {...fields} />
         </form>
-        <Preview filter={draft.filter} />
+        <Preview draft={draft} />
       </div>
       {save.data && <SecretDialog secret={save.data} onDone={open} />}
     </Page>

@@ -5,9 +5,10 @@ import {
   Signature,
   type Subscription,
   type SubscriptionSchema,
+  type Webhook,
   WebhookFormat,
 } from "#gen/weir/v1/subscription_pb.ts";
-import { idOf } from "../admin/values.tsx";
+import { idOf } from "../../admin/values.tsx";
 
 /** A custom request header. An empty value keeps the stored one. */
 export interface Header {
@@ -26,8 +27,16 @@ export interface Draft {
   readonly retryStatuses: string;
   readonly retryAllStatuses: boolean;
   readonly url: string;
+  readonly secretUrl: boolean;
+  /** An existing signing secret, for a new webhook. */
+  readonly secret: string;
+  readonly hasOAuth: boolean;
+  readonly oauth: Readonly<Record<"tokenUrl" | "clientId" | "clientSecret" | "scope", string>>;
+  readonly hasTls: boolean;
+  readonly tls: Readonly<Record<"ca" | "clientCertificate" | "clientKey", string>>;
   readonly headers: readonly Header[];
   readonly format: WebhookFormat;
+  readonly template: string;
   readonly signature: Signature;
   readonly timeout: string;
   readonly maxInFlight: string;
@@ -35,6 +44,17 @@ export interface Draft {
   readonly handshake: boolean;
   readonly lease: string;
   readonly coalesce: boolean;
+}
+
+/** What each part of the form needs. */
+export interface FieldsProps {
+  readonly draft: Draft;
+  readonly isNew: boolean;
+  /** The webhook as it was before this edit. */
+  readonly stored: Webhook | undefined;
+  readonly change: (changes: Partial<Draft>) => void;
+  /** The problem with the field at a path such as "webhook.url". */
+  readonly errorAt: (path: string) => string | undefined;
 }
 
 const UNITS = new Map([
@@ -74,8 +94,15 @@ export function draftOf(subscription?: Subscription): Draft {
     retryStatuses: retry?.retryStatuses.join(", ") ?? "",
     retryAllStatuses: retry?.retryAllStatuses ?? false,
     url: webhook?.url ?? "",
+    secretUrl: webhook?.secretUrl ?? false,
+    secret: "",
+    hasOAuth: webhook?.oauth !== undefined,
+    oauth: webhook?.oauth ?? { tokenUrl: "", clientId: "", clientSecret: "", scope: "" },
+    hasTls: webhook?.tls !== undefined,
+    tls: webhook?.tls ?? { ca: "", clientCertificate: "", clientKey: "" },
     headers: Object.keys(webhook?.headers ?? {}).map((header) => ({ name: header, value: "" })),
-    format: webhook?.format || WebhookFormat.STRUCTURED,
+    format: webhook ? webhook.format || WebhookFormat.STRUCTURED : WebhookFormat.JSON,
+    template: webhook?.template ?? "",
     signature: webhook?.signature || Signature.HMAC,
     timeout: formatExact(webhook?.timeout),
     maxInFlight: String(webhook?.maxInFlight || ""),
@@ -134,7 +161,11 @@ export function readDraft(draft: Draft) {
             value: {
               url: draft.url.trim(),
               headers: Object.fromEntries(headers),
+              secretUrl: draft.secretUrl,
+              ...(draft.hasOAuth && { oauth: draft.oauth }),
+              ...(draft.hasTls && { tls: draft.tls }),
               format: draft.format,
+              template: draft.format === WebhookFormat.TEMPLATE ? draft.template : "",
               signature: draft.signature,
               maxInFlight: integer("webhook.max_in_flight", draft.maxInFlight),
               maxPerSecond: integer("webhook.max_per_second", draft.maxPerSecond),
@@ -143,5 +174,6 @@ export function readDraft(draft: Draft) {
             },
           },
   } satisfies MessageInitShape<typeof SubscriptionSchema>;
-  return { subscription, problems };
+  const isHmac = draft.kind === "webhook" && draft.signature === Signature.HMAC;
+  return { subscription, secret: isHmac ? draft.secret.trim() : "", problems };
 }

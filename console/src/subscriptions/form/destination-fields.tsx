@@ -1,23 +1,12 @@
-import "./subscriptions.css";
-
-import { Plus, X } from "lucide-react";
-
 import { Signature, WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
-import { Button } from "../ui/button.tsx";
-import { Checkbox, Select, TextField } from "../ui/fields.tsx";
-import { type Draft, type Header } from "./draft.ts";
-
-/** What each part of the form needs. */
-export interface FieldsProps {
-  readonly draft: Draft;
-  readonly isNew: boolean;
-  readonly change: (changes: Partial<Draft>) => void;
-  /** The problem with the field at a path such as "webhook.url". */
-  readonly errorAt: (path: string) => string | undefined;
-}
+import { Checkbox, Select, TextField } from "../../ui/fields.tsx";
+import { type FieldsProps } from "./draft.ts";
+import { TemplateField } from "./template-field.tsx";
 
 const FORMATS = [
-  { value: String(WebhookFormat.STRUCTURED), label: "Structured (the whole event)" },
+  { value: String(WebhookFormat.JSON), label: "JSON (the whole event)" },
+  { value: String(WebhookFormat.TEMPLATE), label: "Template (Slack, Discord, Teams, …)" },
+  { value: String(WebhookFormat.STRUCTURED), label: "Structured (for CloudEvents libraries)" },
   { value: String(WebhookFormat.BINARY), label: "Binary (payload, with ce- headers)" },
   { value: String(WebhookFormat.THIN), label: "Thin (no payload)" },
 ];
@@ -28,7 +17,7 @@ const SIGNATURES = [
 
 /** The settings of a webhook. */
 export function WebhookFields(props: FieldsProps) {
-  const { draft, isNew, change, errorAt } = props;
+  const { draft, isNew, stored, change, errorAt } = props;
   return (
     <>
       <TextField
@@ -37,7 +26,17 @@ export function WebhookFields(props: FieldsProps) {
         placeholder="https://example.com/webhooks"
         value={draft.url}
         onChange={(url) => change({ url })}
+        hint={
+          stored?.secretUrl && draft.url === stored.url
+            ? "The rest of the URL is secret. Leave this as it is to keep it."
+            : undefined
+        }
         error={errorAt("webhook.url")}
+      />
+      <Checkbox
+        label="The URL is a credential: show only its origin from now on"
+        checked={draft.secretUrl}
+        onChange={(secretUrl) => change({ secretUrl })}
       />
       <div className="field-row">
         <Select
@@ -54,6 +53,7 @@ export function WebhookFields(props: FieldsProps) {
           onChange={(value) => change({ signature: Number(value) as Signature })}
         />
       </div>
+      {draft.format === WebhookFormat.TEMPLATE && <TemplateField {...props} />}
       <div className="field-row">
         <TextField
           label="Timeout"
@@ -77,7 +77,6 @@ export function WebhookFields(props: FieldsProps) {
           error={errorAt("webhook.max_per_second")}
         />
       </div>
-      <Headers {...props} />
       <Checkbox
         label="Ask the endpoint for consent first (CloudEvents handshake)"
         checked={draft.handshake}
@@ -106,60 +105,6 @@ export function PullFields({ draft, isNew, change, errorAt }: FieldsProps) {
           onChange={(coalesce) => change({ coalesce })}
         />
       )}
-    </>
-  );
-}
-
-function Headers({ draft: { headers }, isNew, change, errorAt }: FieldsProps) {
-  const error = errorAt("webhook.headers");
-  const edit = (index: number, header: Header): void => change({ headers: headers.with(index, header) });
-  return (
-    <>
-      {headers.length > 0 && (
-        <div className="field headers-label">
-          <label>Headers</label>
-        </div>
-      )}
-      {headers.map((header, index) => (
-        <div key={index} className="row">
-          <div className="field-row grow">
-            <TextField
-              hideLabel
-              mono
-              label={`Name of header ${index + 1}`}
-              placeholder="Name"
-              value={header.name}
-              onChange={(name) => edit(index, { ...header, name })}
-            />
-            <TextField
-              hideLabel
-              mono
-              label={`Value of header ${index + 1}`}
-              placeholder={isNew ? "Value" : "Empty keeps the stored value"}
-              value={header.value}
-              onChange={(value) => edit(index, { ...header, value })}
-            />
-          </div>
-          <Button
-            variant="ghost"
-            icon={X}
-            label={`Remove header ${index + 1}`}
-            onClick={() => change({ headers: headers.toSpliced(index, 1) })}
-          />
-        </div>
-      ))}
-      <div className="row">
-        <Button
-          size="small"
-          icon={Plus}
-          onClick={() => change({ headers: [...headers, { name: "", value: "" }] })}
-        >
-          Add header
-        </Button>
-        <small className={error === undefined ? "muted" : "text-danger"}>
-          {error ?? "Header values are never shown again."}
-        </small>
-      </div>
     </>
   );
 }

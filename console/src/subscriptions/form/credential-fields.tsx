@@ -1,0 +1,187 @@
+import "../subscriptions.css";
+
+import { Plus, X } from "lucide-react";
+
+import { Signature } from "#gen/weir/v1/subscription_pb.ts";
+import { Button } from "../../ui/button.tsx";
+import { Notice } from "../../ui/feedback.tsx";
+import { Checkbox, TextArea, TextField } from "../../ui/fields.tsx";
+import { Panel } from "../../ui/panel.tsx";
+import { type FieldsProps, type Header } from "./draft.ts";
+
+/** What identifies Weir to a webhook's endpoint. */
+export function CredentialFields(props: FieldsProps) {
+  const { draft, isNew, stored, change, errorAt } = props;
+  const hasStored =
+    Object.keys(stored?.headers ?? {}).length > 0 || stored?.oauth || stored?.tls?.clientCertificate;
+  return (
+    <Panel title="Credentials" description="Values, secrets and keys are never shown again.">
+      {hasStored && !isSameOrigin(draft.url, stored!.url) && (
+        <Notice tone="warning">
+          Stored credentials do not move to another origin. Deliveries wait until you enter them again or
+          remove them.
+        </Notice>
+      )}
+      {isNew && draft.signature === Signature.HMAC && (
+        <TextField
+          mono
+          label="Existing secret"
+          placeholder="whsec_…"
+          hint="If the receiver already has a signing secret. Otherwise Weir creates one."
+          value={draft.secret}
+          onChange={(secret) => change({ secret })}
+          error={errorAt("secret")}
+        />
+      )}
+      <Headers {...props} />
+      <Checkbox
+        label="Send an OAuth 2.0 access token (client credentials)"
+        checked={draft.hasOAuth}
+        onChange={(hasOAuth) => change({ hasOAuth })}
+      />
+      {draft.hasOAuth && <OAuthFields {...props} />}
+      <Checkbox
+        label="Use a private certificate authority or a client certificate"
+        checked={draft.hasTls}
+        onChange={(hasTls) => change({ hasTls })}
+      />
+      {draft.hasTls && <TlsFields {...props} />}
+    </Panel>
+  );
+}
+
+function isSameOrigin(a: string, b: string): boolean {
+  return URL.parse(a)?.origin === URL.parse(b)?.origin;
+}
+
+/** What leaving a credential empty means. Undefined if the webhook never had it. */
+function placeholderOf(
+  { draft, stored }: FieldsProps,
+  credential: string,
+  existed: boolean,
+): string | undefined {
+  if (stored === undefined || !existed) return undefined;
+  const isKept =
+    !stored.missingCredentials.includes(credential) &&
+    isSameOrigin(draft.url, stored.url) &&
+    (credential !== "oauth.client_secret" || isSameOrigin(draft.oauth.tokenUrl, stored.oauth!.tokenUrl));
+  return isKept ? "Empty keeps the stored value" : "Enter it again";
+}
+
+function OAuthFields(props: FieldsProps) {
+  const { draft, stored, change, errorAt } = props;
+  const field = (key: keyof typeof draft.oauth, path: string) => ({
+    mono: true,
+    value: draft.oauth[key],
+    onChange: (value: string) => change({ oauth: { ...draft.oauth, [key]: value } }),
+    error: errorAt(`webhook.oauth.${path}`),
+  });
+  return (
+    <>
+      <div className="field-row">
+        <TextField label="Token URL" {...field("tokenUrl", "token_url")} />
+        <TextField label="Scopes" placeholder="Optional" {...field("scope", "scope")} />
+      </div>
+      <div className="field-row">
+        <TextField label="Client ID" {...field("clientId", "client_id")} />
+        <TextField
+          label="Client secret"
+          placeholder={placeholderOf(props, "oauth.client_secret", stored?.oauth !== undefined)}
+          {...field("clientSecret", "client_secret")}
+        />
+      </div>
+    </>
+  );
+}
+
+function TlsFields(props: FieldsProps) {
+  const { draft, stored, change, errorAt } = props;
+  const field = (key: keyof typeof draft.tls, path: string) => ({
+    mono: true,
+    rows: 3,
+    value: draft.tls[key],
+    onChange: (value: string) => change({ tls: { ...draft.tls, [key]: value } }),
+    error: errorAt(`webhook.tls.${path}`),
+  });
+  return (
+    <>
+      <TextArea
+        label="Certificate authorities (PEM)"
+        placeholder="Empty trusts the usual ones"
+        {...field("ca", "ca")}
+      />
+      <div className="field-row">
+        <TextArea
+          label="Client certificate (PEM)"
+          placeholder="Optional"
+          {...field("clientCertificate", "client_certificate")}
+        />
+        <TextArea
+          label="Client key (PEM)"
+          placeholder={placeholderOf(props, "tls.client_key", Boolean(stored?.tls?.clientCertificate))}
+          {...field("clientKey", "client_key")}
+        />
+      </div>
+    </>
+  );
+}
+
+function Headers(props: FieldsProps) {
+  const { change, errorAt } = props;
+  const { headers } = props.draft;
+  const error = errorAt("webhook.headers");
+  const edit = (index: number, header: Header): void => change({ headers: headers.with(index, header) });
+  return (
+    <>
+      {headers.length > 0 && (
+        <div className="field headers-label">
+          <label>Headers</label>
+        </div>
+      )}
+      {headers.map((header, index) => (
+        <div key={index} className="row">
+          <div className="field-row grow">
+            <TextField
+              hideLabel
+              mono
+              label={`Name of header ${index + 1}`}
+              placeholder="Name"
+              value={header.name}
+              onChange={(name) => edit(index, { ...header, name })}
+            />
+            <TextField
+              hideLabel
+              mono
+              label={`Value of header ${index + 1}`}
+              placeholder={
+                placeholderOf(
+                  props,
+                  `headers.${header.name}`,
+                  header.name in (props.stored?.headers ?? {}),
+                ) ?? "Value"
+              }
+              value={header.value}
+              onChange={(value) => edit(index, { ...header, value })}
+            />
+          </div>
+          <Button
+            variant="ghost"
+            icon={X}
+            label={`Remove header ${index + 1}`}
+            onClick={() => change({ headers: headers.toSpliced(index, 1) })}
+          />
+        </div>
+      ))}
+      <div className="row">
+        <Button
+          size="small"
+          icon={Plus}
+          onClick={() => change({ headers: [...headers, { name: "", value: "" }] })}
+        >
+          Add header
+        </Button>
+        {error !== undefined && <small className="text-danger">{error}</small>}
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,79 @@
+import { useQuery } from "@connectrpc/connect-query";
+import { keepPreviousData } from "@tanstack/react-query";
+import { Lock, SearchX } from "lucide-react";
+
+import { SearchService, Summary, type Total } from "#sdk/index.ts";
+import { Text } from "../../admin/values.tsx";
+import { useMissingScope } from "../../auth/session.ts";
+import { timeOf } from "../../events/rows.ts";
+import { and, problemsOf } from "../../filter/conditions.ts";
+import { plural } from "../../lib/format.ts";
+import { EmptyState } from "../../ui/feedback.tsx";
+import { Loaded, Panel } from "../../ui/panel.tsx";
+import { Table } from "../../ui/table.tsx";
+import { Time } from "../../ui/time.tsx";
+import { type Draft } from "./draft.ts";
+import { RequestPreview } from "./request-preview.tsx";
+import { useSettled } from "./use-settled.ts";
+
+/** The newest stored events that match the filter, and a webhook's request for one of them. Both follow the form. */
+export function Preview({ draft }: { readonly draft: Draft }) {
+  const settled = useSettled(draft.filter);
+  const missing = useMissingScope("events.read");
+  const isValid = problemsOf(settled).length === 0;
+  const query = useQuery(
+    SearchService.method.searchEvents,
+    { filter: and(settled, "time >= now-24h"), pageSize: 12, summaries: [Summary.TOTAL] },
+    { enabled: isValid && missing === undefined, refetchInterval: 5000, placeholderData: keepPreviousData },
+  );
+  return (
+    <div className="stack">
+      <Panel flush title="Matching events" description={isValid && describe(query.data?.total)}>
+        {missing !== undefined && (
+          <EmptyState icon={Lock} title="No preview">
+            {missing}
+          </EmptyState>
+        )}
+        {missing === undefined && !isValid && (
+          <EmptyState icon={SearchX} title="The filter is not valid yet" />
+        )}
+        {missing === undefined && isValid && (
+          <Loaded query={query}>
+            {({ events }) => (
+              <Table
+                label="Matching events"
+                rows={events}
+                rowKey={({ position }) => `${position?.partition}:${position?.offset}`}
+                columns={[
+                  { header: "Type", cell: ({ cloudEvent }) => <Text>{cloudEvent?.type ?? ""}</Text> },
+                  {
+                    header: "Source",
+                    width: 110,
+                    cell: ({ cloudEvent }) => <Text className="muted">{cloudEvent?.source ?? ""}</Text>,
+                  },
+                  {
+                    header: "Time",
+                    width: 104,
+                    align: "right",
+                    cell: (event) => <Time value={timeOf(event)} relative />,
+                  },
+                ]}
+                empty={
+                  <EmptyState icon={SearchX} title="No recent event matches">
+                    That is fine if the events have not been sent yet.
+                  </EmptyState>
+                }
+              />
+            )}
+          </Loaded>
+        )}
+      </Panel>
+      {draft.kind === "webhook" && <RequestPreview draft={draft} events={query.data?.events ?? []} />}
+    </div>
+  );
+}
+
+function describe(total: Total | undefined): string {
+  if (total === undefined) return "";
+  return `${total.capped ? "More than 10,000 events" : plural(total.count, "event")} in the last 24 hours`;
+}

@@ -1,0 +1,64 @@
+import { useMutation } from "@tanstack/react-query";
+import { Send } from "lucide-react";
+import { useState } from "react";
+
+import { type Subscription } from "#gen/weir/v1/subscription_pb.ts";
+import { api } from "../admin/clients.ts";
+import { Button } from "../ui/button.tsx";
+import { Dialog } from "../ui/dialog.tsx";
+import { ErrorNotice } from "../ui/feedback.tsx";
+import { TextField } from "../ui/fields.tsx";
+import { AttemptView } from "./attempt.tsx";
+import { destinationOf } from "./status.tsx";
+
+/** Sends the test event to a webhook, shows the result, and offers to send a stored event or an example next. */
+export function TestButton({ subscription }: { readonly subscription: Subscription }) {
+  const [isOpen, setOpen] = useState(false);
+  const [sample, setSample] = useState("");
+  const { mutate, data, error, isPending } = useMutation({
+    mutationFn(text: string) {
+      const choice = text.startsWith("events/") ? { event: text } : { eventType: text };
+      // A webhook's timeout can be up to 60 s.
+      return api.subscriptions.testSubscription(
+        { name: subscription.name, ...choice },
+        { timeoutMs: 70_000 },
+      );
+    },
+    onSettled: () => setOpen(true),
+  });
+  const close = (): void => setOpen(false);
+  return (
+    <>
+      <Button icon={Send} scope="subscriptions.write" busy={isPending} onClick={() => mutate("")}>
+        Send test
+      </Button>
+      {isOpen && (
+        <Dialog
+          wide
+          title="Test result"
+          description={destinationOf(subscription)}
+          onClose={close}
+          footer={
+            <>
+              <Button icon={Send} busy={isPending} onClick={() => mutate(sample.trim())}>
+                Send again
+              </Button>
+              <Button onClick={close}>Done</Button>
+            </>
+          }
+        >
+          {data?.attempt && <AttemptView attempt={data.attempt} />}
+          <ErrorNotice error={error} />
+          <TextField
+            mono
+            label="Event to send next"
+            placeholder="The test event"
+            hint="A stored event's name, or a type that has an example. A test is signed, but not recorded or retried."
+            value={sample}
+            onChange={setSample}
+          />
+        </Dialog>
+      )}
+    </>
+  );
+}
