@@ -97,10 +97,39 @@ export const attempts = schema.table(
     outcome: text().$type<AttemptOutcome>().notNull(),
     httpStatus: smallint("http_status"),
     responsePreview: text("response_preview"),
+    location: text(),
     error: text(),
     probe: boolean().notNull(),
   },
   (table) => [primaryKey({ columns: [table.delivery, table.time] })],
+);
+
+/** One row per subscription that has had a failure. */
+export const failureSummaries = schema.table("failure_summary", {
+  subscription: integer().primaryKey(),
+  lastErrorAt: timestampMicros("last_error_at"),
+  lastHttpStatus: smallint("last_http_status"),
+  lastError: text("last_error"),
+  unreported: integer().notNull().default(0),
+  unreportedReason: text("unreported_reason"),
+  reportAt: timestampMicros("report_at")
+    .notNull()
+    .default(sql`'-infinity'`),
+  announcedAt: timestampMicros("announced_at"),
+  circuitAnnounced: boolean("circuit_announced").notNull().default(false),
+});
+
+export const attemptCounts = schema.table(
+  "attempt_count",
+  {
+    subscription: integer().notNull(),
+    time: timestampMicros().notNull(),
+    durationBin: smallint("duration_bin").notNull(),
+    succeeded: integer().notNull(),
+    failed: integer().notNull(),
+    totalMs: doublePrecision("total_ms").notNull(),
+  },
+  (table) => [primaryKey({ columns: [table.subscription, table.time, table.durationBin] })],
 );
 
 /** An outbox for Kafka. See postgres/deliveries/notices.ts for the bodies. */
