@@ -10,18 +10,18 @@ const MAX_COALESCED_AT_ONCE = 2_000;
 const LATEST = `
 select latest.id from unnest($2::uuid[]) as key, lateral (
   select id from delivery.delivery
-  where subscription = $1 and coalesce_key = key and finished_at is null and leased_at is null
+  where subscription = $1 and coalesce_key = key and (finished_at is null or attempt_count > 0)
   order by stored_at desc, id desc limit 1
 ) as latest`;
 
 // Otherwise a subject that changes often would always be at the end of a long queue, and never be handed out.
 const MOVE_UP = `
 update delivery.delivery set due_at = least(due_at, (select min(due_at) from delivery.delivery where id = any($2::int8[])))
-where id = any($1::int8[]) and state = 'PENDING' and due_at is not null`;
+where id = any($1::int8[]) and state = 'PENDING' and due_at is not null and leased_at is null`;
 
 /**
  * Ends the waiting deliveries that a later one with the same source and subject replaces, for the subjects in `due`.
- * Leased deliveries take no part. Returns those of `due` that are not replaced.
+ * The later one may wait too, or may have been handed out. A leased delivery is never ended. Returns those of `due` that are not replaced.
  */
 export async function coalesce(
   locked: LockedQueue,

@@ -75,6 +75,28 @@ describe("a pull subscription", () => {
     expect(states.filter((state) => state === DeliveryState.COALESCED)).toHaveLength(29);
   });
 
+  it.each(["leased", "acknowledged", "retrying"])(
+    "does not hand out an event again once a later one of its subject is %s",
+    async (fate) => {
+      const queue = await fixture.pull({ coalesce: true }, { retry: { delays: [millis(3_600_000)] } });
+      const { deliveries } = fixture.clients;
+      await queue.publish({ id: "old", subject: "order" });
+      const old = await pull(queue);
+      await queue.publish({ id: "new", subject: "order" });
+      const later = leases(queue, await pull(queue));
+      if (fate === "acknowledged") await deliveries.ackDeliveries(later);
+      if (fate === "retrying") await deliveries.nackDeliveries(later);
+
+      await deliveries.nackDeliveries({ ...leases(queue, old), delay: millis(0) });
+      expect(await pull(queue)).toEqual([]);
+      const { name, state } = await queue.delivery("old");
+      expect(state).toBe(DeliveryState.COALESCED);
+      await deliveries.retryDelivery({ name });
+      expect(await pull(queue)).toEqual([]);
+      expect((await queue.delivery("new")).leased).toBe(fate === "leased");
+    },
+  );
+
   it("hands out one event per key if it is ordered, and a retried one joins the end", async () => {
     const queue = await fixture.pull({}, { ordered: true });
     await queue.publish("a", "b", "c");
