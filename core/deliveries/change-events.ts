@@ -9,6 +9,9 @@ import { type DeliveryChange, type SubscriptionEvent } from "./change.ts";
 // docs/delivery-topics.md describes these events. They depend only on what was committed, so one that is published twice
 // is the same both times.
 
+/** The source of the events that Weir itself publishes. */
+export const WEIR_SOURCE = "/weir";
+
 export const DELIVERY_TOPICS = ["results", "deadLetters", "state"] as const;
 
 export type DeliveryTopic = (typeof DELIVERY_TOPICS)[number];
@@ -83,7 +86,7 @@ function toEvent(
 ): CloudEvent {
   return {
     ...attributes,
-    source: "/weir",
+    source: WEIR_SOURCE,
     time: timestampFrom(Math.floor(timeMs / 1_000), (timeMs % 1_000) * 1_000_000),
     datacontenttype: "application/json",
     dataschema: undefined,

@@ -88,6 +88,16 @@ export function withDelay(transition: Transition, delayMs: number | undefined): 
   return delayMs === undefined || transition.delayMs === undefined ? transition : { ...transition, delayMs };
 }
 
+/** The error of an attempt whose pull lease ran out. */
+export const LEASE_EXPIRED = "The lease expired without an acknowledgement.";
+
+/** Removes from an attempt what the receiver wrote, which can echo the payload. A webhook's errors are Weir's own. */
+export function withoutReceiverText<T extends Pick<Attempt, "error">>(attempt: T, isPull: boolean): T {
+  const isClientError = isPull && attempt.error !== undefined && attempt.error !== LEASE_EXPIRED;
+  const error = isClientError ? "The client reported an error." : attempt.error;
+  return { ...attempt, responsePreview: undefined, location: undefined, error };
+}
+
 /** Why an attempt failed, in words. It never quotes the response's body. */
 export function describeFailure({ error, httpStatus }: Pick<Attempt, "error" | "httpStatus">): string {
   if (error) return error;

@@ -1,5 +1,6 @@
 import { type EventIdentity } from "../event-name.ts";
 import { type EventSummary, type LogPosition, type StoredEvent } from "../event.ts";
+import { type FullKey } from "./writer.ts";
 
 /** Finds single events by name or position. */
 export interface EventLookup {
@@ -7,6 +8,8 @@ export interface EventLookup {
   get(key: EventKey, signal?: AbortSignal): Promise<FoundEvent | undefined>;
   /** Returns the time of the event that each key selects, in order; undefined where there is none. */
   timesOf(keys: readonly EventKey[], signal?: AbortSignal): Promise<readonly (bigint | undefined)[]>;
+  /** Returns the type of each event, in order; undefined where there is none. */
+  typesOf(keys: readonly FullKey[], signal?: AbortSignal): Promise<readonly (string | undefined)[]>;
   /** Returns the first `limit` events with a name, in the order of acceptance. With a time, only that event. */
   findByName(key: EventKey, limit: number, signal?: AbortSignal): Promise<readonly EventRecord[]>;
   /** Returns up to `limit` events stored from these positions, including those of a topic that was since recreated. */

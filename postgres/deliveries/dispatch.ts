@@ -1,11 +1,12 @@
 import { type Circuit } from "#core/deliveries/circuit.ts";
+import { withDelay } from "#core/deliveries/delivery.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
 
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
+import { announceProblem } from "../subscriptions/failures.ts";
 import { disableSubscription } from "../subscriptions/store.ts";
 import { IS_HELD, leaseEnd, leaseParameters, type QueueLease } from "./leases.ts";
-import { addSubscriptionEvent } from "./notices.ts";
 import { parkBlocked } from "./ordering.ts";
 import { type QueuePosition } from "./position.ts";
 import { lockQueue } from "./queue.ts";
@@ -23,10 +24,15 @@ export interface HealthReport {
   readonly disable?: string | undefined;
 }
 
+/** An update, with the revision of the subscription under which its request was sent. */
+export interface SentUpdate extends DeliveryUpdate {
+  readonly revision?: number;
+}
+
 /** What a dispatcher has to record. */
 export interface DispatchReport {
   readonly lease: QueueLease;
-  readonly updates: readonly DeliveryUpdate[];
+  readonly updates: readonly SentUpdate[];
   readonly health?: HealthReport | undefined;
   /** Parks the blocked deliveries from here on. */
   readonly parkFrom?: QueuePosition | undefined;
@@ -77,8 +83,10 @@ export function recordDispatches(
     const locked = await lockLeased(tx, reports, wait);
     const held = reports.flatMap((report) => {
       const queue = locked.get(report.lease.id);
-      const health = report.health?.revision === queue?.revision ? report.health : undefined;
-      return queue === undefined ? [] : { ...report, subscription: queue, health };
+      if (queue === undefined) return [];
+      const health = report.health?.revision === queue.revision ? report.health : undefined;
+      const updates = report.updates.map((update) => dueIfOutdated(update, queue.revision));
+      return { ...report, subscription: queue, health, updates };
     });
     const revisions = new Map<number, number>();
     if (held.length === 0) return revisions;
@@ -101,6 +109,12 @@ export function recordDispatches(
   });
 }
 
+/** A request that was in flight during a change, such as a new URL, must not make its delivery wait. */
+function dueIfOutdated(update: SentUpdate, current: number): DeliveryUpdate {
+  const { revision = current, transition } = update;
+  return revision === current ? update : { ...update, transition: withDelay(transition, 0) };
+}
+
 async function lockLeased(
   tx: Tx,
   reports: readonly DispatchReport[],
@@ -121,7 +135,7 @@ async function react(
   { circuit, failure = "", disable }: HealthReport,
 ): Promise<number> {
   if (circuit.state !== "CLOSED" && (stored.circuit?.state ?? "CLOSED") === "CLOSED")
-    await addSubscriptionEvent(tx, { kind: "circuit_opened", subscription: stored.id, reason: failure });
+    await announceProblem(tx, stored, "circuit_opened", failure);
   if (disable === undefined) return stored.revision;
   await disableSubscription((await lockQueue(tx, stored.key))!, disable);
   return stored.revision + 1;

@@ -9,6 +9,7 @@ import { type Database } from "../db/pool.ts";
 import { deliveryWorkers } from "../schema/tables/deliveries.ts";
 import { toDestination } from "../subscriptions/destination.ts";
 import { micros, type QueuePosition } from "./position.ts";
+import { unattempted } from "./probe.ts";
 
 // A worker leases a whole webhook subscription, so its in-flight count, rate and circuit are local to that worker. These
 // are the leases of db/lease.ts, as prepared statements, because a quiet webhook needs one for every delivery.
@@ -45,6 +46,7 @@ const IS_ACTIVE_WEBHOOK = `deleted_at is null and state = 'ACTIVE' and destinati
 const IS_CLAIMABLE = `
   (owner = $1 or lease_until is null or lease_until not between clock_timestamp() and ${leaseEnd("$2")})
   and coalesce((circuit ->> 'holdUntil')::float8, 0) <= $3
+  and (coalesce((circuit ->> 'retriesHeldUntil')::float8, 0) <= $3 or (select true ${unattempted("queue.subscription")} limit 1))
   and (select ${IS_ACTIVE_WEBHOOK} from delivery.subscription where key = queue.subscription)`;
 
 const SUBSCRIPTION_COLUMNS =

@@ -1,4 +1,4 @@
-import { afterAttempt, type Attempt, withDelay } from "#core/deliveries/delivery.ts";
+import { afterAttempt, type Attempt, LEASE_EXPIRED, withDelay } from "#core/deliveries/delivery.ts";
 
 import { and, eq, inArray, isNotNull, lte, type SQL, sql } from "../db/drizzle.ts";
 import { fromNow } from "../db/lease.ts";
@@ -98,7 +98,7 @@ export async function expireLeases(locked: LockedQueue): Promise<number> {
   const expired = await selectLeased(locked, IS_LEASE_EXPIRED).limit(MAX_EXPIRED_AT_ONCE);
   await endLeases(locked, expired, {
     outcome: "RETRYABLE",
-    error: "The lease expired without an acknowledgement.",
+    error: LEASE_EXPIRED,
   });
   return expired.length;
 }

@@ -4,16 +4,18 @@ import { type EventIdentity } from "#core/event-name.ts";
 import { type ChildName } from "#core/subscriptions/name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
 
-import { and, desc, eq, inArray, isNull, type SQL, sql } from "../db/drizzle.ts";
+import { microsSql } from "../db/columns.ts";
+import { and, desc, eq, inArray, isNull, lt, type SQL, sql } from "../db/drizzle.ts";
 import { ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { attempts, deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { eventHash } from "./keys.ts";
 
-/** A delivery, with the names of its subscription. */
+/** A delivery, with what is shown of its subscription. */
 export type DeliveryView = typeof deliveries.$inferSelect & {
   readonly subscriptionId: string;
   readonly subscriptionUid: string;
+  readonly isPull: boolean;
 };
 
 /** Which deliveries to list. */
@@ -22,12 +24,21 @@ export interface DeliveryQuery {
   readonly subscription?: number | undefined;
   readonly state?: DeliveryState | undefined;
   readonly event?: EventIdentity | undefined;
+  readonly webhookId?: string | undefined;
+  /** The range of creation times. `until` is exclusive. */
+  readonly since?: bigint | undefined;
+  readonly until?: bigint | undefined;
   /** The last delivery of the previous page. */
   readonly before?: Pick<DeliveryView, "createdAt" | "id"> | undefined;
   readonly limit: number;
 }
 
 const MAX_ATTEMPTS_SHOWN = 100;
+
+// As webhookId in webhooks/signing.ts. An index of this value would slow down every delivery, for a rare search.
+const WEBHOOK_ID = sql.raw(`'msg_' || encode(substr(sha256(
+  convert_to(uid::text, 'UTF8') || '\\x00'::bytea || convert_to(source, 'UTF8') || '\\x00'::bytea || convert_to(event_id, 'UTF8')
+  || '\\x00'::bytea || convert_to(${microsSql("occurred_at")}::text, 'UTF8')), 1, 16), 'hex')`);
 
 /** Lists deliveries, newest first. */
 export async function listDeliveries(
@@ -36,10 +47,15 @@ export async function listDeliveries(
   query: DeliveryQuery,
   signal?: AbortSignal,
 ): Promise<readonly DeliveryView[]> {
-  const { subscription, state, event, before, limit } = query;
-  const isOlder =
+  const { subscription, state, event, webhookId, since, until, before, limit } = query;
+  const { createdAt } = deliveries;
+  const inRange = and(
+    since === undefined ? undefined : sql`${createdAt} >= ${sql.param(since, createdAt)}`,
+    until === undefined ? undefined : lt(createdAt, until),
     before &&
-    sql`(${deliveries.createdAt}, ${deliveries.id}) < (${sql.param(before.createdAt, deliveries.createdAt)}, ${before.id})`;
+      sql`(${createdAt}, ${deliveries.id}) < (${sql.param(before.createdAt, createdAt)}, ${before.id})`,
+  );
+  const hasWebhookId = webhookId === undefined ? undefined : sql`${WEBHOOK_ID} = ${webhookId}`;
   const ofSubscription = subscription === undefined ? undefined : eq(subscriptions.key, subscription);
   if (event !== undefined) {
     // The index of deliveries starts with the event's time, which a name does not have.
@@ -52,19 +68,24 @@ export async function listDeliveries(
       eq(deliveries.eventHash, eventHash(event)),
       ofSubscription,
       state && eq(shownState, state),
-      isOlder,
+      inRange,
+      hasWebhookId,
     );
     return selectViews(db, condition!, limit, signal);
   }
   // The index orders the deliveries of one subscription and state, so the page is merged from the newest of each.
-  const newest = sql`array(
-    select newest.id from ${subscriptions}, unnest(${sql.param(state ? [state] : DELIVERY_STATES)}::text[]) as wanted, lateral (
-      select id, created_at from ${deliveries} where ${and(sql`subscription = key and state = wanted`, isOlder)}
-      order by created_at desc, id desc limit ${limit}
+  const inEachState = (states: readonly DeliveryState[]): SQL => sql`
+    select newest.id from ${subscriptions}, unnest(${sql.param(state ? [state] : states)}::text[]) as wanted, lateral (
+      select id, created_at from ${deliveries} where ${and(sql`subscription = key and state = wanted`, inRange, hasWebhookId)}
+      order by created_at desc, id desc limit ${webhookId === undefined ? limit : 1}
     ) as newest
-    where ${and(isNull(subscriptions.deletedAt), ofSubscription)}
-    order by newest.created_at desc, newest.id desc limit ${limit})`;
-  return selectViews(db, sql`${deliveries.id} = any(${newest})`, limit, signal);
+    where ${and(isNull(subscriptions.deletedAt), ofSubscription)}`;
+  // At most one delivery has a webhook-id, so the search ends there. It tries the states with few deliveries first.
+  const ids =
+    webhookId === undefined
+      ? sql`${inEachState(DELIVERY_STATES)} order by newest.created_at desc, newest.id desc limit ${limit}`
+      : sql`${inEachState(["FAILED", "RETRYING", "CANCELLED", "DELIVERED", "COALESCED", "PENDING"])} limit 1`;
+  return selectViews(db, sql`${deliveries.id} = any(array(${ids}))`, limit, signal);
 }
 
 /** Returns one delivery, even if its subscription was deleted. */
@@ -106,6 +127,7 @@ export async function readAttempts(
     ...attempt,
     httpStatus: attempt.httpStatus ?? undefined,
     responsePreview: attempt.responsePreview ?? undefined,
+    location: attempt.location ?? undefined,
     error: attempt.error ?? undefined,
   }));
   return Map.groupBy(found, ({ delivery }) => delivery);
@@ -130,13 +152,17 @@ async function selectViews(
 /** What to select for {@link toView}, from deliveries joined with their subscriptions. */
 export const VIEW_FIELDS = {
   delivery: deliveries,
-  names: { subscriptionId: subscriptions.id, subscriptionUid: subscriptions.uid },
+  names: {
+    subscriptionId: subscriptions.id,
+    subscriptionUid: subscriptions.uid,
+    isPull: sql<boolean>`${subscriptions.destination} ->> 'kind' = 'pull'`,
+  },
   deletedAt: subscriptions.deletedAt,
 };
 
 interface ViewRow {
   readonly delivery: typeof deliveries.$inferSelect;
-  readonly names: Pick<DeliveryView, "subscriptionId" | "subscriptionUid">;
+  readonly names: Pick<DeliveryView, "subscriptionId" | "subscriptionUid" | "isPull">;
   readonly deletedAt: bigint | null;
 }
 

@@ -2,7 +2,7 @@ import { type SubscriptionState } from "#core/subscriptions/subscription.ts";
 
 import { type Database } from "../db/pool.ts";
 import { read } from "../db/read.ts";
-import { MAX_COUNTED_BACKLOG } from "../subscriptions/read.ts";
+import { MAX_COUNTED_DELIVERIES, RECENT_FAILURES_SINCE } from "../subscriptions/read.ts";
 
 /** Totals over the subscriptions in one state. */
 export interface StateStatistics {
@@ -10,10 +10,12 @@ export interface StateStatistics {
   readonly subscriptions: number;
   /** Circuits that are open or half open. */
   readonly openCircuits: number;
-  /** Unfinished deliveries, up to {@link MAX_COUNTED_BACKLOG}. */
+  /** Unfinished deliveries, up to {@link MAX_COUNTED_DELIVERIES}. */
   readonly backlog: number;
   /** The age of the oldest of them; 0 if there is none. */
   readonly oldestSeconds: number;
+  /** Deliveries that failed in the last day and were not retried, up to {@link MAX_COUNTED_DELIVERIES}. */
+  readonly failed: number;
 }
 
 const oldestIn = (state: string): string =>
@@ -25,9 +27,17 @@ select wanted as state, totals.*, (
       select from delivery.subscription, lateral (
         select from delivery.delivery where subscription = key and state in ('PENDING', 'RETRYING') offset 0
       ) as unfinished
-      where deleted_at is null and subscription.state = wanted limit ${MAX_COUNTED_BACKLOG}
+      where deleted_at is null and subscription.state = wanted limit ${MAX_COUNTED_DELIVERIES}
     ) as counted
-  ) as backlog
+  ) as backlog, (
+    select count(*)::int4 from (
+      select from delivery.failure_summary join delivery.subscription on key = subscription, lateral (
+        select from delivery.delivery
+        where subscription = key and state = 'FAILED' and finished_at > ${RECENT_FAILURES_SINCE} offset 0
+      ) as recent
+      where deleted_at is null and subscription.state = wanted limit ${MAX_COUNTED_DELIVERIES}
+    ) as counted
+  ) as failed
 from unnest(array['ACTIVE', 'PAUSED', 'DISABLED']) as wanted, lateral (
   select count(*)::int4 as subscriptions,
     (count(*) filter (where circuit ->> 'state' <> 'CLOSED'))::int4 as "openCircuits",

@@ -2,12 +2,11 @@ import { type DeliveryChange } from "#core/deliveries/change.ts";
 import { type Attempt, type DeliveryProgress, type Transition } from "#core/deliveries/delivery.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
 
-import { and, eq, inArray, isNotNull, sql } from "../db/drizzle.ts";
 import { encodeArray } from "../db/binary-format.ts";
-import { orm } from "../db/orm.ts";
 import { type Tx } from "../db/tx.ts";
 import { replaceNul, truncateText } from "../persist/record-values.ts";
 import { deliveries } from "../schema/tables/deliveries.ts";
+import { recordFailures } from "../subscriptions/failures.ts";
 import { addChanges } from "./notices.ts";
 import { releaseKeys } from "./ordering.ts";
 import { type LockedQueue } from "./queue.ts";
@@ -56,8 +55,9 @@ returning delivery.id`;
 // A queue has been failing since the first attempt after its last success.
 const RECORD_ATTEMPTS = `
 with inserted as (
-  insert into delivery.attempt (delivery, time, duration_ms, outcome, http_status, response_preview, error, probe)
-  select * from unnest($1::int8[], $2::timestamptz[], $3::float8[], $4::text[], $5::int2[], $6::text[], $7::text[], $8::bool[])
+  insert into delivery.attempt (delivery, time, duration_ms, outcome, http_status, response_preview, error, probe, location)
+  select * from unnest($1::int8[], $2::timestamptz[], $3::float8[], $4::text[], $5::int2[], $6::text[], $7::text[], $8::bool[],
+    $12::text[])
   on conflict do nothing
 )
 update delivery.queue
@@ -69,6 +69,7 @@ where subscription = any($9::int4[]) and subscription = new.key`;
 /** Updates of one subscription's deliveries, in the order in which they happened. */
 export interface QueueUpdates {
   readonly subscription: Pick<Subscription, "key" | "id">;
+  readonly isPull?: boolean;
   readonly updates: readonly DeliveryUpdate[];
 }
 
@@ -101,6 +102,7 @@ export async function applyToQueues(tx: Tx, queues: readonly QueueUpdates[]): Pr
   const changed = new Set(rows.map(({ id }) => BigInt(id)));
   const applied = all.filter(({ update }) => changed.has(update.delivery.id));
   await recordAttempts(tx, queues);
+  await recordFailures(tx, queues, changed);
   await releaseKeys(
     tx,
     all.flatMap(({ subscription: { key }, update: { delivery } }) =>
@@ -119,7 +121,7 @@ export function applyUpdates(
   { tx, subscription }: LockedQueue,
   updates: readonly DeliveryUpdate[],
 ): Promise<number> {
-  return applyToQueues(tx, [{ subscription, updates }]);
+  return applyToQueues(tx, [{ subscription, isPull: subscription.destination.kind === "pull", updates }]);
 }
 
 /** How a delivery ends without an attempt. */
@@ -144,36 +146,18 @@ export function finish(
   );
 }
 
-/** Puts finished deliveries at the end of the queue, in their previous order, with a fresh schedule. Returns how many. */
+// An update visits rows in any order, so the positions are drawn first.
+const REQUEUE = `
+with new as materialized (select id, nextval('delivery.position') as position from unnest($2::int8[]) as id)
+update delivery.delivery
+set position = new.position, state = 'PENDING', failure_reason = null, schedule_start = attempt_count, queued_at = now(),
+  due_at = now(), finished_at = null
+from new where delivery.id = new.id and subscription = $1 and finished_at is not null`;
+
+/** Puts finished deliveries at the end of the queue, in the order given, with a fresh schedule. Returns how many. */
 export async function requeue({ tx, subscription }: LockedQueue, ids: readonly bigint[]): Promise<number> {
-  const finished = orm(tx)
-    .select({ id: deliveries.id })
-    .from(deliveries)
-    .where(
-      and(
-        inArray(deliveries.id, [...ids]),
-        eq(deliveries.subscription, subscription.key),
-        isNotNull(deliveries.finishedAt),
-      ),
-    )
-    .orderBy(deliveries.position);
-  // An update visits rows in any order, so the positions are drawn from an ordered array.
-  const renumbered = sql`(select id, nextval('delivery.position') as position from unnest(array${finished}) as id) as new`;
-  const rows = await orm(tx)
-    .update(deliveries)
-    .set({
-      position: sql`new.position`,
-      state: "PENDING",
-      failureReason: null,
-      scheduleStart: sql`${deliveries.attemptCount}`,
-      queuedAt: sql`now()`,
-      dueAt: sql`now()`,
-      finishedAt: null,
-    })
-    .from(renumbered)
-    .where(sql`${deliveries.id} = new.id`)
-    .returning({ id: deliveries.id });
-  return rows.length;
+  const { rowCount } = await tx.query({ text: REQUEUE, values: [subscription.key, ids] });
+  return rowCount ?? 0;
 }
 
 async function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): Promise<void> {
@@ -189,6 +173,7 @@ async function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): Promise<
   const times = column(({ time }) => time);
   const previews = column(({ responsePreview }) => storable(responsePreview));
   const errors = column(({ error }) => storable(error));
+  const locations = column(({ location }) => storable(location));
   const failingTimes = health.map(({ failingSince }) => failingSince);
   await tx.query({
     text: RECORD_ATTEMPTS,
@@ -204,6 +189,7 @@ async function recordAttempts(tx: Tx, queues: readonly QueueUpdates[]): Promise<
       health.map(({ key }) => key),
       health.map(({ hasSucceeded }) => hasSucceeded),
       encodeArray("timestamptz", failingTimes),
+      encodeArray("text", locations),
     ],
   });
 }

@@ -9,8 +9,8 @@ import { type Tx } from "../db/tx.ts";
 import { type SubscriptionRow } from "../deliveries/queue.ts";
 import { deliveries, queues } from "../schema/tables/deliveries.ts";
 import { recoveries } from "../schema/tables/recoveries.ts";
-import { type EventRef, loadMissing, STEP_ROWS, withinStep } from "./missing-events.ts";
-import { type RecoveryRange } from "./store.ts";
+import { type EventRef, loadRecoverable, type Recoverable, STEP_ROWS, withinStep } from "./events.ts";
+import { type RecoveryCounts, type RecoveryRange } from "./store.ts";
 
 /** A delivery to retry or create. See the table recovery_item. */
 export interface PlanItem extends EventRef {
@@ -24,7 +24,7 @@ export type PlanCursor = readonly string[] | null;
 
 /** One page of a plan. It may be empty although more follow. */
 export interface PlanPage {
-  readonly items: readonly PlanItem[];
+  readonly items: readonly (PlanItem & Pick<Recoverable, "existing">)[];
   /** Where the next page starts; undefined after the last. */
   readonly next: PlanCursor | undefined;
 }
@@ -39,7 +39,22 @@ export function planPage(
 ): Promise<PlanPage> {
   return range.mode === "FAILED"
     ? planFailed(tx, subscription, range, cursor)
-    : planMissing(tx, store, subscription, range, cursor);
+    : planEvents(tx, store, subscription, range, cursor);
+}
+
+/** Returns the counts after these deliveries have been queued. */
+export function addToCounts(
+  before: RecoveryCounts,
+  queued: readonly Pick<PlanPage["items"][number], "existing" | "mayRepeat">[],
+): RecoveryCounts {
+  let { retried, replayed, created, mayRepeat } = before;
+  for (const item of queued) {
+    if (item.existing !== undefined) retried += 1n;
+    else if (item.mayRepeat) mayRepeat += 1n;
+    else created += 1n;
+    if (item.existing?.state === "DELIVERED") replayed += 1n;
+  }
+  return { retried, replayed, created, mayRepeat };
 }
 
 async function planFailed(
@@ -48,11 +63,15 @@ async function planFailed(
   range: RecoveryRange,
   cursor: PlanCursor,
 ): Promise<PlanPage> {
-  const { id, createdAt, storedAt, occurredAt, source, eventId, dataSize } = deliveries;
+  const { id, createdAt, finishedAt, storedAt, occurredAt, source, eventId, dataSize } = deliveries;
   const isLater =
     cursor && sql`(${createdAt}, ${id}) > (${sql.param(BigInt(cursor[0]!), createdAt)}, ${cursor[1]})`;
   const rows = await orm(tx)
-    .select({ createdAt, item: { sequence: id, storedAt, occurredAt, source, eventId, dataSize } })
+    .select({
+      createdAt,
+      finishedAt,
+      item: { sequence: id, storedAt, occurredAt, source, eventId, dataSize },
+    })
     .from(deliveries)
     .where(and(eq(deliveries.subscription, key), eq(deliveries.state, "FAILED"), isLater ?? undefined))
     .orderBy(createdAt, id)
@@ -60,18 +79,20 @@ async function planFailed(
   const last = rows[STEP_ROWS - 1];
   return {
     // The range is applied here, because in SQL one page could read any number of rows outside it.
-    items: rows.flatMap(({ item }) =>
-      contains(range, item.occurredAt) ? { ...item, mayRepeat: false } : [],
+    items: rows.flatMap(({ item, finishedAt: failedAt }) =>
+      contains(range, range.byFailureTime ? failedAt! : item.occurredAt)
+        ? { ...item, mayRepeat: false, existing: { id: item.sequence, state: "FAILED" as const } }
+        : [],
     ),
     next: last && [String(last.createdAt), String(last.item.sequence)],
   };
 }
 
-async function planMissing(
+async function planEvents(
   tx: Tx,
   store: EventWriter<Tx>,
   subscription: SubscriptionRow,
-  { since, until }: RecoveryRange,
+  { mode, since, until }: RecoveryRange,
   cursor: PlanCursor,
 ): Promise<PlanPage> {
   const filter = parseStoredFilter(subscription.filter);
@@ -81,12 +102,12 @@ async function planMissing(
   const after = { occurredAt: BigInt(time), source, eventId };
   const rows = await store.listKeys(tx, { after, before: until ?? undefined }, STEP_ROWS);
   const page = withinStep(rows);
-  const missing = await loadMissing(tx, store, subscription.key, page);
+  const found = await loadRecoverable(tx, store, { subscription: subscription.key, mode }, page);
   // After the deliveries were looked up, so that a purge in between is seen.
   const mayRepeat = await readPurges(tx, subscription);
   const last = rows.length === STEP_ROWS || page.length < rows.length ? page.at(-1) : undefined;
   return {
-    items: missing.flatMap(({ stored, ...event }) =>
+    items: found.flatMap(({ stored, ...event }) =>
       matches(examine(stored), 0)
         ? { ...event, sequence: stored.position.offset, mayRepeat: mayRepeat(event) }
         : [],
@@ -118,6 +139,6 @@ async function readPurges(
     (storedAt >= createdAt || backfills.some((range) => contains(range, occurredAt)));
 }
 
-function contains({ since, until }: Omit<RecoveryRange, "mode">, time: bigint): boolean {
+function contains({ since, until }: Pick<RecoveryRange, "since" | "until">, time: bigint): boolean {
   return time >= since && (until === null || time < until);
 }

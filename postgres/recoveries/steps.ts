@@ -9,8 +9,8 @@ import { requeue } from "../deliveries/transitions.ts";
 import { wakeQueues } from "../deliveries/wakeups.ts";
 import { deliveries, subscriptions } from "../schema/tables/deliveries.ts";
 import { recoveries, recoveryItems } from "../schema/tables/recoveries.ts";
-import { loadMissing, STEP_ROWS, withinStep } from "./missing-events.ts";
-import { type PlanItem, planPage } from "./plan.ts";
+import { loadRecoverable, STEP_ROWS, withinStep } from "./events.ts";
+import { addToCounts, type PlanItem, planPage } from "./plan.ts";
 import { IS_RUNNING, type RecoveryRow } from "./store.ts";
 
 // A recovery first writes its whole plan to recovery_item and then queues it. The range is searched by event time, but
@@ -41,7 +41,12 @@ export async function takeStep(db: Database, store: EventWriter<Tx>, id: bigint)
     if (found === undefined) return undefined;
     await orm(tx)
       .update(recoveries)
-      .set({ ...(await advance(tx, store, found)), error: null, updatedAt: sql`now()` })
+      .set({
+        ...(await advance(tx, store, found)),
+        error: null,
+        steps: found.steps + 1n,
+        updatedAt: sql`now()`,
+      })
       .where(eq(recoveries.id, id));
     return found;
   });
@@ -107,9 +112,7 @@ async function queue(locked: LockedQueue, store: EventWriter<Tx>, recovery: Reco
   if (last === undefined) return COMPLETED;
   const isTaken = sql`(${storedAt}, ${sequence}, ${id}) <= (${sql.param(last.storedAt, storedAt)}, ${last.sequence}, ${last.id})`;
   await orm(locked.tx).delete(recoveryItems).where(and(isOwn, isTaken));
-  return recovery.mode === "FAILED"
-    ? retry(locked, recovery, items)
-    : backfill(locked, store, recovery, items);
+  return recovery.mode === "FAILED" ? retry(locked, recovery, items) : send(locked, store, recovery, items);
 }
 
 async function retry(
@@ -123,21 +126,42 @@ async function retry(
     .from(deliveries)
     .where(inArray(deliveries.id, ids));
   // Some may have been retried by hand, and delivered, since they were planned.
-  const failed = current.flatMap(({ id, state }) => (state === "FAILED" ? id : []));
-  return { retried: retried + BigInt(failed.length === 0 ? 0 : await requeue(locked, failed)) };
+  const stillFailed = new Set(current.flatMap(({ id, state }) => (state === "FAILED" ? id : [])));
+  const count = await requeue(
+    locked,
+    ids.filter((id) => stillFailed.has(id)),
+  );
+  return { retried: retried + BigInt(count) };
 }
 
-async function backfill(
-  { tx, subscription }: LockedQueue,
+async function send(
+  locked: LockedQueue,
   store: EventWriter<Tx>,
-  { created, mayRepeat }: RecoveryRow,
+  recovery: RecoveryRow,
   items: readonly PlanItem[],
 ): Promise<Progress> {
-  const missing = await loadMissing(tx, store, subscription.key, items);
-  await createDeliveries(
-    tx,
-    missing.map(({ stored, storedAt }) => ({ stored, storedAt, recipients: [subscription] })),
-  );
-  const repeats = missing.filter((item) => item.mayRepeat).length;
-  return { created: created + BigInt(missing.length - repeats), mayRepeat: mayRepeat + BigInt(repeats) };
+  const { tx, subscription } = locked;
+  const found = await loadRecoverable(tx, store, recovery, items);
+  // New and existing deliveries take turns, so that together they keep the order of the plan.
+  for (const run of runsOf(found, ({ existing }) => existing === undefined)) {
+    const ids = run.flatMap(({ existing }) => existing?.id ?? []);
+    if (ids.length > 0) await requeue(locked, ids);
+    else
+      await createDeliveries(
+        tx,
+        run.map(({ stored, storedAt }) => ({ stored, storedAt, recipients: [subscription] })),
+      );
+  }
+  return addToCounts(recovery, found);
+}
+
+/** Splits a list wherever the result of `test` changes. */
+function runsOf<T>(items: readonly T[], test: (item: T) => boolean): readonly (readonly T[])[] {
+  const runs: T[][] = [];
+  for (const item of items) {
+    const last = runs.at(-1);
+    if (last !== undefined && test(last[0]!) === test(item)) last.push(item);
+    else runs.push([item]);
+  }
+  return runs;
 }

@@ -9,8 +9,11 @@ import { recoveries } from "../schema/tables/recoveries.ts";
 
 export type RecoveryRow = typeof recoveries.$inferSelect;
 
-/** What to recover. The range is of event times, and a null `until` means no limit. */
-export type RecoveryRange = Pick<RecoveryRow, "mode" | "since" | "until">;
+/** What to recover. The range is of event times or times of failure, and a null `until` means no limit. */
+export type RecoveryRange = Pick<RecoveryRow, "mode" | "since" | "until" | "byFailureTime">;
+
+/** See RecoveryCounts in proto/weir/v1/delivery.proto. */
+export type RecoveryCounts = Pick<RecoveryRow, "retried" | "replayed" | "created" | "mayRepeat">;
 
 /** A recovery, with the id of its subscription. */
 export type RecoveryView = RecoveryRow & { readonly subscriptionId: string };

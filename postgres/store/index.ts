@@ -10,7 +10,7 @@ import { logProgress } from "./log/positions.ts";
 import { readLog } from "./log/reader.ts";
 import { offsetsOfNewest, offsetsSince } from "./log/seek.ts";
 import { areStored, countStored } from "./log/stored-offsets.ts";
-import { findAt, findByName, getEvent, timesOf } from "./lookup.ts";
+import { findAt, findByName, getEvent, timesOf, typesOf } from "./lookup.ts";
 import { readOverview } from "./rollups/overview.ts";
 import { listTypes } from "./rollups/types.ts";
 import { adviceFor } from "./search/advice.ts";
@@ -73,6 +73,7 @@ export function createEventStore(db: Database, minRows = 1_000): EventStore<Tx> 
 
     get: reading(getEvent),
     timesOf: reading(timesOf),
+    typesOf: reading(typesOf),
     findByName: reading(findByName),
     findAt: reading(findAt),
 

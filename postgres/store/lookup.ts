@@ -2,6 +2,7 @@ import { occurredAt } from "#core/event-time.ts";
 import { type LogPosition } from "#core/event.ts";
 import { idTerm } from "#core/search/terms.ts";
 import { type EventKey, type EventRecord, type FoundEvent } from "#core/store/lookup.ts";
+import { type FullKey } from "#core/store/writer.ts";
 
 import { encodeArray, encodeTimestamptz } from "../db/binary-format.ts";
 import { microsSql } from "../db/columns.ts";
@@ -93,6 +94,25 @@ export async function timesOf(
     signal,
   );
   return rows.map(({ micros }) => (micros === null ? undefined : BigInt(micros)));
+}
+
+const TYPES = `
+select (select type from events.event where occurred_at = wanted.time and source = wanted.source and id = wanted.id)
+from unnest($1::timestamptz[], $2::text[], $3::text[]) with ordinality as wanted (time, source, id, nth) order by nth`;
+
+export async function typesOf(
+  db: Database,
+  keys: readonly FullKey[],
+  signal?: AbortSignal,
+): Promise<readonly (string | undefined)[]> {
+  const times = keys.map((key) => key.occurredAt);
+  const values = [
+    encodeArray("timestamptz", times),
+    keys.map(({ source }) => source),
+    keys.map(({ eventId }) => eventId),
+  ];
+  const rows = await read<{ type: string | null }>(db, { name: "lookup.types", text: TYPES, values }, signal);
+  return rows.map(({ type }) => type ?? undefined);
 }
 
 const RECORD_COLUMNS = `${SUMMARY_COLUMNS}, ${microsSql("occurred_at")} as micros, ${microsSql("stored_at")} as stored_micros`;

@@ -4,11 +4,12 @@ import { and, count, eq, isNull, type PgUpdateSetSource, sql } from "../db/drizz
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { transaction, type Tx } from "../db/tx.ts";
-import { addSubscriptionEvent } from "../deliveries/notices.ts";
 import { type LockedQueue, lockQueue, type SubscriptionRow } from "../deliveries/queue.ts";
+import { retryAllNow } from "../deliveries/repair.ts";
 import { announceSubscriptionChange } from "../deliveries/wakeups.ts";
 import { queues, subscriptionList, subscriptions } from "../schema/tables/deliveries.ts";
-import { type SubscriptionView } from "./read.ts";
+import { announceProblem, forgetOpenedCircuit } from "./failures.ts";
+import { type SubscriptionView, withoutDeliveries } from "./read.ts";
 
 /** Every storing transaction may create a delivery for each subscription, so their number has a limit. */
 export const MAX_SUBSCRIPTIONS = 5_000;
@@ -45,7 +46,7 @@ export async function createSubscription(
       .values({ ...values, id, createdAt: sql`statement_timestamp()`, updatedAt: sql`statement_timestamp()` })
       .returning();
     const [queue] = await orm(tx).insert(queues).values({ id: row!.key }).returning();
-    return { subscription: row!, queue: queue!, worker: null, backlog: 0, oldestPending: null };
+    return withoutDeliveries(row!, queue!);
   });
   announceSubscriptionChange(db);
   return result;
@@ -94,7 +95,7 @@ export async function pauseSubscription(locked: LockedQueue): Promise<Subscripti
   return locked.subscription.state === "ACTIVE" ? write(locked, { state: "PAUSED" }) : locked.subscription;
 }
 
-/** Makes a subscription active and closes its circuit. */
+/** Makes a subscription active, closes its circuit and makes its retries due. */
 export async function resumeSubscription(locked: LockedQueue): Promise<SubscriptionRow> {
   await resetHealth(locked);
   return write(locked, { state: "ACTIVE", disabledReason: null, disabledAt: null });
@@ -103,7 +104,7 @@ export async function resumeSubscription(locked: LockedQueue): Promise<Subscript
 /** Disables a subscription and queues the event that says so. */
 export async function disableSubscription(locked: LockedQueue, reason: string): Promise<void> {
   await write(locked, { state: "DISABLED", disabledReason: reason, disabledAt: sql`now()` });
-  await addSubscriptionEvent(locked.tx, { kind: "disabled", subscription: locked.subscription.id, reason });
+  await announceProblem(locked.tx, locked.subscription, "disabled", reason);
 }
 
 /**
@@ -132,8 +133,14 @@ async function changeList(tx: Tx): Promise<void> {
     .set({ version: sql`gen_random_uuid()` });
 }
 
-async function resetHealth({ tx, queue }: LockedQueue): Promise<void> {
-  await orm(tx).update(queues).set({ circuit: null, lane: "FAST" }).where(eq(queues.id, queue.id));
+/** Forgets what the endpoint has answered so far, including the waits that it caused. */
+async function resetHealth(locked: LockedQueue): Promise<void> {
+  await orm(locked.tx)
+    .update(queues)
+    .set({ circuit: null, lane: "FAST" })
+    .where(eq(queues.id, locked.queue.id));
+  await forgetOpenedCircuit(locked);
+  await retryAllNow(locked);
 }
 
 async function write(

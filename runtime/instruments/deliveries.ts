@@ -22,6 +22,7 @@ export interface DeliveryGauges {
   "weir.subscriptions.open_circuits": BySubscriptionState;
   "weir.deliveries.backlog": BySubscriptionState;
   "weir.deliveries.oldest.age": BySubscriptionState;
+  "weir.deliveries.failed": BySubscriptionState;
   "weir.deliveries.workers": Unlabelled;
   "weir.webhook.slots": { readonly lane: "fast" | "slow" };
 }
@@ -51,7 +52,7 @@ export const DELIVERY_HISTOGRAMS: Instruments<DeliveryHistograms, { readonly buc
 export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   "weir.subscriptions": {
     unit: "{subscription}",
-    help: "Subscriptions, by state. Every server reports the same totals for this gauge and the next four, so aggregate them with max.",
+    help: "Subscriptions, by state. Every server reports the same totals for this gauge and the next five, so aggregate them with max.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.subscriptions.open_circuits": {
@@ -67,6 +68,11 @@ export const DELIVERY_GAUGES: Instruments<DeliveryGauges> = {
   "weir.deliveries.oldest.age": {
     unit: "s",
     help: "The age of the oldest pending or retrying delivery, by its subscription's state; 0 if there is none.",
+    labels: BY_SUBSCRIPTION_STATE,
+  },
+  "weir.deliveries.failed": {
+    unit: "{delivery}",
+    help: "Deliveries that failed in the last 24 hours and have not been retried, by their subscription's state. Counting stops at 1,000,000.",
     labels: BY_SUBSCRIPTION_STATE,
   },
   "weir.deliveries.workers": {

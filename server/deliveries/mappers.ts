@@ -1,5 +1,6 @@
 import { create } from "@bufbuild/protobuf";
-import { type Attempt } from "#core/deliveries/delivery.ts";
+import { type HandlerContext } from "@connectrpc/connect";
+import { type Attempt, withoutReceiverText } from "#core/deliveries/delivery.ts";
 import { formatEventName } from "#core/event-name.ts";
 import { formatChildName } from "#core/subscriptions/name.ts";
 import {
@@ -12,9 +13,25 @@ import {
 } from "#gen/weir/v1/delivery_pb.ts";
 import { type DeliveryView } from "#postgres/deliveries/read.ts";
 import { webhookId } from "#webhooks/signing.ts";
+import { hasScope } from "../auth/auth.ts";
 import { fromMicros, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
 
-export function toDeliveryMessage(delivery: DeliveryView, attempts: readonly Attempt[] = []): Delivery {
+/** Returns as much of an attempt as the caller may see. What a receiver wrote can echo the payload, so it needs events.read. */
+export function visibleTo<T extends Pick<Attempt, "error">>(
+  context: HandlerContext,
+  attempt: T,
+  isPull: boolean,
+): T {
+  return hasScope(context, "events.read") ? attempt : withoutReceiverText(attempt, isPull);
+}
+
+/** @param attempts oldest first. */
+export function toDeliveryMessage(
+  delivery: DeliveryView,
+  attempts: readonly Attempt[],
+  eventType = "",
+): Delivery {
+  const messages = attempts.map(toAttemptMessage);
   const { source, eventId, occurredAt } = delivery;
   return create(DeliverySchema, {
     name: formatChildName("deliveries", delivery.subscriptionId, delivery.id),
@@ -23,7 +40,9 @@ export function toDeliveryMessage(delivery: DeliveryView, attempts: readonly Att
     failureReason: delivery.failureReason ?? "",
     attemptCount: delivery.attemptCount,
     nextAttemptTime: fromOptionalMicros(delivery.dueAt),
-    attempts: attempts.map(toAttemptMessage),
+    attempts: messages,
+    lastAttempt: messages.at(-1),
+    eventType,
     eventTime: fromMicros(occurredAt),
     createTime: fromMicros(delivery.createdAt),
     endTime: fromOptionalMicros(delivery.finishedAt),
@@ -39,6 +58,7 @@ export function toAttemptMessage(attempt: Attempt): AttemptMessage {
     outcome: AttemptOutcome[attempt.outcome],
     httpStatus: attempt.httpStatus ?? 0,
     responsePreview: attempt.responsePreview ?? "",
+    location: attempt.location ?? "",
     error: attempt.error ?? "",
     probe: attempt.probe,
   });

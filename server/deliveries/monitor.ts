@@ -22,6 +22,7 @@ export function deliveryMonitorFeature(context: ServerContext): FeatureParts {
     ["weir.subscriptions.open_circuits", "openCircuits"],
     ["weir.deliveries.backlog", "backlog"],
     ["weir.deliveries.oldest.age", "oldestSeconds"],
+    ["weir.deliveries.failed", "failed"],
   ] as const)
     resources.use(
       telemetry.observe(gauge, () => states.map((row) => [{ state: STATE_LABELS[row.state] }, row[field]])),

@@ -1,11 +1,8 @@
 import { Code, type HandlerContext, type ServiceImpl } from "@connectrpc/connect";
-import { DELIVERY_STATES } from "#core/deliveries/delivery.ts";
-import { parseEventName } from "#core/event-name.ts";
-import { type Result, type Violation } from "#core/reason.ts";
-import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
-import { type ChildName, parseChildName, parseSubscriptionName } from "#core/subscriptions/name.ts";
+import { type ChildName, parseChildName } from "#core/subscriptions/name.ts";
 import { type EventLookup } from "#core/store/lookup.ts";
 import { type Delivery, type DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
+import { QueryTimeoutError } from "#postgres/db/errors.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type LockedQueue, withQueue } from "#postgres/deliveries/queue.ts";
 import { type DeliveryView, getDelivery, listDeliveries, readAttempts } from "#postgres/deliveries/read.ts";
@@ -13,12 +10,15 @@ import { cancelDelivery, retryDelivery } from "#postgres/deliveries/repair.ts";
 import { wakeQueues } from "#postgres/deliveries/wakeups.ts";
 import { findSubscription } from "#postgres/subscriptions/read.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
-import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
-import { readPageSize } from "../rpc/page-size.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
+import { toReadError } from "../rpc/read-errors.ts";
 import { failedPrecondition, found, subscriptionNotFound } from "../subscriptions/errors.ts";
-import { toDeliveryMessage } from "./mappers.ts";
+import { readListRequest } from "./list-request.ts";
+import { toDeliveryMessage, visibleTo } from "./mappers.ts";
 
 type Methods = "listDeliveries" | "getDelivery" | "retryDelivery" | "cancelDelivery";
+
+const NARROW_SEARCH = "Name one subscription, or narrow the search with since and until.";
 
 /** The methods of DeliveryService that show and repair single deliveries. */
 export function createRecordMethods(
@@ -34,17 +34,40 @@ export function createRecordMethods(
     throw toConnectError({ code: Code.NotFound, reason: "DELIVERY_NOT_FOUND", message });
   }
 
-  async function show(name: ChildName, signal?: AbortSignal): Promise<Delivery> {
-    const delivery = await find(name, signal);
-    const attempts = await readAttempts(database, [name.id], signal && { signal });
-    return toDeliveryMessage(delivery, attempts.get(name.id));
+  /** Adds each delivery's event type and latest attempts. */
+  async function describe(
+    views: readonly DeliveryView[],
+    context: HandlerContext,
+    options: { readonly limit?: number; readonly signal?: AbortSignal },
+  ): Promise<Delivery[]> {
+    if (views.length === 0) return [];
+    const attempts = await readAttempts(
+      database,
+      views.map(({ id }) => id),
+      options,
+    );
+    const types = await store.typesOf(views, options.signal);
+    return views.map((view, index) => {
+      const own = attempts.get(view.id) ?? [];
+      return toDeliveryMessage(
+        view,
+        own.map((each) => visibleTo(context, each, view.isPull)),
+        types[index],
+      );
+    });
+  }
+
+  async function show(name: ChildName, context: HandlerContext, signal?: AbortSignal): Promise<Delivery> {
+    const [delivery] = await describe([await find(name, signal)], context, { ...(signal && { signal }) });
+    return delivery!;
   }
 
   function repair(
     text: string,
-    { signal }: HandlerContext,
+    context: HandlerContext,
     change: (locked: LockedQueue, id: bigint) => Promise<void>,
   ): Promise<Delivery> {
+    const { signal } = context;
     const name = valueOf(parseChildName("deliveries", text));
     return withPermit(signal, async () => {
       const { subscription: key } = await find(name, signal);
@@ -53,65 +76,38 @@ export function createRecordMethods(
         await change(locked, name.id);
       });
       wakeQueues(database, [key]);
-      return show(name);
+      return show(name, context);
     });
   }
 
   return {
-    async listDeliveries(request, { signal }) {
-      const size = readPageSize(request.pageSize);
-      const violations: Violation[] = [...size.violations];
-      const read = <T>(field: string, result: Result<T>): T | undefined => {
-        if (result.ok) return result.value;
-        violations.push(...result.violations.map((violation) => ({ ...violation, field })));
-        return undefined;
-      };
-      const tokenQuery = {
-        filter: JSON.stringify([request.parent, request.state, request.event]),
-        order: "deliveries",
-      };
-      const id =
-        request.parent === "subscriptions/-"
-          ? undefined
-          : read("parent", parseSubscriptionName(request.parent));
-      const event = request.event === "" ? undefined : read("event", parseEventName(request.event));
-      const cursor =
-        request.pageToken === ""
-          ? undefined
-          : read("page_token", decodePageToken(request.pageToken, tokenQuery));
-      const state = DELIVERY_STATES.find((each) => DeliveryState[each] === request.state);
-      if (state === undefined && request.state !== DeliveryState.UNSPECIFIED)
-        violations.push({
-          field: "state",
-          reason: "INVALID_REQUEST",
-          description: "Unknown delivery state.",
-        });
-      throwIfInvalid(violations);
-
-      const rows = await withPermit(signal, async () => {
+    listDeliveries(request, context) {
+      const { signal } = context;
+      const { id, query, size, tokenAfter } = readListRequest(request);
+      return withPermit(signal, async () => {
         const subscription =
           id === undefined ? undefined : found(await findSubscription(database, id, signal), id).key;
-        const before = cursor && { createdAt: cursor.time, id: cursor.offset };
-        return listDeliveries(
+        const rows = await listDeliveries(
           database,
           store,
-          { subscription, state, event, before, limit: size.value + 1 },
+          { ...query, subscription, limit: size + 1 },
           signal,
-        );
+        ).catch((error: unknown) => {
+          throw error instanceof QueryTimeoutError ? toReadError(error, undefined, NARROW_SEARCH)! : error;
+        });
+        const page = rows.slice(0, size);
+        const deliveries = await describe(page, context, { limit: 1, signal });
+        return {
+          deliveries: deliveries.map((delivery) => ({ ...delivery, attempts: [] })),
+          nextPageToken: rows.length > size ? tokenAfter(page.at(-1)!) : "",
+        };
       });
-      const page = rows.slice(0, size.value);
-      const last = rows.length > page.length ? page.at(-1) : undefined;
-      return {
-        deliveries: page.map((delivery) => toDeliveryMessage(delivery)),
-        nextPageToken: last
-          ? encodePageToken({ time: last.createdAt, partition: 0, offset: last.id }, tokenQuery)
-          : "",
-      };
     },
 
-    async getDelivery({ name }, { signal }) {
+    async getDelivery({ name }, context) {
+      const { signal } = context;
       const parsed = valueOf(parseChildName("deliveries", name));
-      return { delivery: await withPermit(signal, () => show(parsed, signal)) };
+      return { delivery: await withPermit(signal, () => show(parsed, context, signal)) };
     },
 
     retryDelivery: async ({ name }, context) => ({ delivery: await repair(name, context, retryDelivery) }),

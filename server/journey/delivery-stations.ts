@@ -19,6 +19,7 @@ export function deliveryStations({ fanOut, deliveries }: DeliveryFacts, showsTex
   const shorten = (attempt: Attempt): Attempt => ({
     ...attempt,
     responsePreview: shown(attempt.responsePreview),
+    location: shown(attempt.location),
     error: shown(attempt.error),
   });
   const stations = deliveries.map((delivery): Station => ({

@@ -20,7 +20,7 @@ import {
 } from "#gen/weir/v1/delivery_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { transaction, type Tx } from "#postgres/db/tx.ts";
-import { type PlanCursor, planPage, type PlanPage } from "#postgres/recoveries/plan.ts";
+import { addToCounts, type PlanCursor, planPage, type PlanPage } from "#postgres/recoveries/plan.ts";
 import {
   cancelRecovery,
   getRecovery,
@@ -34,8 +34,9 @@ import { lockSubscription } from "#postgres/subscriptions/store.ts";
 import { callerOf, requireScope } from "../auth/auth.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
-import { fromMicros, fromOptionalMicros, toMicros } from "../rpc/mappers.ts";
+import { fromMicros, fromOptionalMicros } from "../rpc/mappers.ts";
 import { readPageSize } from "../rpc/page-size.ts";
+import { readTimeRange } from "../rpc/time-range.ts";
 import { failedPrecondition, found } from "../subscriptions/errors.ts";
 
 type Methods = "startRecovery" | "getRecovery" | "listRecoveries" | "cancelRecovery";
@@ -60,7 +61,7 @@ export function createRecoveryMethods(
     const { signal } = context;
     const endsAt = performance.now() + Math.min(MAX_DRY_RUN_MS, (context.timeoutMs() ?? Infinity) / 2);
     const subscription = found(await findSubscription(database, id, signal), id);
-    const counts = { retried: 0n, created: 0n, mayRepeat: 0n };
+    let counts = { retried: 0n, replayed: 0n, created: 0n, mayRepeat: 0n };
     let cursor: PlanCursor | undefined = null;
     do {
       signal.throwIfAborted();
@@ -68,8 +69,7 @@ export function createRecoveryMethods(
       const page: PlanPage = await transaction(database, (tx) =>
         planPage(tx, store, subscription, range, from),
       );
-      for (const { mayRepeat } of page.items)
-        counts[range.mode === "FAILED" ? "retried" : mayRepeat ? "mayRepeat" : "created"] += 1n;
+      counts = addToCounts(counts, page.items);
       cursor = page.next;
     } while (cursor !== undefined && performance.now() < endsAt);
     const startedBy = callerOf(context).principal;
@@ -149,41 +149,42 @@ function readStart(request: StartRecoveryRequest): { readonly id: string; readon
   const id = parseSubscriptionName(request.subscription, "subscription");
   if (!id.ok)
     for (const { field, reason, description } of id.violations) violations.add(field, reason, description);
-  const [since, until] = (["since", "until"] as const).map((field) => {
-    const micros = request[field] && toMicros(request[field]);
-    if (request[field] !== undefined && micros === undefined)
-      invalid(field, "The time must be in the years 0001 to 9999, with nanos from 0 to 999,999,999.");
-    return micros;
-  });
-  if (request.since === undefined) invalid("since", "Set since to the earliest event time to recover.");
-  if (since !== undefined && until !== undefined && until <= since)
-    invalid("until", "Must be later than since.");
-  const mode = (["FAILED", "MISSING"] as const).find((each) => RecoveryMode[each] === request.mode);
-  if (mode === undefined) invalid("mode", "Use RECOVERY_MODE_FAILED or RECOVERY_MODE_MISSING.");
+  const byFailureTime = request.failedSince !== undefined;
+  const bounds = { since: request.failedSince ?? request.since, until: request.until };
+  const { since, until } = readTimeRange(bounds, violations, byFailureTime ? "failed_since" : "since");
+  if (bounds.since === undefined)
+    invalid("since", "Set since to the earliest event time to recover, or set failed_since.");
+  if (byFailureTime && request.since !== undefined)
+    invalid("failed_since", "Set either since or failed_since, not both.");
+  const mode = (["FAILED", "MISSING", "ALL"] as const).find((each) => RecoveryMode[each] === request.mode);
+  if (mode === undefined)
+    invalid("mode", "Use RECOVERY_MODE_FAILED, RECOVERY_MODE_MISSING or RECOVERY_MODE_ALL.");
+  else if (byFailureTime && mode !== "FAILED")
+    invalid("failed_since", "Only RECOVERY_MODE_FAILED selects by the time of failure. Set since instead.");
   return valueOf(
     violations.result(() => ({
       id: valueOf(id),
-      range: { mode: mode!, since: since!, until: until ?? null },
+      range: { mode: mode!, since: since!, until: until ?? null, byFailureTime },
     })),
   );
 }
 
-function toRangeFields(subscriptionId: string, { mode, since, until }: RecoveryRange) {
+function toRangeFields(subscriptionId: string, { mode, since, until, byFailureTime }: RecoveryRange) {
   return {
     subscription: formatSubscriptionName(subscriptionId),
     mode: RecoveryMode[mode],
-    since: fromMicros(since),
+    ...(byFailureTime ? { failedSince: fromMicros(since) } : { since: fromMicros(since) }),
     until: fromOptionalMicros(until),
   };
 }
 
 function toRecoveryMessage(recovery: RecoveryView): Recovery {
-  const { id, subscriptionId, retried, created, mayRepeat, startedBy } = recovery;
+  const { id, subscriptionId, retried, replayed, created, mayRepeat, startedBy } = recovery;
   return create(RecoverySchema, {
     ...toRangeFields(subscriptionId, recovery),
     name: formatChildName("recoveries", subscriptionId, id),
     state: RecoveryState[recovery.state],
-    counts: { retried, created, mayRepeat },
+    counts: { retried, replayed, created, mayRepeat },
     startedBy,
     startTime: fromMicros(recovery.startedAt),
     updateTime: fromMicros(recovery.updatedAt),

@@ -1,4 +1,6 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import { type HandlerContext } from "@connectrpc/connect";
+import { describeFailure } from "#core/deliveries/delivery.ts";
 import { formatSubscriptionName } from "#core/subscriptions/name.ts";
 import { type SubscriptionSpec, type WebhookDestination } from "#core/subscriptions/subscription.ts";
 import {
@@ -12,7 +14,8 @@ import {
   WebhookFormat,
 } from "#gen/weir/v1/subscription_pb.ts";
 import { type SubscriptionRow } from "#postgres/deliveries/queue.ts";
-import { MAX_COUNTED_BACKLOG, type SubscriptionView } from "#postgres/subscriptions/read.ts";
+import { type SubscriptionView } from "#postgres/subscriptions/read.ts";
+import { visibleTo } from "../deliveries/mappers.ts";
 import { fromMicros, fromMillis, fromOptionalMicros, toDuration } from "../rpc/mappers.ts";
 
 const FORMATS: Readonly<Record<WebhookDestination["format"], WebhookFormat>> = {
@@ -70,7 +73,7 @@ export function etagOf({ key, revision }: SubscriptionRow): string {
 }
 
 /** A subscription as responses have it, without any secret. */
-export function toSubscriptionMessage(view: SubscriptionView): Subscription {
+export function toSubscriptionMessage(view: SubscriptionView, context: HandlerContext): Subscription {
   const { subscription } = view;
   const { $typeName: _, ...spec } = toSpecMessage(subscription.id, subscription);
   return create(SubscriptionSchema, {
@@ -78,19 +81,35 @@ export function toSubscriptionMessage(view: SubscriptionView): Subscription {
     state: SubscriptionState[subscription.state],
     disabledReason: subscription.disabledReason ?? "",
     disableTime: fromOptionalMicros(subscription.disabledAt),
-    health: toHealthMessage(view),
+    health: toHealthMessage(view, context),
     createTime: fromMicros(subscription.createdAt),
     updateTime: fromMicros(subscription.updatedAt),
     etag: etagOf(subscription),
   });
 }
 
-function toHealthMessage(view: SubscriptionView): MessageInitShape<typeof SubscriptionHealthSchema> {
-  const { subscription, queue, backlog } = view;
+function toHealthMessage(
+  view: SubscriptionView,
+  context: HandlerContext,
+): MessageInitShape<typeof SubscriptionHealthSchema> {
+  const { subscription, queue, failures, backlog, failed, countLimit } = view;
+  const lastErrorAt = failures?.lastErrorAt ?? null;
+  const lastError = {
+    error: failures?.lastError ?? undefined,
+    httpStatus: failures?.lastHttpStatus ?? undefined,
+  };
   const holdUntil = queue.circuit?.holdUntil ?? 0;
   return {
     backlog: BigInt(backlog),
-    backlogCapped: backlog >= MAX_COUNTED_BACKLOG,
+    backlogCapped: backlog >= countLimit,
+    failed: BigInt(failed),
+    failedCapped: failed >= countLimit,
+    lastFailureTime: fromOptionalMicros(view.lastFailure),
+    lastError:
+      lastErrorAt === null
+        ? ""
+        : describeFailure(visibleTo(context, lastError, subscription.destination.kind === "pull")),
+    lastErrorTime: fromOptionalMicros(lastErrorAt),
     oldestPendingTime: fromOptionalMicros(view.oldestPending),
     failingSince: fromOptionalMicros(queue.failingSince),
     lastSuccessTime: fromOptionalMicros(queue.lastSuccessAt),

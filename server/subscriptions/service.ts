@@ -10,7 +10,7 @@ import {
 } from "#gen/weir/v1/subscription_pb.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type LockedQueue, type SubscriptionRow } from "#postgres/deliveries/queue.ts";
-import { findSubscription, getSubscription, listSubscriptions } from "#postgres/subscriptions/read.ts";
+import { findSubscription, getSubscription } from "#postgres/subscriptions/read.ts";
 import {
   changeSubscription,
   createSubscription,
@@ -23,15 +23,15 @@ import {
 import { type AddressPolicy, originOf } from "#webhooks/address-policy.ts";
 import { auditKey } from "../audit/interceptor.ts";
 import { requireScope } from "../auth/auth.ts";
-import { toAttemptMessage } from "../deliveries/mappers.ts";
+import { toAttemptMessage, visibleTo } from "../deliveries/mappers.ts";
 import { type AdminLimiter } from "../rpc/admin-limiter.ts";
 import { readDuration } from "../rpc/durations.ts";
-import { throwIfInvalid, toConnectError, valueOf } from "../rpc/errors.ts";
+import { toConnectError, valueOf } from "../rpc/errors.ts";
 import { fromMillis } from "../rpc/mappers.ts";
-import { readPageSize } from "../rpc/page-size.ts";
 import { found } from "./errors.ts";
 import { etagOf, toSpecMessage, toSubscriptionMessage } from "./mappers.ts";
 import { createPreviewWebhook } from "./preview.ts";
+import { createReportMethods } from "./reports.ts";
 import { type FindSample } from "./sample-events.ts";
 import { applyUpdateMask } from "./update-mask.ts";
 import { checkSecret, type ReadSubscription, readSubscription } from "./validation.ts";
@@ -58,14 +58,22 @@ export function createSubscriptionService(
   const find = async (id: string, { signal }: HandlerContext): Promise<SubscriptionRow> =>
     found(await withPermit(signal, () => findSubscription(database, id, signal)), id);
 
-  const show = async (id: string, { signal }: HandlerContext): Promise<Subscription> =>
-    toSubscriptionMessage(found(await withPermit(signal, () => getSubscription(database, id, signal)), id));
+  const show = async (id: string, context: HandlerContext): Promise<Subscription> => {
+    const { signal } = context;
+    return toSubscriptionMessage(
+      found(await withPermit(signal, () => getSubscription(database, id, signal)), id),
+      context,
+    );
+  };
 
   /** Makes a change and reads the result under one permit, so that a committed change is not reported as rejected. */
-  const change = <T>(id: string, { signal }: HandlerContext, work: (locked: LockedQueue) => Promise<T>) =>
-    withPermit(signal, async () => {
+  const change = <T>(id: string, context: HandlerContext, work: (locked: LockedQueue) => Promise<T>) =>
+    withPermit(context.signal, async () => {
       const result = found(await changeSubscription(database, id, work), id);
-      return { result, subscription: toSubscriptionMessage(found(await getSubscription(database, id), id)) };
+      return {
+        result,
+        subscription: toSubscriptionMessage(found(await getSubscription(database, id), id), context),
+      };
     });
 
   async function prepare(
@@ -79,6 +87,8 @@ export function createSubscriptionService(
   }
 
   return {
+    ...createReportMethods(database, withPermit),
+
     async createSubscription(
       { subscriptionId: id, subscription = create(SubscriptionSchema), validateOnly, secret: given },
       context,
@@ -105,28 +115,11 @@ export function createSubscriptionService(
         const created = await createSubscription(database, id, { ...spec, ...stored });
         if (created === "exists") throw alreadyExists(id);
         if (created === "limit") throw limitReached();
-        return { subscription: toSubscriptionMessage(created), secret };
+        return { subscription: toSubscriptionMessage(created, context), secret };
       });
     },
 
     getSubscription: async ({ name }, context) => ({ subscription: await show(idOf(name), context) }),
-
-    async listSubscriptions({ pageSize, pageToken }, { signal }) {
-      const size = readPageSize(pageSize);
-      const after = Buffer.from(pageToken, "base64url").toString();
-      const isToken = pageToken === "" || (isSubscriptionId(after) && tokenAfter(after) === pageToken);
-      const description = "Invalid page token. Pass the next_page_token of the previous page unchanged.";
-      throwIfInvalid([
-        ...size.violations,
-        ...(isToken ? [] : [{ field: "page_token", reason: "INVALID_PAGE_TOKEN", description } as const]),
-      ]);
-      const views = await withPermit(signal, () =>
-        listSubscriptions(database, { after, limit: size.value + 1 }, signal),
-      );
-      const page = views.slice(0, size.value);
-      const nextPageToken = views.length > page.length ? tokenAfter(page.at(-1)!.subscription.id) : "";
-      return { subscriptions: page.map(toSubscriptionMessage), nextPageToken };
-    },
 
     async updateSubscription({ subscription: changes = create(SubscriptionSchema), updateMask }, context) {
       requireScope(context, "events.read");
@@ -196,7 +189,8 @@ export function createSubscriptionService(
     async testSubscription({ name, ...request }, context) {
       const subscription = await find(idOf(name), context);
       const event = await findSample(request, name, context);
-      return { attempt: toAttemptMessage(await setup.sendTest(subscription, event, context.signal)) };
+      const attempt = await setup.sendTest(subscription, event, context.signal);
+      return { attempt: toAttemptMessage(visibleTo(context, attempt, false)) };
     },
 
     previewWebhook: createPreviewWebhook(findSample),
@@ -219,10 +213,6 @@ function auditOrigins(
     tokenOrigin: webhook.oauth && originOf(webhook.oauth.tokenUrl),
     missingCredentials: webhook.missingCredentials,
   };
-}
-
-function tokenAfter(id: string): string {
-  return Buffer.from(id).toString("base64url");
 }
 
 function alreadyExists(id: string): Error {

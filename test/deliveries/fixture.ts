@@ -27,6 +27,8 @@ export interface TestSubscription {
   delivery(eventId: string): Promise<Delivery>;
   /** Waits until an event's delivery has this state, and returns it. */
   until(eventId: string, state: keyof typeof DeliveryState): Promise<Delivery>;
+  /** The data of Weir's own events of one kind about it, such as "recovered", oldest first. */
+  notices(kind: string): Promise<unknown[]>;
 }
 
 /** A Weir with a worker that may send webhooks to loopback. */
@@ -89,6 +91,16 @@ export async function startDeliveryFixture(options: WeirOptions = {}): Promise<D
           pageToken = page.nextPageToken;
         } while (pageToken !== "");
         return all.toReversed();
+      },
+      async notices(kind) {
+        const filter = `principal = "weir:system" subject = "${name}" type = "weir.subscription.${kind}"`;
+        const { events } = await clients.search.searchEvents({ filter });
+        const found = await Promise.all(
+          events.toReversed().map((event) => clients.search.getEvent({ name: event.name })),
+        );
+        return found.map(
+          ({ event }) => JSON.parse(String(Buffer.from(event!.cloudEvent!.data.value as string))) as unknown,
+        );
       },
       async until(eventId, state) {
         await expect.poll(async () => (await delivery(eventId)).state).toBe(DeliveryState[state]);

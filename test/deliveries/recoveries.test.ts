@@ -70,6 +70,36 @@ const count = async (from: string) =>
   (await sql(fixture.weir, `select count(*)::int from ${from}`))[0]!["count"];
 
 describe("a recovery", () => {
+  it("selects by the time of failure, however old the events are", async () => {
+    await using receiver = await startReceiver(() => 404);
+    const hook = await fixture.webhook({ url: receiver.url });
+    await hook.publish("earlier");
+    await hook.until("earlier", "FAILED");
+    await hook.publish({ id: "old", time: at(-3 * 86_400) });
+    const failedSince = (await hook.until("old", "FAILED")).endTime!;
+    receiver.respond = () => 200;
+
+    const range = { mode: RecoveryMode.FAILED, since: undefined, failedSince };
+    expect((await start(hook, range)).counts).toMatchObject({ retried: 1n });
+    expect(await run(hook, range)).toMatchObject({ failedSince, counts: { retried: 1n } });
+    await expect.poll(() => receiver.eventIds().slice(2)).toEqual(["old"]);
+    const mixed = await rejectionOf(start(hook, { failedSince }));
+    expect(mixed.message).toMatch(/not both[^]*Only RECOVERY_MODE_FAILED/);
+  });
+
+  it("cannot be run by a worker of Weir 0.2, which would misread its mode or range", async () => {
+    const queue = await fixture.pull({}, NOTHING);
+    const ranges = [
+      { mode: RecoveryMode.ALL },
+      { mode: RecoveryMode.FAILED, since: undefined, failedSince: timestampAt(0) },
+    ];
+    for (const range of ranges) {
+      const id = (await run(queue, range)).name.split("/").at(-1);
+      const oldStep = sql(fixture.weir, `update delivery.recovery set updated_at = now() where id = ${id}`);
+      await expect(oldStep).rejects.toThrow("too old");
+    }
+  });
+
   it("retries the failed deliveries of its time range", async () => {
     await using receiver = await startReceiver(() => 400);
     const hook = await fixture.webhook({ url: receiver.url });

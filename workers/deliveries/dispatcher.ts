@@ -91,6 +91,8 @@ export function createDispatcher(
   let expiry = watchLease();
   let timer: NodeJS.Timeout | undefined;
 
+  /** The last read chose a probe, and nothing else has become ready since. */
+  let hasProbe = false;
   const unrecorded: DeliveryUpdate[] = [];
   let storedLane: string | undefined;
   /** What the last read found in the way. The next read waits until it is cleared, or it would find the same. */
@@ -118,11 +120,15 @@ export function createDispatcher(
 
   /** Returns how long to wait before looking again, unless something happens first. */
   function sendReady(to: Sender): number {
+    if (to.probe !== undefined && !hasProbe) prefetch.discard();
     for (;;) {
       const waitMs = to.waitMs();
       if (waitMs > 0) return waitMs;
       const delivery = prefetch.take();
-      if (delivery !== undefined) to.send(delivery);
+      if (delivery !== undefined) {
+        hasProbe = false;
+        to.send(delivery);
+      }
       const readInMs = obstacles === undefined ? prefetch.readAt - performance.now() : Infinity;
       if (readInMs <= 0) requestRead(dispatcher);
       if (delivery !== undefined) continue;
@@ -206,7 +212,11 @@ export function createDispatcher(
     beginRead(limit) {
       if (state.name !== "sending" || obstacles !== undefined || prefetch.readAt > performance.now())
         return undefined;
-      return { key: lease.id, ...prefetch.beginRead(limit) };
+      const { probe, inFlight, isOnHold } = state.sender;
+      // A probe is chosen at the last moment, so that it is the newest delivery.
+      if (probe !== undefined && (inFlight > 0 || isOnHold)) return undefined;
+      hasProbe = probe !== undefined;
+      return { key: lease.id, ...prefetch.beginRead(limit), ...probe };
     },
     endRead(batch) {
       if (batch !== undefined) notice(batch.revision ?? Infinity);
@@ -219,9 +229,11 @@ export function createDispatcher(
       advance();
     },
     expect(deliveries) {
-      // Only a read can tell whether it is an ordered delivery's turn.
-      if (state.name !== "sending" || state.isOrdered || !prefetch.expect(deliveries)) return undefined;
+      // Only a read can tell whether it is an ordered delivery's turn, or which delivery is the probe.
+      if (state.name !== "sending" || state.isOrdered || state.sender.probe !== undefined) return undefined;
+      if (!prefetch.expect(deliveries)) return undefined;
       return (isCommitted) => {
+        hasProbe = false;
         if (isCommitted && state.name === "sending") prefetch.accept(deliveries);
         else prefetch.putBack(deliveries);
         advance();

@@ -7,6 +7,7 @@ import {
   type QueueLease,
   reloadQueues,
 } from "#postgres/deliveries/leases.ts";
+import { isProbe, readProbe } from "#postgres/deliveries/probe.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { type PeriodicTask } from "../periodic.ts";
@@ -71,13 +72,16 @@ export function createReader(options: ReaderOptions): Reader {
     });
     if (reads.length === 0) return;
     const requests = reads.map(({ request }) => request);
-    let batches: readonly DueBatch[] = [];
+    const ordinary = requests.filter((request) => !isProbe(request));
+    const batches = new Map<number, DueBatch>();
     try {
-      batches = await readDue(db.pool, requests);
+      const found = ordinary.length === 0 ? [] : await readDue(db.pool, ordinary);
+      for (const [index, batch] of found.entries()) batches.set(ordinary[index]!.key, batch);
+      for (const request of requests.filter(isProbe))
+        batches.set(request.key, await readProbe(db.pool, request));
     } finally {
       // In reverse, so that the queues that large payloads cut off ask first for the next read.
-      for (const [index, { dispatcher }] of [...reads.entries()].toReversed())
-        dispatcher.endRead(batches[index]);
+      for (const { dispatcher, request } of reads.toReversed()) dispatcher.endRead(batches.get(request.key));
     }
   }
 

@@ -4,10 +4,10 @@ import { retriedStatuses } from "#core/deliveries/http-outcome.ts";
 import { createLaneTracker, type Lane } from "#core/deliveries/lane.ts";
 import { createPacer } from "#core/deliveries/pacer.ts";
 import { type WebhookDestination } from "#core/subscriptions/subscription.ts";
-import { type HealthReport } from "#postgres/deliveries/dispatch.ts";
+import { type HealthReport, type SentUpdate } from "#postgres/deliveries/dispatch.ts";
 import { type DueDelivery } from "#postgres/deliveries/due.ts";
 import { type DispatchState } from "#postgres/deliveries/leases.ts";
-import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
+import { type ProbeRequest } from "#postgres/deliveries/probe.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
 import { createEndpoint, type Sending } from "#webhooks/endpoint.ts";
 import { type Webhooks } from "#webhooks/index.ts";
@@ -49,6 +49,8 @@ export interface Sender {
   readonly inFlight: number;
   /** The circuit or a Retry-After header forbids requests for now. That is stored, so it outlasts the lease. */
   readonly isOnHold: boolean;
+  /** Set while the circuit is not closed, so that the next request is a probe. */
+  readonly probe: Pick<ProbeRequest, "retriesHeldMs"> | undefined;
   /** The rate limit forbids requests for now. Only this sender knows that. */
   readonly isPacing: boolean;
   /** The state to store with the next updates. */
@@ -57,7 +59,7 @@ export interface Sender {
 
 export interface SenderEvents {
   /** An attempt has ended. */
-  readonly onUpdate: (update: DeliveryUpdate) => void;
+  readonly onUpdate: (update: SentUpdate) => void;
   /** A slot may have become free. */
   readonly onChange: () => void;
 }
@@ -120,7 +122,7 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
       // Without the event, so that its payload is not kept until the update is recorded.
       const { id, position, orderKey, source, eventId, state, attemptCount, scheduleStart } = delivery;
       const queued = { id, position, orderKey, source, eventId, state, attemptCount, scheduleStart };
-      events.onUpdate({ delivery: queued, attempt, transition });
+      events.onUpdate({ delivery: queued, attempt, transition, revision: subscription.revision });
     }
     lanes[lane].release(slots);
     events.onChange();
@@ -132,9 +134,9 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     },
     waitMs() {
       const { health, tracker, maxInFlight } = current;
-      const { state, holdUntil = 0, retriesHeldUntil = 0 } = health.circuit;
+      const { state, holdUntil = 0 } = health.circuit;
       if (health.disable !== undefined) return Infinity;
-      const holdMs = Math.max(holdUntil, retriesHeldUntil) - Date.now();
+      const holdMs = holdUntil - Date.now();
       if (holdMs > 0) return holdMs;
       if (state !== "CLOSED" && inFlight.size > 0) return Infinity;
       const now = performance.now();
@@ -157,6 +159,10 @@ export function createSender(options: SenderOptions, initial: DispatchState, eve
     },
     get isOnHold() {
       return (current.health.circuit.holdUntil ?? 0) > Date.now();
+    },
+    get probe() {
+      const { state, retriesHeldUntil = 0 } = current.health.circuit;
+      return state === "CLOSED" ? undefined : { retriesHeldMs: retriesHeldUntil - Date.now() };
     },
     get isPacing() {
       return pacer.waitMs(performance.now()) > 0;

@@ -4,6 +4,8 @@ import { WEIR_PRINCIPAL } from "#core/own-events.ts";
 import { encodeRecord } from "#kafka/record.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { dropOldNotices } from "#postgres/deliveries/publishing.ts";
+import { deleteOldAttemptCounts } from "#postgres/subscriptions/attempt-counts.ts";
+import { announceDue } from "#postgres/subscriptions/failures.ts";
 import { type Logger } from "#runtime/log.ts";
 
 import { type WorkerContext } from "../context.ts";
@@ -12,6 +14,7 @@ import { createDeliveryTopics } from "./delivery-topics.ts";
 import { createPublisher, type Destination } from "./publisher.ts";
 
 const POLL_MS = 500;
+const ANNOUNCE_INTERVAL_MS = 2_000;
 const DROP_INTERVAL_MS = 60_000;
 
 /** The tasks that empty delivery.notice into Kafka. They use Kafka only when there is something to publish. */
@@ -43,6 +46,10 @@ export function createNoticeTasks(
   return [
     createPeriodicTask("Publishing to the delivery topics", POLL_MS, log, publishChanges),
     createPeriodicTask("Publishing subscription events", POLL_MS, log, publishEvents),
+    createPeriodicTask("Reporting failures and recoveries", ANNOUNCE_INTERVAL_MS, log, () => announceDue(db)),
+    createPeriodicTask("Deleting old attempt counts", DROP_INTERVAL_MS, log, () =>
+      deleteOldAttemptCounts(db),
+    ),
     createPeriodicTask("Dropping old notices", Math.min(DROP_INTERVAL_MS, maxDelayMs), log, dropOld),
   ];
 }

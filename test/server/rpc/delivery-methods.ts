@@ -36,6 +36,7 @@ export const DELIVERY_METHODS: Readonly<Record<string, MethodCase>> = {
     {},
     { subscriptions: [{ name: HOOK }, { name: QUEUE }, { name: SCRATCH }] },
   ],
+  "weir.v1.SubscriptionService/GetSubscriptionStats": [{ name: HOOK }, { interval: "900s" }],
   "weir.v1.SubscriptionService/UpdateSubscription": [
     { subscription: { name: SCRATCH, description: "changed" }, updateMask: "description" },
     { subscription: { description: "changed" } },

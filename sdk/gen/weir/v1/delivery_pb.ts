@@ -53,7 +53,7 @@ export type Delivery = Message<"weir.v1.Delivery"> & {
   failureReason: string;
 
   /**
-   * The attempts used so far. Failed probes and responses with Retry-After use none.
+   * The attempts used so far. Failed probes and throttled requests use none.
    *
    * @generated from field: int32 attempt_count = 5;
    */
@@ -244,7 +244,8 @@ export type ListDeliveriesRequest = Message<"weir.v1.ListDeliveriesRequest"> & {
   pageToken: string;
 
   /**
-   * Only the delivery whose requests have this webhook-id header ("msg_…").
+   * Only the delivery whose requests have this webhook-id header ("msg_…"). The search reads the subscription's deliveries,
+   * newest first. If it exceeds the statement timeout (QUERY_TIMEOUT), narrow it with since and until.
    *
    * @generated from field: string webhook_id = 6;
    */
@@ -427,7 +428,7 @@ export const CancelDeliveryResponseSchema: GenMessage<CancelDeliveryResponse> = 
   messageDesc(file_weir_v1_delivery, 9);
 
 /**
- * A bulk retry or backfill for one subscription.
+ * A bulk retry, backfill or replay for one subscription.
  *
  * @generated from message weir.v1.Recovery
  */
@@ -468,7 +469,7 @@ export type Recovery = Message<"weir.v1.Recovery"> & {
   since?: Timestamp | undefined;
 
   /**
-   * The end of the range of event times, exclusive.
+   * The end of the range, exclusive.
    *
    * @generated from field: google.protobuf.Timestamp until = 6;
    */
@@ -539,13 +540,13 @@ export const RecoverySchema: GenMessage<Recovery> = /*@__PURE__*/
   messageDesc(file_weir_v1_delivery, 10);
 
 /**
- * The deliveries that a recovery queued. Each is in exactly one count.
+ * The deliveries that a recovery queued. Each is in exactly one of the first three counts.
  *
  * @generated from message weir.v1.RecoveryCounts
  */
 export type RecoveryCounts = Message<"weir.v1.RecoveryCounts"> & {
   /**
-   * Failed deliveries that were queued again.
+   * Failed deliveries that were queued again, and with RECOVERY_MODE_ALL, delivered ones.
    *
    * @generated from field: int64 retried = 1;
    */
@@ -567,7 +568,7 @@ export type RecoveryCounts = Message<"weir.v1.RecoveryCounts"> & {
   mayRepeat: bigint;
 
   /**
-   * Delivered deliveries that were queued again, under the same webhook-id.
+   * How many of those in retried had been delivered. The receiver gets them again, under the same webhook-id.
    *
    * @generated from field: int64 replayed = 4;
    */
@@ -1190,7 +1191,7 @@ export const AttemptOutcome = {
   REJECTED: 3,
 
   /**
-   * The endpoint sent Retry-After.
+   * The endpoint returned 429 or 503 with Retry-After, which pauses the subscription.
    *
    * @generated from enum value: ATTEMPT_OUTCOME_THROTTLED = 4;
    */
@@ -1367,8 +1368,8 @@ export const DeliveryService: GenService<{
     output: typeof CancelDeliveryResponseSchema;
   },
   /**
-   * Retries the failed deliveries of a time range, or creates the missing ones. It only counts unless dry_run is false.
-   * A recovery runs in a worker and survives its crash. Also needs the scope events.read.
+   * Retries the failed deliveries of a time range, creates the missing ones, or sends everything again. It only counts
+   * unless dry_run is false. A recovery runs in a worker and survives its crash. Also needs the scope events.read.
    *
    * Errors: FAILED_PRECONDITION (RECOVERY_OPEN) if the subscription already has a running recovery.
    *

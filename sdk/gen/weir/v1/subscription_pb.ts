@@ -15,7 +15,7 @@ import type { Message, UnknownEnum } from "@bufbuild/protobuf";
  * Describes the file weir/v1/subscription.proto.
  */
 export const file_weir_v1_subscription: GenFile = /*@__PURE__*/
-  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSLdAwoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASDwoHb3JkZXJlZBgGIAEoCBIjCgVyZXRyeRgHIAEoCzIULndlaXIudjEuUmV0cnlQb2xpY3kSKQoFc3RhdGUYCCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlEhcKD2Rpc2FibGVkX3JlYXNvbhgJIAEoCRIwCgxkaXNhYmxlX3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEisKBmhlYWx0aBgLIAEoCzIbLndlaXIudjEuU3Vic2NyaXB0aW9uSGVhbHRoEi8KC2NyZWF0ZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgt1cGRhdGVfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEZXRhZxgOIAEoCUINCgtkZXN0aW5hdGlvbiLcAwoHV2ViaG9vaxIQCgN1cmwYASABKAlCA4ABARIzCgdoZWFkZXJzGAIgAygLMh0ud2Vpci52MS5XZWJob29rLkhlYWRlcnNFbnRyeUIDgAEBEiYKBmZvcm1hdBgDIAEoDjIWLndlaXIudjEuV2ViaG9va0Zvcm1hdBIlCglzaWduYXR1cmUYBCABKA4yEi53ZWlyLnYxLlNpZ25hdHVyZRISCgpwdWJsaWNfa2V5GAUgASgJEioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNbWF4X2luX2ZsaWdodBgHIAEoBRIWCg5tYXhfcGVyX3NlY29uZBgIIAEoBRIRCgloYW5kc2hha2UYCSABKAgSEAoIdGVtcGxhdGUYCiABKAkSEgoKc2VjcmV0X3VybBgLIAEoCBIkCgVvYXV0aBgMIAEoCzIVLndlaXIudjEuV2ViaG9va09BdXRoEiAKA3RscxgNIAEoCzITLndlaXIudjEuV2ViaG9va1RscxIbChNtaXNzaW5nX2NyZWRlbnRpYWxzGA4gAygJGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBImQKDFdlYmhvb2tPQXV0aBIWCgl0b2tlbl91cmwYASABKAlCA4ABARIRCgljbGllbnRfaWQYAiABKAkSGgoNY2xpZW50X3NlY3JldBgDIAEoCUIDgAEBEg0KBXNjb3BlGAQgASgJIlcKCldlYmhvb2tUbHMSDwoCY2EYASABKAlCA4ABARIfChJjbGllbnRfY2VydGlmaWNhdGUYAiABKAlCA4ABARIXCgpjbGllbnRfa2V5GAMgASgJQgOAAQEiQgoEUHVsbBIoCgVsZWFzZRgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIQCghjb2FsZXNjZRgCIAEoCCJsCgtSZXRyeVBvbGljeRIpCgZkZWxheXMYASADKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcmV0cnlfc3RhdHVzZXMYAiADKAUSGgoScmV0cnlfYWxsX3N0YXR1c2VzGAMgASgIIosEChJTdWJzY3JpcHRpb25IZWFsdGgSJgoHY2lyY3VpdBgBIAEoDjIVLndlaXIudjEuQ2lyY3VpdFN0YXRlEhsKBGxhbmUYAiABKA4yDS53ZWlyLnYxLkxhbmUSDwoHYmFja2xvZxgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIxCg1mYWlsaW5nX3NpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI1ChFsYXN0X3N1Y2Nlc3NfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOYmFja2xvZ19jYXBwZWQYByABKAgSLQoJaG9sZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZ3b3JrZXIYCSABKAkSDgoGZmFpbGVkGAogASgDEhUKDWZhaWxlZF9jYXBwZWQYCyABKAgSNQoRbGFzdF9mYWlsdXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmxhc3RfZXJyb3IYDSABKAkSMwoPbGFzdF9lcnJvcl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKNAQoZQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIXCg9zdWJzY3JpcHRpb25faWQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFQoNdmFsaWRhdGVfb25seRgDIAEoCBITCgZzZWNyZXQYBCABKAlCA4ABASJZChpDcmVhdGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIOCgZzZWNyZXQYAiABKAkiJgoWR2V0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkYKF0dldFN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIowBChhMaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSDQoFcXVlcnkYAyABKAkSKQoFc3RhdGUYBCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlEg8KB2ZhaWxpbmcYBSABKAgidgoZTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRIsCg1zdWJzY3JpcHRpb25zGAEgAygLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhIKCnRvdGFsX3NpemUYAyABKAUieQoZVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siSQoaVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iQAoZRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEhUKDXZhbGlkYXRlX29ubHkYAiABKAgiSQoaRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKAoYUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSAoZUGF1c2VTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiIpChlSZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSQoaUmVzdW1lU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iZAoTUm90YXRlU2VjcmV0UmVxdWVzdBIMCgRuYW1lGAEgASgJEioKB292ZXJsYXAYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoGc2VjcmV0GAMgASgJQgOAAQEijAEKFFJvdGF0ZVNlY3JldFJlc3BvbnNlEg4KBnNlY3JldBgBIAEoCRIrCgxzdWJzY3JpcHRpb24YAiABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhI3ChNvbGRfa2V5X2V4cGlyZV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJKChdUZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkiPQoYVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlEiEKB2F0dGVtcHQYASABKAsyEC53ZWlyLnYxLkF0dGVtcHQiXQoVUHJldmlld1dlYmhvb2tSZXF1ZXN0EiEKB3dlYmhvb2sYASABKAsyEC53ZWlyLnYxLldlYmhvb2sSDQoFZXZlbnQYAiABKAkSEgoKZXZlbnRfdHlwZRgDIAEoCSKVAQoWUHJldmlld1dlYmhvb2tSZXNwb25zZRI9CgdoZWFkZXJzGAEgAygLMiwud2Vpci52MS5QcmV2aWV3V2ViaG9va1Jlc3BvbnNlLkhlYWRlcnNFbnRyeRIMCgRib2R5GAIgASgJGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBKpYBChFTdWJzY3JpcHRpb25TdGF0ZRIiCh5TVUJTQ1JJUFRJT05fU1RBVEVfVU5TUEVDSUZJRUQQABIdChlTVUJTQ1JJUFRJT05fU1RBVEVfQUNUSVZFEAESHQoZU1VCU0NSSVBUSU9OX1NUQVRFX1BBVVNFRBACEh8KG1NVQlNDUklQVElPTl9TVEFURV9ESVNBQkxFRBADKnwKDENpcmN1aXRTdGF0ZRIdChlDSVJDVUlUX1NUQVRFX1VOU1BFQ0lGSUVEEAASGAoUQ0lSQ1VJVF9TVEFURV9DTE9TRUQQARIWChJDSVJDVUlUX1NUQVRFX09QRU4QAhIbChdDSVJDVUlUX1NUQVRFX0hBTEZfT1BFThADKjoKBExhbmUSFAoQTEFORV9VTlNQRUNJRklFRBAAEg0KCUxBTkVfRkFTVBABEg0KCUxBTkVfU0xPVxACKrgBCg1XZWJob29rRm9ybWF0Eh4KGldFQkhPT0tfRk9STUFUX1VOU1BFQ0lGSUVEEAASHQoZV0VCSE9PS19GT1JNQVRfU1RSVUNUVVJFRBABEhkKFVdFQkhPT0tfRk9STUFUX0JJTkFSWRACEhcKE1dFQkhPT0tfRk9STUFUX1RISU4QAxIXChNXRUJIT09LX0ZPUk1BVF9KU09OEAQSGwoXV0VCSE9PS19GT1JNQVRfVEVNUExBVEUQBSpRCglTaWduYXR1cmUSGQoVU0lHTkFUVVJFX1VOU1BFQ0lGSUVEEAASEgoOU0lHTkFUVVJFX0hNQUMQARIVChFTSUdOQVRVUkVfRUQyNTUxORACMpgJChNTdWJzY3JpcHRpb25TZXJ2aWNlEnYKEkNyZWF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEm8KD0dldFN1YnNjcmlwdGlvbhIfLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uUmVxdWVzdBogLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2UiGZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWQSdQoRTGlzdFN1YnNjcmlwdGlvbnMSIS53ZWlyLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBoiLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZSIZkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZBJ2ChJVcGRhdGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLlVwZGF0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLlVwZGF0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIheK5xgTc3Vic2NyaXB0aW9ucy53cml0ZRJ2ChJEZWxldGVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLkRlbGV0ZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLkRlbGV0ZVN1YnNjcmlwdGlvblJlc3BvbnNlIheK5xgTc3Vic2NyaXB0aW9ucy53cml0ZRJzChFQYXVzZVN1YnNjcmlwdGlvbhIhLndlaXIudjEuUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0GiIud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlc3BvbnNlIheK5xgTc3Vic2NyaXB0aW9ucy53cml0ZRJ2ChJSZXN1bWVTdWJzY3JpcHRpb24SIi53ZWlyLnYxLlJlc3VtZVN1YnNjcmlwdGlvblJlcXVlc3QaIy53ZWlyLnYxLlJlc3VtZVN1YnNjcmlwdGlvblJlc3BvbnNlIheK5xgTc3Vic2NyaXB0aW9ucy53cml0ZRJkCgxSb3RhdGVTZWNyZXQSHC53ZWlyLnYxLlJvdGF0ZVNlY3JldFJlcXVlc3QaHS53ZWlyLnYxLlJvdGF0ZVNlY3JldFJlc3BvbnNlIheK5xgTc3Vic2NyaXB0aW9ucy53cml0ZRJwChBUZXN0U3Vic2NyaXB0aW9uEiAud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBohLndlaXIudjEuVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlIheK5xgTc3Vic2NyaXB0aW9ucy53cml0ZRJsCg5QcmV2aWV3V2ViaG9vaxIeLndlaXIudjEuUHJldmlld1dlYmhvb2tSZXF1ZXN0Gh8ud2Vpci52MS5QcmV2aWV3V2ViaG9va1Jlc3BvbnNlIhmQAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkYgZwcm90bzM", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options]);
+  fileDesc("Chp3ZWlyL3YxL3N1YnNjcmlwdGlvbi5wcm90bxIHd2Vpci52MSLdAwoMU3Vic2NyaXB0aW9uEgwKBG5hbWUYASABKAkSEwoLZGVzY3JpcHRpb24YAiABKAkSDgoGZmlsdGVyGAMgASgJEiMKB3dlYmhvb2sYBCABKAsyEC53ZWlyLnYxLldlYmhvb2tIABIdCgRwdWxsGAUgASgLMg0ud2Vpci52MS5QdWxsSAASDwoHb3JkZXJlZBgGIAEoCBIjCgVyZXRyeRgHIAEoCzIULndlaXIudjEuUmV0cnlQb2xpY3kSKQoFc3RhdGUYCCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlEhcKD2Rpc2FibGVkX3JlYXNvbhgJIAEoCRIwCgxkaXNhYmxlX3RpbWUYCiABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEisKBmhlYWx0aBgLIAEoCzIbLndlaXIudjEuU3Vic2NyaXB0aW9uSGVhbHRoEi8KC2NyZWF0ZV90aW1lGAwgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgt1cGRhdGVfdGltZRgNIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDAoEZXRhZxgOIAEoCUINCgtkZXN0aW5hdGlvbiLcAwoHV2ViaG9vaxIQCgN1cmwYASABKAlCA4ABARIzCgdoZWFkZXJzGAIgAygLMh0ud2Vpci52MS5XZWJob29rLkhlYWRlcnNFbnRyeUIDgAEBEiYKBmZvcm1hdBgDIAEoDjIWLndlaXIudjEuV2ViaG9va0Zvcm1hdBIlCglzaWduYXR1cmUYBCABKA4yEi53ZWlyLnYxLlNpZ25hdHVyZRISCgpwdWJsaWNfa2V5GAUgASgJEioKB3RpbWVvdXQYBiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFQoNbWF4X2luX2ZsaWdodBgHIAEoBRIWCg5tYXhfcGVyX3NlY29uZBgIIAEoBRIRCgloYW5kc2hha2UYCSABKAgSEAoIdGVtcGxhdGUYCiABKAkSEgoKc2VjcmV0X3VybBgLIAEoCBIkCgVvYXV0aBgMIAEoCzIVLndlaXIudjEuV2ViaG9va09BdXRoEiAKA3RscxgNIAEoCzITLndlaXIudjEuV2ViaG9va1RscxIbChNtaXNzaW5nX2NyZWRlbnRpYWxzGA4gAygJGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBImQKDFdlYmhvb2tPQXV0aBIWCgl0b2tlbl91cmwYASABKAlCA4ABARIRCgljbGllbnRfaWQYAiABKAkSGgoNY2xpZW50X3NlY3JldBgDIAEoCUIDgAEBEg0KBXNjb3BlGAQgASgJIlcKCldlYmhvb2tUbHMSDwoCY2EYASABKAlCA4ABARIfChJjbGllbnRfY2VydGlmaWNhdGUYAiABKAlCA4ABARIXCgpjbGllbnRfa2V5GAMgASgJQgOAAQEiQgoEUHVsbBIoCgVsZWFzZRgBIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbhIQCghjb2FsZXNjZRgCIAEoCCJsCgtSZXRyeVBvbGljeRIpCgZkZWxheXMYASADKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SFgoOcmV0cnlfc3RhdHVzZXMYAiADKAUSGgoScmV0cnlfYWxsX3N0YXR1c2VzGAMgASgIIosEChJTdWJzY3JpcHRpb25IZWFsdGgSJgoHY2lyY3VpdBgBIAEoDjIVLndlaXIudjEuQ2lyY3VpdFN0YXRlEhsKBGxhbmUYAiABKA4yDS53ZWlyLnYxLkxhbmUSDwoHYmFja2xvZxgDIAEoAxI3ChNvbGRlc3RfcGVuZGluZ190aW1lGAQgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIxCg1mYWlsaW5nX3NpbmNlGAUgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBI1ChFsYXN0X3N1Y2Nlc3NfdGltZRgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASFgoOYmFja2xvZ19jYXBwZWQYByABKAgSLQoJaG9sZF90aW1lGAggASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIOCgZ3b3JrZXIYCSABKAkSDgoGZmFpbGVkGAogASgDEhUKDWZhaWxlZF9jYXBwZWQYCyABKAgSNQoRbGFzdF9mYWlsdXJlX3RpbWUYDCABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEhIKCmxhc3RfZXJyb3IYDSABKAkSMwoPbGFzdF9lcnJvcl90aW1lGA4gASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCKNAQoZQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIXCg9zdWJzY3JpcHRpb25faWQYASABKAkSKwoMc3Vic2NyaXB0aW9uGAIgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFQoNdmFsaWRhdGVfb25seRgDIAEoCBITCgZzZWNyZXQYBCABKAlCA4ABASJZChpDcmVhdGVTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIOCgZzZWNyZXQYAiABKAkiJgoWR2V0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJIkYKF0dldFN1YnNjcmlwdGlvblJlc3BvbnNlEisKDHN1YnNjcmlwdGlvbhgBIAEoCzIVLndlaXIudjEuU3Vic2NyaXB0aW9uIowBChhMaXN0U3Vic2NyaXB0aW9uc1JlcXVlc3QSEQoJcGFnZV9zaXplGAEgASgFEhIKCnBhZ2VfdG9rZW4YAiABKAkSDQoFcXVlcnkYAyABKAkSKQoFc3RhdGUYBCABKA4yGi53ZWlyLnYxLlN1YnNjcmlwdGlvblN0YXRlEg8KB2ZhaWxpbmcYBSABKAgidgoZTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZRIsCg1zdWJzY3JpcHRpb25zGAEgAygLMhUud2Vpci52MS5TdWJzY3JpcHRpb24SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJEhIKCnRvdGFsX3NpemUYAyABKAUigQEKG0dldFN1YnNjcmlwdGlvblN0YXRzUmVxdWVzdBIMCgRuYW1lGAEgASgJEikKBXNpbmNlGAIgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIpCgV1bnRpbBgDIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXAicgocR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXNwb25zZRIlCgdidWNrZXRzGAEgAygLMhQud2Vpci52MS5TdGF0c0J1Y2tldBIrCghpbnRlcnZhbBgCIAEoCzIZLmdvb2dsZS5wcm90b2J1Zi5EdXJhdGlvbiLBAQoLU3RhdHNCdWNrZXQSKAoEdGltZRgBIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASEQoJc3VjY2VlZGVkGAIgASgDEg4KBmZhaWxlZBgDIAEoAxIzChB0eXBpY2FsX2R1cmF0aW9uGAQgASgLMhkuZ29vZ2xlLnByb3RvYnVmLkR1cmF0aW9uEjAKDXNsb3dfZHVyYXRpb24YBSABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24ieQoZVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhIvCgt1cGRhdGVfbWFzaxgCIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5GaWVsZE1hc2siSQoaVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iQAoZRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEhUKDXZhbGlkYXRlX29ubHkYAiABKAgiSQoaRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iKAoYUGF1c2VTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSAoZUGF1c2VTdWJzY3JpcHRpb25SZXNwb25zZRIrCgxzdWJzY3JpcHRpb24YASABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbiIpChlSZXN1bWVTdWJzY3JpcHRpb25SZXF1ZXN0EgwKBG5hbWUYASABKAkiSQoaUmVzdW1lU3Vic2NyaXB0aW9uUmVzcG9uc2USKwoMc3Vic2NyaXB0aW9uGAEgASgLMhUud2Vpci52MS5TdWJzY3JpcHRpb24iZAoTUm90YXRlU2VjcmV0UmVxdWVzdBIMCgRuYW1lGAEgASgJEioKB292ZXJsYXAYAiABKAsyGS5nb29nbGUucHJvdG9idWYuRHVyYXRpb24SEwoGc2VjcmV0GAMgASgJQgOAAQEijAEKFFJvdGF0ZVNlY3JldFJlc3BvbnNlEg4KBnNlY3JldBgBIAEoCRIrCgxzdWJzY3JpcHRpb24YAiABKAsyFS53ZWlyLnYxLlN1YnNjcmlwdGlvbhI3ChNvbGRfa2V5X2V4cGlyZV90aW1lGAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcCJKChdUZXN0U3Vic2NyaXB0aW9uUmVxdWVzdBIMCgRuYW1lGAEgASgJEg0KBWV2ZW50GAIgASgJEhIKCmV2ZW50X3R5cGUYAyABKAkiPQoYVGVzdFN1YnNjcmlwdGlvblJlc3BvbnNlEiEKB2F0dGVtcHQYASABKAsyEC53ZWlyLnYxLkF0dGVtcHQiXQoVUHJldmlld1dlYmhvb2tSZXF1ZXN0EiEKB3dlYmhvb2sYASABKAsyEC53ZWlyLnYxLldlYmhvb2sSDQoFZXZlbnQYAiABKAkSEgoKZXZlbnRfdHlwZRgDIAEoCSKVAQoWUHJldmlld1dlYmhvb2tSZXNwb25zZRI9CgdoZWFkZXJzGAEgAygLMiwud2Vpci52MS5QcmV2aWV3V2ViaG9va1Jlc3BvbnNlLkhlYWRlcnNFbnRyeRIMCgRib2R5GAIgASgJGi4KDEhlYWRlcnNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAk6AjgBKpYBChFTdWJzY3JpcHRpb25TdGF0ZRIiCh5TVUJTQ1JJUFRJT05fU1RBVEVfVU5TUEVDSUZJRUQQABIdChlTVUJTQ1JJUFRJT05fU1RBVEVfQUNUSVZFEAESHQoZU1VCU0NSSVBUSU9OX1NUQVRFX1BBVVNFRBACEh8KG1NVQlNDUklQVElPTl9TVEFURV9ESVNBQkxFRBADKnwKDENpcmN1aXRTdGF0ZRIdChlDSVJDVUlUX1NUQVRFX1VOU1BFQ0lGSUVEEAASGAoUQ0lSQ1VJVF9TVEFURV9DTE9TRUQQARIWChJDSVJDVUlUX1NUQVRFX09QRU4QAhIbChdDSVJDVUlUX1NUQVRFX0hBTEZfT1BFThADKjoKBExhbmUSFAoQTEFORV9VTlNQRUNJRklFRBAAEg0KCUxBTkVfRkFTVBABEg0KCUxBTkVfU0xPVxACKrgBCg1XZWJob29rRm9ybWF0Eh4KGldFQkhPT0tfRk9STUFUX1VOU1BFQ0lGSUVEEAASHQoZV0VCSE9PS19GT1JNQVRfU1RSVUNUVVJFRBABEhkKFVdFQkhPT0tfRk9STUFUX0JJTkFSWRACEhcKE1dFQkhPT0tfRk9STUFUX1RISU4QAxIXChNXRUJIT09LX0ZPUk1BVF9KU09OEAQSGwoXV0VCSE9PS19GT1JNQVRfVEVNUExBVEUQBSpRCglTaWduYXR1cmUSGQoVU0lHTkFUVVJFX1VOU1BFQ0lGSUVEEAASEgoOU0lHTkFUVVJFX0hNQUMQARIVChFTSUdOQVRVUkVfRUQyNTUxORACMpgKChNTdWJzY3JpcHRpb25TZXJ2aWNlEnYKEkNyZWF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuQ3JlYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEm8KD0dldFN1YnNjcmlwdGlvbhIfLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uUmVxdWVzdBogLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uUmVzcG9uc2UiGZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWQSdQoRTGlzdFN1YnNjcmlwdGlvbnMSIS53ZWlyLnYxLkxpc3RTdWJzY3JpcHRpb25zUmVxdWVzdBoiLndlaXIudjEuTGlzdFN1YnNjcmlwdGlvbnNSZXNwb25zZSIZkAIBiucYEnN1YnNjcmlwdGlvbnMucmVhZBJ+ChRHZXRTdWJzY3JpcHRpb25TdGF0cxIkLndlaXIudjEuR2V0U3Vic2NyaXB0aW9uU3RhdHNSZXF1ZXN0GiUud2Vpci52MS5HZXRTdWJzY3JpcHRpb25TdGF0c1Jlc3BvbnNlIhmQAgGK5xgSc3Vic2NyaXB0aW9ucy5yZWFkEnYKElVwZGF0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuVXBkYXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEnYKEkRlbGV0ZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuRGVsZXRlU3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEnMKEVBhdXNlU3Vic2NyaXB0aW9uEiEud2Vpci52MS5QYXVzZVN1YnNjcmlwdGlvblJlcXVlc3QaIi53ZWlyLnYxLlBhdXNlU3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEnYKElJlc3VtZVN1YnNjcmlwdGlvbhIiLndlaXIudjEuUmVzdW1lU3Vic2NyaXB0aW9uUmVxdWVzdBojLndlaXIudjEuUmVzdW1lU3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEmQKDFJvdGF0ZVNlY3JldBIcLndlaXIudjEuUm90YXRlU2VjcmV0UmVxdWVzdBodLndlaXIudjEuUm90YXRlU2VjcmV0UmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEnAKEFRlc3RTdWJzY3JpcHRpb24SIC53ZWlyLnYxLlRlc3RTdWJzY3JpcHRpb25SZXF1ZXN0GiEud2Vpci52MS5UZXN0U3Vic2NyaXB0aW9uUmVzcG9uc2UiF4rnGBNzdWJzY3JpcHRpb25zLndyaXRlEmwKDlByZXZpZXdXZWJob29rEh4ud2Vpci52MS5QcmV2aWV3V2ViaG9va1JlcXVlc3QaHy53ZWlyLnYxLlByZXZpZXdXZWJob29rUmVzcG9uc2UiGZACAYrnGBJzdWJzY3JpcHRpb25zLnJlYWRiBnByb3RvMw", [file_google_protobuf_duration, file_google_protobuf_field_mask, file_google_protobuf_timestamp, file_weir_v1_delivery, file_weir_v1_options]);
 
 /**
  * A standing request for the events that match a filter.
@@ -451,7 +451,8 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   lastSuccessTime?: Timestamp | undefined;
 
   /**
-   * Counting stopped at a limit: the real backlog is larger.
+   * Counting stopped at a limit: the real backlog is larger. The limit is 1,000,000, which the subscriptions of one page
+   * share.
    *
    * @generated from field: bool backlog_capped = 7;
    */
@@ -662,8 +663,8 @@ export type ListSubscriptionsRequest = Message<"weir.v1.ListSubscriptionsRequest
   state: SubscriptionState;
 
   /**
-   * Only subscriptions that need attention: those that are disabled, and active ones whose circuit is not closed, whose
-   * last attempt failed, or that still have a delivery that failed in the last 24 hours.
+   * Only subscriptions that need attention: those that are disabled, and active ones that lack credentials, are in the
+   * slow lane, have an open circuit, failed their last attempt, or still have a delivery that failed in the last 24 hours.
    *
    * @generated from field: bool failing = 5;
    */
@@ -698,7 +699,7 @@ export type ListSubscriptionsResponse = Message<"weir.v1.ListSubscriptionsRespon
   nextPageToken: string;
 
   /**
-   * The number of subscriptions on all pages.
+   * The number of subscriptions on all pages. It is set only on the first page.
    *
    * @generated from field: int32 total_size = 3;
    */
@@ -711,6 +712,118 @@ export type ListSubscriptionsResponse = Message<"weir.v1.ListSubscriptionsRespon
  */
 export const ListSubscriptionsResponseSchema: GenMessage<ListSubscriptionsResponse> = /*@__PURE__*/
   messageDesc(file_weir_v1_subscription, 12);
+
+/**
+ * The request of GetSubscriptionStats.
+ *
+ * @generated from message weir.v1.GetSubscriptionStatsRequest
+ */
+export type GetSubscriptionStatsRequest = Message<"weir.v1.GetSubscriptionStatsRequest"> & {
+  /**
+   * "subscriptions/{id}".
+   *
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * The start of the range, which may be 120 days long. Default: 24 hours before until.
+   *
+   * @generated from field: google.protobuf.Timestamp since = 2;
+   */
+  since?: Timestamp | undefined;
+
+  /**
+   * The end of the range, exclusive. Default: now.
+   *
+   * @generated from field: google.protobuf.Timestamp until = 3;
+   */
+  until?: Timestamp | undefined;
+};
+
+/**
+ * Describes the message weir.v1.GetSubscriptionStatsRequest.
+ * Use `create(GetSubscriptionStatsRequestSchema)` to create a new message.
+ */
+export const GetSubscriptionStatsRequestSchema: GenMessage<GetSubscriptionStatsRequest> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 13);
+
+/**
+ * The response of GetSubscriptionStats.
+ *
+ * @generated from message weir.v1.GetSubscriptionStatsResponse
+ */
+export type GetSubscriptionStatsResponse = Message<"weir.v1.GetSubscriptionStatsResponse"> & {
+  /**
+   * One for each interval that overlaps the range, oldest first. There are at most 121.
+   *
+   * @generated from field: repeated weir.v1.StatsBucket buckets = 1;
+   */
+  buckets: StatsBucket[];
+
+  /**
+   * The length of each interval, from 5 minutes to a day.
+   *
+   * @generated from field: google.protobuf.Duration interval = 2;
+   */
+  interval?: Duration | undefined;
+};
+
+/**
+ * Describes the message weir.v1.GetSubscriptionStatsResponse.
+ * Use `create(GetSubscriptionStatsResponseSchema)` to create a new message.
+ */
+export const GetSubscriptionStatsResponseSchema: GenMessage<GetSubscriptionStatsResponse> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 14);
+
+/**
+ * The attempts that began in one interval.
+ *
+ * @generated from message weir.v1.StatsBucket
+ */
+export type StatsBucket = Message<"weir.v1.StatsBucket"> & {
+  /**
+   * The start of the interval.
+   *
+   * @generated from field: google.protobuf.Timestamp time = 1;
+   */
+  time?: Timestamp | undefined;
+
+  /**
+   * Attempts that succeeded.
+   *
+   * @generated from field: int64 succeeded = 2;
+   */
+  succeeded: bigint;
+
+  /**
+   * All other attempts, including those that were retried later.
+   *
+   * @generated from field: int64 failed = 3;
+   */
+  failed: bigint;
+
+  /**
+   * The median duration, estimated from a histogram. Absent if there was no attempt.
+   *
+   * @generated from field: google.protobuf.Duration typical_duration = 4;
+   */
+  typicalDuration?: Duration | undefined;
+
+  /**
+   * The 95th percentile, likewise.
+   *
+   * @generated from field: google.protobuf.Duration slow_duration = 5;
+   */
+  slowDuration?: Duration | undefined;
+};
+
+/**
+ * Describes the message weir.v1.StatsBucket.
+ * Use `create(StatsBucketSchema)` to create a new message.
+ */
+export const StatsBucketSchema: GenMessage<StatsBucket> = /*@__PURE__*/
+  messageDesc(file_weir_v1_subscription, 15);
 
 /**
  * The request of UpdateSubscription.
@@ -738,7 +851,7 @@ export type UpdateSubscriptionRequest = Message<"weir.v1.UpdateSubscriptionReque
  * Use `create(UpdateSubscriptionRequestSchema)` to create a new message.
  */
 export const UpdateSubscriptionRequestSchema: GenMessage<UpdateSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 13);
+  messageDesc(file_weir_v1_subscription, 16);
 
 /**
  * The response of UpdateSubscription.
@@ -759,7 +872,7 @@ export type UpdateSubscriptionResponse = Message<"weir.v1.UpdateSubscriptionResp
  * Use `create(UpdateSubscriptionResponseSchema)` to create a new message.
  */
 export const UpdateSubscriptionResponseSchema: GenMessage<UpdateSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 14);
+  messageDesc(file_weir_v1_subscription, 17);
 
 /**
  * The request of DeleteSubscription.
@@ -787,7 +900,7 @@ export type DeleteSubscriptionRequest = Message<"weir.v1.DeleteSubscriptionReque
  * Use `create(DeleteSubscriptionRequestSchema)` to create a new message.
  */
 export const DeleteSubscriptionRequestSchema: GenMessage<DeleteSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 15);
+  messageDesc(file_weir_v1_subscription, 18);
 
 /**
  * The response of DeleteSubscription.
@@ -808,7 +921,7 @@ export type DeleteSubscriptionResponse = Message<"weir.v1.DeleteSubscriptionResp
  * Use `create(DeleteSubscriptionResponseSchema)` to create a new message.
  */
 export const DeleteSubscriptionResponseSchema: GenMessage<DeleteSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 16);
+  messageDesc(file_weir_v1_subscription, 19);
 
 /**
  * The request of PauseSubscription.
@@ -829,7 +942,7 @@ export type PauseSubscriptionRequest = Message<"weir.v1.PauseSubscriptionRequest
  * Use `create(PauseSubscriptionRequestSchema)` to create a new message.
  */
 export const PauseSubscriptionRequestSchema: GenMessage<PauseSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 17);
+  messageDesc(file_weir_v1_subscription, 20);
 
 /**
  * The response of PauseSubscription.
@@ -850,7 +963,7 @@ export type PauseSubscriptionResponse = Message<"weir.v1.PauseSubscriptionRespon
  * Use `create(PauseSubscriptionResponseSchema)` to create a new message.
  */
 export const PauseSubscriptionResponseSchema: GenMessage<PauseSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 18);
+  messageDesc(file_weir_v1_subscription, 21);
 
 /**
  * The request of ResumeSubscription.
@@ -871,7 +984,7 @@ export type ResumeSubscriptionRequest = Message<"weir.v1.ResumeSubscriptionReque
  * Use `create(ResumeSubscriptionRequestSchema)` to create a new message.
  */
 export const ResumeSubscriptionRequestSchema: GenMessage<ResumeSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 19);
+  messageDesc(file_weir_v1_subscription, 22);
 
 /**
  * The response of ResumeSubscription.
@@ -892,7 +1005,7 @@ export type ResumeSubscriptionResponse = Message<"weir.v1.ResumeSubscriptionResp
  * Use `create(ResumeSubscriptionResponseSchema)` to create a new message.
  */
 export const ResumeSubscriptionResponseSchema: GenMessage<ResumeSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 20);
+  messageDesc(file_weir_v1_subscription, 23);
 
 /**
  * The request of RotateSecret.
@@ -927,7 +1040,7 @@ export type RotateSecretRequest = Message<"weir.v1.RotateSecretRequest"> & {
  * Use `create(RotateSecretRequestSchema)` to create a new message.
  */
 export const RotateSecretRequestSchema: GenMessage<RotateSecretRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 21);
+  messageDesc(file_weir_v1_subscription, 24);
 
 /**
  * The response of RotateSecret.
@@ -962,7 +1075,7 @@ export type RotateSecretResponse = Message<"weir.v1.RotateSecretResponse"> & {
  * Use `create(RotateSecretResponseSchema)` to create a new message.
  */
 export const RotateSecretResponseSchema: GenMessage<RotateSecretResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 22);
+  messageDesc(file_weir_v1_subscription, 25);
 
 /**
  * The request of TestSubscription.
@@ -997,7 +1110,7 @@ export type TestSubscriptionRequest = Message<"weir.v1.TestSubscriptionRequest">
  * Use `create(TestSubscriptionRequestSchema)` to create a new message.
  */
 export const TestSubscriptionRequestSchema: GenMessage<TestSubscriptionRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 23);
+  messageDesc(file_weir_v1_subscription, 26);
 
 /**
  * The response of TestSubscription.
@@ -1018,7 +1131,7 @@ export type TestSubscriptionResponse = Message<"weir.v1.TestSubscriptionResponse
  * Use `create(TestSubscriptionResponseSchema)` to create a new message.
  */
 export const TestSubscriptionResponseSchema: GenMessage<TestSubscriptionResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 24);
+  messageDesc(file_weir_v1_subscription, 27);
 
 /**
  * The request of PreviewWebhook.
@@ -1053,7 +1166,7 @@ export type PreviewWebhookRequest = Message<"weir.v1.PreviewWebhookRequest"> & {
  * Use `create(PreviewWebhookRequestSchema)` to create a new message.
  */
 export const PreviewWebhookRequestSchema: GenMessage<PreviewWebhookRequest> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 25);
+  messageDesc(file_weir_v1_subscription, 28);
 
 /**
  * The response of PreviewWebhook.
@@ -1082,7 +1195,7 @@ export type PreviewWebhookResponse = Message<"weir.v1.PreviewWebhookResponse"> &
  * Use `create(PreviewWebhookResponseSchema)` to create a new message.
  */
 export const PreviewWebhookResponseSchema: GenMessage<PreviewWebhookResponse> = /*@__PURE__*/
-  messageDesc(file_weir_v1_subscription, 26);
+  messageDesc(file_weir_v1_subscription, 29);
 
 /**
  * Whether a subscription sends its deliveries. It collects them in every state.
@@ -1160,7 +1273,7 @@ export const CircuitState = {
   OPEN: 2,
 
   /**
-   * A probe succeeded. One more success closes the circuit.
+   * A probe succeeded, and one more success closes the circuit. Only workers of Weir 0.2 use this state.
    *
    * @generated from enum value: CIRCUIT_STATE_HALF_OPEN = 3;
    */
@@ -1369,6 +1482,17 @@ export const SubscriptionService: GenService<{
     output: typeof ListSubscriptionsResponseSchema;
   },
   /**
+   * Counts a subscription's attempts over time, with their durations. The counts are kept for 31 days. They follow
+   * the attempts by about a second, or while Kafka is unavailable, until the delivery topics can be written again.
+   *
+   * @generated from rpc weir.v1.SubscriptionService.GetSubscriptionStats
+   */
+  getSubscriptionStats: {
+    methodKind: "unary";
+    input: typeof GetSubscriptionStatsRequestSchema;
+    output: typeof GetSubscriptionStatsResponseSchema;
+  },
+  /**
    * Changes a subscription. A new filter applies to events stored later, and a new URL or header to the next attempt.
    * `ordered`, `pull.coalesce`, `webhook.signature` and the kind of destination cannot be changed. Also needs the scope
    * events.read.
@@ -1407,7 +1531,8 @@ export const SubscriptionService: GenService<{
     output: typeof PauseSubscriptionResponseSchema;
   },
   /**
-   * Starts sending again on a paused or disabled subscription, and closes its circuit.
+   * Starts sending again on a paused or disabled subscription, closes its circuit, and makes up to 50,000 waiting retries
+   * due now. A new URL has the same effect on the circuit and the retries.
    *
    * @generated from rpc weir.v1.SubscriptionService.ResumeSubscription
    */

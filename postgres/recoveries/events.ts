@@ -1,0 +1,68 @@
+import { type DeliveryState } from "#core/deliveries/delivery.ts";
+import { type StoredEvent } from "#core/event.ts";
+import { type EventWriter, type FullKey } from "#core/store/writer.ts";
+
+import { encodeArray } from "../db/binary-format.ts";
+import { type Tx } from "../db/tx.ts";
+import { eventHash } from "../deliveries/keys.ts";
+import { type RecoveryRow } from "./store.ts";
+
+/** The key of an event, with the size of its payload. */
+export interface EventRef extends FullKey {
+  readonly dataSize: number;
+}
+
+/** The most rows in one step of a recovery. */
+export const STEP_ROWS = 1_000;
+/** A step ends with the event that brings its payloads to this size. */
+const STEP_BYTES = 8 * 1024 * 1024;
+
+/** An event that a recovery can queue. */
+export interface Recoverable {
+  readonly stored: StoredEvent;
+  /** Its delivery, if it has one. */
+  readonly existing: { readonly id: bigint; readonly state: DeliveryState } | undefined;
+}
+
+// LIMIT keeps the subquery a lookup by index, whatever the planner estimates.
+const DELIVERIES = `
+select nth::int, id, state from unnest($2::timestamptz[], $3::uuid[]) with ordinality as wanted (time, hash, nth)
+left join lateral (
+  select id, state from delivery.delivery where occurred_at = wanted.time and event_hash = hash and subscription = $1 limit 1
+) as found on true
+where id is null or $4 and state in ('DELIVERED', 'FAILED') order by nth`;
+
+/** The first of `refs` whose payloads fit into one step; at least one. */
+export function withinStep<T extends EventRef>(refs: readonly T[]): readonly T[] {
+  let bytes = 0;
+  const last = refs.findIndex(({ dataSize }) => (bytes += dataSize) >= STEP_BYTES);
+  return last === -1 ? refs : refs.slice(0, last + 1);
+}
+
+/**
+ * Loads those events that are still stored and have no delivery for the subscription, in the order given. In the mode
+ * ALL, it also loads those whose delivery was delivered or has failed.
+ */
+export async function loadRecoverable<T extends EventRef>(
+  tx: Tx,
+  store: EventWriter<Tx>,
+  { subscription, mode }: Pick<RecoveryRow, "subscription" | "mode">,
+  refs: readonly T[],
+): Promise<readonly (T & Recoverable)[]> {
+  const times = refs.map(({ occurredAt }) => occurredAt);
+  const { rows } = await tx.query<{ nth: number; id: string | null; state: DeliveryState }>({
+    text: DELIVERIES,
+    values: [
+      subscription,
+      encodeArray("timestamptz", times),
+      refs.map(({ source, eventId: id }) => eventHash({ source, id })),
+      mode === "ALL",
+    ],
+  });
+  const found = rows.map(({ nth, id, state }) => ({
+    ...refs[nth - 1]!,
+    existing: id === null ? undefined : { id: BigInt(id), state },
+  }));
+  const events = await store.fetch(tx, found);
+  return events.flatMap((stored, index) => (stored === undefined ? [] : { ...found[index]!, stored }));
+}

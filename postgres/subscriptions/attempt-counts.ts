@@ -1,0 +1,76 @@
+import { BASE_INTERVAL_MS, type BinCount, binOf, type StatsRange } from "#core/deliveries/attempt-stats.ts";
+import { type DeliveryChange } from "#core/deliveries/change.ts";
+
+import { type Database } from "../db/pool.ts";
+import { read } from "../db/read.ts";
+import { type Tx } from "../db/tx.ts";
+
+const RETENTION = "31 days";
+const DELETE_BATCH = 10_000;
+
+// A change names its subscription by id, which a later subscription may have taken.
+const ADD = `
+insert into delivery.attempt_count as stored (subscription, time, duration_bin, succeeded, failed, total_ms)
+select key, to_timestamp(time_ms / 1000), bin, succeeded, failed, total_ms
+from unnest($1::text[], $2::float8[], $3::int2[], $4::int4[], $5::int4[], $6::float8[], $7::float8[])
+  as new (id, time_ms, bin, succeeded, failed, total_ms, last_ms)
+join delivery.subscription
+  on subscription.id = new.id collate "C" and deleted_at is null and created_at <= to_timestamp((last_ms + 1) / 1000)
+on conflict (subscription, time, duration_bin) do update
+set succeeded = stored.succeeded + excluded.succeeded, failed = stored.failed + excluded.failed,
+  total_ms = stored.total_ms + excluded.total_ms`;
+
+const READ = `
+select floor(date_part('epoch', time) * 1000 / $4) * $4 as "timeMs", duration_bin as bin,
+  sum(succeeded)::float8 as succeeded, sum(failed)::float8 as failed, sum(total_ms) as "totalMs"
+from delivery.attempt_count
+where subscription = $1 and time >= to_timestamp($2::float8 / 1000) and time < to_timestamp($3::float8 / 1000)
+group by 1, 2`;
+
+const DELETE_OLD = `
+delete from delivery.attempt_count where ctid = any(array(
+  select ctid from delivery.attempt_count where time < now() - interval '${RETENTION}'
+  limit ${DELETE_BATCH} for update skip locked))`;
+
+/**
+ * Counts the attempts in notices of changes. Call it in the transaction that deletes the notices: each attempt is then
+ * counted once, many at a time, and at no cost to recording it.
+ */
+export async function countAttempts(
+  tx: Tx,
+  notices: readonly { readonly timeMs: number; readonly body: string }[],
+): Promise<void> {
+  const sums = new Map<string, Record<keyof BinCount | "lastMs", number> & { id: string }>();
+  for (const notice of notices) {
+    for (const { subscription: id, attempt } of JSON.parse(notice.body) as readonly DeliveryChange[]) {
+      if (attempt === undefined) continue;
+      const [timeMs, bin] = [attempt.time - (attempt.time % BASE_INTERVAL_MS), binOf(attempt.durationMs)];
+      const key = `${id} ${timeMs} ${bin}`;
+      const sum = sums.get(key) ?? { id, timeMs, bin, succeeded: 0, failed: 0, totalMs: 0, lastMs: 0 };
+      sum[attempt.outcome === "SUCCEEDED" ? "succeeded" : "failed"] += 1;
+      sum.totalMs += attempt.durationMs;
+      sum.lastMs = notice.timeMs;
+      sums.set(key, sum);
+    }
+  }
+  if (sums.size === 0) return;
+  const columns = ["id", "timeMs", "bin", "succeeded", "failed", "totalMs", "lastMs"] as const;
+  const values = columns.map((column) => Array.from(sums.values(), (sum) => sum[column]));
+  await tx.query({ name: "deliveries.count-attempts", text: ADD, values });
+}
+
+/** Returns a subscription's counts for each interval of the range and each bin that has attempts. */
+export function readAttemptCounts(
+  db: Database,
+  key: number,
+  { fromMs, toMs, intervalMs }: StatsRange,
+  signal: AbortSignal,
+): Promise<readonly BinCount[]> {
+  return read<BinCount>(db, { text: READ, values: [key, fromMs, toMs, intervalMs] }, signal);
+}
+
+/** Deletes a batch of the counts that are older than a month. Returns whether more may be left. */
+export async function deleteOldAttemptCounts(db: Database): Promise<boolean> {
+  const { rowCount } = await db.pool.query(DELETE_OLD);
+  return rowCount === DELETE_BATCH;
+}

@@ -1,0 +1,66 @@
+import { DELIVERY_STATES } from "#core/deliveries/delivery.ts";
+import { parseEventName } from "#core/event-name.ts";
+import { type Result } from "#core/reason.ts";
+import { decodePageToken, encodePageToken } from "#core/search/page-token.ts";
+import { parseSubscriptionName } from "#core/subscriptions/name.ts";
+import { createViolationCollector } from "#core/violations.ts";
+import { DeliveryState, type ListDeliveriesRequest } from "#gen/weir/v1/delivery_pb.ts";
+import { type DeliveryQuery, type DeliveryView } from "#postgres/deliveries/read.ts";
+import { valueOf } from "../rpc/errors.ts";
+import { readPageSize } from "../rpc/page-size.ts";
+import { readTimeRange } from "../rpc/time-range.ts";
+
+/** A checked ListDeliveriesRequest. */
+export interface ListRequest {
+  /** The subscription's id. Undefined means all. */
+  readonly id: string | undefined;
+  readonly query: Omit<DeliveryQuery, "subscription" | "limit">;
+  readonly size: number;
+  /** The token of the page that follows this delivery. */
+  readonly tokenAfter: (last: DeliveryView) => string;
+}
+
+/** @throws ConnectError listing every violation in the request. */
+export function readListRequest(request: ListDeliveriesRequest): ListRequest {
+  const violations = createViolationCollector();
+  const read = <T>(field: string, result: Result<T>): T | undefined => {
+    if (result.ok) return result.value;
+    for (const { reason, description, metadata } of result.violations)
+      violations.add(field, reason, description, metadata);
+    return undefined;
+  };
+  const size = readPageSize(request.pageSize);
+  for (const { field, reason, description, metadata } of size.violations)
+    violations.add(field, reason, description, metadata);
+  // Without the range, which a client may compute afresh for each page.
+  const tokenQuery = {
+    filter: JSON.stringify([request.parent, request.state, request.event]),
+    order: "deliveries",
+  };
+  const id =
+    request.parent === "subscriptions/-" ? undefined : read("parent", parseSubscriptionName(request.parent));
+  const event = request.event === "" ? undefined : read("event", parseEventName(request.event));
+  const cursor =
+    request.pageToken === "" ? undefined : read("page_token", decodePageToken(request.pageToken, tokenQuery));
+  const state = DELIVERY_STATES.find((each) => DeliveryState[each] === request.state);
+  if (state === undefined && request.state !== DeliveryState.UNSPECIFIED)
+    violations.add("state", "INVALID_REQUEST", "Unknown delivery state.");
+  const webhookId = request.webhookId || undefined;
+  if (webhookId !== undefined && !/^msg_[\da-f]{32}$/.test(webhookId))
+    violations.add(
+      "webhook_id",
+      "INVALID_REQUEST",
+      'Must be the value of a webhook-id header: "msg_" and 32 hex digits.',
+    );
+  const range = readTimeRange(request, violations);
+  const before = cursor && { createdAt: cursor.time, id: cursor.offset };
+  return valueOf(
+    violations.result(() => ({
+      id,
+      query: { state, event, webhookId, ...range, before },
+      size: size.value,
+      tokenAfter: (last: DeliveryView) =>
+        encodePageToken({ time: last.createdAt, partition: 0, offset: last.id }, tokenQuery),
+    })),
+  );
+}

@@ -1,0 +1,111 @@
+import { type ServiceImpl } from "@connectrpc/connect";
+import { alignRange, MAX_RANGE_MS, toBuckets } from "#core/deliveries/attempt-stats.ts";
+import { isSubscriptionId, parseSubscriptionName } from "#core/subscriptions/name.ts";
+import { createViolationCollector } from "#core/violations.ts";
+import {
+  type GetSubscriptionStatsRequest,
+  type ListSubscriptionsRequest,
+  type SubscriptionService,
+  SubscriptionState,
+} from "#gen/weir/v1/subscription_pb.ts";
+import { type Database } from "#postgres/db/pool.ts";
+import { readAttemptCounts } from "#postgres/subscriptions/attempt-counts.ts";
+import { countSubscriptions, findSubscription, listSubscriptions } from "#postgres/subscriptions/read.ts";
+import { type AdminLimiter } from "../rpc/admin-limiter.ts";
+import { valueOf } from "../rpc/errors.ts";
+import { fromMillis, toDuration } from "../rpc/mappers.ts";
+import { readPageSize } from "../rpc/page-size.ts";
+import { readTimeRange } from "../rpc/time-range.ts";
+import { found } from "./errors.ts";
+import { toSubscriptionMessage } from "./mappers.ts";
+
+const DAY_MS = 86_400_000;
+const MAX_QUERY_BYTES = 256;
+
+/** The methods of SubscriptionService that list subscriptions and chart their attempts. */
+export function createReportMethods(
+  database: Database,
+  withPermit: AdminLimiter,
+): Pick<ServiceImpl<typeof SubscriptionService>, "listSubscriptions" | "getSubscriptionStats"> {
+  return {
+    listSubscriptions(request, context) {
+      const { signal } = context;
+      const { query, after, size } = readList(request);
+      return withPermit(signal, async () => {
+        const views = await listSubscriptions(database, { ...query, after, limit: size + 1 }, signal);
+        const page = views.slice(0, size);
+        const hasMore = views.length > size;
+        const countAll = async () => (hasMore ? countSubscriptions(database, query, signal) : page.length);
+        return {
+          subscriptions: page.map((view) => toSubscriptionMessage(view, context)),
+          nextPageToken: hasMore ? tokenAfter(page.at(-1)!.subscription.id) : "",
+          totalSize: after === "" ? await countAll() : 0,
+        };
+      });
+    },
+
+    async getSubscriptionStats(request, { signal }) {
+      const id = valueOf(parseSubscriptionName(request.name));
+      const range = readStatsRange(request);
+      const counts = await withPermit(signal, async () => {
+        const { key } = found(await findSubscription(database, id, signal), id);
+        return readAttemptCounts(database, key, range, signal);
+      });
+      const buckets = toBuckets(range, counts).map(({ timeMs, succeeded, failed, typicalMs, slowMs }) => ({
+        time: fromMillis(timeMs),
+        succeeded: BigInt(succeeded),
+        failed: BigInt(failed),
+        typicalDuration: typicalMs === undefined ? undefined : toDuration(typicalMs),
+        slowDuration: slowMs === undefined ? undefined : toDuration(slowMs),
+      }));
+      return { buckets, interval: toDuration(range.intervalMs) };
+    },
+  };
+}
+
+/** @throws ConnectError listing every violation in the request. */
+function readList({ pageSize, pageToken, query: text, state: wanted, failing }: ListSubscriptionsRequest) {
+  const violations = createViolationCollector();
+  const size = readPageSize(pageSize);
+  for (const { field, reason, description, metadata } of size.violations)
+    violations.add(field, reason, description, metadata);
+  const after = Buffer.from(pageToken, "base64url").toString();
+  if (pageToken !== "" && !(isSubscriptionId(after) && tokenAfter(after) === pageToken))
+    violations.add(
+      "page_token",
+      "INVALID_PAGE_TOKEN",
+      "Invalid page token. Pass the next_page_token of the previous page unchanged.",
+    );
+  if (Buffer.byteLength(text) > MAX_QUERY_BYTES || text.includes("\0"))
+    violations.add("query", "INVALID_REQUEST", `Must be text of at most ${MAX_QUERY_BYTES} bytes.`);
+  const state = (["ACTIVE", "PAUSED", "DISABLED"] as const).find(
+    (each) => SubscriptionState[each] === wanted,
+  );
+  if (state === undefined && wanted !== SubscriptionState.UNSPECIFIED)
+    violations.add("state", "INVALID_REQUEST", "Unknown subscription state.");
+  return valueOf(
+    violations.result(() => ({ query: { text, state, isFailing: failing }, after, size: size.value })),
+  );
+}
+
+/** @throws ConnectError if the range is empty or too long. */
+function readStatsRange(request: GetSubscriptionStatsRequest) {
+  const violations = createViolationCollector();
+  const { since, until } = readTimeRange(
+    { since: request.since, until: request.until ?? fromMillis(Date.now()) },
+    violations,
+  );
+  const untilMs = Number(until) / 1_000;
+  const sinceMs = since === undefined ? untilMs - DAY_MS : Number(since) / 1_000;
+  if (untilMs - sinceMs > MAX_RANGE_MS)
+    violations.add(
+      "since",
+      "INVALID_REQUEST",
+      `The range may be ${MAX_RANGE_MS / DAY_MS} days long at most.`,
+    );
+  return valueOf(violations.result(() => alignRange(sinceMs, untilMs)));
+}
+
+function tokenAfter(id: string): string {
+  return Buffer.from(id).toString("base64url");
+}
