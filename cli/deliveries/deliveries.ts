@@ -5,9 +5,11 @@ import { timestamp } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { EXIT_CODES, limitOption, readPages } from "../command/subcommand.ts";
 import { type Timestamp } from "../command/time.ts";
+import { UsageError } from "../command/usage-error.ts";
 import { describeWait } from "../subscriptions/format.ts";
 import { describeDeliveries, describeDelivery, describeRecoveries, describeRecovery } from "./format.ts";
 import { choicesOf, valueOf } from "../command/layout.ts";
+import { definePull } from "./pull.ts";
 import {
   type Context,
   EXPOSE_SCOPES,
@@ -21,10 +23,14 @@ interface ListOptions {
   readonly limit: number;
   readonly state?: string;
   readonly event?: string;
+  readonly webhookId?: string;
+  readonly since?: Timestamp;
+  readonly until?: Timestamp;
 }
 
 interface RecoverOptions {
-  readonly since: Timestamp;
+  readonly since?: Timestamp;
+  readonly failedSince?: Timestamp;
   readonly until?: Timestamp;
   readonly mode: string;
   readonly yes?: true;
@@ -48,7 +54,9 @@ const PLAN_TIMEOUT_MS = 60_000;
 /** Defines `weir deliveries` and its subcommands. */
 export function define(command: WeirCommand): void {
   command
-    .description("Show and repair deliveries. A delivery is one event on its way to one subscription.")
+    .description(
+      "Show, repair and pull deliveries. A delivery is one event on its way to one subscription. See docs/deliveries.md.",
+    )
     .defaultSubcommand("list")
     .helpCommand(false)
     .exitCodes(EXIT_CODES);
@@ -62,6 +70,13 @@ export function define(command: WeirCommand): void {
         new Option("--state <state>", "only deliveries in this state").choices(choicesOf(DeliveryState)),
       )
       .option("--event <name>", "only deliveries of this event (events/{source}:{id})")
+      .option("--webhook-id <id>", "only the delivery whose requests have this webhook-id header")
+      .option(
+        "--since <time>",
+        "only deliveries created since then, such as now-1h or an RFC 3339 time",
+        timestamp,
+      )
+      .option("--until <time>", "only deliveries created before then", timestamp)
       .addOption(limitOption()),
     READ_SCOPE,
     list,
@@ -80,17 +95,24 @@ export function define(command: WeirCommand): void {
   handle(
     add(
       "recover",
-      "Retry the failed deliveries of a time range, or create the missing ones. Only plans, unless --yes is given",
+      "Retry the failed deliveries of a time range, create the missing ones, or send everything again. Only plans, unless --yes is given",
     )
       .argument("<subscription>", "the subscription's id")
-      .requiredOption(
-        "--since <time>",
-        "the earliest event time, such as now-1d or an RFC 3339 time",
-        timestamp,
-      )
-      .option("--until <time>", "the event time to stop before (default: no limit)", timestamp)
       .addOption(
-        new Option("--mode <mode>", "retry failed deliveries, or backfill matching events that have none")
+        new Option(
+          "--failed-since <time>",
+          "retry what failed since then, such as now-1d or an RFC 3339 time",
+        )
+          .argParser(timestamp)
+          .conflicts("since"),
+      )
+      .option("--since <time>", "select by event time instead, from then on", timestamp)
+      .option("--until <time>", "the end of the range (default: no limit)", timestamp)
+      .addOption(
+        new Option(
+          "--mode <mode>",
+          "failed: retry them. missing: backfill matching events that have no delivery. all: both, and resend delivered ones",
+        )
           .choices(choicesOf(RecoveryMode))
           .default("failed"),
       )
@@ -98,6 +120,7 @@ export function define(command: WeirCommand): void {
     EXPOSE_SCOPES,
     recover,
   );
+  definePull(command);
   handle(
     add("recoveries", "List recoveries with their progress, newest first")
       .argument("[subscription]", SUBSCRIPTION_HELP)
@@ -130,6 +153,9 @@ async function list({ client, options, print }: Context<ListOptions>, subscripti
     parent: subscriptionName(subscription),
     state: valueOf(DeliveryState, options.state),
     event: options.event ?? "",
+    webhookId: options.webhookId ?? "",
+    ...(options.since && { since: options.since }),
+    ...(options.until && { until: options.until }),
   };
   const { items, hasMore } = await readPages(options.limit, async (page) => {
     const { deliveries, nextPageToken } = await client.deliveries.listDeliveries({ ...query, ...page });
@@ -158,11 +184,16 @@ async function recover(
   { client, options, print }: Context<RecoverOptions>,
   subscription: string,
 ): Promise<void> {
-  const { since, until, mode, yes = false } = options;
+  const { since, failedSince, until, mode, yes = false } = options;
+  if (since === undefined && failedSince === undefined)
+    throw new UsageError(
+      "Give the start of the range: --failed-since TIME, or --since TIME for event times.",
+    );
   const response = await client.deliveries.startRecovery(
     {
       subscription: subscriptionName(subscription),
-      since,
+      ...(since && { since }),
+      ...(failedSince && { failedSince }),
       ...(until && { until }),
       mode: valueOf(RecoveryMode, mode),
       dryRun: !yes,

@@ -19,10 +19,12 @@ export function describeDeliveries(deliveries: readonly Delivery[]): string {
     String(each.attemptCount),
     time(each.createTime),
     each.leased ? "" : time(each.nextAttemptTime),
+    excerpt(lastResultOf(each)),
+    excerpt(each.eventType),
     each.event,
   ]);
   return table(
-    ["DELIVERY ", "STATE ", "ATTEMPTS", "CREATED ", "NEXT ATTEMPT ", "EVENT "],
+    ["DELIVERY ", "STATE ", "ATTEMPTS", "CREATED ", "NEXT ATTEMPT ", "LAST RESULT ", "TYPE ", "EVENT "],
     rows,
     "No deliveries.",
   );
@@ -33,6 +35,7 @@ export function describeDelivery(delivery: Delivery): string {
   const summary = fields([
     ["Delivery", delivery.name],
     ["Event", delivery.event],
+    ["Type", delivery.eventType],
     ["State", stateOf(delivery)],
     ["Webhook id", delivery.webhookId],
     ["Created", time(delivery.createTime)],
@@ -49,7 +52,7 @@ export function describeAttempts(attempts: readonly Attempt[]): string {
     nameOf(AttemptOutcome, attempt.outcome) + (attempt.probe ? " (probe)" : ""),
     attempt.httpStatus === 0 ? "" : String(attempt.httpStatus),
     formatDuration(attempt.duration),
-    excerpt(attempt.error || attempt.responsePreview),
+    excerpt(attempt.location ? `Location: ${attempt.location}` : attempt.error || attempt.responsePreview),
   ]);
   return table(["ATTEMPT ", "OUTCOME ", "STATUS", "TOOK", "RESPONSE OR ERROR "], rows, "No attempts yet.");
 }
@@ -71,23 +74,31 @@ export function describeRecoveries(recoveries: readonly Recovery[]): string {
 export function describeRecovery(recovery: Recovery): string {
   const { counts, dryRun } = recovery;
   const count = (value = 0n): string => formatCount(Number(value));
-  const progress: Field[] =
-    recovery.mode === RecoveryMode.FAILED
-      ? [[dryRun ? "To retry" : "Retried", count(counts?.retried)]]
-      : [
-          [dryRun ? "To create" : "Created", count(counts?.created)],
-          ["May repeat", `${count(counts?.mayRepeat)} more, whose delivery records may have expired`],
-        ];
+  const isAll = recovery.mode === RecoveryMode.ALL;
+  const retried =
+    count(counts?.retried) + (isAll ? `, of which ${count(counts?.replayed)} had been delivered` : "");
+  const creates = recovery.mode !== RecoveryMode.FAILED;
+  const progress: Field[] = [
+    [dryRun ? "To retry" : "Retried", recovery.mode !== RecoveryMode.MISSING && retried],
+    [dryRun ? "To create" : "Created", creates && count(counts?.created)],
+    ["May repeat", creates && `${count(counts?.mayRepeat)} more, whose delivery records may have expired`],
+  ];
   return fields([
     ["Recovery", recovery.name],
     ["Subscription", recovery.subscription],
     ["State", !dryRun && nameOf(RecoveryState, recovery.state)],
     ["Mode", nameOf(RecoveryMode, recovery.mode)],
     ["Since", time(recovery.since)],
+    ["Failed since", time(recovery.failedSince)],
     ["Until", time(recovery.until)],
     ...progress,
     ["Error", recovery.error],
   ]);
+}
+
+/** The status of the last attempt, or else its error. */
+function lastResultOf({ lastAttempt }: Delivery): string {
+  return lastAttempt?.httpStatus ? String(lastAttempt.httpStatus) : (lastAttempt?.error ?? "");
 }
 
 function queuedBy({ counts }: Recovery): number {

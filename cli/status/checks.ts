@@ -1,8 +1,8 @@
 import { type Consumer, ConsumerState, type Outbox, RelayState } from "../../sdk/admin.ts";
 import { type Subscription, SubscriptionState } from "../../sdk/deliveries.ts";
-import { nameOf } from "../command/layout.ts";
+import { excerpt, nameOf } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
-import { backlogOf, problemsOf } from "../subscriptions/format.ts";
+import { backlogOf, failedOf, problemsOf } from "../subscriptions/format.ts";
 
 /** The state of one part of Weir. "skipped" means that the token may not read it. */
 export interface Check {
@@ -45,8 +45,12 @@ export function checkConsumers(consumers: readonly Consumer[]): Check[] {
   });
 }
 
-/** Lists the subscriptions that are disabled or failing, and counts the others. */
-export function checkSubscriptions(subscriptions: readonly Subscription[]): Check[] {
+/**
+ * Lists the subscriptions that are disabled or failing, and counts the others.
+ *
+ * @param subscriptions all of them, or at least those that need attention.
+ */
+export function checkSubscriptions(subscriptions: readonly Subscription[], total: number): Check[] {
   const states = subscriptions.map(({ state }) => nameOf(SubscriptionState, state));
   const counts = [...Map.groupBy(states, String)].map(
     ([state, all]) => `${formatCount(all.length)} ${state}`,
@@ -55,11 +59,17 @@ export function checkSubscriptions(subscriptions: readonly Subscription[]): Chec
     if (each.state === SubscriptionState.PAUSED) return [];
     const problems = each.state === SubscriptionState.DISABLED ? ["disabled"] : problemsOf(each);
     if (problems.length === 0) return [];
-    const state = `${problems.join(", ")}, backlog: ${backlogOf(each)}`;
-    return check(each.name, false, `${state}. To see its deliveries, run: weir deliveries list ${each.name}`);
+    const { failed = 0n, lastError = "" } = each.health ?? {};
+    const sentences = [
+      `${problems.join(", ")}, backlog: ${backlogOf(each)}${failed > 0n ? `, failed: ${failedOf(each)}` : ""}`,
+      ...(lastError === "" ? [] : [`Last error: ${excerpt(lastError).replace(/\.$/, "")}`]),
+      `To see its deliveries, run: weir deliveries list ${each.name}`,
+    ];
+    return check(each.name, false, sentences.join(". "));
   });
-  if (failing.length === 0) return [check("subscriptions", true, counts.join(", ") || "none")];
-  const others = subscriptions.length - failing.length;
+  const others = total - failing.length;
+  const summary = total > subscriptions.length ? `${formatCount(total)} without problems` : counts.join(", ");
+  if (failing.length === 0) return [check("subscriptions", true, summary || "none")];
   return others === 0
     ? failing
     : [...failing, check("other subscriptions", true, `${formatCount(others)} without problems`)];

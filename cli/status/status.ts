@@ -1,3 +1,4 @@
+import { type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { createWeirClient, weirErrorOf } from "../../sdk/index.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { connect, type ConnectionOptions } from "../command/connection.ts";
@@ -55,7 +56,7 @@ async function status(options: Options): Promise<number> {
       .then(({ consumers }) => checkConsumers(consumers), failedCheck("consumers")),
     admin.deadLetters.getDeadLetterDepth({}).then(checkDeadLetters, failedCheck("dead letters")),
     admin.outboxes.listOutboxes({}).then(({ outboxes }) => checkOutboxes(outboxes), failedCheck("outboxes")),
-    listSubscriptions(client).then(checkSubscriptions, failedCheck("subscriptions")),
+    readSubscriptions(client).catch(failedCheck("subscriptions")),
   ]);
   const checks = [...checkServer(readiness), ...parts.flat()];
   const ok = checks.every((check) => check.status !== "problem");
@@ -64,6 +65,16 @@ async function status(options: Options): Promise<number> {
     options.json ? jsonLine({ url, ok, checks }) : table(["PART ", "STATUS ", "DETAIL "], rows, ""),
   );
   return ok ? 0 : 1;
+}
+
+async function readSubscriptions(client: WeirDeliveryClient): Promise<Check[]> {
+  const first = await client.subscriptions.listSubscriptions({ pageSize: 200 });
+  const relevant =
+    first.nextPageToken === ""
+      ? first.subscriptions
+      : (await listSubscriptions(client, { failing: true })).items;
+  // A 0.2.0 server has no total, and returns every subscription.
+  return checkSubscriptions(relevant, Math.max(first.totalSize, relevant.length));
 }
 
 async function readReadiness(url: string): Promise<Readiness> {

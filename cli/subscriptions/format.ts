@@ -12,17 +12,21 @@ import { formatDuration } from "../command/duration.ts";
 import { excerpt, type Field, fields, nameOf, table, time } from "../command/layout.ts";
 import { formatCount } from "../output/progress.ts";
 
+/** As for `failing` in ListSubscriptionsRequest. */
+const RECENT_FAILURE_MS = 86_400_000;
+
 /** Formats subscriptions as a table. It shows only a webhook's origin, because the rest of a URL often holds a token. */
 export function describeSubscriptions(subscriptions: readonly Subscription[]): string {
   const rows = subscriptions.map((each) => [
     each.name.slice("subscriptions/".length),
     [nameOf(SubscriptionState, each.state), ...problemsOf(each)].join(", "),
     backlogOf(each),
+    failedOf(each),
     each.destination.case === "webhook" ? new URL(each.destination.value.url).origin : "pull",
     excerpt(each.filter) || "(all events)",
   ]);
   const ifEmpty = "No subscriptions. Create one with: weir subscriptions create ID --webhook URL";
-  return table(["ID ", "STATE ", "BACKLOG", "DESTINATION ", "FILTER "], rows, ifEmpty);
+  return table(["ID ", "STATE ", "BACKLOG", "FAILED", "DESTINATION ", "FILTER "], rows, ifEmpty);
 }
 
 /** Formats a subscription's settings and health, and a new secret if there is one. */
@@ -44,6 +48,11 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
     ],
     ["Backlog", health && backlogOf(subscription)],
     ["Oldest pending", time(health?.oldestPendingTime)],
+    [
+      "Failed",
+      health?.lastFailureTime && `${failedOf(subscription)}, the latest at ${time(health.lastFailureTime)}`,
+    ],
+    ["Last error", health?.lastErrorTime && `${time(health.lastErrorTime)}: ${excerpt(health.lastError)}`],
     ["Last success", time(health?.lastSuccessTime)],
     ["Failing since", time(health?.failingSince)],
     ["Circuit", webhook && nameOf(CircuitState, health.circuit)],
@@ -59,12 +68,14 @@ export function problemsOf(subscription: Subscription): string[] {
   const { health } = subscription;
   if (health === undefined) return [];
   const isOpen = health.circuit === CircuitState.OPEN || health.circuit === CircuitState.HALF_OPEN;
+  const failedAtMs = Number(health.lastFailureTime?.seconds ?? 0) * 1_000;
   return [
     ...(missingCredentialsOf(subscription) ? ["credentials missing"] : []),
     ...(isOpen ? [`circuit ${nameOf(CircuitState, health.circuit)}`] : []),
     ...(!isOpen && health.failingSince ? ["failing"] : []),
     ...(!isOpen && health.holdTime ? ["throttled"] : []),
     ...(health.lane === Lane.SLOW ? ["slow"] : []),
+    ...(Date.now() - failedAtMs < RECENT_FAILURE_MS ? ["recent failures"] : []),
   ];
 }
 
@@ -96,6 +107,11 @@ function missingCredentialsOf({ destination }: Subscription): string {
 /** The number of unfinished deliveries. */
 export function backlogOf({ health }: Subscription): string {
   return formatCount(Number(health?.backlog ?? 0)) + (health?.backlogCapped ? "+" : "");
+}
+
+/** The number of failed deliveries. */
+export function failedOf({ health }: Subscription): string {
+  return formatCount(Number(health?.failed ?? 0)) + (health?.failedCapped ? "+" : "");
 }
 
 function destinationOf({ destination: { case: kind, value } }: Subscription): Field[] {

@@ -1,11 +1,19 @@
 import { type Subscription, type WeirDeliveryClient } from "../../sdk/deliveries.ts";
 import { readPages } from "../command/subcommand.ts";
 
-/** Returns every subscription. Weir limits how many there can be. */
-export async function listSubscriptions(client: WeirDeliveryClient): Promise<readonly Subscription[]> {
-  const { items } = await readPages(Infinity, async (page) => {
-    const { subscriptions, nextPageToken } = await client.subscriptions.listSubscriptions(page);
+type Query = Parameters<WeirDeliveryClient["subscriptions"]["listSubscriptions"]>[0];
+
+/** Returns the subscriptions that match a query: all of them, or up to `limit`. */
+export function listSubscriptions(
+  client: WeirDeliveryClient,
+  query: Pick<Query, "query" | "state" | "failing"> = {},
+  limit: number = Infinity,
+): Promise<{ readonly items: readonly Subscription[]; readonly hasMore: boolean }> {
+  return readPages(limit, async (page) => {
+    const { subscriptions, nextPageToken } = await client.subscriptions.listSubscriptions({
+      ...query,
+      ...page,
+    });
     return [subscriptions, nextPageToken];
   });
-  return items;
 }

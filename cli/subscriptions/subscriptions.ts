@@ -1,9 +1,11 @@
-import { AttemptOutcome } from "../../sdk/deliveries.ts";
-import { duration, repeated } from "../command/arguments.ts";
+import { Option } from "commander";
+
+import { AttemptOutcome, SubscriptionState } from "../../sdk/deliveries.ts";
+import { duration, integer, repeated } from "../command/arguments.ts";
 import { type WeirCommand } from "../command/command.ts";
 import { confirm } from "../command/confirm.ts";
 import { fromMillis } from "../command/duration.ts";
-import { time } from "../command/layout.ts";
+import { choicesOf, time, valueOf } from "../command/layout.ts";
 import { EXIT_CODES } from "../command/subcommand.ts";
 import { UsageError } from "../command/usage-error.ts";
 import { describeAttempts } from "../deliveries/format.ts";
@@ -25,6 +27,13 @@ import {
 import { listSubscriptions } from "./list.ts";
 import { addFixedSettings, addSettings, pathsOf, type Settings, toSubscription } from "./settings.ts";
 
+interface ListOptions {
+  readonly query?: string;
+  readonly state?: string;
+  readonly failing?: true;
+  readonly limit?: number;
+}
+
 const ACTIONS = [
   ["get", "getSubscription", READ_SCOPE, "Show a subscription's settings and health"],
   ["pause", "pauseSubscription", WRITE_SCOPE, "Stop sending, and keep collecting deliveries"],
@@ -32,7 +41,7 @@ const ACTIONS = [
     "resume",
     "resumeSubscription",
     WRITE_SCOPE,
-    "Start sending again, after a pause or after Weir disabled it",
+    "Start sending again, after a pause or after Weir disabled it. It also closes the circuit and makes retries due",
   ],
 ] as const;
 
@@ -54,7 +63,19 @@ export function define(command: WeirCommand): void {
       .description(description)
       .argument("<id>", "the subscription's id: lower-case letters, digits and hyphens");
 
-  handle(command.command("list").description("List all subscriptions (the default)"), READ_SCOPE, list);
+  handle(
+    command
+      .command("list")
+      .description("List subscriptions by id (the default)")
+      .option("--query <text>", "only those with this text in their id, description or URL")
+      .addOption(
+        new Option("--state <state>", "only those in this state").choices(choicesOf(SubscriptionState)),
+      )
+      .option("--failing", "only those that need attention")
+      .option("--limit <n>", "maximum number to show (default: all)", integer(1, 1_000_000)),
+    READ_SCOPE,
+    list,
+  );
   handle(
     addSecretOptions(
       addFixedSettings(
@@ -109,9 +130,19 @@ export function define(command: WeirCommand): void {
   );
 }
 
-async function list({ client, print }: Context): Promise<void> {
-  const subscriptions = await listSubscriptions(client);
-  await print(subscriptions, describeSubscriptions(subscriptions));
+async function list({ client, options, print }: Context<ListOptions>): Promise<void> {
+  const { query = "", state, failing = false, limit } = options;
+  const { items, hasMore } = await listSubscriptions(
+    client,
+    { query, state: valueOf(SubscriptionState, state), failing },
+    limit,
+  );
+  const isFiltered = query !== "" || state !== undefined || failing;
+  await print(
+    items,
+    isFiltered && items.length === 0 ? "No subscription matches.\n" : describeSubscriptions(items),
+  );
+  if (hasMore) process.stderr.write("There are more subscriptions. Raise --limit to see them.\n");
 }
 
 async function create(

@@ -35,7 +35,7 @@ export async function createTemporarySubscription(
   });
   const { name, createTime } = subscription!;
   // Cleaning up after others is a courtesy, and the next listener tries again.
-  const all = await listSubscriptions(client).catch(() => []);
+  const { items: all } = await listSubscriptions(client, { query: DESCRIPTION }).catch(() => ({ items: [] }));
   for (const abandoned of all.filter((each) => isAbandoned(each, createTime!))) {
     if (await remove(client, abandoned.name))
       process.stderr.write(`Deleted ${abandoned.name}, which an earlier weir listen left behind.\n`);

@@ -72,7 +72,7 @@ describe("weir subscriptions", () => {
 
     expect(await json("subscriptions pause shop")).toMatchObject({ state: "SUBSCRIPTION_STATE_PAUSED" });
     expect((await weir("subscriptions")).stdout).toMatch(
-      /^shop +paused +0 +http:\/\/127\.0\.0\.1:\d+ +-tags/m,
+      /^shop +paused +0 +0 +http:\/\/127\.0\.0\.1:\d+ +-tags/m,
     );
     expect(await json("subscriptions resume shop")).toMatchObject({ state: "SUBSCRIPTION_STATE_ACTIVE" });
 
@@ -132,11 +132,58 @@ describe("weir deliveries", () => {
     expect(status.code).toBe(1);
     expect(status.stdout).toMatch(new RegExp(`${subscription.name} +problem +failing`));
     expect(status.stdout).not.toMatch(/problem +\d+ active/);
+    expect(status.stdout).toContain("failed: 1. Last error: The endpoint returned 400. To see");
+    const { webhookId, eventType } = await subscription.delivery("a");
+    expect((await weir(`deliveries list --webhook-id ${webhookId} --since now-1h`)).stdout).toMatch(
+      new RegExp(`${name} .* 400 +${eventType} `),
+    );
+    const id = subscription.source.slice(1);
+    expect((await weir(`subscriptions list --failing --query ${id}`)).stdout).toMatch(
+      / active, failing, recent failures +0 +1 /,
+    );
+    expect((await weir(`subscriptions list --state paused --query ${id}`)).stdout).toBe(
+      "No subscription matches.\n",
+    );
+    expect((await weir(`deliveries recover ${id} --failed-since now-1h`)).stdout).toMatch(/^To retry +1$/m);
+    expect(await weir(`deliveries recover ${id}`)).toMatchObject({ code: 2 });
 
     receiver.respond = () => 200;
     expect(await weir(`deliveries retry ${name}`)).toMatchObject({ code: 0 });
     await subscription.until("a", "DELIVERED");
     expect(await weir(`deliveries cancel ${name}`)).toMatchObject({ code: 1 });
+  });
+
+  test("pulls events with a token for that subscription alone, and acknowledges those that it printed", async () => {
+    const queue = await fixture.pull({}, { ordered: true });
+    const id = queue.source.slice(1);
+    await queue.publish(
+      { id: "a", data: '{"n":12345678901234567890}', datacontenttype: "application/json" },
+      "b",
+      "c",
+    );
+    const token = await fixture.weir.token({ scope: `deliveries.pull:${id}` });
+    const { stdout } = await weir(`deliveries pull ${id} --limit 2 --token ${token}`);
+    expect(stdout).toMatch(/^.*"id":"a".*12345678901234567890.*\n.*"id":"b".*\n$/);
+    expect((await weir(`deliveries pull ${id} --no-ack`)).stdout).toContain('"id":"c"');
+    expect((await queue.deliveries()).map(({ leased, endTime }) => [leased, endTime !== undefined])).toEqual([
+      [false, true],
+      [false, true],
+      [true, false],
+    ]);
+    expect(await weir(`deliveries pull ${id}`)).toMatchObject({
+      code: 0,
+      stdout: "",
+      stderr: expect.stringContaining("--follow") as string,
+    });
+
+    const following = startCommand(["deliveries", "pull", id, "--follow"], { cwd: ROOT, env });
+    await queue.publish({ id: "d", subject: "another key" });
+    await queue.until("d", "DELIVERED");
+    following.kill("SIGINT");
+    expect(await following.ended).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('"id":"d"') as string,
+    });
   });
 
   test("says why a retried delivery waits", async () => {

@@ -1,0 +1,100 @@
+import { Option } from "commander";
+
+import { type Event } from "../../sdk/index.ts";
+import { integer } from "../command/arguments.ts";
+import { type WeirCommand } from "../command/command.ts";
+import { connectionNotices } from "../command/connection-notices.ts";
+import { stopOnSignals } from "../command/stop.ts";
+import { toJsonLine } from "../output/event-json.ts";
+import { openOutput, OutputError } from "../output/output.ts";
+import { type Context, handle, subscriptionName } from "./subcommand.ts";
+
+interface Options {
+  readonly limit: number;
+  readonly follow?: true;
+  readonly ack: boolean;
+}
+
+/** Prints an event. Resolves with false if the reader did not take it. */
+type Print = (event: Event) => Promise<boolean>;
+
+/** Few enough to print within their lease, even for a slow reader. */
+const BATCH = 10;
+const NOT_PRINTED = "weir deliveries pull stopped before it printed the event.";
+
+/** Adds `weir deliveries pull`. */
+export function definePull(parent: WeirCommand): void {
+  const command = parent
+    .command("pull")
+    .description(
+      "Print the due events of a pull subscription, one JSON CloudEvent per line, and acknowledge each once it is written",
+    )
+    .argument("<subscription>", "the subscription's id")
+    .addOption(
+      new Option("--limit <n>", "the most events to take").argParser(integer(1, 1_000_000)).default(10),
+    )
+    .addOption(
+      new Option("--follow", "keep waiting for more events, until Ctrl-C").conflicts(["limit", "ack"]),
+    )
+    .option("--no-ack", "let the leases expire instead, which counts as a failed attempt");
+  handle(command, "the scope deliveries.pull", pull);
+}
+
+async function pull(context: Context<Options>, id: string): Promise<number> {
+  using stop = stopOnSignals();
+  const output = openOutput(stop.signal);
+  const signal = AbortSignal.any([stop.signal, output.closed]);
+  const print: Print = async (event) => {
+    try {
+      return !signal.aborted && (await output.write(toJsonLine(event)));
+    } catch (error) {
+      stop.abort(error as OutputError);
+      return false;
+    }
+  };
+  await (context.options.follow ? follow : takeDue)(context, subscriptionName(id), print, signal);
+  if (stop.signal.reason instanceof OutputError) throw stop.signal.reason;
+  return output.end(0);
+}
+
+function follow(
+  { client, url }: Context,
+  subscription: string,
+  print: Print,
+  signal: AbortSignal,
+): Promise<void> {
+  return client.consume(
+    subscription,
+    async (_, { message }) => {
+      if (!(await print(message))) throw new Error(NOT_PRINTED);
+    },
+    { concurrency: BATCH, signal, ...connectionNotices(url) },
+  );
+}
+
+async function takeDue(
+  { client, options }: Context<Options>,
+  subscription: string,
+  print: Print,
+  signal: AbortSignal,
+): Promise<void> {
+  let taken = 0;
+  while (taken < options.limit && !signal.aborted) {
+    const maxCount = Math.min(options.limit - taken, BATCH);
+    const { deliveries } = await client.deliveries.pullDeliveries({ subscription, maxCount });
+    if (deliveries.length === 0) break;
+    taken += deliveries.length;
+    const [printed, left]: [string[], string[]] = [[], []];
+    for (const { ackId, event } of deliveries) ((await print(event!)) ? printed : left).push(ackId);
+    if (printed.length > 0 && options.ack) {
+      const { expiredAckIds } = await client.deliveries.ackDeliveries({ subscription, ackIds: printed });
+      if (expiredAckIds.length > 0)
+        process.stderr.write(
+          "Some leases expired while printing, so those events will be handed out again.\n",
+        );
+    }
+    if (left.length > 0)
+      await client.deliveries.nackDeliveries({ subscription, ackIds: left, error: NOT_PRINTED, delay: {} });
+  }
+  if (taken === 0) process.stderr.write("No deliveries are due. To wait for some, add --follow.\n");
+}
