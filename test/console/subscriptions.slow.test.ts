@@ -108,9 +108,30 @@ describe("subscriptions", () => {
     const page = await suite.open("subscriptions");
     await expectText(rows(page, "Subscriptions").first(), "Failing");
     await review(page, "subscriptions");
+    await page.getByLabel("Search subscriptions").fill("INDEX");
+    await page.keyboard.press("Enter");
+    await expect
+      .poll(() => rows(page, "Subscriptions").allTextContents())
+      .toEqual([expect.stringContaining("search-index")]);
+    await button(page, "Needs attention").click();
+    await expectText(page, "No subscription matches");
+    await goTo(page, "Overview");
+    await expectText(page, "2 failed. The endpoint returned 503.");
+    await screenshot(page, "overview-failed-deliveries");
     await page.getByRole("link", { name: "billing-sync" }).click();
     await expectText(rows(page, "Deliveries"), HOSTILE_HTML);
+    await page.getByRole("img", { name: "Response time" }).waitFor();
     await review(page, "subscription");
+    const search = page.getByLabel("Find a webhook-id");
+    await search.fill(
+      String(receiver.requests.find(({ eventId }) => eventId === "invoice-4")?.headers["webhook-id"]),
+    );
+    await search.press("Enter");
+    await expect
+      .poll(() => rows(page, "Deliveries").allTextContents())
+      .toEqual([expect.stringMatching(/invoice-4.*com.acme.invoice.paid.*HTTP 422/)]);
+    await search.fill("");
+    await search.press("Enter");
     await button(page, "Retrying").click();
     await expect.poll(() => rows(page, "Deliveries").count()).toBe(1);
     await rows(page, "Deliveries").getByRole("link").click();

@@ -1,17 +1,17 @@
 import { useQuery } from "@connectrpc/connect-query";
 import { Check, CircleCheck, RotateCcw, SearchX } from "lucide-react";
-import { useRef, useState } from "react";
+import { useState } from "react";
 
 import { type DeadLetter, DeadLetterAdminService } from "#gen/weir/admin/v1/dead_letter_pb.ts";
+import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
 import { useSelection } from "../admin/selection.tsx";
 import { Dash, humanize, Text } from "../admin/values.tsx";
 import { formatBytes, formatCount, plural } from "../lib/format.ts";
-import { useKeys } from "../lib/keys.ts";
 import { useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { EmptyState, Notice } from "../ui/feedback.tsx";
-import { Select, TextField } from "../ui/fields.tsx";
+import { Select } from "../ui/fields.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
@@ -64,7 +64,12 @@ export function DeadLetterList() {
   return (
     <>
       <div className="admin-toolbar">
-        <FilterForm key={filter} filter={filter} />
+        <ListSearch
+          mono
+          param="filter"
+          label="Filter"
+          placeholder="Filter, such as time >= now-1h AND partition = 3"
+        />
         <Select
           hideLabel
           label="Reason"
@@ -142,33 +147,5 @@ export function DeadLetterList() {
         />
       )}
     </>
-  );
-}
-
-function FilterForm({ filter }: { readonly filter: string }) {
-  const [draft, setDraft] = useState(filter);
-  const input = useRef<HTMLInputElement>(null);
-  useKeys({ "/": () => input.current?.focus() });
-  const apply = (): void => {
-    if (draft.trim() !== filter) setListParams({ filter: draft.trim() });
-  };
-  return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault();
-        apply();
-      }}
-    >
-      <TextField
-        hideLabel
-        mono
-        ref={input}
-        label="Filter"
-        placeholder="Filter, such as time >= now-1h AND partition = 3"
-        value={draft}
-        onChange={setDraft}
-        onBlur={apply}
-      />
-    </form>
   );
 }

@@ -14,7 +14,7 @@ import { formatOldestAge, isBehind, statusOf as consumerStatus } from "../consum
 import { formatCount, plural } from "../lib/format.ts";
 import { href } from "../lib/url-state.ts";
 import { countsOf, relayProblemOf } from "../outboxes/status.tsx";
-import { formatBacklog, statusOf as subscriptionStatus } from "../subscriptions/status.tsx";
+import { formatBacklog, formatFailed, statusOf as subscriptionStatus } from "../subscriptions/status.tsx";
 import { type Tone } from "../ui/feedback.tsx";
 
 /** Something that an operator should look at. */
@@ -47,14 +47,20 @@ export function useHealth(): readonly Figure[] {
   const depth = useQuery(DeadLetterAdminService.method.getDeadLetterDepth, {}, options(noAdmin));
   const subscriptions = useQuery(
     SubscriptionService.method.listSubscriptions,
-    { pageSize: 200 },
+    { failing: true, pageSize: 50 },
     options(noSubscriptions),
   );
   const outboxes = useQuery(OutboxAdminService.method.listOutboxes, {}, options(noAdmin));
   return [
     figureOf("Consumer lag", "/consumers", noAdmin, consumers, readConsumers),
     figureOf("Dead letters", "/dead-letters", noAdmin, depth, readDepth),
-    figureOf("Failing subscriptions", "/subscriptions", noSubscriptions, subscriptions, readSubscriptions),
+    figureOf(
+      "Failing subscriptions",
+      "/subscriptions?show=failing",
+      noSubscriptions,
+      subscriptions,
+      readSubscriptions,
+    ),
     figureOf("Outbox backlog", "/outboxes", noAdmin, outboxes, readOutboxes),
   ];
 }
@@ -116,19 +122,21 @@ function readDepth({ unresolved = 0n }: GetDeadLetterDepthResponse): Reading {
   return { value: formatCount(unresolved), note: "Unresolved", problems: unresolved > 0n ? [problem] : [] };
 }
 
-function readSubscriptions({ subscriptions, nextPageToken }: ListSubscriptionsResponse): Reading {
-  const problems = subscriptions
-    .filter((subscription) => subscriptionStatus(subscription).tone === "danger")
-    .map((subscription): Problem => ({
-      tone: "danger",
-      title: `Subscription ${idOf(subscription.name)}: ${subscriptionStatus(subscription).label.toLowerCase()}`,
-      detail: subscription.disabledReason || `Backlog of ${formatBacklog(subscription)}.`,
-      href: href("/subscriptions", { name: subscription.name }),
-    }));
-  const note = `Of ${nextPageToken === "" ? "" : "the first "}${plural(subscriptions.length, "subscription")}`;
+function readSubscriptions({ subscriptions, totalSize }: ListSubscriptionsResponse): Reading {
+  const problems = subscriptions.map((subscription): Problem => {
+    const { name, disabledReason, health } = subscription;
+    const { label, tone } = subscriptionStatus(subscription);
+    const counts = `Backlog of ${formatBacklog(subscription)}${health?.failed ? `, ${formatFailed(subscription)} failed` : ""}.`;
+    return {
+      tone: tone === "danger" ? tone : "warning",
+      title: `Subscription ${idOf(name)}: ${label.toLowerCase()}`,
+      detail: disabledReason || `${counts} ${health?.lastError ?? ""}`.trim(),
+      href: href("/subscriptions", { name }),
+    };
+  });
   return {
-    value: formatCount(problems.length),
-    note: subscriptions.length === 0 ? "No subscriptions" : note,
+    value: formatCount(totalSize),
+    note: "Failing or disabled",
     problems,
   };
 }

@@ -18,7 +18,7 @@ const OUTCOMES: Partial<Record<AttemptOutcome, string>> = {
 
 /** One attempt with the endpoint's response. */
 export function AttemptView({ attempt }: { readonly attempt: Attempt }) {
-  const { outcome, httpStatus, time, duration, responsePreview, error, probe } = attempt;
+  const { outcome, httpStatus, time, duration, responsePreview, location, error, probe } = attempt;
   const failure = outcome === AttemptOutcome.THROTTLED ? "warning" : "danger";
   return (
     <div className={`attempt-card tone-${outcome === AttemptOutcome.SUCCEEDED ? "success" : failure}`}>
@@ -33,6 +33,7 @@ export function AttemptView({ attempt }: { readonly attempt: Attempt }) {
         </span>
       </div>
       {error !== "" && <CodeBlock label="Error" text={error} />}
+      {location !== "" && <CodeBlock label="Redirect target, which Weir does not follow" text={location} />}
       {responsePreview !== "" && <CodeBlock label="Response body" text={responsePreview} />}
     </div>
   );

@@ -3,8 +3,9 @@ import { Send } from "lucide-react";
 
 import { type Delivery, DeliveryService, DeliveryState } from "#gen/weir/v1/delivery_pb.ts";
 import { LIVE } from "../admin/clients.ts";
+import { ListSearch } from "../admin/list-search.tsx";
 import { Pager, setListParams, useHrefWith, usePageToken } from "../admin/navigation.tsx";
-import { Count, EventName, humanize, labelOf } from "../admin/values.tsx";
+import { Count, EventName, humanize, labelOf, Text } from "../admin/values.tsx";
 import { useUrlState } from "../lib/url-state.ts";
 import { Badge, EmptyState, type Tone } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
@@ -32,7 +33,9 @@ const COLUMNS: readonly Column<Delivery>[] = [
   { header: "Created", width: 184, cell: ({ createTime }) => <Time value={createTime} /> },
   { header: "State", width: 110, cell: (delivery) => <DeliveryBadge delivery={delivery} /> },
   { header: "Event", cell: ({ event }) => <EventName name={event} /> },
-  { header: "Detail", width: 220, cell: (delivery) => <Detail delivery={delivery} /> },
+  { header: "Type", cell: ({ eventType }) => <Text className="mono muted">{eventType}</Text> },
+  { header: "Last result", width: 150, cell: (delivery) => <Text>{lastResultOf(delivery)}</Text> },
+  { header: "Detail", width: 190, cell: (delivery) => <Detail delivery={delivery} /> },
   {
     header: "Attempts",
     width: 90,
@@ -46,27 +49,32 @@ export function DeliveryBadge({ delivery: { state } }: { readonly delivery: Deli
   return <Badge tone={TONES[state] ?? "neutral"}>{labelOf(DeliveryState, state)}</Badge>;
 }
 
-/** Chooses the state of the listed deliveries. */
-export function StateFilter() {
+/** Chooses which deliveries are listed. */
+export function DeliveryFilters() {
   const [value] = useUrlState("state");
   return (
-    <Segmented
-      label="Delivery state"
-      options={STATES}
-      value={value}
-      onChange={(state) => setListParams({ state })}
-    />
+    <>
+      <ListSearch mono param="webhook-id" label="Find a webhook-id" placeholder="Find a webhook-id" />
+      <Segmented
+        label="Delivery state"
+        options={STATES}
+        value={value}
+        onChange={(state) => setListParams({ state })}
+      />
+    </>
   );
 }
 
 /** The deliveries of a subscription, newest first. */
 export function Deliveries({ parent }: { readonly parent: string }) {
   const [chosen] = useUrlState("state");
+  const [webhookId] = useUrlState("webhook-id");
   const state = STATES.find(({ value }) => value === chosen)?.state ?? DeliveryState.UNSPECIFIED;
   const query = useQuery(
     DeliveryService.method.listDeliveries,
-    { parent, state, pageToken: usePageToken() },
-    LIVE,
+    { parent, state, webhookId, pageToken: usePageToken() },
+    // This search reads many deliveries, so it is not repeated.
+    webhookId === "" ? LIVE : { retry: false },
   );
   const hrefWith = useHrefWith();
   return (
@@ -80,7 +88,9 @@ export function Deliveries({ parent }: { readonly parent: string }) {
             rowKey={({ name }) => name}
             rowHref={({ name }) => hrefWith({ name })}
             empty={
-              state === DeliveryState.UNSPECIFIED ? (
+              webhookId !== "" ? (
+                <EmptyState icon={Send} title={`No ${chosen} delivery has this webhook-id`} />
+              ) : state === DeliveryState.UNSPECIFIED ? (
                 <EmptyState icon={Send} title="No deliveries yet">
                   Each matching event that is stored from now on gets one. Use Recover to backfill older
                   events.
@@ -95,6 +105,10 @@ export function Deliveries({ parent }: { readonly parent: string }) {
       )}
     </Panel>
   );
+}
+
+function lastResultOf({ lastAttempt }: Delivery): string {
+  return lastAttempt?.httpStatus ? `HTTP ${lastAttempt.httpStatus}` : (lastAttempt?.error ?? "");
 }
 
 function Detail({

@@ -58,6 +58,7 @@ export function DeliveryDetail({ name }: { readonly name: string }) {
                     time={current.eventTime && toJson(TimestampSchema, current.eventTime)}
                   />,
                 ],
+                ["Event type", current.eventType && <code>{current.eventType}</code>],
                 ["Ended because", current.failureReason && humanize(current.failureReason)],
                 ["Attempts used", current.attemptCount],
                 [

@@ -11,17 +11,18 @@ import {
 import { LIVE } from "../admin/clients.ts";
 import { DetailPage, setListParams } from "../admin/navigation.tsx";
 import { idOf, labelOf } from "../admin/values.tsx";
-import { useUrlState } from "../lib/url-state.ts";
+import { href, useUrlState } from "../lib/url-state.ts";
 import { Stat } from "../ui/details.tsx";
 import { Notice } from "../ui/feedback.tsx";
 import { Segmented } from "../ui/fields.tsx";
 import { Loaded } from "../ui/panel.tsx";
 import { Time } from "../ui/time.tsx";
 import { SubscriptionActions } from "./actions.tsx";
-import { Deliveries, StateFilter } from "./deliveries.tsx";
+import { AttemptCharts } from "./charts.tsx";
+import { Deliveries, DeliveryFilters } from "./deliveries.tsx";
 import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
-import { destinationOf, formatBacklog, missingCredentialsOf, StatusBadge } from "./status.tsx";
+import { destinationOf, formatBacklog, formatFailed, hasRecentFailures, missingCredentialsOf, StatusBadge } from "./status.tsx";
 
 const TABS = [
   { value: "", label: "Deliveries" },
@@ -53,6 +54,7 @@ export function SubscriptionDetail({ name }: { readonly name: string }) {
             <>
               <Condition subscription={subscription} />
               <Health subscription={subscription} />
+              <AttemptCharts name={name} isPull={subscription.destination.case === "pull"} />
             </>
           )
         }
@@ -74,7 +76,7 @@ function Tabs({ name, current }: { readonly name: string; readonly current: Subs
           value={tab}
           onChange={(value) => setListParams({ tab: value })}
         />
-        {tab === "" && <StateFilter />}
+        {tab === "" && <DeliveryFilters />}
       </div>
       {tab === "" && <Deliveries parent={name} />}
       {tab === "recoveries" && <Recoveries parent={name} />}
@@ -110,7 +112,15 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
         This subscription is paused. Deliveries are still collected, and are sent when you resume it.
       </Notice>
     );
-  if (health?.failingSince === undefined && health?.holdTime === undefined) return null;
+  if (health?.failingSince === undefined && health?.holdTime === undefined) {
+    if (!hasRecentFailures(health)) return null;
+    return (
+      <Notice tone="danger">
+        <strong>Some deliveries have failed.</strong> Use Recover to send them again.{" "}
+        {health?.lastError && `Last error: ${health.lastError}`}
+      </Notice>
+    );
+  }
   return (
     <Notice tone={health.failingSince ? "danger" : "warning"}>
       {health.failingSince && (
@@ -118,6 +128,7 @@ function Condition({ subscription }: { readonly subscription: Subscription }) {
           Every attempt has failed since <Time value={health.failingSince} />.{" "}
         </strong>
       )}
+      {health.failingSince && health.lastError && `Last error: ${health.lastError.replace(/\.?$/, ".")} `}
       {health.holdTime ? (
         <>
           Nothing is sent before <Time value={health.holdTime} />.
@@ -145,6 +156,21 @@ function Health({ subscription }: { readonly subscription: Subscription }) {
             </>
           ) : (
             "No unfinished deliveries"
+          )
+        }
+      />
+      <Stat
+        label="Failed"
+        value={formatFailed(subscription)}
+        tone={hasRecentFailures(health) ? "danger" : undefined}
+        href={href("/subscriptions", { name: subscription.name, state: "failed" })}
+        note={
+          health.lastFailureTime ? (
+            <>
+              Latest <Time value={health.lastFailureTime} relative />
+            </>
+          ) : (
+            "No failed deliveries"
           )
         }
       />

@@ -2,20 +2,22 @@ import { useQuery } from "@connectrpc/connect-query";
 import { Plus, Webhook } from "lucide-react";
 import { lazy } from "react";
 
-import { type Subscription, SubscriptionService } from "#gen/weir/v1/subscription_pb.ts";
-import { Pager, usePageToken } from "../admin/navigation.tsx";
+import { type Subscription, SubscriptionService, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
+import { ListSearch } from "../admin/list-search.tsx";
+import { Pager, setListParams, usePageToken } from "../admin/navigation.tsx";
 import { idOf, Text } from "../admin/values.tsx";
 import { useMissingScope } from "../auth/session.ts";
-import { href, setParams, useParams } from "../lib/url-state.ts";
+import { href, setParams, useParams, useUrlState } from "../lib/url-state.ts";
 import { Button } from "../ui/button.tsx";
 import { EmptyState } from "../ui/feedback.tsx";
+import { Segmented } from "../ui/fields.tsx";
 import { Page } from "../ui/page.tsx";
 import { Panel } from "../ui/panel.tsx";
 import { type Column, Table } from "../ui/table.tsx";
 import { Time } from "../ui/time.tsx";
 import { DeliveryDetail } from "./delivery.tsx";
 import { SubscriptionDetail } from "./detail.tsx";
-import { destinationOf, formatBacklog, StatusBadge } from "./status.tsx";
+import { destinationOf, formatBacklog, formatFailed, StatusBadge } from "./status.tsx";
 
 // Only the form needs the filter parser.
 const SubscriptionForm = lazy(() => import("./form/form.tsx"));
@@ -41,6 +43,7 @@ const COLUMNS: readonly Column<Subscription>[] = [
     ),
   },
   { header: "Backlog", width: 90, align: "right", cell: formatBacklog },
+  { header: "Failed", width: 80, align: "right", cell: formatFailed },
   {
     header: "Last success",
     width: 124,
@@ -48,6 +51,14 @@ const COLUMNS: readonly Column<Subscription>[] = [
     cell: ({ health }) => <Time value={health?.lastSuccessTime} relative />,
   },
 ];
+
+const VIEWS = [
+  { value: "", label: "All", request: {} },
+  { value: "failing", label: "Needs attention", request: { failing: true } },
+  { value: "active", label: "Active", request: { state: SubscriptionState.ACTIVE } },
+  { value: "paused", label: "Paused", request: { state: SubscriptionState.PAUSED } },
+  { value: "disabled", label: "Disabled", request: { state: SubscriptionState.DISABLED } },
+] as const;
 
 /** The subscriptions, or the subscription, delivery or form that the URL names. */
 export default function SubscriptionsPage() {
@@ -64,9 +75,11 @@ export default function SubscriptionsPage() {
 }
 
 function SubscriptionList() {
+  const [[text], [chosen]] = [useUrlState("query"), useUrlState("show")];
+  const view = VIEWS.find(({ value }) => value === chosen) ?? VIEWS[0];
   const query = useQuery(
     SubscriptionService.method.listSubscriptions,
-    { pageToken: usePageToken() },
+    { ...view.request, query: text, pageToken: usePageToken() },
     { refetchInterval: 5000 },
   );
   return (
@@ -85,6 +98,19 @@ function SubscriptionList() {
         </Button>
       }
     >
+      <div className="admin-toolbar">
+        <ListSearch
+          param="query"
+          label="Search subscriptions"
+          placeholder="Search by ID, description or URL"
+        />
+        <Segmented
+          label="Show"
+          options={VIEWS}
+          value={view.value}
+          onChange={(show) => setListParams({ show })}
+        />
+      </div>
       <Panel flush query={query}>
         {({ subscriptions, nextPageToken }) => (
           <>
@@ -95,10 +121,14 @@ function SubscriptionList() {
               rowKey={({ name }) => name}
               rowHref={({ name }) => href("/subscriptions", { name })}
               empty={
-                <EmptyState icon={Webhook} title="No subscriptions yet">
-                  A subscription gets one delivery for each matching event, with signatures, retries and a
-                  record of every attempt.
-                </EmptyState>
+                text !== "" || view.value !== "" ? (
+                  <EmptyState icon={Webhook} title="No subscription matches" />
+                ) : (
+                  <EmptyState icon={Webhook} title="No subscriptions yet">
+                    A subscription gets one delivery for each matching event, with signatures, retries and a
+                    record of every attempt.
+                  </EmptyState>
+                )
               }
             />
             <Pager next={nextPageToken} />

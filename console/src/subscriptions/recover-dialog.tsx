@@ -17,11 +17,16 @@ const MODES = [
     label: "Missing deliveries",
     hint: "Backfill stored events that match the filter and have no delivery.",
   },
+  {
+    value: "ALL",
+    label: "All deliveries",
+    hint: "Send every matching event, even those that were delivered.",
+  },
 ] as const;
 
 /** Asks what to recover, shows the server's count, and starts the recovery. */
 export function RecoverDialog({ name, onClose }: { readonly name: string; readonly onClose: () => void }) {
-  const [mode, setMode] = useState<"FAILED" | "MISSING">("FAILED");
+  const [mode, setMode] = useState<(typeof MODES)[number]["value"]>("FAILED");
   const [sinceText, setSince] = useState(() => toTimeInput(Date.now() - 86_400_000));
   const [untilText, setUntil] = useState("");
   const [isReviewing, setReviewing] = useState(false);
@@ -38,13 +43,18 @@ export function RecoverDialog({ name, onClose }: { readonly name: string; readon
       >
         <Choices label="What to recover" options={MODES} value={mode} onChange={setMode} />
         <div className="field-row">
-          <TimeField label="Events from" value={sinceText} onChange={setSince} />
+          <TimeField
+            label={mode === "FAILED" ? "Failed since" : "Events from"}
+            value={sinceText}
+            onChange={setSince}
+          />
           <TimeField label="Until" hint="Leave empty for no limit." value={untilText} onChange={setUntil} />
         </div>
       </OptionsDialog>
     );
   }
-  const request = { subscription: name, mode: RecoveryMode[mode], since, ...(until && { until }) };
+  const start = mode === "FAILED" ? { failedSince: since } : { since };
+  const request = { subscription: name, mode: RecoveryMode[mode], ...start, ...(until && { until }) };
   const isEmpty = (plan: { recovery?: Recovery | undefined; truncated: boolean }): boolean =>
     !plan.truncated && queuedBy(plan.recovery) === 0n;
   return (
@@ -68,6 +78,12 @@ export function RecoverDialog({ name, onClose }: { readonly name: string; readon
           {isEmpty(plan) && <Notice>There is nothing to recover in this range.</Notice>}
           {plan.truncated && (
             <Notice tone="warning">Counting reached its time limit. The real number is higher.</Notice>
+          )}
+          {Boolean(plan.recovery?.counts?.replayed) && (
+            <Notice tone="warning">
+              The receiver gets {plural(plan.recovery?.counts?.replayed ?? 0, "delivered event")} again. The
+              webhook-id stays the same.
+            </Notice>
           )}
           {Boolean(plan.recovery?.counts?.mayRepeat) && (
             <Notice tone="warning">

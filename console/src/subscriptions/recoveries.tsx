@@ -28,7 +28,7 @@ const COLUMNS: readonly Column<Recovery>[] = [
     cell: ({ state }) => <Badge tone={TONES[state] ?? "neutral"}>{labelOf(RecoveryState, state)}</Badge>,
   },
   { header: "Recovers", width: 140, cell: modeOf },
-  { header: "Event times", cell: (recovery) => <Range recovery={recovery} /> },
+  { header: "Range", cell: (recovery) => <Range recovery={recovery} /> },
   { header: "Started by", width: 120, cell: ({ startedBy }) => <Text>{startedBy}</Text> },
   { header: "Queued", width: 90, align: "right", cell: (recovery) => <Count value={queuedBy(recovery)} /> },
 ];
@@ -45,7 +45,7 @@ export function RecoverySummary({ recovery }: { readonly recovery: Recovery }) {
     <Details
       items={[
         ["Recovers", modeOf(recovery)],
-        ["Event times", <Range recovery={recovery} />],
+        ["Range", <Range recovery={recovery} />],
         [
           recovery.dryRun ? "Deliveries to queue" : "Queued so far",
           <strong>{formatCount(queuedBy(recovery))}</strong>,
@@ -85,7 +85,8 @@ export function Recoveries({ parent }: { readonly parent: string }) {
               rowKey={({ name }) => name}
               empty={
                 <EmptyState icon={History} title="No recoveries yet">
-                  A recovery retries the failed deliveries of a time range, or backfills missing ones.
+                  A recovery retries the failed deliveries of a time range, backfills missing ones, or sends
+                  everything again.
                 </EmptyState>
               }
             />
@@ -114,10 +115,10 @@ function modeOf({ mode }: Recovery): string {
   return `${labelOf(RecoveryMode, mode)} deliveries`;
 }
 
-function Range({ recovery: { since, until } }: { readonly recovery: Recovery }) {
+function Range({ recovery: { since, failedSince, until } }: { readonly recovery: Recovery }) {
   return (
     <>
-      From <Time value={since} />{" "}
+      {failedSince ? "Failures" : "Events"} from <Time value={failedSince ?? since} />{" "}
       {until && (
         <>
           to <Time value={until} />

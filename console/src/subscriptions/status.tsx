@@ -1,8 +1,8 @@
 import { CircuitState, Lane, type Subscription, SubscriptionState } from "#gen/weir/v1/subscription_pb.ts";
-import { formatCount } from "../lib/format.ts";
+import { formatCount, toMs } from "../lib/format.ts";
 import { Badge, type Tone } from "../ui/feedback.tsx";
 
-/** A subscription's most pressing condition. The tone is "danger" if its endpoint is failing. */
+/** A subscription's most pressing condition. The tone is "danger" if its endpoint is failing, or deliveries have failed. */
 export function statusOf(subscription: Subscription): { label: string; tone: Tone } {
   const { state, health } = subscription;
   if (state === SubscriptionState.DISABLED) return { label: "Disabled", tone: "danger" };
@@ -11,8 +11,14 @@ export function statusOf(subscription: Subscription): { label: string; tone: Ton
   if (health?.circuit === CircuitState.OPEN) return { label: "Circuit open", tone: "danger" };
   if (health?.circuit === CircuitState.HALF_OPEN) return { label: "Recovering", tone: "warning" };
   if (health?.failingSince !== undefined) return { label: "Failing", tone: "danger" };
+  if (hasRecentFailures(health)) return { label: "Some failed", tone: "danger" };
   if (health?.lane === Lane.SLOW) return { label: "Slow", tone: "warning" };
   return { label: "Active", tone: "success" };
+}
+
+/** Whether a delivery failed in the last day and was not retried, as for `failing` in ListSubscriptionsRequest. */
+export function hasRecentFailures(health: Subscription["health"]): boolean {
+  return health?.lastFailureTime !== undefined && Date.now() - toMs(health.lastFailureTime) < 86_400_000;
 }
 
 /** A subscription's status. */
@@ -24,6 +30,11 @@ export function StatusBadge({ subscription }: { readonly subscription: Subscript
 /** The number of unfinished deliveries, with a plus sign if counting stopped at a limit. */
 export function formatBacklog({ health }: Subscription): string {
   return `${formatCount(health?.backlog ?? 0)}${health?.backlogCapped ? "+" : ""}`;
+}
+
+/** The number of failed deliveries, likewise. */
+export function formatFailed({ health }: Subscription): string {
+  return `${formatCount(health?.failed ?? 0)}${health?.failedCapped ? "+" : ""}`;
 }
 
 /** The credentials that a change of origin erased, or "" if there are none. */

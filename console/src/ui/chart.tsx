@@ -3,7 +3,7 @@ import "uplot/dist/uPlot.min.css";
 import { useEffect, useEffectEvent, useRef, useState } from "react";
 import uPlot from "uplot";
 
-import { formatCompact, formatCount, formatTime } from "../lib/format.ts";
+import { formatCompact, formatCount, formatDuration, formatTime } from "../lib/format.ts";
 import { isDark, zone } from "../lib/preferences.ts";
 import { useStore } from "../lib/store.ts";
 
@@ -23,6 +23,8 @@ export interface ChartData {
   readonly intervalMs: number;
   /** From the bottom of the stack to the top. */
   readonly series: readonly Series[];
+  /** The values are milliseconds, and each layer includes those below it, so they are not added up. */
+  readonly isDuration?: boolean;
 }
 
 interface ChartProps {
@@ -99,7 +101,7 @@ export function Chart({ label, data, height = 160, onZoom }: ChartProps) {
             <div key={series.label} className="row">
               <Swatch color={series.color} />
               <span className="grow">{series.label}</span>
-              {formatCount(series.values[hover.index] ?? 0)}
+              {(data.isDuration ? formatDuration : formatCount)(series.values[hover.index] ?? 0)}
             </div>
           ))}
         </div>
@@ -127,10 +129,10 @@ function Swatch({ color }: { readonly color: string }) {
 }
 
 /** Returns running totals, tallest first, so that each layer is painted over the one above it. */
-function stack({ times, intervalMs, series }: ChartData): uPlot.AlignedData {
+function stack({ times, intervalMs, series, isDuration }: ChartData): uPlot.AlignedData {
   let totals = times.map(() => 0);
   const layers = series.map(
-    ({ values }) => (totals = totals.map((sum, index) => sum + (values[index] ?? 0))),
+    ({ values }) => (totals = totals.map((sum, index) => (isDuration ? 0 : sum) + (values[index] ?? 0))),
   );
   return [times.map((time) => time + intervalMs / 2), ...layers.toReversed()];
 }
@@ -180,11 +182,11 @@ function plotOptions(
       },
       {
         ...axis,
-        size: 40,
+        size: data().isDuration ? 56 : 40,
         space: 26,
         incrs: Array.from({ length: 13 }, (_, power) => [1, 2, 5].map((step) => step * 10 ** power)).flat(),
         grid: { stroke: resolve("--border-subtle"), width: 1 },
-        values: (_, ticks) => ticks.map(formatCompact),
+        values: (_, ticks) => ticks.map(data().isDuration ? formatDuration : formatCompact),
       },
     ],
     series: [
