@@ -232,7 +232,17 @@ tests:
       - { series: 'weir_subscriptions{state="disabled"}', values: "0x19 2x20" }
       - { series: 'weir_deliveries_oldest_age{state="paused"}', values: "90000x40" }
       - { series: 'weir_deliveries_oldest_age{state="active"}', values: "60x19 25200x20" }
+      - { series: 'weir_deliveries_failed{state="paused"}', values: "5x40" }
+      - { series: 'weir_deliveries_failed{state="active"}', values: "0x19 10x20" }
     alert_rule_test:
+      - { alertname: WeirDeliveriesFailed, eval_time: 19m, exp_alerts: [] }
+      - alertname: WeirDeliveriesFailed
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: "Deliveries that failed in the last 24 hours and were not retried: 10."
+              runbook_url: docs/operations.md#a-subscription-is-failing
       - { alertname: WeirSubscriptionFailing, eval_time: 19m, exp_alerts: [] }
       - { alertname: WeirSubscriptionDisabled, eval_time: 19m, exp_alerts: [] }
       - { alertname: WeirDeliveriesDelayed, eval_time: 19m, exp_alerts: [] }

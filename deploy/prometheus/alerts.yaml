@@ -161,6 +161,14 @@ groups:
           summary: "Disabled subscriptions: {{ $value }}."
           runbook_url: docs/operations.md#a-subscription-is-failing
 
+      - alert: WeirDeliveriesFailed
+        expr: max(weir_deliveries_failed{state="active"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Deliveries that failed in the last 24 hours and were not retried: {{ $value }}."
+          runbook_url: docs/operations.md#a-subscription-is-failing
+
       - alert: WeirDeliveriesDelayed
         expr: max(weir_deliveries_oldest_age{state="active"}) > 6 * 3600
         for: 15m
