@@ -122,6 +122,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       isEndless: true,
       prints: /com\.acme\.order\.heard/,
     },
+  ],
+  "docs/deliveries.md": [
+    { has: "--failing", prints: /No deliveries|DELIVERY/ },
     { has: "deliveries recover", prints: /--yes/ },
   ],
   "docs/outbox.md": [
