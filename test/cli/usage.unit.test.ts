@@ -64,7 +64,7 @@ test.each([
     "--max-in-flight does not apply to a pull",
   ],
   [["subscriptions", "update", "a"], "at least one setting"],
-  [["deliveries", "recover", "a"], "'--since <time>' not specified"],
+  [["deliveries", "recover", "a"], "--failed-since TIME, or --since TIME"],
   [["listen", "--forward-to", "3000"], "must be an http or https URL"],
   [["listen", "--forward-to", "localhost:3000", "--secret", "short"], "--secret must be whsec_"],
   [["send"], "missing required argument 'file'"],

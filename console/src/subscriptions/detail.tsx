@@ -22,7 +22,14 @@ import { AttemptCharts } from "./charts.tsx";
 import { Deliveries, DeliveryFilters } from "./deliveries.tsx";
 import { Recoveries } from "./recoveries.tsx";
 import { Settings } from "./settings.tsx";
-import { destinationOf, formatBacklog, formatFailed, hasRecentFailures, missingCredentialsOf, StatusBadge } from "./status.tsx";
+import {
+  destinationOf,
+  formatBacklog,
+  formatFailed,
+  hasRecentFailures,
+  missingCredentialsOf,
+  StatusBadge,
+} from "./status.tsx";
 
 const TABS = [
   { value: "", label: "Deliveries" },

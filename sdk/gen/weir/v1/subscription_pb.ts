@@ -1483,7 +1483,7 @@ export const SubscriptionService: GenService<{
   },
   /**
    * Counts a subscription's attempts over time, with their durations. The counts are kept for 31 days. They follow
-   * the attempts by about a second, or while Kafka is unavailable, until the delivery topics can be written again.
+   * the attempts by a few seconds, or while Kafka is unavailable, until the delivery topics can be written again.
    *
    * @generated from rpc weir.v1.SubscriptionService.GetSubscriptionStats
    */
