@@ -25,3 +25,5 @@ if (bench === undefined) {
   process.stderr.write(`Usage: npm run bench -- NAME. Choose from ${Object.keys(BENCHES).join(", ")}.\n`);
   process.exitCode = 2;
 } else await (await bench()).run(args);
+// Exit explicitly, in case a library left a timer or socket open.
+process.exit();
