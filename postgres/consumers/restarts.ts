@@ -120,10 +120,23 @@ export async function claimRestart(
   return row && toRestart(row);
 }
 
-/** Extends a lease, or lets it expire at once if `leaseMs` is 0. Returns false if the restart has ended or another server holds it. */
-export async function renewRestart(db: Database, held: HeldRestart, leaseMs: number): Promise<boolean> {
-  const renewed = await leases.renew(db.pool, [held], leaseMs).returning({ id: restarts.id });
-  return renewed.length > 0;
+/**
+ * Extends a lease, or lets it expire at once if `leaseMs` is 0. Returns false if the restart has ended or another server
+ * holds it. While a transaction has the restart locked, nobody can claim it, and its lease is left as it is.
+ */
+export async function renewRestart(
+  db: Pick<Database, "probes">,
+  held: HeldRestart,
+  leaseMs: number,
+): Promise<boolean> {
+  const select = () => orm(db.probes).select({ id: restarts.id }).from(restarts).where(leases.held(held));
+  // Waiting for the lock would keep health checks off the probe connection.
+  const unlocked = select().for("no key update", { skipLocked: true });
+  await orm(db.probes)
+    .update(restarts)
+    .set({ leaseUntil: fromNow(leaseMs) })
+    .where(sql`${restarts.id} = any(array${unlocked})`);
+  return (await select()).length > 0;
 }
 
 /**

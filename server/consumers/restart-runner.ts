@@ -25,7 +25,7 @@ export interface RestartRunnerOptions {
   /** The unique id of this server process. */
   readonly owner: string;
   readonly log: Logger;
-  /** The lease on a restart, in milliseconds; 5 s by default. */
+  /** The lease on a restart, and the time between two looks for an expired one, in milliseconds; 5 s by default. */
   readonly leaseMs?: number;
   /** Time limits in milliseconds for workers to finish and for all members to leave; 30 s and 60 s by default. */
   readonly drainMs?: readonly [workers: number, all: number];
@@ -44,8 +44,6 @@ export interface RestartRunner extends Service {
 const LEASE_MS = 5_000;
 const DRAIN_MS = [30_000, 60_000] as const;
 const MOVE_MS = 30_000;
-/** How often to poll for a restart with an expired lease. */
-const CLAIM_POLL_MS = 1_000;
 /** How often to check whether members have left or joined. Polling slows down if none joins for a minute. */
 const POLL_MS = 200;
 const SLOW_POLL_MS = 2_000;
@@ -190,19 +188,20 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
     const lost = new AbortController();
     const signal = AbortSignal.any([stopping.signal, lost.signal]);
     // A failed renewal is harmless, because every write checks the lease.
-    const timer = setInterval(() => {
+    const renew = (): Promise<void> =>
       renewRestart(database, restart, leaseMs).then(
-        (isOurs) => !isOurs && lost.abort(),
+        (isOurs) => void (isOurs || lost.abort()),
         () => {},
       );
-    }, leaseMs / 4);
+    const timer = setInterval(() => void renew(), leaseMs / 4);
     try {
-      for (
-        let now: Restart | undefined = restart;
-        now !== undefined;
-        now = await STEPS[now.step](now, signal)
-      )
+      let now: Restart | undefined = restart;
+      while (now !== undefined) {
         log.info("A consumer group is being restarted", { group: now.group, step: now.step });
+        now = await STEPS[now.step](now, signal);
+        // The lease was not extended while the step had the restart locked.
+        await renew();
+      }
     } catch (error) {
       if (!signal.aborted)
         log.warn("A restart was interrupted and will be resumed", { group: restart.group, error });
@@ -232,7 +231,7 @@ export function createRestartRunner(options: RestartRunnerOptions): RestartRunne
         } catch (error) {
           log.debug("Could not poll for restarts", { error });
         }
-        await sleep(CLAIM_POLL_MS, undefined, { signal }).catch(() => undefined);
+        await sleep(leaseMs, undefined, { signal }).catch(() => undefined);
       }
       await Promise.all(running);
     },
