@@ -133,7 +133,13 @@ export interface AdminSessionOptions {
  */
 export interface AdminSession extends Omit<
   Admin,
-  "probe" | "hasTopic" | "readAt" | "findByKey" | "moveOffsets" | typeof Symbol.asyncDispose
+  | "probe"
+  | "hasTopic"
+  | "partitionCount"
+  | "readAt"
+  | "findByKey"
+  | "moveOffsets"
+  | typeof Symbol.asyncDispose
 > {
   /**
    * Commits offsets without being a group member. Returns false if the group has members, because brokers accept such

@@ -172,6 +172,8 @@ export interface Admin extends AsyncDisposable {
   offsetAt(partition: TopicPartition, timestamp: number): Promise<bigint | undefined>;
   /** Whether a topic exists. Rejects if the brokers do not respond. */
   hasTopic(name: string): Promise<boolean>;
+  /** The number of partitions of a topic. Rejects if it does not exist. */
+  partitionCount(name: string): Promise<number>;
   /** Topics by name; one that does not exist is absent. */
   describeTopics(names: readonly string[]): Promise<ReadonlyMap<string, TopicDescription>>;
   /**

@@ -79,6 +79,11 @@ export function createAdmin(
         session.offsetAt(partition, timestamp),
       ),
     hasTopic: (name) => request(`Looking for topic ${name}`, (session) => hasTopic(session, name)),
+    partitionCount: (name) =>
+      request(`Counting the partitions of topic ${name}`, async (session) => {
+        const [topic] = await session.describeReplicas([name]);
+        return topic!.partitions.length;
+      }),
     describeTopics: (names) => request("Describing topics", (session) => session.describeTopics(names)),
     readAt(partition, offset) {
       return request(`Reading ${formatPartition(partition)} at offset ${offset}`, async (session) => {

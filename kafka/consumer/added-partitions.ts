@@ -6,14 +6,11 @@ const CHECK_INTERVAL_MS = 5_000;
 
 /** Returns a topic's partition count, or 0 if the brokers do not report it promptly or the signal is aborted. */
 export async function countPartitions(
-  admin: Pick<Admin, "logRanges">,
+  admin: Pick<Admin, "partitionCount">,
   topic: string,
   signal: AbortSignal,
 ): Promise<number> {
-  return within(CHECK_INTERVAL_MS, "Counting partitions", admin.logRanges(topic), signal).then(
-    ({ size }) => size,
-    () => 0,
-  );
+  return within(CHECK_INTERVAL_MS, "Counting partitions", admin.partitionCount(topic), signal).catch(() => 0);
 }
 
 /**
@@ -21,7 +18,7 @@ export async function countPartitions(
  * not rebalance a group when its topic grows, so a member must notice that and rejoin.
  */
 export async function waitForAddedPartitions(
-  admin: Pick<Admin, "logRanges">,
+  admin: Pick<Admin, "partitionCount">,
   topic: string,
   known: number,
   signal: AbortSignal,

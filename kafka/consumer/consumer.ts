@@ -5,6 +5,7 @@ import { createAdmin } from "../admin/admin.ts";
 import { type ConnectionOptions } from "../connection.ts";
 import { errorText } from "../errors.ts";
 import { countPartitions, waitForAddedPartitions } from "./added-partitions.ts";
+import { type Committer, createCommitter } from "./committer.ts";
 import { createPartitionReader, type PartitionReader, type Source } from "./partition-reader.ts";
 import { type Admin, type Consumer, type ConsumerHandler, KafkaError, type LogRange } from "../ports.ts";
 import { type Topic } from "../admin/topics.ts";
@@ -61,6 +62,7 @@ export function createConsumer(
   /** The most recent reader of each partition. A new reader waits for its predecessor to end. */
   const readers = new Map<number, PartitionReader>();
   let owned: readonly PartitionReader[] = [];
+  let committer: Committer | undefined;
   let memberId: string | undefined;
   let membershipProblem: string | undefined = `group ${group} has not been joined yet`;
 
@@ -72,14 +74,14 @@ export function createConsumer(
   function assign(member: Member, partitions: readonly number[], logRange: LogRanges): void {
     loseAll();
     membershipProblem = undefined;
-    const commit = createCommitter(member, () => owned === assigned, log);
+    const commits = createCommitter(member, () => owned === assigned, log);
     const assigned = partitions.map((partition) => {
       const source: Source = {
         logRange: () => logRange(partition),
         seek: (offset) => member.seek(partition, offset),
         pause: () => member.pause(partition),
         resume: () => member.resume(partition),
-        commit: (offset) => commit(partition, offset),
+        commit: (offset) => commits.commit(partition, offset),
       };
       const reader = createPartitionReader({
         partition: { topic: topic.name, partition },
@@ -95,13 +97,14 @@ export function createConsumer(
       return reader;
     });
     owned = assigned;
+    committer = commits;
     log.info("Partitions assigned", { partitions });
   }
 
-  /** Lets running handlers finish, up to the drain timeout. */
+  /** Lets running handlers finish and commits their offsets, up to the drain timeout. */
   async function drain(): Promise<void> {
     for (const reader of owned) reader.stop();
-    const ended = Promise.all(owned.map((reader) => reader.ended));
+    const ended = Promise.all(owned.map((reader) => reader.ended)).then(committer?.flush);
     if (await isSettled(ended, drainMs)) return;
     for (const reader of owned) reader.abort();
     if (await isSettled(ended, ABORT_GRACE_MS)) return;
@@ -190,35 +193,6 @@ export function createConsumer(
     get memberId() {
       return memberId;
     },
-  };
-}
-
-/**
- * Commits offsets one request at a time while the partitions are still owned. Offsets that arrive during a request are
- * merged into the next one. Never rejects.
- */
-function createCommitter(
-  member: Pick<Member, "commit">,
-  isStillOwner: () => boolean,
-  log: Logger,
-): (partition: number, offset: bigint) => Promise<void> {
-  let due = new Map<number, bigint>();
-  let committed: Promise<void> = Promise.resolve();
-  async function commitDue(): Promise<void> {
-    if (due.size === 0 || !isStillOwner()) return;
-    const offsets = due;
-    due = new Map();
-    await member.commit(offsets).catch((error: unknown) => {
-      log.warn("Offset commit failed; the next commit will supersede it", {
-        offsets: Object.fromEntries(offsets),
-        error,
-      });
-    });
-  }
-  return (partition, offset) => {
-    due.set(partition, offset);
-    committed = committed.then(commitDue);
-    return committed;
   };
 }
 

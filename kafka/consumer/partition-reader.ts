@@ -24,8 +24,8 @@ export interface Source {
   /** Stops fetching until `resume`. */
   pause(): void;
   resume(): void;
-  /** Commits the offset for the group. The consumer handles failures. */
-  commit(offset: bigint): Promise<void>;
+  /** Commits the offset for the group soon. The consumer handles failures. */
+  commit(offset: bigint): void;
 }
 
 /** Options for a partition reader. */
@@ -109,6 +109,8 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     topicId = range.topicId;
     unhealthyReason = undefined;
     if (stopping.signal.aborted) return;
+    // The previous owner may have left before it committed its last offset, and no further record may ever arrive.
+    if (offset > (range.committed ?? range.start)) source.commit(offset);
     position = offset;
     done = offset;
     source.seek(offset);
@@ -134,15 +136,16 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
     const isReading = (): boolean => !stopping.signal.aborted && !mustReopen;
     while (buffer.length === 0 && position === done && isReading()) await arrived.promise;
     if (buffer.length === 0 && isReading()) return [];
-    let isLate = false;
-    const timer = setTimeout(() => {
-      isLate = true;
-      notify();
-    }, batchWaitMs);
-    while (buffer.length < batchRecords && !isPaused && position! < end && !isLate && isReading()) {
-      await arrived.promise;
+    const canGrow = (): boolean =>
+      buffer.length < batchRecords && !isPaused && position! < end && isReading();
+    if (canGrow()) {
+      let isLate = false;
+      using _timer = setTimeout(() => {
+        isLate = true;
+        notify();
+      }, batchWaitMs);
+      while (canGrow() && !isLate) await arrived.promise;
     }
-    clearTimeout(timer);
     if (!isReading()) return undefined;
     const records = buffer.splice(0, batchRecords);
     for (const record of records) buffered -= size(record);
@@ -163,7 +166,7 @@ export function createPartitionReader(options: ReaderOptions): PartitionReader {
           else await handler.records(partition, records, abortHandler.signal);
           failures = 0;
           done = next;
-          if (!isLost) await source.commit(next);
+          if (!isLost) source.commit(next);
         }
         if (mustReopen) close();
       } catch (error) {

@@ -94,9 +94,11 @@ export function openMember(options: MemberOptions): Member {
         partition,
         offset: String(offset),
       }));
-      // Uses the batch payload's function, because consumer.commitOffsets silently does nothing once kafkajs is
+      // Prefers the batch payload's function, because consumer.commitOffsets silently does nothing once kafkajs is
       // stopping.
-      const committed = commitOffsets?.({ topics: [{ topic: topic.name, partitions }] }) ?? Promise.resolve();
+      const committed =
+        commitOffsets?.({ topics: [{ topic: topic.name, partitions }] }) ??
+        consumer.commitOffsets(partitions.map((each) => ({ topic: topic.name, ...each })));
       await within(connection.requestTimeoutMs, "Committing an offset", committed);
     },
     async [Symbol.asyncDispose]() {

@@ -247,6 +247,15 @@ describe.each(CLIENTS)("%s", (name) => {
       expect(await broker.members(consuming.group)).toBe(0);
     });
 
+    test("commits the offset that it resumes from, if the previous owner did not", async () => {
+      const topic = await broker.topic(1);
+      await publish(topic, 1, 0, 5);
+      await using consuming = consume(broker, topic, { assigned: async () => 5n });
+      await expect
+        .poll(() => broker.admin.committedOffsets(consuming.group, topic), seconds)
+        .toEqual(new Map([[0, 5n]]));
+    });
+
     test("aborts a handler when draining takes too long", async () => {
       const topic = await broker.topic(1);
       await publish(topic, 1, 0, 1);

@@ -8,7 +8,7 @@ test("a fetch with more records than a function call accepts arguments is delive
   const partition = { topic: "t", partition: 0 };
   const count = 300_000;
   let delivered = 0;
-  const committed = vi.fn<(offset: bigint) => Promise<void>>(async () => {});
+  const committed = vi.fn<(offset: bigint) => void>();
   const reader = createPartitionReader({
     partition,
     source: {
