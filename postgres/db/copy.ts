@@ -1,24 +1,30 @@
 import pg from "pg";
 
-/** The COPY methods of pg's connection, which its type declarations omit. */
-interface CopyConnection {
+/** pg's connection with its COPY methods, which the type declarations omit. */
+interface CopyConnection extends pg.Connection {
   sendCopyFromChunk(chunk: Uint8Array): void;
   endCopyFrom(): void;
 }
 
-/** A query that sends data when PostgreSQL asks for it. pg's own Query fails every COPY … FROM STDIN. */
+/**
+ * Sends the statement and its data in one write, without waiting for PostgreSQL to ask for the data. If the statement fails
+ * first, PostgreSQL drops the data (PostgreSQL manual, Message Flow, COPY Operations).
+ */
 class CopyQuery extends pg.Query {
-  readonly #chunk: Uint8Array;
-
   constructor(text: string, chunk: Uint8Array, callback: (error: Error | null | undefined) => void) {
     super(text, callback);
-    this.#chunk = chunk;
+    this.submit = (connection) => {
+      const copying = connection as CopyConnection;
+      copying.stream.cork();
+      copying.query(text);
+      copying.sendCopyFromChunk(chunk);
+      copying.endCopyFrom();
+      copying.stream.uncork();
+    };
   }
 
-  handleCopyInResponse(connection: CopyConnection): void {
-    connection.sendCopyFromChunk(this.#chunk);
-    connection.endCopyFrom();
-  }
+  /** pg's own Query fails every COPY … FROM STDIN here. */
+  handleCopyInResponse(): void {}
 }
 
 /** Runs a `COPY … FROM STDIN`. `data` is the whole input, in the format that the statement names. */

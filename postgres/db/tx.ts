@@ -40,16 +40,26 @@ export interface TransactionSource extends Pick<Database, "pool"> {
   readonly startSpan?: () => Pick<Span<"transaction">, "set" | "end"> | undefined;
 }
 
+/** Options for {@link transaction}. */
+export interface TransactionOptions {
+  /** How long each of its statements may wait for a lock. */
+  readonly lockTimeoutMs?: number;
+}
+
 /**
  * Runs `work` in a transaction and commits it. If `work` throws, the transaction is rolled back and the error is
  * rethrown. A connection that has failed is closed instead of reused.
  *
  * @throws CommitUnknownError if the response to COMMIT never arrived.
  */
-export async function transaction<T>(db: TransactionSource, work: (tx: Tx) => Promise<T>): Promise<T> {
+export async function transaction<T>(
+  db: TransactionSource,
+  work: (tx: Tx) => Promise<T>,
+  options: TransactionOptions = {},
+): Promise<T> {
   const span = db.startSpan?.();
   try {
-    const value = await run(db, work);
+    const value = await run(db, work, options);
     span?.end();
     return value;
   } catch (error) {
@@ -64,7 +74,11 @@ function nameOf(error: unknown): string {
   return error instanceof Error ? error.name : "Error";
 }
 
-async function run<T>({ pool }: TransactionSource, work: (tx: Tx) => Promise<T>): Promise<T> {
+async function run<T>(
+  { pool }: TransactionSource,
+  work: (tx: Tx) => Promise<T>,
+  { lockTimeoutMs }: TransactionOptions,
+): Promise<T> {
   const client = await pool.connect();
   let ended = false;
   const assertOpen = (): void => {
@@ -81,7 +95,9 @@ async function run<T>({ pool }: TransactionSource, work: (tx: Tx) => Promise<T>)
     },
   } as Tx;
   try {
-    await client.query("begin");
+    await client.query(
+      lockTimeoutMs === undefined ? "begin" : `begin; set local lock_timeout = ${lockTimeoutMs}`,
+    );
     const value = await work(tx);
     ended = true;
     await commit(client);

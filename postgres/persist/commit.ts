@@ -4,7 +4,7 @@ import { type EventWriter, type Written } from "#core/store/writer.ts";
 import { trimSkips, insertSkips, type Skip, skipUnaccounted } from "../consumers/skips.ts";
 import { encodeArray } from "../db/binary-format.ts";
 import { type Database } from "../db/pool.ts";
-import { transaction, type TransactionSource, type Tx } from "../db/tx.ts";
+import { transaction, type TransactionOptions, type TransactionSource, type Tx } from "../db/tx.ts";
 import { beginFanOut } from "../deliveries/fan-out.ts";
 import { insertDeadLetters, insertDuplicates, type DeadLetteredRecord } from "./accounting.ts";
 import { type Claim } from "./claims.ts";
@@ -71,14 +71,13 @@ export async function commitBatches(
   db: TransactionSource,
   store: EventWriter<Tx>,
   batches: readonly ClaimedBatch[],
-  { lockTimeoutMs }: { readonly lockTimeoutMs?: number } = {},
+  options: TransactionOptions = {},
 ): Promise<readonly PersistResult[]> {
   const write = await store.write(
     batches.map(({ claim, batch }) => ({ events: batch.events, logSince: claim.logSince })),
   );
   using fanOut = beginFanOut(db);
-  const committed = await transaction(db, async (tx): Promise<readonly PersistResult[]> => {
-    if (lockTimeoutMs !== undefined) await tx.query({ text: `set local lock_timeout = ${lockTimeoutMs}` });
+  const work = async (tx: Tx): Promise<readonly PersistResult[]> => {
     if (!(await advanceCheckpoints(tx, batches))) {
       if (batches.length === 1) return [{ outcome: "fenced" }];
       // Throwing rolls back the checkpoints that did advance.
@@ -95,7 +94,8 @@ export async function commitBatches(
     const inserted = outcomes.flatMap(({ written }) => written);
     await fanOut.create(tx, inserted);
     return results;
-  });
+  };
+  const committed = await transaction(db, work, options);
   fanOut.committed();
   return committed;
 }

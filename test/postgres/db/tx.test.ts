@@ -20,6 +20,18 @@ beforeAll(async () => {
   await suite.db.pool.query("create table public.note (n int primary key deferrable initially deferred)");
 });
 
+test("a COPY that fails before it reads its data leaves the connection usable", async () => {
+  await using db = openDatabase(suite.url, { poolSize: 1 });
+  const data = Buffer.from("1\n2\n");
+  const count = await transaction(db, async (tx) => {
+    await tx.query({ text: "create temporary table copied (n int)" });
+    await expect(tx.copy("savepoint before; copy missing from stdin", data)).rejects.toThrow("missing");
+    await tx.copy("rollback to before; copy copied from stdin", data);
+    return (await tx.query({ text: "select from copied" })).rowCount;
+  });
+  expect(count).toBe(2);
+});
+
 test("a transaction commits its writes and returns its work's result", async () => {
   expect(await transaction(suite.db, async (tx) => (await write(tx, 1), "done"))).toBe("done");
   expect(await written()).toContain(1);
