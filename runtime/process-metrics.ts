@@ -3,7 +3,8 @@ import { type Telemetry } from "./telemetry.ts";
 
 /** Reports this process's memory, CPU time and event loop delay until the result is disposed of. */
 export function observeProcess(telemetry: Telemetry): Disposable {
-  const delay = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
+  // Sampling on a timer would keep waking an idle process.
+  const delay = monitorEventLoopDelay({ samplePerIteration: true });
   delay.enable();
   const stack = new DisposableStack();
   stack.defer(() => delay.disable());
@@ -19,8 +20,7 @@ export function observeProcess(telemetry: Telemetry): Disposable {
   );
   stack.use(
     telemetry.observe("nodejs.eventloop.delay", () => {
-      // The histogram records the whole interval between two samples. Only the part above the resolution is delay.
-      const seconds = (nanoseconds: number): number => Math.max(0, nanoseconds / 1e9 - RESOLUTION_MS / 1e3);
+      const seconds = (nanoseconds: number): number => nanoseconds / 1e9;
       const [p50, p99, max] = [delay.percentile(50), delay.percentile(99), delay.max];
       delay.reset();
       return [
@@ -32,5 +32,3 @@ export function observeProcess(telemetry: Telemetry): Disposable {
   );
   return stack;
 }
-
-const RESOLUTION_MS = 20;

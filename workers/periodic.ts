@@ -1,3 +1,4 @@
+import { type ChannelListenerOptions, createChannelListener } from "#postgres/db/listener.ts";
 import { type Logger } from "#runtime/log.ts";
 import { createWakeup } from "#runtime/wakeup.ts";
 
@@ -14,14 +15,17 @@ export interface PeriodicTask {
 /**
  * @param name what the step does, to start a log message: "Expiring pull leases".
  * @param step returns true if it has more to do at once.
+ * @param wakeOn a channel whose notifications start the next step early.
  */
 export function createPeriodicTask(
   name: string,
   intervalMs: number,
   log: Logger,
   step: (signal: AbortSignal) => Promise<boolean | void>,
+  wakeOn?: Pick<ChannelListenerOptions, "url" | "channel">,
 ): PeriodicTask {
   const wakeup = createWakeup();
+  const listener = wakeOn && createChannelListener({ ...wakeOn, onNotify: wakeup.notify, log });
   let lastError: string | undefined;
   return {
     wake: wakeup.notify,
@@ -29,6 +33,7 @@ export function createPeriodicTask(
       return lastError;
     },
     async run(signal) {
+      listener?.open();
       while (!signal.aborted) {
         try {
           const hasMore = await step(signal);
@@ -36,13 +41,14 @@ export function createPeriodicTask(
           lastError = undefined;
           if (hasMore === true) continue;
         } catch (error) {
-          if (signal.aborted) return;
+          if (signal.aborted) break;
           const message = `${name} failed: ${error instanceof Error ? error.message : String(error)}`;
           if (message !== lastError) log.warn(`${name} failed and will be retried`, { error });
           lastError = message;
         }
         await wakeup.wait(intervalMs, signal);
       }
+      listener?.close();
     },
   };
 }

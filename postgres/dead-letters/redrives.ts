@@ -1,6 +1,7 @@
 import pg from "pg";
 
 import { and, desc, eq, gt, isNotNull, isNull, lt, lte, ne, or, sql } from "../db/drizzle.ts";
+import { announceJob } from "../db/jobs.ts";
 import { createLeases, fromNow, type Lease } from "../db/lease.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
@@ -58,6 +59,7 @@ export async function startRedrive(
       .insert(redrives)
       .values({ ...request, state: "RUNNING", dryRun: false, snapshotTime: sql`clock_timestamp()` })
       .returning();
+    await announceJob(db.pool);
     return { begun: toRedrive(row!) };
   } catch (error) {
     if (!(error instanceof pg.DatabaseError && error.constraint === "redrive_open_idx")) throw error;
@@ -119,6 +121,7 @@ export async function controlRedrive(
       ...(state === "RUNNING" && { failures: 0 }),
     })
     .where(and(eq(redrives.id, id), openIn(group), changes));
+  if (state === "RUNNING") await announceJob(db.pool);
   return getRedrive(db, group, id);
 }
 

@@ -1,6 +1,7 @@
 import { type ChildName } from "#core/subscriptions/name.ts";
 
 import { and, desc, eq, isNull, lt, type SQL, sql } from "../db/drizzle.ts";
+import { announceJob } from "../db/jobs.ts";
 import { orm, ormRead } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { type LockedQueue } from "../deliveries/queue.ts";
@@ -37,6 +38,7 @@ export async function startRecovery(
     .insert(recoveries)
     .values({ ...range, subscription: key, startedBy })
     .returning();
+  await announceJob(tx);
   return { recovery: { ...row!, subscriptionId }, isNew: true };
 }
 

@@ -58,7 +58,8 @@ export interface Readiness extends Service {
   changed(signal: AbortSignal): Promise<void>;
 }
 
-const INTERVAL_MS = 1_000;
+/** The time between two probes of a dependency. */
+const INTERVAL_MS = { available: 2_000, unavailable: 1_000 };
 const PROBE_TIMEOUT_MS = 3_000;
 const NOT_CHECKED = "not checked yet";
 const STOPPING = "the process is stopping";
@@ -88,7 +89,9 @@ export function createReadiness(options: ReadinessOptions): Readiness {
 
   const watch = async (name: string, probe: Probe, signal: AbortSignal): Promise<void> => {
     while (!signal.aborted) {
-      await sleep(INTERVAL_MS, undefined, { signal, ref: false }).catch(() => undefined);
+      const intervalMs =
+        reasonsByName.get(name) === undefined ? INTERVAL_MS.available : INTERVAL_MS.unavailable;
+      await sleep(intervalMs, undefined, { signal, ref: false }).catch(() => undefined);
       if (!signal.aborted) await check(name, probe);
     }
   };

@@ -16,21 +16,30 @@ export interface SchemaWatch {
 /** What an error message needs to know about the database that was read. */
 export type ReadSource = Pick<SchemaWatch, "behind" | "name">;
 
+/** A current schema falls behind only if the database is replaced, which usually shows as an outage first. */
+const RECHECK_MS = 30_000;
+
 /** Creates the watch. Only the readiness probe checks the schema, so queries pay nothing for it. */
 export function createSchemaWatch(database: Database, isReplica: boolean): SchemaWatch {
   const name = isReplica ? "The read replica (WEIR_READ_DATABASE_URL)" : "PostgreSQL";
   let behind: string | undefined;
+  let currentAt = -Infinity;
   return {
     name,
     async probe() {
       const unavailable = await probe(database, name);
-      if (unavailable !== undefined) return unavailable;
+      if (unavailable !== undefined) {
+        currentAt = -Infinity;
+        return unavailable;
+      }
+      if (performance.now() - currentAt < RECHECK_MS) return undefined;
       const pending = await pendingMigrations(database).catch((error: unknown) => {
         // A restricted role may read events but not the migration history. Assume that its schema is current.
         if (isPermissionDenied(error)) return [];
         throw error;
       });
       behind = pending.length === 0 ? undefined : describePending(pending, isReplica);
+      if (behind === undefined) currentAt = performance.now();
       return behind;
     },
     get behind() {

@@ -23,10 +23,11 @@ export interface ControlWatchOptions {
   readonly log: Logger;
 }
 
-/** A notification triggers the next poll early. */
-const POLL_MS = 1_000;
+/** A notification triggers the next poll early, and so does reconnecting. */
+const POLL_MS = 5_000;
+const RETRY_MS = 1_000;
 
-/** Uses one LISTEN connection and one query per second. */
+/** Listens for changes, and polls in case a notification is lost. */
 export function createControlWatch({ db, url, group, log }: ControlWatchOptions): ControlWatch {
   const wakeup = createWakeup();
   const listening = createChannelListener({
@@ -67,7 +68,7 @@ export function createControlWatch({ db, url, group, log }: ControlWatchOptions)
       listening.open();
       while (!signal.aborted) {
         await poll();
-        await wakeup.wait(POLL_MS, signal);
+        await wakeup.wait(isUnavailable ? RETRY_MS : POLL_MS, signal);
       }
       listening.close();
     },

@@ -1,5 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
-
 import {
   type DesiredState,
   type MemberEvent,
@@ -15,6 +13,7 @@ import {
 } from "#postgres/consumers/control.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { type Logger } from "#runtime/log.ts";
+import { createWakeup } from "#runtime/wakeup.ts";
 
 import { createControlWatch } from "./control-watch.ts";
 
@@ -52,8 +51,8 @@ export interface GroupMember extends Pick<Consumer, "reopen"> {
   run(signal: AbortSignal): Promise<void>;
 }
 
-/** How often the member checks whether it has a change to report. */
-const REPORT_POLL_MS = 200;
+/** How often the member checks whether it has a change to report: while it is changing, and otherwise. */
+const REPORT_POLL_MS = { changing: 200, settled: 1_000 };
 /** How often it reports even if nothing has changed. */
 const HEARTBEAT_MS = 3_000;
 
@@ -78,6 +77,7 @@ const STATE_LABELS: Readonly<Record<Exclude<DesiredState, "RUNNING">, string>> =
 export function createGroupMember(options: GroupMemberOptions): GroupMember {
   const { db, group, worker, createConsumer, work, onLeft, log } = options;
   const watch = createControlWatch(options);
+  const moved = createWakeup();
   const startedAt = Date.now();
   let state: MemberState = "STARTING";
   let consumer: Consumer | undefined;
@@ -85,7 +85,9 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
   function move(event: MemberEvent): void {
     const before = state;
     state = nextMemberState(before, event);
-    if (state !== before) log.info("The group member changed state", { group, from: before, to: state });
+    if (state === before) return;
+    log.info("The group member changed state", { group, from: before, to: state });
+    moved.notify();
   }
 
   /** Consumes until the group receives a command or the signal is aborted. */
@@ -152,12 +154,14 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
   async function report(signal: AbortSignal): Promise<void> {
     let reported = "";
     let reportedAt = -Infinity;
+    let changedAt = 0;
     while (!signal.aborted) {
       const now = describe();
       const { records: _, ...rest } = now;
       const text = JSON.stringify(rest, (_key, value: unknown) =>
         typeof value === "bigint" ? String(value) : value,
       );
+      if (text !== reported) changedAt = performance.now();
       if (text !== reported || performance.now() - reportedAt >= HEARTBEAT_MS) {
         try {
           await reportMember(db, now);
@@ -166,7 +170,8 @@ export function createGroupMember(options: GroupMemberOptions): GroupMember {
           log.debug("Could not report the member's state", { error });
         }
       }
-      await sleep(REPORT_POLL_MS, undefined, { signal }).catch(() => undefined);
+      const isSettled = performance.now() - changedAt >= HEARTBEAT_MS;
+      await moved.wait(isSettled ? REPORT_POLL_MS.settled : REPORT_POLL_MS.changing, signal);
     }
   }
 

@@ -16,9 +16,12 @@ import {
   saveProgressIn,
 } from "#postgres/dead-letters/redrives.ts";
 import { lockUnreplayed } from "#postgres/dead-letters/locks.ts";
+import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
+import { createChannelListener } from "#postgres/db/listener.ts";
 import { transaction } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 import { type Telemetry } from "#runtime/telemetry.ts";
+import { createWakeup } from "#runtime/wakeup.ts";
 
 import { type Chunk, type ChunkOptions, chunksOf, type ChunkStep } from "./redrive-chunks.ts";
 import { type Role } from "../role.ts";
@@ -27,18 +30,20 @@ import { type Role } from "../role.ts";
 export interface RedriveRoleOptions extends ChunkOptions {
   /** Publishes to the events topic. */
   readonly producer: Pick<Producer, "publish">;
+  /** The URL of the same database, for LISTEN. */
+  readonly url: string;
   /** The unique id of this worker process. */
   readonly name: string;
   readonly telemetry: Telemetry;
   readonly log: Logger;
   /** The lease duration, in milliseconds; 30 s by default. Must be longer than publishing a chunk takes. */
   readonly leaseMs?: number;
-  /** How often to poll for a redrive, in milliseconds; one second by default. */
+  /** How often to look for a redrive without a notification, in milliseconds; 5 s by default. */
   readonly pollMs?: number;
 }
 
 const LEASE_MS = 30_000;
-const POLL_MS = 1_000;
+const POLL_MS = 5_000;
 /** The first retry delay for a failed chunk. It doubles up to the lease duration. */
 const FIRST_WAIT_MS = 1_000;
 
@@ -53,6 +58,13 @@ type End = Exclude<RedriveState, "RUNNING"> | "fenced" | "failed" | "stopping";
  */
 export function createRedriveRole(options: RedriveRoleOptions): Role {
   const { db, owner, name, producer, telemetry, log, leaseMs = LEASE_MS, pollMs = POLL_MS } = options;
+  const announced = createWakeup();
+  const listener = createChannelListener({
+    url: options.url,
+    channel: JOBS_CHANNEL,
+    onNotify: announced.notify,
+    log,
+  });
   let lastError: string | undefined;
 
   async function work(redrive: Redrive, signal: AbortSignal): Promise<void> {
@@ -153,6 +165,7 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
     // Every failure is retried.
     failed: false,
     async run(signal) {
+      listener.open();
       while (!signal.aborted) {
         try {
           const redrive = await claimRedrive(db, { group: owner.group, owner: name, leaseMs });
@@ -162,8 +175,9 @@ export function createRedriveRole(options: RedriveRoleOptions): Role {
           lastError = error instanceof Error ? error.message : String(error);
           log.warn("Cannot run redrives; retrying", { error, inMs: pollMs });
         }
-        await sleep(pollMs, undefined, { signal }).catch(() => undefined);
+        await announced.wait(pollMs, signal);
       }
+      listener.close();
     },
   };
 }

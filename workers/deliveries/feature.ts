@@ -57,7 +57,7 @@ export function deliverFeature(context: WorkerContext): Role {
     scheduler,
     tasks: [
       ...createHousekeeping(db, settings, webhooks.keyring, log),
-      ...createRecoveryTasks(db, context.store, log),
+      ...createRecoveryTasks(context, db, log),
       ...createNoticeTasks(context, db, log),
     ],
     databaseUrl: config.database.url,

@@ -13,8 +13,9 @@ import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 import { createDeliveryTopics } from "./delivery-topics.ts";
 import { createPublisher, type Destination } from "./publisher.ts";
 
-const POLL_MS = 500;
 const ANNOUNCE_INTERVAL_MS = 2_000;
+/** Each round costs several statements and a Kafka request, however few notices it publishes. */
+const POLL_MS = 2_000;
 const DROP_INTERVAL_MS = 60_000;
 
 /** The tasks that empty delivery.notice into Kafka. They use Kafka only when there is something to publish. */

@@ -16,7 +16,7 @@ export interface CheckpointWatchOptions {
 }
 
 /** Also the longest delay between a reconnect and the next comparison. */
-const CHECK_INTERVAL_MS = 1_000;
+const CHECK_INTERVAL_MS = 5_000;
 
 /**
  * Reopens partitions whose checkpoint is behind what this worker has stored, as after a restore or a failover to a

@@ -1,18 +1,19 @@
-import { type EventWriter } from "#core/store/writer.ts";
+import { JOBS_CHANNEL } from "#postgres/db/jobs.ts";
 import { type Database } from "#postgres/db/pool.ts";
 import { discardCancelledItems, listRunning, recordFailure, takeStep } from "#postgres/recoveries/steps.ts";
-import { type Tx } from "#postgres/db/tx.ts";
 import { type Logger } from "#runtime/log.ts";
 
+import { type WorkerContext } from "../context.ts";
 import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 
-const POLL_MS = 1_000;
+/** A new recovery is announced, so this paces only retries and covers lost notifications. */
+const POLL_MS = 5_000;
 const DISCARD_INTERVAL_MS = 10_000;
 
 /** The tasks that run recoveries, one step of each in turn. Any number of workers can run them. */
 export function createRecoveryTasks(
+  { store, config }: Pick<WorkerContext, "store" | "config">,
   db: Database,
-  store: EventWriter<Tx>,
   log: Logger,
 ): readonly PeriodicTask[] {
   async function stepAll(signal: AbortSignal): Promise<boolean> {
@@ -34,7 +35,10 @@ export function createRecoveryTasks(
   }
 
   return [
-    createPeriodicTask("Running recoveries", POLL_MS, log, stepAll),
+    createPeriodicTask("Running recoveries", POLL_MS, log, stepAll, {
+      url: config.database.url,
+      channel: JOBS_CHANNEL,
+    }),
     createPeriodicTask("Discarding the plans of cancelled recoveries", DISCARD_INTERVAL_MS, log, () =>
       discardCancelledItems(db),
     ),

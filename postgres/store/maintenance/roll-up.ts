@@ -22,6 +22,8 @@ export interface RollUpOptions {
   readonly intervalMs?: number | undefined;
 }
 
+/** The time until the next rollup after one that found no events, as a multiple of the interval. */
+const IDLE_FACTOR = 5;
 /** The pause after a failed round, as a multiple of the interval. */
 const FAILED_PAUSE_FACTOR = 5;
 /**
@@ -62,14 +64,13 @@ export function createRollUp(options: RollUpOptions): Job {
       let rolledUpAt = -Infinity;
       let groupedAt = -Infinity;
       let rowsSinceRollup = 0;
+      let isIdle = false;
       while (!signal.aborted) {
         const startedAt = performance.now();
-        if (
-          (lag ?? 0) > 0 ||
-          rowsSinceRollup >= EARLY_ROLLUP_EVENTS ||
-          startedAt - rolledUpAt >= intervalMs
-        ) {
-          lag = (await attempt("rolling up events", () => rollUp(db)))?.lag;
+        const isDue = startedAt - rolledUpAt >= intervalMs * (isIdle ? IDLE_FACTOR : 1);
+        if ((lag ?? 0) > 0 || rowsSinceRollup >= EARLY_ROLLUP_EVENTS || isDue) {
+          const rolledUp = await attempt("rolling up events", () => rollUp(db));
+          [lag, isIdle] = [rolledUp?.lag, rolledUp?.rows === 0];
           rowsSinceRollup = 0;
           rolledUpAt = startedAt;
         }
@@ -77,10 +78,11 @@ export function createRollUp(options: RollUpOptions): Job {
         if (grouped !== undefined && grouped.rows > 0) {
           rowsSinceRollup += grouped.rows;
           groupedAt = startedAt;
+          isIdle = false;
         }
         const tookMs = performance.now() - startedAt;
         // Group often: searches read every ungrouped event, and under load thousands arrive per second.
-        let pauseMs = intervalMs / (startedAt - groupedAt < intervalMs ? 32 : 4);
+        let pauseMs = intervalMs / (startedAt - groupedAt < intervalMs ? 32 : 1);
         if ((lag ?? 0) + (grouped?.lag ?? 0) > 0) pauseMs = Math.min(intervalMs, tookMs);
         if (errors.size > 0) pauseMs = intervalMs * FAILED_PAUSE_FACTOR;
         await sleep(pauseMs, undefined, { signal }).catch(() => undefined);
