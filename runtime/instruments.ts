@@ -316,7 +316,7 @@ export const GAUGES: { readonly [N in keyof Gauges]: Instrument<Gauges[N]> } = {
   },
   "weir.consumer.divergence": {
     unit: "{record}",
-    help: "The checkpoint minus Kafka's committed offset. Positive for up to a second after each batch; negative if someone moved Kafka's offsets.",
+    help: "The checkpoint minus Kafka's committed offset. Briefly positive after each batch; negative if someone moved Kafka's offsets.",
     labels: { group: "a consumer group's name", topic: TOPIC, partition: "a partition's number" },
   },
   "weir.consumer.oldest.age": {

@@ -15,11 +15,11 @@ function start() {
   return { requests, state, committer: createCommitter({ commit }, () => state.isOwner, {} as Logger) };
 }
 
-test("commits the first offset at once, and then only the latest of each partition, once a second", async () => {
+test("commits the first offset at once, and then only the latest of each partition, after a pause", async () => {
   const { requests, committer } = start();
   for (let offset = 1n; offset <= 50n; offset++) {
     committer.commit(Number(offset % 2n), offset);
-    await vi.advanceTimersByTimeAsync(10);
+    await vi.advanceTimersByTimeAsync(2);
   }
   expect(requests).toEqual([{ 1: 1n }]);
   await vi.runAllTimersAsync();

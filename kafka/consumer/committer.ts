@@ -11,9 +11,9 @@ export interface Committer {
 }
 
 /** Handlers resume from their own checkpoints, so committed offsets mostly serve Kafka's tools and can lag a little. */
-const INTERVAL_MS = 1_000;
+const INTERVAL_MS = 250;
 
-/** Commits the first offset at once, and later ones together every second, while the partitions are still owned. */
+/** Commits the first offset at once, and later ones together four times a second, while the partitions are still owned. */
 export function createCommitter(
   member: Pick<Member, "commit">,
   isStillOwner: () => boolean,
