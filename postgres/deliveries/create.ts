@@ -3,10 +3,10 @@ import { type StoredEvent } from "#core/event.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
+import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { type DueDelivery } from "./due.ts";
 import { coalesceKey, eventHash, orderKey } from "./keys.ts";
-import { micros } from "./position.ts";
 
 /** What creating a delivery needs to know of its subscription. */
 export type Recipient = Pick<Subscription, "key" | "ordered" | "destination">;
@@ -38,7 +38,7 @@ from unnest((select $1::int4[]), (select $2::text[]), (select $3::text[]), (sele
 on conflict (occurred_at, event_hash, subscription) do nothing`;
 
 const INSERT_RETURNING = `${INSERT}
-returning id, position, ${micros("queued_at")} as queued_at,
+returning id, position, ${microsSql("queued_at")} as queued_at,
   (select revision from delivery.subscription where key = delivery.subscription)`;
 
 interface InsertedRow {

@@ -64,9 +64,9 @@ from delivery.subscription where key = any($1::int4[])`;
 const UPDATE_QUEUES = `
 update delivery.queue
 set circuit = coalesce(new.circuit, queue.circuit), lane = coalesce(new.lane, queue.lane),
-  owner = case when not release then owner end, lease_until = case when not release then ${leaseEnd("$3")} end
-from json_to_recordset($2) as new (key int4, circuit jsonb, lane text, release boolean)
-where subscription = any($1::int4[]) and subscription = new.key`;
+  owner = case when not release then owner end, lease_until = case when not release then ${leaseEnd("$5")} end
+from unnest($1::int4[], $2::jsonb[], $3::text[], $4::bool[]) as new (key, circuit, lane, release)
+where subscription = new.key`;
 
 /**
  * Records the attempts and health of several subscriptions in one transaction. It is safe to repeat. It writes nothing
@@ -96,13 +96,16 @@ export function recordDispatches(
       tx,
       held.flatMap(({ lease, parkFrom }) => (parkFrom ? { key: lease.id, from: parkFrom } : [])),
     );
-    const changes = held.map(({ lease, health, release }) => ({
-      key: lease.id,
-      circuit: health?.circuit,
-      lane: health?.lane,
-      release,
-    }));
-    await tx.query({ text: UPDATE_QUEUES, values: [[...locked.keys()], JSON.stringify(changes), leaseMs] });
+    await tx.query({
+      text: UPDATE_QUEUES,
+      values: [
+        held.map(({ lease }) => lease.id),
+        held.map(({ health }) => health?.circuit),
+        held.map(({ health }) => health?.lane),
+        held.map(({ release }) => release),
+        leaseMs,
+      ],
+    });
     for (const { subscription, health } of held)
       revisions.set(subscription.key, health ? await react(tx, subscription, health) : subscription.revision);
     return revisions;

@@ -2,10 +2,11 @@ import { type DeliveryState } from "#core/deliveries/delivery.ts";
 import { type StoredEvent } from "#core/event.ts";
 
 import { encodeArray } from "../db/binary-format.ts";
+import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { eventByKey, type EventRow, toStoredEvent } from "../store/joins.ts";
 import { IS_BLOCKED } from "./ordering.ts";
-import { earlier, micros, type QueuePosition } from "./position.ts";
+import { earlier, type QueuePosition } from "./position.ts";
 import { type DeliveryUpdate, endWithoutAttempt, type QueuedDelivery } from "./transitions.ts";
 
 /** A delivery that may be attempted now, with its event. */
@@ -71,8 +72,8 @@ interface Row extends Omit<EventRow, "topic"> {
 
 // The subqueries around the parameters hide the lengths of the arrays, so that PostgreSQL keeps one plan for all calls.
 const READ = `
-select key, revision, next_due_ms, (select ${micros("statement_timestamp()")}) as read_at,
-  due.id as delivery, position, ${micros("due_at")} as due_at, ${micros("queued_at")} as queued_at, order_key, coalesce_key,
+select key, revision, next_due_ms, (select ${microsSql("statement_timestamp()")}) as read_at,
+  due.id as delivery, position, ${microsSql("due_at")} as due_at, ${microsSql("queued_at")} as queued_at, order_key, coalesce_key,
   due.source as event_source, event_id, state, attempt_count, schedule_start, is_blocked, fits, event.*
 from (
   select key, revision, next_due_ms, front.*,

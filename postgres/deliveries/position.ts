@@ -17,8 +17,3 @@ export const FRONT: QueuePosition = { time: 0n, position: 0n };
 export function earlier(a: QueuePosition, b: QueuePosition): QueuePosition {
   return a.time < b.time || (a.time === b.time && a.position < b.position) ? a : b;
 }
-
-/** SQL: a timestamp as microseconds since 1970. */
-export function micros(timestamp: string): string {
-  return `(date_part('epoch', ${timestamp}) * 1000000)::int8`;
-}

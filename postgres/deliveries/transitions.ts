@@ -41,6 +41,8 @@ export interface DeliveryUpdate {
 
 const MAX_TEXT_BYTES = 4_096;
 
+// The CASE hides the test of finished_at from the planner. Statistics from a quiet moment say that no delivery is
+// unfinished, and it would then compare every unfinished one with every update.
 const UPDATE = `
 update delivery.delivery
 set state = new.state, attempt_count = new.attempt_count, failure_reason = new.failure_reason, leased_at = null,
@@ -48,8 +50,8 @@ set state = new.state, attempt_count = new.attempt_count, failure_reason = new.f
   finished_at = case when new.delay_ms is null then clock_timestamp() end
 from unnest($1::int8[], $2::int8[], $3::int4[], $4::text[], $5::int4[], $6::text[], $7::int4[])
   as new (id, position, old_attempt_count, state, attempt_count, failure_reason, delay_ms)
-where delivery.id = new.id and delivery.position = new.position and delivery.attempt_count = new.old_attempt_count
-  and delivery.finished_at is null
+where delivery.id = new.id and delivery.attempt_count = new.old_attempt_count
+  and case when delivery.finished_at is null then delivery.position end = new.position
 returning delivery.id`;
 
 // A queue has been failing since the first attempt after its last success.
@@ -64,7 +66,7 @@ update delivery.queue
 set failing_since = coalesce(case when not has_succeeded then queue.failing_since end, new.failing_since),
   last_success_at = case when has_succeeded then now() else last_success_at end
 from unnest($9::int4[], $10::bool[], $11::timestamptz[]) as new (key, has_succeeded, failing_since)
-where subscription = any($9::int4[]) and subscription = new.key`;
+where subscription = new.key`;
 
 /** Updates of one subscription's deliveries, in the order in which they happened. */
 export interface QueueUpdates {
