@@ -2,14 +2,15 @@ import { type Circuit } from "#core/deliveries/circuit.ts";
 import { type Lane } from "#core/deliveries/lane.ts";
 import { type Subscription } from "#core/subscriptions/subscription.ts";
 
+import { microsSql } from "../db/columns.ts";
 import { count, eq, gt, sql } from "../db/drizzle.ts";
 import { type Lease } from "../db/lease.ts";
 import { orm } from "../db/orm.ts";
 import { type Database } from "../db/pool.ts";
 import { deliveryWorkers } from "../schema/tables/deliveries.ts";
 import { toDestination } from "../subscriptions/destination.ts";
-import { micros, type QueuePosition } from "./position.ts";
 import { unattempted } from "./probe.ts";
+import { type QueuePosition } from "./position.ts";
 
 // A worker leases a whole webhook subscription, so its in-flight count, rate and circuit are local to that worker. These
 // are the leases of db/lease.ts, as prepared statements, because a quiet webhook needs one for every delivery.
@@ -31,7 +32,7 @@ export function leaseEnd(parameter: string): string {
 
 /** SQL: whether the row `queue` is held under one of the leases whose keys and epochs are $1 and $2. */
 export const IS_HELD = `queue.subscription = any($1::int4[]) and queue.owner is not null
-  and (queue.subscription, queue.epoch) in (select * from unnest($1::int4[], $2::int8[]) offset 0)`;
+  and queue.epoch = ($2::int8[])[array_position($1::int4[], queue.subscription)]`;
 
 /** The values of $1 and $2 for {@link IS_HELD}. */
 export function leaseParameters(leases: readonly QueueLease[]): [number[], bigint[]] {
@@ -68,7 +69,7 @@ with recursive front as (
 select
   array(select name from delivery.worker where leases_on_demand and alive_until > now()) as workers,
   coalesce(json_agg(json_build_array(
-    subscription, (select revision from delivery.subscription where key = subscription), ${micros("due_at")}::text, position::text
+    subscription, (select revision from delivery.subscription where key = subscription), ${microsSql("due_at")}::text, position::text
   )), '[]') as due,
   date_part('epoch', clock_timestamp() - statement_timestamp()) * 1000 as "elapsedMs"
 from front
@@ -172,22 +173,32 @@ function toState({ circuit, lane, ...subscription }: StateRow): DispatchState {
 }
 
 const RENEW = `
-update delivery.queue set lease_until = ${leaseEnd("$3")}
-where subscription = any(array(select subscription from delivery.queue where ${IS_HELD} for no key update skip locked))
-returning subscription as key, (select revision from delivery.subscription where key = queue.subscription)`;
+with renewed as (
+  update delivery.queue set lease_until = ${leaseEnd("$3")}
+  where subscription = any(array(select subscription from delivery.queue where ${IS_HELD} for no key update skip locked))
+  returning subscription
+)
+select subscription as key, subscription in (select * from renewed) as "isRenewed",
+  (select revision from delivery.subscription where key = queue.subscription)
+from delivery.queue where ${IS_HELD}`;
 
-/**
- * Renews leases without waiting for the pool or for a lock, so it skips locked queues. Returns the revision of each
- * renewed subscription, by key.
- */
+/** A lease that no other worker has claimed. */
+export interface HeldLease {
+  /** False if its queue was locked. */
+  readonly isRenewed: boolean;
+  /** The subscription's current revision. */
+  readonly revision: number;
+}
+
+/** Renews leases without waiting for the pool or for a lock. Returns those that are still held, by key. */
 export async function renewQueues(
   db: Database,
   leases: readonly QueueLease[],
   leaseMs: number,
-): Promise<ReadonlyMap<number, number>> {
+): Promise<ReadonlyMap<number, HeldLease>> {
   const values = [...leaseParameters(leases), leaseMs];
-  const { rows } = await db.probes.query<{ key: number; revision: number }>(RENEW, values);
-  return new Map(rows.map(({ key, revision }) => [key, revision]));
+  const { rows } = await db.probes.query<HeldLease & { key: number }>(RENEW, values);
+  return new Map(rows.map((row) => [row.key, row]));
 }
 
 const ANNOUNCE = `

@@ -1,8 +1,9 @@
 import { encodeArray } from "../db/binary-format.ts";
+import { microsSql } from "../db/columns.ts";
 import { type Tx } from "../db/tx.ts";
 import { type DueBatch, type DueRequest, readDue } from "./due.ts";
 import { IS_BLOCKED } from "./ordering.ts";
-import { FRONT, micros } from "./position.ts";
+import { FRONT } from "./position.ts";
 
 /** Asks for the next probe of a circuit that is not closed. */
 export interface ProbeRequest extends DueRequest {
@@ -22,7 +23,7 @@ export function unattempted(key: string): string {
 
 // If they are all blocked, the oldest is returned, so that reading from there parks them.
 const NEWEST = `
-select ${micros("due_at")} as time, position from (
+select ${microsSql("due_at")} as time, position from (
   select id, due_at, position, ${IS_BLOCKED} as is_blocked, row_number() over () as nth
   from (select * ${unattempted("($1::int4[])[1]")} limit 2000) as delivery
 ) as newest

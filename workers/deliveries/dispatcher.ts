@@ -1,6 +1,6 @@
 import { type DispatchReport } from "#postgres/deliveries/dispatch.ts";
 import { type DueBatch, type DueDelivery, type DueRequest } from "#postgres/deliveries/due.ts";
-import { type DispatchState, type QueueLease } from "#postgres/deliveries/leases.ts";
+import { type DispatchState, type HeldLease, type QueueLease } from "#postgres/deliveries/leases.ts";
 import { type QueuePosition } from "#postgres/deliveries/position.ts";
 import { type DeliveryUpdate } from "#postgres/deliveries/transitions.ts";
 import { type Logger } from "#runtime/log.ts";
@@ -67,7 +67,8 @@ export interface Dispatcher {
   /** Returns what to record, unless a record is under way. `endRecord` must then follow. */
   beginRecord(limit: number): DispatchReport | undefined;
   endRecord(report: DispatchReport, isCommitted: boolean): void;
-  renewed(startedAt: number, revision: number): void;
+  /** A statement that began at this time found the lease still held. */
+  confirm(startedAt: number, held: HeldLease): void;
   /** Starts whatever can be started. Every event ends here. */
   advance(): void;
   drain(): void;
@@ -88,7 +89,7 @@ export function createDispatcher(
   let sender: Sender | undefined;
   let revision = 0;
   let renewedAt = claimedAt;
-  let expiry = watchLease();
+  let expiry = watchLease(claimedAt);
   let timer: NodeJS.Timeout | undefined;
 
   /** The last read chose a probe, and nothing else has become ready since. */
@@ -166,13 +167,16 @@ export function createDispatcher(
     if (latest > revision && isOpen()) enter({ name: "loading" });
   }
 
-  /** Once the lease has run out, another worker may send. What has finished can still be recorded until one does. */
-  function watchLease(): NodeJS.Timeout {
+  /**
+   * No request starts after the lease has run out. Those in flight go on while the lease is known to be unclaimed, and
+   * what has finished is recorded unless another worker claims it first.
+   */
+  function watchLease(confirmedAt: number): NodeJS.Timeout {
     const giveUp = (): void => {
       sender?.abort();
       enter({ name: "draining" });
     };
-    return setTimeout(giveUp, renewedAt + leaseMs - performance.now()).unref();
+    return setTimeout(giveUp, confirmedAt + leaseMs - performance.now()).unref();
   }
 
   function drain(): void {
@@ -267,12 +271,12 @@ export function createDispatcher(
         requestRecord(dispatcher, obstacles !== undefined || unrecorded.some(isAwaited));
       advance();
     },
-    renewed(startedAt, latest) {
+    confirm(startedAt, held) {
       if (state.name === "closed") return;
-      renewedAt = Math.max(renewedAt, startedAt);
+      if (held.isRenewed) renewedAt = Math.max(renewedAt, startedAt);
       clearTimeout(expiry);
-      expiry = watchLease();
-      notice(latest);
+      expiry = watchLease(startedAt);
+      notice(held.revision);
     },
   };
   return dispatcher;

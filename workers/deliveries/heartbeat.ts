@@ -38,12 +38,13 @@ export function createHeartbeat(options: HeartbeatOptions): () => Promise<void> 
   async function renew(busy: readonly Dispatcher[]): Promise<void> {
     const startedAt = performance.now();
     const leases = busy.map(({ lease }) => lease);
-    const revisions = await renewQueues(db, leases, leaseMs);
+    const held = await renewQueues(db, leases, leaseMs);
     for (const dispatcher of busy) {
-      const revision = revisions.get(dispatcher.lease.id);
-      // The recorder can wait for a locked queue, and finds out if the lease is lost.
-      if (revision === undefined) recorder.record(dispatcher, true);
-      else dispatcher.renewed(startedAt, revision);
+      const lease = held.get(dispatcher.lease.id);
+      if (lease === undefined) dispatcher.close();
+      else dispatcher.confirm(startedAt, lease);
+      // The recorder renews too, and can wait for the lock.
+      if (lease?.isRenewed === false) recorder.record(dispatcher, true);
     }
   }
 

@@ -53,7 +53,7 @@ export function createRecorder(db: Database, leaseMs: number, log: Logger): Reco
       const revision = revisions.get(report.lease.id);
       dispatcher.endRecord(report, revision !== undefined);
       if (revision === undefined) return dispatcher;
-      dispatcher.renewed(startedAt, revision);
+      dispatcher.confirm(startedAt, { isRenewed: true, revision });
       skippedOnce.delete(dispatcher);
       return [];
     });
