@@ -12,6 +12,8 @@ import { type Keyring } from "#webhooks/keyring.ts";
 import { createPeriodicTask, type PeriodicTask } from "../periodic.ts";
 
 const MINUTE_MS = 60_000;
+/** Nothing waits for these tasks: a pull expires its own leases, and a deleted subscription sends nothing. */
+const POLL_MS = 5_000;
 
 /** The background tasks that keep the delivery tables correct and small. Any number of workers can run them. */
 export function createHousekeeping(
@@ -37,8 +39,8 @@ export function createHousekeeping(
   }
 
   return [
-    createPeriodicTask("Expiring pull leases", 1_000, log, (signal) => expirePullLeases(db, signal)),
-    createPeriodicTask("Cancelling the deliveries of deleted subscriptions", 2_000, log, (signal) =>
+    createPeriodicTask("Expiring pull leases", POLL_MS, log, (signal) => expirePullLeases(db, signal)),
+    createPeriodicTask("Cancelling the deliveries of deleted subscriptions", POLL_MS, log, (signal) =>
       cancelDeleted(db, signal),
     ),
     createPeriodicTask("Delivery retention", retentionIntervalMs, log, (signal) =>
