@@ -7,7 +7,7 @@ import { DELIVER_SETTINGS, tortureDelivery } from "./deliver.ts";
 const EVENTS = 2_000;
 const KILLS = 4;
 
-test(`${EVENTS} events reach five flaky webhooks through ${KILLS} SIGKILLs of the worker, and repeat only under the same webhook-id`, async () => {
+test(`${EVENTS} events reach 105 flaky webhooks through ${KILLS} SIGKILLs of the worker, and repeat only under the same webhook-id`, async () => {
   await using fixture = await startDeliveryFixture({ workers: false, env: DELIVER_SETTINGS });
   const { weir } = fixture;
   let worker = await weir.startWorker();
@@ -25,6 +25,7 @@ test(`${EVENTS} events reach five flaky webhooks through ${KILLS} SIGKILLs of th
 
   const result = await tortureDelivery(target, {
     events: EVENTS,
+    customers: 100,
     kills: KILLS,
     parts: ["worker"],
     seed,

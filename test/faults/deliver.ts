@@ -3,6 +3,7 @@ import { durationFromMs } from "@bufbuild/protobuf/wkt";
 import { WebhookFormat } from "#gen/weir/v1/subscription_pb.ts";
 
 import { cloudEvent, createWeirClient } from "../../sdk/index.ts";
+import { createCustomerWebhooks, SECRET_KEY } from "../deliveries/customers.ts";
 import { createClients } from "../server/clients.ts";
 import { createRandom } from "../server/fuzz/random.ts";
 import { createKiller, type Killer, type KillOptions, pause, runTogether, watchProgress } from "./kills.ts";
@@ -15,8 +16,9 @@ import {
   startCheckingReceiver,
 } from "./webhook-receiver.ts";
 
-/** Settings that shorten the waits after a kill. */
+/** Settings that shorten the waits after a kill, and the key for the webhooks' secrets. */
 export const DELIVER_SETTINGS: Readonly<Record<string, string>> = {
+  WEIR_SECRET_KEYS: SECRET_KEY,
   WEIR_DELIVERY_LEASE: "2s",
   WEIR_CIRCUIT_PROBE_DELAY: "100ms",
   WEIR_CIRCUIT_MAX_PROBE_DELAY: "1s",
@@ -24,6 +26,8 @@ export const DELIVER_SETTINGS: Readonly<Record<string, string>> = {
 
 export interface DeliverOptions extends KillOptions<Part> {
   readonly events: number;
+  /** How many more webhooks share the events between them, one each. */
+  readonly customers: number;
 }
 
 export interface DeliverResult {
@@ -50,6 +54,9 @@ interface Plan {
 }
 
 const SOURCE = "/faults";
+const CUSTOMERS = "customers";
+const RETRY = { delays: Array.from({ length: 30 }, () => durationFromMs(100)) };
+const TIMEOUT = durationFromMs(2_000);
 const typeOf = (index: number): string => (index % 4 === 0 ? "order.paid" : "order.placed");
 const subjectOf = (index: number): string => `customers/${index % 499}`;
 const tenantOf = (index: number): string => `t${index % 5}`;
@@ -75,7 +82,7 @@ const PLANS: Readonly<Record<string, Plan>> = {
 };
 
 /**
- * Sends events to five flaky webhooks while parts of Weir are killed, waits until no delivery is unfinished, and
+ * Sends events to five flaky webhooks and those of the customers while parts of Weir are killed, waits until no delivery is unfinished, and
  * compares. The target needs {@link DELIVER_SETTINGS}.
  */
 export async function tortureDelivery(target: Target, options: DeliverOptions): Promise<DeliverResult> {
@@ -93,6 +100,15 @@ export async function tortureDelivery(target: Target, options: DeliverOptions): 
     receiver.secret = await subscribe(target, id, plan, receiver.url);
     receivers.set(id, receiver);
   }
+  const { events, customers } = options;
+  const pathOf = (index: number): string => `/hook?${index % customers}`;
+  const everything = { events, matches: () => true, payload: payloadOf, pathOf };
+  const shared = stack.use(await startCheckingReceiver(everything, createRandom(options.seed)));
+  shared.secret = await createCustomerWebhooks(
+    { ...target, clients: createClients(target.baseUrl, target.token) },
+    { prefix: CUSTOMERS, count: customers, url: shared.url, retry: RETRY, webhook: { timeout: TIMEOUT } },
+  );
+  receivers.set(CUSTOMERS, shared);
   const total = (name: "accepted" | "expected"): number =>
     [...receivers.values()].reduce((sum, { counts }) => sum + counts[name], 0);
   const progress = (): number => total("accepted") / total("expected");
@@ -103,7 +119,7 @@ export async function tortureDelivery(target: Target, options: DeliverOptions): 
   const killer = createKiller(options, 2, failed.signal);
   const killed = await runTogether(
     killer.run({ progress, killAndRestart: (part) => target.killAndRestart(part) }),
-    publish(target, options.events, killer, failed),
+    publish(target, options, killer, failed),
     failed,
   );
   // A stall ends this wait too, and the result then shows what is missing.
@@ -112,7 +128,7 @@ export async function tortureDelivery(target: Target, options: DeliverOptions): 
 
   const rows = await queryOnce<{ id: string; state: string; count: number }>(
     target.databaseUrl,
-    `select subscription.id, delivery.state, count(*)::int
+    `select split_part(subscription.id, '-', 1) as id, delivery.state, count(*)::int
     from delivery.delivery join delivery.subscription on key = delivery.subscription group by 1, 2`,
   );
   const results = [...receivers].map(([id, receiver]): [string, SubscriptionResult] => {
@@ -139,8 +155,8 @@ async function subscribe(target: Target, subscriptionId: string, plan: Plan, url
     subscription: {
       filter,
       ordered,
-      retry: { delays: Array.from({ length: 30 }, () => durationFromMs(100)) },
-      destination: { case: "webhook", value: { url, format, maxInFlight, timeout: durationFromMs(2_000) } },
+      retry: RETRY,
+      destination: { case: "webhook", value: { url, format, maxInFlight, timeout: TIMEOUT } },
     },
   });
   return secret;
@@ -148,7 +164,7 @@ async function subscribe(target: Target, subscriptionId: string, plan: Plan, url
 
 async function publish(
   { baseUrl, token }: Target,
-  events: number,
+  { events, customers }: DeliverOptions,
   killer: Killer<Part>,
   failed: AbortController,
 ): Promise<void> {
@@ -165,7 +181,7 @@ async function publish(
       time: new Date(),
       datacontenttype: "text/plain",
       data: payloadOf(index),
-      extensions: { tenant: tenantOf(index) },
+      extensions: { tenant: tenantOf(index), customer: `${CUSTOMERS}-${index % customers}` },
     });
     publisher
       .publish(event)

@@ -46,7 +46,7 @@ const TORTURES: Readonly<Record<string, Torture>> = {
     parts: ["worker", "broker", "PostgreSQL"],
     async run(options) {
       await using platform = await startPlatform({ env: DELIVER_SETTINGS });
-      return await tortureDelivery(platform, options);
+      return await tortureDelivery(platform, { ...options, customers: 2_000 });
     },
   },
   outbox: { events: 200_000, kills: 50, parts: OUTBOX_PARTS, run: tortureOutbox },

@@ -1,6 +1,6 @@
 import { createHmac, hash } from "node:crypto";
 import { once } from "node:events";
-import { createServer, type IncomingHttpHeaders } from "node:http";
+import { createServer, type IncomingHttpHeaders, type IncomingMessage } from "node:http";
 import { type AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 
@@ -12,6 +12,8 @@ export interface Expectation {
   matches(index: number): boolean;
   /** The payload that a request must carry. */
   payload(index: number): string | undefined;
+  /** If given, the path to which an event must be posted. */
+  readonly pathOf?: (index: number) => string;
   /** If given, events with the same key must be accepted in order. */
   readonly keyOf?: ((index: number) => string) | undefined;
 }
@@ -76,10 +78,11 @@ export async function startCheckingReceiver(
   };
 
   /** Returns the event's number. */
-  function check(headers: IncomingHttpHeaders, body: Buffer): number {
+  function check({ headers, url }: IncomingMessage, body: Buffer): number {
     const { id, data } = decode(headers, body);
     const index = Number(id);
     if (!(index < expectation.events && expectation.matches(index))) note("unexpected", index);
+    if (url !== (expectation.pathOf?.(index) ?? url)) note("unexpected", index);
     if (data !== expectation.payload(index)) note("altered", index);
     if (!isSigned(receiver.secret, headers, body)) note("badSignature", index);
     const webhookId = String(headers["webhook-id"]);
@@ -105,7 +108,7 @@ export async function startCheckingReceiver(
   const server = createServer((request, response) => {
     void buffer(request).then(
       (body) => {
-        const index = check(request.headers, body);
+        const index = check(request, body);
         if (!random.chance(FAILURE_RATE)) {
           accept(index);
           response.writeHead(204).end();

@@ -37,8 +37,8 @@ export interface Weir extends AsyncDisposable {
   readonly topic: string;
   readonly deadLetterTopic: string;
   readonly server: Child;
-  /** Starts another worker process, which is stopped with the rest. `env` overrides the suite's settings. */
-  startWorker(env?: Readonly<Record<string, string>>): Promise<Child>;
+  /** Starts another worker process, which is stopped with the rest. `env` overrides the suite's settings, and `root` its checkout. */
+  startWorker(env?: Readonly<Record<string, string>>, root?: string): Promise<Child>;
   /** Kills the server and restarts it at the same URL. Resolves once it is ready. */
   restartServer(): Promise<void>;
   /** Signs a token that the server accepts. By default it is for alice, with every scope, for an hour. */
@@ -97,12 +97,13 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
     name: "server" | "workers",
     own: Readonly<Record<string, string>>,
     logName: string = name,
+    root: string = options.root ?? ROOT,
   ): Promise<Child> =>
     startChild({
       name,
       command: process.execPath,
       args: ["--disable-warning=TimeoutNegativeWarning", `${name}/main.ts`],
-      cwd: options.root ?? ROOT,
+      cwd: root,
       env: { ...env, ...own },
       logFile: join(folder, `${logName}.log`),
       graceMs: 10_000,
@@ -121,8 +122,8 @@ export async function startWeir(options: WeirOptions = {}): Promise<Weir> {
   const workers: Child[] = [];
   stack.defer(async () => void (await Promise.all(workers.map((worker) => worker.stop()))));
   let started = 0;
-  const startWorker: Weir["startWorker"] = async (own = {}) => {
-    const worker = await run("workers", own, started++ === 0 ? "workers" : `workers-${started}`);
+  const startWorker: Weir["startWorker"] = async (own = {}, root) => {
+    const worker = await run("workers", own, started++ === 0 ? "workers" : `workers-${started}`, root);
     workers.push(worker);
     return worker;
   };

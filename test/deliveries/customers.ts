@@ -1,0 +1,65 @@
+import { randomBytes } from "node:crypto";
+import { type MessageInitShape } from "@bufbuild/protobuf";
+
+import { type SubscriptionSchema } from "#gen/weir/v1/subscription_pb.ts";
+import { createKeyring } from "#webhooks/keyring.ts";
+
+import { openPool } from "../faults/query.ts";
+import { type Clients } from "../server/clients.ts";
+
+/** The WEIR_SECRET_KEYS that {@link createCustomerWebhooks} needs. */
+export const SECRET_KEY: string = randomBytes(32).toString("base64");
+
+/** Webhooks that differ only in whose events they get. */
+export interface Customers extends Pick<MessageInitShape<typeof SubscriptionSchema>, "retry"> {
+  /** Webhook N is `subscriptions/PREFIX-N` and has the filter `ext.customer = "PREFIX-N"`. N starts at 0. */
+  readonly prefix: string;
+  readonly count: number;
+  /** Webhook N posts to `URL?N`. */
+  readonly url: string;
+  readonly webhook?: Omit<
+    Extract<MessageInitShape<typeof SubscriptionSchema>["destination"], { case: "webhook" }>["value"],
+    "$typeName"
+  >;
+}
+
+const COPY = `
+with copies as (
+  insert into delivery.subscription (id, description, filter, ordered, retry, destination, secrets)
+  select $2 || '-' || n, description, format('ext.customer = "%s-%s"', $2, n), ordered, retry,
+    destination || jsonb_build_object('url', $3 || '?' || n), copy.secrets
+  from delivery.subscription, unnest($4::bytea[]) with ordinality as copy (secrets, n) where key = $1
+  returning key
+), queues as (insert into delivery.queue (subscription) select key from copies)
+update delivery.subscription_list set version = gen_random_uuid()`;
+
+/**
+ * Creates the first webhook through the API and copies its rows, which is far quicker than thousands of calls. No event
+ * may be on its way meanwhile. Returns their common signing secret.
+ */
+export async function createCustomerWebhooks(
+  { clients, databaseUrl }: { readonly clients: Clients; readonly databaseUrl: string },
+  { prefix, count, url, webhook, retry }: Customers,
+): Promise<string> {
+  const first = `${prefix}-0`;
+  const { secret } = await clients.subscriptions.createSubscription({
+    subscriptionId: first,
+    subscription: {
+      filter: `ext.customer = "${first}"`,
+      retry,
+      destination: { case: "webhook", value: { ...webhook, url: `${url}?0` } },
+    },
+  });
+  await using pool = openPool(databaseUrl, 1);
+  const { rows } = await pool.query<{ key: number; secrets: Buffer }>(
+    "select key, secrets from delivery.subscription where id = $1",
+    [first],
+  );
+  const keyring = createKeyring([SECRET_KEY]);
+  const secrets = keyring.decrypt(rows[0]!.secrets, first);
+  const copies = Array.from({ length: count - 1 }, (_, at) =>
+    keyring.encrypt(secrets, `${prefix}-${at + 1}`),
+  );
+  await pool.query(COPY, [rows[0]!.key, prefix, url, copies]);
+  return secret;
+}
