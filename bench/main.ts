@@ -5,6 +5,7 @@
 const BENCHES: Readonly<Record<string, () => Promise<{ run(args: readonly string[]): Promise<void> }>>> = {
   console: () => import("./console/run.ts"),
   deliver: () => import("./deliveries/run.ts"),
+  endpoints: () => import("./deliveries/endpoints.ts"),
   ingest: () => import("./ingest/run.ts"),
   kafka: () => import("./kafka-clients/run.ts"),
   ordinary: () => import("./pipeline/ordinary.ts"),

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { createServer, type ServerResponse } from "node:http";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { type AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 
@@ -7,44 +7,52 @@ import { reply } from "../support/child-task.ts";
 
 // The webhook endpoints of the delivery benchmark, in their own process. POST /fast responds at once, /timed also
 // records the event's age, /slow responds after ten seconds and /dead resets the connection. GET /N waits for N
-// requests to /fast or /timed, responds with their Arrivals, and starts counting again.
+// different deliveries to /fast or /timed, responds with their Arrivals, and starts counting again.
 
 /** What the receiver measured. */
 export interface Arrivals {
+  /** Requests with a new webhook-id. */
+  readonly count: number;
+  /** Requests with a webhook-id that was counted already. */
+  readonly repeats: number;
   /** From the first request to the last. */
   readonly perSecond: number;
   /** The age of each event that was posted to /timed, in milliseconds. */
   readonly ages: readonly number[];
 }
 
-let [count, first, last] = [0, 0, 0];
+const ids = new Set<unknown>();
+let [repeats, first, last] = [0, 0, 0];
 let ages: number[] = [];
 let waiter: { readonly count: number; readonly response: ServerResponse } | undefined;
 
-function arrived(response: ServerResponse): void {
+function arrived({ headers }: IncomingMessage, response: ServerResponse): void {
   response.writeHead(204).end();
   last = performance.now();
-  if (count++ === 0) first = last;
+  if (ids.size === 0) first = last;
+  if (ids.has(headers["webhook-id"])) repeats += 1;
+  ids.add(headers["webhook-id"]);
   report();
 }
 
 function report(): void {
+  const count = ids.size;
   if (waiter === undefined || count < waiter.count) return;
-  waiter.response.end(
-    JSON.stringify({ perSecond: (count * 1_000) / (last - first), ages } satisfies Arrivals),
-  );
-  [count, ages, waiter] = [0, [], undefined];
+  const perSecond = (count * 1_000) / (last - first);
+  waiter.response.end(JSON.stringify({ count, repeats, perSecond, ages } satisfies Arrivals));
+  ids.clear();
+  [repeats, ages, waiter] = [0, [], undefined];
 }
 
 const server = createServer({ keepAliveTimeout: 60_000 }, (request, response) => {
-  switch (request.url) {
+  switch (request.url?.split("?")[0]) {
     case "/fast":
-      request.resume().once("end", () => arrived(response));
+      request.resume().once("end", () => arrived(request, response));
       break;
     case "/timed":
       void text(request).then((body) => {
         ages.push(Date.now() - Date.parse((JSON.parse(body) as { time: string }).time));
-        arrived(response);
+        arrived(request, response);
       });
       break;
     case "/slow":

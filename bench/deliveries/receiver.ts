@@ -4,7 +4,7 @@ import { type Arrivals } from "./receiver-task.ts";
 /** Webhook endpoints on loopback. See receiver-task.ts. */
 export interface Receiver extends AsyncDisposable {
   url(endpoint: "fast" | "timed" | "slow" | "dead"): string;
-  /** Waits for this many requests since the last call. Rejects after five minutes. */
+  /** Waits for this many different deliveries since the last call. Rejects after five minutes. */
   arrivals(count: number): Promise<Arrivals>;
 }
 

@@ -5,11 +5,12 @@ import { describeLoad } from "../support/report.ts";
 import { compareBacklogs, compareDrain } from "./drain.ts";
 import { compareIsolation } from "./isolation.ts";
 import { startDeliveryPlatform } from "./platform.ts";
+import { compareOldSnapshot } from "./snapshot.ts";
 import { compareStoring } from "./storing.ts";
 
 // `npm run bench -- deliver`: webhook delivery on a dedicated broker and PostgreSQL, with fsync on and one worker.
 
-const PARTS = ["storing", "drain", "backlog", "isolation"] as const;
+const PARTS = ["storing", "drain", "backlog", "isolation", "snapshot"] as const;
 
 /** Runs the benchmark with the command-line arguments that follow its name. */
 export async function run(args: readonly string[]): Promise<void> {
@@ -42,9 +43,16 @@ export async function run(args: readonly string[]): Promise<void> {
   // Storing rounds are short and their target is close to 100 %, so there are more of them.
   if (parts.delete("storing")) await compareStoring(2 * rounds - 1, positive(values, "events"));
   if (parts.size === 0) return;
-  const needed = { storing: 0, drain: backlog, backlog: 10 * backlog, isolation: isolation.waiting };
+  const needed = {
+    storing: 0,
+    drain: backlog,
+    backlog: 10 * backlog,
+    isolation: isolation.waiting,
+    snapshot: backlog,
+  };
   await using weir = await startDeliveryPlatform(Math.max(...[...parts].map((part) => needed[part])));
   if (parts.has("drain")) await compareDrain(weir, { rounds, backlog, boss });
   if (parts.has("backlog")) await compareBacklogs(weir, backlog);
   if (parts.has("isolation")) await compareIsolation(weir, isolation);
+  if (parts.has("snapshot")) await compareOldSnapshot(weir, rounds, backlog);
 }

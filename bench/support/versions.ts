@@ -8,6 +8,8 @@ import { describeRatio, describeSpread, printRow } from "./report.ts";
 import { ratiosOf } from "./rounds.ts";
 import { spreadOf } from "./statistics.ts";
 
+const ROOT = join(import.meta.dirname, "../..");
+
 /** A version of Weir, as its own `npm start` would run it. */
 export interface Version {
   /** The folder with its source. */
@@ -47,7 +49,7 @@ export async function compareVersions<Result>(
 ): Promise<Comparison<Result>> {
   const names = choose(flags.versions, ["current", "released"], "versions");
   using checkout = await checkOutReleased(flags.against);
-  const roots = { current: join(import.meta.dirname, "../.."), released: checkout.root };
+  const roots = { current: ROOT, released: checkout.root };
   const results = { current: [] as Result[], released: [] as Result[] };
   for (let round = 0; round < positive(flags, "rounds"); round++) {
     for (const name of round % 2 === 0 ? names : names.toReversed()) {
@@ -76,6 +78,11 @@ export async function compareVersions<Result>(
       });
     },
   };
+}
+
+/** This checkout. */
+export function currentVersion(): Promise<Version> {
+  return versionAt(ROOT);
 }
 
 /** 0.1.0 has neither file, and runs with the defaults of Node.js and PostgreSQL. */
