@@ -58,7 +58,7 @@ export function describeSubscription(subscription: Subscription, secret = ""): s
     ["Circuit", webhook && nameOf(CircuitState, health.circuit)],
     ["Waiting until", time(health?.holdTime)],
     ["Lane", webhook && nameOf(Lane, health.lane)],
-    ["Worker", webhook && (health.worker || (health.backlog > 0n && "none"))],
+    ["Worker", webhook && health.worker],
     ["Secret", secret && `${secret}  (save it now: it is not shown again)`],
   ]);
 }

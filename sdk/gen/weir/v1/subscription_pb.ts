@@ -466,7 +466,7 @@ export type SubscriptionHealth = Message<"weir.v1.SubscriptionHealth"> & {
   holdTime?: Timestamp | undefined;
 
   /**
-   * The worker that sends this webhook's requests. Empty if none does.
+   * The worker that sends this webhook's requests. Empty if none does, which is normal while nothing is due.
    *
    * @generated from field: string worker = 9;
    */
