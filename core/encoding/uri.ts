@@ -12,6 +12,13 @@ const ABSOLUTE = new RegExp(`^[A-Za-z][A-Za-z0-9+\\-.]*:${AFTER_SCHEME}`);
 const RELATIVE = new RegExp(`^(?![^/?#]*:)${AFTER_SCHEME}`);
 const BROKEN_PERCENT = /%(?![0-9A-Fa-f]{2})/;
 
+/** The patterns behind the functions below, for the outbox's SQL. PostgreSQL reads them as JavaScript does. */
+export const URI_PATTERNS: Readonly<Record<"absolute" | "relative" | "brokenPercent", RegExp>> = {
+  absolute: ABSOLUTE,
+  relative: RELATIVE,
+  brokenPercent: BROKEN_PERCENT,
+};
+
 /**
  * Whether the text is a URI-reference (RFC 3986 § 4.1). Checks the scheme syntax, the characters of each part and
  * percent-encodings, but no scheme-specific rules.

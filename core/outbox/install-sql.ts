@@ -1,13 +1,37 @@
+import { CHANGE_FUNCTIONS_SQL } from "./change-sql.ts";
+import { ORDER_SQL } from "./order-sql.ts";
 import { RECORD_FUNCTIONS_SQL } from "./record-sql.ts";
-import { RELAY_FUNCTIONS_SQL, TABLES_SQL } from "./tables-sql.ts";
-import { WATCH_FUNCTIONS_SQL } from "./watch-sql.ts";
+import { RELAY_FUNCTIONS_SQL } from "./relay-sql.ts";
+import { SETTINGS_SQL } from "./settings-sql.ts";
+import { SNAPSHOT_SQL } from "./snapshot-sql.ts";
+import { ONE_AT_A_TIME, withBriefLocks } from "./sql-parts.ts";
+import { TABLES_SQL } from "./tables-sql.ts";
+import { VALIDATION_SQL } from "./validation-sql.ts";
+import { UPGRADE_WATCHES_SQL, WATCH_FUNCTIONS_SQL } from "./watch-sql.ts";
 
-const VERSION = 1;
+const VERSION = 2;
 
-/** The functions that write as the schema's owner, or lead to one that does. Using them takes a grant. */
-const RESTRICTED_FUNCTIONS = "weir.record_event, weir.record_event_bytes, weir.record_change";
+/** The SQL for whether the installed schema is current. It needs no grants, and holds after a schema-only load. */
+export const IS_CURRENT_SQL = `exists (
+  select from pg_catalog.pg_proc where pronamespace = to_regnamespace('weir') and proname = 'snapshot_table')`;
 
-const ONE_AT_A_TIME = "perform pg_advisory_xact_lock(hashtextextended('weir outbox schema', 0));";
+const FUNCTIONS_SQL = [
+  SETTINGS_SQL,
+  VALIDATION_SQL,
+  RELAY_FUNCTIONS_SQL,
+  RECORD_FUNCTIONS_SQL,
+  ORDER_SQL,
+  CHANGE_FUNCTIONS_SQL,
+  WATCH_FUNCTIONS_SQL,
+  SNAPSHOT_SQL,
+].join("");
+
+const NAMES = new Set(FUNCTIONS_SQL.match(/(?<=create or replace function weir\.)\w+/g));
+/** The outbox's functions in pg_proc. The schema may also hold someone else's. */
+const OWN_FUNCTIONS = `pg_proc where pronamespace = 'weir'::regnamespace and proname = any ('{${[...NAMES].join()}}')`;
+
+/** The functions that write as the schema's owner on any caller's word. Using them takes a grant. */
+const RESTRICTED_FUNCTIONS = "'{record_event,record_event_bytes,record_change,check_sequence}'";
 
 /**
  * Installs or upgrades the outbox schema, `weir`, in PostgreSQL 14 or newer. It is one statement, so it is atomic in
@@ -18,6 +42,12 @@ do $install$
 declare
   installed integer;
   other_schemas text;
+  caller_path text;
+  was_current boolean;
+  old_functions oid[];
+  added record;
+  watch record;
+  last_table regclass;
 begin
 ${ONE_AT_A_TIME}
 
@@ -31,25 +61,55 @@ if to_regnamespace('weir') is null then
   end if;
   create schema weir;
 end if;
+-- Another role's functions on the search path must not run with the installer's rights.
+caller_path := current_setting('search_path');
+perform set_config('search_path', 'pg_catalog, pg_temp', true);
 
 if to_regclass('weir.outbox_version') is null then
-  create table weir.outbox_version as select 0 as version;
+  create table weir.outbox_version (version integer);
+${TABLES_SQL}
 end if;
-select version into strict installed from weir.outbox_version;
+-- A schema-only load leaves no row here, and a data-only load a second one. So the catalog says what is installed.
+select max(version) into installed from weir.outbox_version;
 if installed > ${VERSION} then
   raise exception 'The outbox has schema version %, which is newer than this installer (${VERSION}). Use a newer Weir.', installed;
 end if;
+was_current := ${IS_CURRENT_SQL};
+old_functions := array(select oid from ${OWN_FUNCTIONS});
 
-if installed < 1 then
-${TABLES_SQL}
+if to_regprocedure('weir.watch_table(regclass, text, text, text[], integer)') is not null then
+  drop function weir.watch_table(regclass, text, text, text[], integer);
 end if;
-${RECORD_FUNCTIONS_SQL}${WATCH_FUNCTIONS_SQL}${RELAY_FUNCTIONS_SQL}
-if installed < 1 then
+${FUNCTIONS_SQL}
+-- Neither the installing role nor its default privileges decide who owns or may call a new function.
+for added in
+  select oid::regprocedure as signature, proname = any (${RESTRICTED_FUNCTIONS}) as is_restricted
+  from ${OWN_FUNCTIONS} and oid <> all (old_functions)
+loop
+  execute format('alter function %s owner to %s', added.signature,
+    (select relowner::regrole from pg_class where oid = 'weir.outbox'::regclass));
+  execute format(
+    case when added.is_restricted then 'revoke execute on function %s from public' else 'grant execute on function %s to public' end,
+    added.signature);
+end loop;
+
+if old_functions = '{}' then
   create trigger notify_relays after insert on weir.outbox for each statement execute function weir.notify_relays();
-  revoke execute on function ${RESTRICTED_FUNCTIONS} from public;
 end if;
+perform weir.repair_sequence();
 
-update weir.outbox_version set version = ${VERSION};
+-- Last, because the application's writes wait from here until the commit.
+${withBriefLocks(`if not was_current then
+          -- Without a replica identity, a table that is in a publication cannot be changed.
+          alter table weir.outbox_version replica identity full;
+          create trigger check_sequence after insert on weir.published execute function weir.check_sequence();
+          create trigger check_sequence after insert on weir.relays execute function weir.check_sequence();
+        end if;
+        ${UPGRADE_WATCHES_SQL}`)}
+
+delete from weir.outbox_version where true;
+insert into weir.outbox_version values (${VERSION});
+perform set_config('search_path', caller_path, true);
 end
 $install$;
 `;
@@ -63,6 +123,7 @@ export function outboxUninstallSql({ force = false }: { readonly force?: boolean
 declare
   pending bigint;
   poisoned bigint;
+  signature regprocedure;
 begin
 ${ONE_AT_A_TIME}
 if to_regclass('weir.outbox_version') is null then
@@ -70,8 +131,8 @@ if to_regclass('weir.outbox_version') is null then
 end if;
 
 -- Writers lock a watched table before the outbox, so the same order avoids deadlocks.
-drop function weir.record_change cascade;
-lock table weir.outbox, weir.poisoned;
+${withBriefLocks(`drop function if exists weir.convert_change, weir.record_change, weir.record_partition_change cascade;
+        lock table weir.outbox, weir.poisoned, weir.published, weir.relays, weir.outbox_version;`)}
 select count(*) into pending from weir.outbox;
 select count(*) into poisoned from weir.poisoned;
 if pending + poisoned > 0 and not ${String(force)} then
@@ -81,8 +142,9 @@ end if;
 
 drop table weir.outbox, weir.poisoned, weir.published, weir.relays, weir.outbox_version;
 drop sequence weir.outbox_seq;
-drop function weir.record_event, weir.record_event_bytes, weir.percent_encode, weir.watch_table, weir.unwatch_table,
-  weir.key_columns, weir.claim, weir.notify_relays, weir.set_notify;
+for signature in select oid from ${OWN_FUNCTIONS} loop
+  execute 'drop function ' || signature::text;
+end loop;
 begin
   drop schema weir;
 exception when dependent_objects_still_exist or insufficient_privilege then

@@ -1,4 +1,4 @@
-import { checkAdmission, type Limits } from "../cloudevents/admission.ts";
+import { checkAdmission, DEFAULT_LIMITS, type Limits } from "../cloudevents/admission.ts";
 import {
   type AttributeRead,
   decodedFrom,
@@ -22,6 +22,15 @@ export interface RecordedEvent {
   readonly extensions: unknown;
   readonly data: Uint8Array | null;
 }
+
+/** The most that the WEIR_MAX_… settings allow. An event that is rejected with these limits can never be published. */
+export const HIGHEST_LIMITS: Limits = {
+  ...DEFAULT_LIMITS,
+  eventBytes: 1_572_864,
+  attributeNameBytes: 256,
+  attributeValueBytes: 65_536,
+  extensions: 256,
+};
 
 /** Applies ingest's checks to a recorded event, except the time window: waiting in an outbox is not the event's fault. */
 export function admitRecordedEvent(recorded: RecordedEvent, limits: Limits): Result<CloudEvent> {

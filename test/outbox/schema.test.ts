@@ -1,12 +1,11 @@
 import fc from "fast-check";
-import pg from "pg";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
 import { formatEventName } from "#core/event-name.ts";
-import { OUTBOX_INSTALL_SQL, outboxUninstallSql } from "#core/outbox/install-sql.ts";
+import { admitRecordedEvent, HIGHEST_LIMITS } from "#core/outbox/recorded-event.ts";
+import { loadConfig } from "#runtime/config.ts";
 
-import { createEmptyDatabase } from "../support/database.ts";
-import { type Application, begin, createApplication, record } from "./application.ts";
+import { type Application, begin, createApplication, noticesOf, record } from "./application.ts";
 
 let shop: Application;
 beforeAll(async () => void (shop = await createApplication()));
@@ -14,16 +13,6 @@ afterAll(() => shop[Symbol.asyncDispose]());
 beforeEach(() => shop.owner.query("delete from weir.outbox"));
 
 const run = async (sql: string): Promise<unknown[]> => (await shop.owner.query(sql)).rows;
-
-/** Removes the pending entries, and returns their type, subject and data in order. */
-async function takeEvents(): Promise<unknown[]> {
-  const { rows } = await shop.owner.query({
-    rowMode: "array",
-    text: `with taken as (delete from weir.outbox returning *)
-      select type, subject, convert_from(data, 'UTF8')::jsonb from taken order by seq`,
-  });
-  return rows;
-}
 
 describe("record_event", () => {
   it("fixes the id and time when it is called, and returns the event's name", async () => {
@@ -77,137 +66,130 @@ describe("record_event", () => {
   it("lets the application record events and nothing else, and other roles not even that", async () => {
     for (const sql of ["select from weir.outbox", "delete from weir.published", "select weir.claim(0, 1)"])
       await expect(shop.app.query(sql)).rejects.toThrow("permission denied");
-    await expect(shop.app.query("select weir.set_notify(false)")).rejects.toThrow("must be owner");
+    for (const setting of ["set_notify(false)", "set_strict(true)"])
+      await expect(shop.app.query(`select weir.${setting}`)).rejects.toThrow("permission denied");
     expect(
       await run(`select proname from pg_proc where pronamespace = 'weir'::regnamespace
         and prosecdef and has_function_privilege('public', oid, 'execute')`),
-    ).toEqual([]);
+      // watch-rights.test.ts shows that it records nothing for a role that may not watch tables.
+    ).toEqual([{ proname: "record_partition_change" }]);
   });
 });
 
-describe("watch_table", () => {
-  it("emits the watched columns of inserts, updates and deletes by a role without grants on the outbox", async () => {
-    await run(`create table orders (id int primary key, status text, secret text);
-      grant all on orders to ${shop.appRole};
-      select weir.watch_table('orders', '/shop', 'order', '{status}')`);
-    await shop.app.query(`insert into orders values (7, 'new', 'x'); update orders set secret = 'y';
-      update orders set status = 'new'; update orders set status = 'paid'; delete from orders`);
-    expect(await takeEvents()).toEqual([
-      ["order.created", "7", { old: null, new: { status: "new" } }],
-      ["order.updated", "7", { old: { status: "new" }, new: { status: "paid" } }],
-      ["order.deleted", "7", { old: { status: "paid" }, new: null }],
-    ]);
-    await run("select weir.unwatch_table('orders'); insert into orders values (8)");
-    expect(await takeEvents()).toEqual([]);
-  });
-
-  it("handles composite keys, quoted names and partitions added later", async () => {
-    await run(`create schema "My Shop";
-      create table "My Shop"."Line's" ("N o" int, "Re""g,ion" text, primary key ("Re""g,ion", "N o")) partition by list ("Re""g,ion");
-      select weir.watch_table('"My Shop"."Line''s"', '/shop', 'it''s', array['Re"g,ion']);
-      create table eu partition of "My Shop"."Line's" default;
-      insert into "My Shop"."Line's" values (1, 'eu')`);
-    expect(await takeEvents()).toEqual([
-      ["it's.created", '["eu",1]', { old: null, new: { 'Re"g,ion': "eu" } }],
-    ]);
-  });
-
-  it("survives added, dropped and renamed columns", async () => {
-    await run(`create table a (id int primary key, x int); create table b (id int primary key, x int, y int);
-      select weir.watch_table('a', '/shop', 'a'), weir.watch_table('b', '/shop', 'b', '{x,y}');
-      alter table a add z int, drop x; alter table b add z int, drop x; alter table b rename id to key;
-      insert into a values (1, 2); insert into b values (3, 4, 5)`);
-    expect(await takeEvents()).toEqual([
-      ["a.created", "1", { old: null, new: { id: 1, z: 2 } }],
-      ["b.created", "3", { old: null, new: { y: 4 } }],
-    ]);
-  });
-
-  it("gives a key the same valid subject in every session", async () => {
-    await run(`create table slots (at timestamptz primary key); create table tags (tag text primary key);
-      select weir.watch_table('slots', '/shop', 's'), weir.watch_table('tags', '/shop', 't');
-      set local timezone = 'Asia/Tokyo';
-      insert into slots values ('2026-01-01Z'); insert into tags values (''), (e'a\\nb')`);
-    expect((await takeEvents()).map((event) => (event as string[])[1])).toEqual([
-      "2026-01-01T00:00:00+00:00",
-      '[""]',
-      '["a\\nb"]',
-    ]);
-  });
-
-  it("emits only the key of a row that is too large or that jsonb cannot hold", async () => {
-    await run(`create table docs (id int primary key, body text, raw json); select weir.watch_table('docs', '/shop', 'doc');
-      insert into docs values (1, repeat('x', 2000000), null), (2, '', '"\\u0000"'); delete from docs where id = 2`);
-    expect(await takeEvents()).toEqual([
-      ["doc.created", "1", { key: { id: 1 }, truncated: true }],
-      ["doc.created", "2", { key: { id: 2 }, truncated: true }],
-      ["doc.deleted", "2", { key: { id: 2 }, truncated: true }],
-    ]);
+describe("an event that can never be published", () => {
+  it("raises a warning for exactly the events that every relay rejects", async () => {
+    const usually = <T>(usual: T, ...others: fc.Arbitrary<T>[]): fc.Arbitrary<T> =>
+      fc.oneof({ arbitrary: fc.constant(usual), weight: 5 * others.length }, ...others);
+    const from = (...units: string[]) => fc.string({ unit: fc.constantFrom(...units), maxLength: 5 });
+    const text = from("a", " ", "ü", "\n", "\u0085", "\ufdd0", "\u{1fffe}", "😀", "é".repeat(128));
+    const uri = from(
+      "a",
+      "/",
+      "//",
+      ":",
+      "urn:",
+      "%",
+      "%20",
+      "?",
+      "#",
+      "[::1]",
+      " ",
+      "@",
+      "1",
+      "\n",
+      "a".repeat(600),
+    );
+    const mediaType = from("; ", ";", "a=b", 'a="b\\"c"', '"', " ", "=").map((rest) => `text/plain${rest}`);
+    const name = fc.constantFrom(
+      "a",
+      "a1",
+      "tenantId",
+      "",
+      "id",
+      "time",
+      "data",
+      "dataschema",
+      "n".repeat(257),
+    );
+    const value = fc.oneof(uri, text, fc.constantFrom(null, true, 1.5, -(2 ** 31), 2 ** 31, [], {}));
+    const event = fc.record({
+      type: usually(
+        "t",
+        text.map((rest) => `t${rest}`),
+      ),
+      source: usually("/shop", uri.filter(Boolean)),
+      id: usually("1", text),
+      subject: usually<string | null>(null, text),
+      datacontenttype: usually<string | null>(null, mediaType, text),
+      extensions: usually<unknown>(null, fc.dictionary(name, value, { maxKeys: 2 }), value),
+    });
+    const call = "select weir.record_event_bytes($1, $2, null, $3, $4, $5, $6)";
+    await fc.assert(
+      fc.asyncProperty(event, async (given) => {
+        const { type, source, datacontenttype, subject, id, extensions } = given;
+        const values = [type, source, datacontenttype, subject, id, JSON.stringify(extensions)];
+        const { ok } = admitRecordedEvent(
+          { ...given, time: "2026-01-01T00:00:00Z", data: null },
+          HIGHEST_LIMITS,
+        );
+        expect(await noticesOf(shop.app, call, values)).toHaveLength(ok ? 0 : 1);
+      }),
+      { numRuns: 600 },
+    );
   });
 
   it.each([
-    ["'keyless', '/shop', 'p'", "has no primary key"],
-    ["'keyed', '/shop', 'p', '{nope}'", "has no column 'nope'"],
-    ["'keyed', '/shop', 'p', '{}'", "columns is empty"],
-    ["'keyed', '', 'p'", "needs a table, a source"],
-    ["'weir.outbox', '/shop', 'p'", "its own table"],
-  ])("rejects (%s)", async (args, message) => {
-    await run(
-      "create table if not exists keyless (n int); create table if not exists keyed (n int primary key)",
-    );
-    await expect(run(`select weir.watch_table(${args})`)).rejects.toThrow(message);
+    ["'order service'", "source must be a URI-reference"],
+    [`'/shop', extensions => '{"tenantId": "a"}'`, '"tenantId" must be lower-case letters'],
+    ["'/shop', occurred_at => 'infinity'", "years 1 to 9999"],
+    ["'/shop', to_jsonb(repeat('x', 1600000))", "at most 1572864 bytes"],
+    [
+      "'/shop', extensions => (select jsonb_object_agg(n, n) from generate_series(1, 257) n)",
+      "at most 256 extensions",
+    ],
+  ])("is recorded with a warning, or is an error in strict mode: %s", async (args, problem) => {
+    const call = `select weir.record_event('t', ${args})`;
+    expect(await noticesOf(shop.app, call)).toEqual([expect.stringContaining(problem)]);
+    await run("select weir.set_strict(true)");
+    await expect(shop.app.query(call)).rejects.toThrow(problem);
+    await run("select weir.set_strict(false)");
+    expect(await shop.count("outbox")).toBe(1);
+  });
+
+  it.each([
+    ["WEIR_MAX_EVENT_SIZE", HIGHEST_LIMITS.eventBytes, "B"],
+    ["WEIR_MAX_ID_SIZE", HIGHEST_LIMITS.idBytes, "B"],
+    ["WEIR_MAX_SOURCE_SIZE", HIGHEST_LIMITS.sourceBytes, "B"],
+    ["WEIR_MAX_SUBJECT_SIZE", HIGHEST_LIMITS.subjectBytes, "B"],
+    ["WEIR_MAX_TYPE_SIZE", HIGHEST_LIMITS.typeBytes, "B"],
+    ["WEIR_MAX_ATTRIBUTE_NAME_SIZE", HIGHEST_LIMITS.attributeNameBytes, "B"],
+    ["WEIR_MAX_ATTRIBUTE_SIZE", HIGHEST_LIMITS.attributeValueBytes, "B"],
+    ["WEIR_MAX_EXTENSIONS", HIGHEST_LIMITS.extensions, ""],
+  ])("is not allowed by a higher %s", (setting, highest, unit) => {
+    expect(() => loadConfig(["limits"], { [setting]: `${highest + 1}${unit}` })).toThrow(setting);
   });
 });
 
-describe("installing", () => {
-  it("again keeps entries, grants, watched tables and the NOTIFY setting, and does not wait for writers", async () => {
-    await run(
-      "create table kept (id int primary key); select weir.watch_table('kept', '/shop', 'kept'), weir.set_notify(false)",
-    );
+describe("settings", () => {
+  it("change while a writer's transaction is open, and block no writer until they commit", async () => {
     using writer = await begin(shop.app);
-    await record(writer, { id: "before" });
-    await Promise.all([run(OUTBOX_INSTALL_SQL), run(OUTBOX_INSTALL_SQL)]);
-    await writer.query("commit");
-    await record(shop.app, { id: "after" });
-    await run("insert into kept values (1)");
-    expect(await shop.count("outbox")).toBe(3);
-    expect(await run("select tgenabled from pg_trigger where tgname = 'notify_relays'")).toEqual([
-      { tgenabled: "D" },
-    ]);
+    await record(writer, { id: "open" });
+    using changing = await begin(shop.owner);
+    await changing.query("select weir.set_notify(false), weir.set_strict(true), weir.set_notify(true)");
+    await record(shop.app, { id: "meanwhile" });
+    expect(await shop.count("outbox")).toBe(1);
   });
 
-  it("refuses to downgrade", async () => {
-    using tx = await begin(shop.owner);
-    await tx.query("update weir.outbox_version set version = 99");
-    await expect(tx.query(OUTBOX_INSTALL_SQL)).rejects.toThrow("newer than this installer");
-  });
-
-  it("keeps the new tables of a role named weir out of the outbox's schema", async () => {
-    await using database = await createEmptyDatabase();
-    const client = new pg.Client({ connectionString: database.url });
-    await client.connect();
-    try {
-      await client.query(`begin;
-        do $$ begin if to_regrole('weir') is null then create role weir superuser; end if; end $$; set local role weir;
-        ${OUTBOX_INSTALL_SQL} create table later ()`);
-      const { rows } = await client.query(`select to_regclass('public.later') is not null as public, setconfig
-        from pg_db_role_setting join pg_database d on d.oid = setdatabase where datname = current_database()`);
-      expect(rows).toEqual([{ public: true, setconfig: ["search_path=public"] }]);
-    } finally {
-      await client.end();
+  it("turn NOTIFY off and on", async () => {
+    using listener = await begin(shop.owner);
+    const heard: string[] = [];
+    listener.on("notification", ({ payload }) => heard.push(payload || "recorded"));
+    await listener.query("listen weir_outbox; commit");
+    for (const enabled of [false, true]) {
+      await run(`select weir.set_notify(${String(enabled)})`);
+      await record(shop.app, { id: "1" });
+      await shop.app.query(`notify weir_outbox, '${String(enabled)}'`);
     }
-  });
-
-  it("is undone by uninstalling, which refuses while entries are pending", async () => {
-    await run(
-      "create table last (id int primary key); select weir.watch_table('last', '/shop', 'last'); insert into last values (1)",
-    );
-    await expect(run(outboxUninstallSql())).rejects.toThrow("1 pending and 0 poisoned");
-    await run("insert into last values (2)");
-    expect(await takeEvents()).toHaveLength(2);
-    await run(outboxUninstallSql());
-    await run(outboxUninstallSql());
-    await run("insert into last values (3)");
-    expect(await run("select to_regnamespace('weir') as schema")).toEqual([{ schema: null }]);
+    await expect.poll(() => heard).toEqual(["false", "recorded", "true"]);
   });
 });

@@ -102,6 +102,15 @@ it("relays an outbox from PostgreSQL 14 with unusual defaults", { timeout: SLOW_
     new: { id: "grün" },
   });
   expect(recorded).toMatchObject({ id: "a", time: { text: "2026-02-03T04:05:06.789Z" } });
+  await shop.owner.query(`create table public.days (id int primary key, n int) partition by list (id);
+    select weir.watch_table('public.days', '/shop', 'day'); create table public.rest partition of public.days default;
+    create function public.number() returns trigger language plpgsql as 'begin update public.days set n = 1; return null; end';
+    create trigger number after insert on public.days for each row execute function public.number();
+    insert into public.days values (1); select weir.snapshot_table('public.days');
+    alter table public.rest disable trigger weir_convert; delete from public.days`);
+  expect(await shop.takeEntries()).toMatchObject(
+    ["created", "updated", "snapshot", "deleted"].map((kind) => ({ type: `day.${kind}`, subject: "1" })),
+  );
   await shop.owner.query(outboxUninstallSql({ force: true }));
   expect(await listSchemas(shop.ownerUrl)).toEqual([]);
 });
